@@ -57,19 +57,22 @@ test('the menu asks, rejects invalid input, shows results, goes back, and ends w
 
 test('Ctrl-C ends a question, listening, tail and status --watch', { skip }, async (t) => {
   const terminal = openTerminal(t, env)
-  const run = (args: string): void =>
-    terminal.type(`clear; node ${program} ${args}; echo "code $?"; stty -a | grep -ow echo`)
+  // The screen must be empty first. Otherwise the test could take the last program's prompt for that of the new one.
+  const run = async (args: string): Promise<void> => {
+    await terminal.clear()
+    terminal.type(`node ${program} ${args}; echo "code $?"; stty -a | grep -ow echo`)
+  }
   const left = async (): Promise<void> => {
     terminal.press('C-c')
     await terminal.shows(/^(\^C)?code 130\necho$/m)
     assert.doesNotMatch(terminal.screen(), / at .*\.js/)
   }
-  run('menu --user ana')
+  await run('menu --user ana')
   await terminal.shows('Your choice')
   terminal.type('sum')
   await terminal.shows('a: the first number')
   await left()
-  run('menu --user ana')
+  await run('menu --user ana')
   await terminal.shows('Your choice')
   terminal.type('chat')
   await terminal.shows('0  back')
@@ -80,12 +83,12 @@ test('Ctrl-C ends a question, listening, tail and status --watch', { skip }, asy
   await compasso(['publish', 'choro', 'heard', 'by', 'ear', '--user', 'rui'], env)
   await terminal.shows('rui: heard by ear')
   await left()
-  run('tail choro')
+  await run('tail choro')
   await terminal.shows('listening to choro; Ctrl-C ends')
   await compasso(['publish', 'choro', 'live \u001b[2J\u001b[H', '--user', 'rui'], env)
   await terminal.shows('rui: live \\u001b[2J\\u001b[H')
   await left()
-  run('status --watch 0.2')
+  await run('status --watch 0.2')
   await terminal.shows(/server-1@1 +1 +installed/)
   await left()
 })
