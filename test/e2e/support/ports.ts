@@ -23,6 +23,22 @@ export async function freeOffset(env: Record<string, string>): Promise<number> {
   throw new Error('found no PORT_OFFSET whose ports are all free')
 }
 
+/** Blocks of ports for other servers than ours, below the ports of every cluster. The first port of a block is its guard. */
+const BLOCKS = { from: 2400, size: 20, count: 80 }
+
+/** Returns up to 19 free ports. They stay reserved until this process ends, so a server can restart on them. */
+export async function freePorts(count: number): Promise<number[]> {
+  if (count >= BLOCKS.size) throw new Error(`at most ${BLOCKS.size - 1} ports can be reserved at once`)
+  for (let attempt = 0; attempt < 500; attempt++) {
+    const guard = BLOCKS.from + randomInt(BLOCKS.count) * BLOCKS.size
+    if (!(await bind(guard, true))) continue
+    const ports = Array.from({ length: count }, (_, index) => guard + 1 + index)
+    const free = await Promise.all(ports.map((port) => bind(port, false)))
+    if (free.every(Boolean)) return ports
+  }
+  throw new Error(`found no ${count} free ports`)
+}
+
 /** Whether a port can be bound. Releases it again unless `keep` is set. */
 function bind(port: number, keep: boolean): Promise<boolean> {
   return new Promise((resolve) => {
