@@ -13,7 +13,7 @@ export type ServerContext = {
   /** Null if messages are not logged. */
   readonly messages: MessageLog | null
   readonly complain: Complain
-  /** The process's Lamport clock. As soon as there is a replica, it is the replica's clock. */
+  /** The process's Lamport clock. */
   readonly clock: Clock
   readonly time: ClusterTime
 }

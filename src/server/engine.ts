@@ -1,103 +1,43 @@
-/**
- * Runs the replica. Everything that arrives in one turn of the event loop becomes one step of the core, whose effects
- * are carried out in order. If a commit is durable at once, the next step follows in the same turn. A step takes a
- * limited number of requests, so that messages from other servers are handled in between, however many requests arrive.
- */
-import { type Replica, step } from '../core/replica.ts'
-import type { ClientRequest, Effect, Input } from '../core/types.ts'
-import type { ClusterTime } from './time.ts'
+/** The contract between a server and its engine, which orders the events and keeps the directory. */
+import type { ClientRequest } from '../core/types.ts'
+import type { RoleContext } from '../platform/process/role.ts'
+import type { SpaceWatch } from '../platform/store/disk-full.ts'
+import type { StoreOptions } from '../platform/store/store.ts'
+import type { Data } from '../protocol/envelope.ts'
+import type { Endpoint, Rank } from '../protocol/replica.ts'
+import type { Application } from '../protocol/service.ts'
+import type { Workers } from './clients/intake.ts'
+import type { Peers } from './peers/peers.ts'
+import type { Publisher } from './peers/publisher.ts'
+import type { Receivers } from './peers/receive.ts'
+import type { PeerLink } from './ref/asking.ts'
+import type { Tools } from './status.ts'
 
-export type Effects = {
-  /** Called with all effects of a step before the first is carried out; null if not needed. */
-  readonly announce: ((effects: readonly Effect[]) => void) | null
-  /** Carries out an effect. @returns an input that follows from it at once, or null */
-  carryOut(effect: Effect): Input | null
-  /**
-   * Called when more requests are waiting than the next step takes. The others may be handed back.
-   * @returns the requests that stay
-   */
-  handBack(requests: ClientRequest[], share: number): ClientRequest[]
-  /** Called when all effects of a step are carried out. */
-  stepDone(): void
+/** The parts that every server has before its engine starts. */
+export type ServerParts = Pick<RoleContext, 'config' | 'setHealth' | 'fatal'> & {
+  app: Application
+  rank: Rank
+  /** This process has locked the directory, but has not read it yet. */
+  disk: StoreOptions
+  space: SpaceWatch
+  endpoint: Endpoint
+  ref: PeerLink
+  peers: Peers
+  publisher: Publisher
+  workers: Workers
+  /** Moves the Lamport clock into an engine's state, so that the process and its core count together. */
+  keepClockIn(holder: { clock: number }): void
 }
 
-export type Engine = {
-  readonly replica: Replica
-  /** Gives an input to the replica in this turn of the event loop. */
-  post(input: Input): void
-  /** Gives requests to the replica, as many per step as it has time for. */
-  request(requests: readonly ClientRequest[]): void
-  /** Stops the replica. Later inputs are ignored. */
-  stop(): void
-}
-
-const REQUESTS_PER_STEP = 2000
-/**
- * The maximum duration of a step. The other servers and `ref` are waiting for this server's messages in the meantime.
- */
-const STEP_MS = 20
-
-/**
- * How many requests the next step takes, judging by the duration of the last one. Without this, a service that computes
- * for long would keep the server silent until it counts as dead.
- */
-export function nextShare(share: number, taken: number, tookMs: number): number {
-  if (tookMs > STEP_MS) return Math.max(1, Math.min(share, Math.floor((taken * STEP_MS) / tookMs)))
-  return tookMs > STEP_MS / 2 ? share : Math.min(REQUESTS_PER_STEP, Math.max(share, taken * 2))
-}
-
-export function createEngine(replica: Replica, time: ClusterTime, effects: Effects): Engine {
-  let inputs: Input[] = []
-  let requests: ClientRequest[] = []
-  let share = REQUESTS_PER_STEP
-  let scheduled = false
-  let stopped = false
-
-  const runOnce = (): void => {
-    const taken = inputs
-    let taking = 0
-    inputs = []
-    if (requests.length > 0) {
-      const some = requests.length > share ? requests.splice(0, share) : requests
-      if (some === requests) requests = []
-      taking = some.length
-      taken.push({ type: 'requests', requests: some, time: time.now() })
-    }
-    const from = performance.now()
-    const todo = step(replica, from, taken)
-    effects.announce?.(todo)
-    for (const effect of todo) {
-      const follows = effects.carryOut(effect)
-      if (follows !== null) inputs.push(follows)
-    }
-    effects.stepDone()
-    if (taking > 0) share = nextShare(share, taking, performance.now() - from)
+/** A running engine. The optional methods are for engines whose servers exchange messages. */
+export type Engine = Tools &
+  Partial<Receivers> & {
+    onRequests(requests: readonly ClientRequest[]): void
+    /** Receives the data of an answer from ref. */
+    onRef(data: Data): void
+    onDisk(full: boolean): void
+    /** Receives the number of messages exchanged with clients. */
+    onExchange?(messages: number): void
+    /** Answers the requests that were read, leaves the cluster and closes the directory. */
+    stop(): Promise<void>
   }
-  const run = (): void => {
-    scheduled = false
-    if (stopped) return
-    do runOnce()
-    while (inputs.length > 0 && !stopped)
-    if (requests.length > share) requests = effects.handBack(requests, share)
-    if (requests.length > 0) schedule()
-  }
-  const schedule = (): void => {
-    if (scheduled || stopped) return
-    scheduled = true
-    setImmediate(run)
-  }
-  return {
-    replica,
-    post(input) {
-      inputs.push(input)
-      schedule()
-    },
-    request(more) {
-      for (const one of more) requests.push(one)
-      schedule()
-    },
-    stop() {
-      stopped = true
-    },
-  }
-}

@@ -2,17 +2,14 @@
  * Answers requests that arrive on the servers' own port: from tools, from programs in other languages, and from servers
  * that repair their files.
  */
-import { showDigest } from '../core/hash.ts'
-import type { Replica } from '../core/replica.ts'
 import type { Readable } from '../platform/files/lines.ts'
-import type { ClockStatus } from '../protocol/clock-status.ts'
 import { decode, encode } from '../protocol/codec.ts'
 import { type Data, errorReply, type Request, readBody, replyEnvelope } from '../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../protocol/errors.ts'
 import type { ServerContext } from './context.ts'
 import type { ClusterTime } from './time.ts'
 
-/** The part of a server that answers: the replica, or a stand-in while the server is still loading. */
+/** The part of a server that answers: the engine, or a stand-in while the server is still loading. */
 export type Tools = {
   status(): Data
   /** The readable part of a public file; null if there is no such file. */
@@ -68,34 +65,4 @@ function answer(
   if (service === 'clock') return { time: time.now() }
   if (service === 'election') return { election: 'OK' }
   return refuse('unknown_service', `unknown service ${quote(service)}; there are clock, election, file, status`)
-}
-
-export type ServerState = 'installed' | 'frozen' | 'learner'
-
-/**
- * `installed`: in a view, and answering. `frozen`: a newer view is known but not installed yet. `learner`: in no view.
- */
-export const stateOf = (replica: Replica): ServerState =>
-  replica.origin === null ? 'learner' : replica.active ? 'installed' : 'frozen'
-
-export function statusOf(replica: Replica, name: string, time: ClockStatus | null): Data {
-  const view = replica.known
-  let unordered = 0
-  for (const events of replica.origins.values()) unordered += events.held - events.ordered
-  return {
-    rank: replica.rank,
-    name,
-    origin: replica.origin,
-    instance: replica.instance,
-    state: stateOf(replica),
-    cluster: replica.cluster,
-    view: view === null ? null : { ...view, members: view.members.map((member) => member.rank) },
-    position: replica.position,
-    digest: showDigest(replica.digest),
-    unordered,
-    waiting: replica.requests.writes.size,
-    clock: replica.clock,
-    time,
-    memory: process.memoryUsage().rss,
-  }
 }

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import type { ClientRequest } from '../../../src/core/types.ts'
 import { handBack } from '../../../src/server/clients/hand-back.ts'
 import { answerFound, type Batch, type Token } from '../../../src/server/clients/replies.ts'
-import { nextShare } from '../../../src/server/engine.ts'
+import { nextShare } from '../../../src/server/steps.ts'
 
 const isWrite = (service: string): boolean => service === 'publish'
 let given: string[] = []

@@ -11,8 +11,8 @@ import { quote } from '../../protocol/errors.ts'
 import { type Endpoint, type Instance, isEndpoint, isView, sameView } from '../../protocol/replica.ts'
 import type { ServerContext } from '../context.ts'
 import type { Peers } from '../peers/peers.ts'
-import type { PeerLink } from './asking.ts'
-import { otherCluster } from './rank.ts'
+import type { PeerLink } from '../ref/asking.ts'
+import { otherCluster } from '../ref/rank.ts'
 
 /**
  * If ref hears another process with this server's rank, that process keeps the rank. After this time, this server

@@ -1,6 +1,6 @@
 /** Keeps the physical clocks together: connects the core's timekeeper with the replica, the sockets and the clock. */
-import { hear, type Replica } from '../core/replica.ts'
-import { senderOf } from '../core/state.ts'
+import { hear, type Replica } from '../../core/replica.ts'
+import { senderOf } from '../../core/state.ts'
 import {
   clockStatus,
   countExchanged,
@@ -9,14 +9,14 @@ import {
   type TimekeepingEffect,
   type TimekeepingInput,
   viewOf,
-} from '../core/time/timekeeper.ts'
-import type { ClockStatus } from '../protocol/clock-status.ts'
-import { encode } from '../protocol/codec.ts'
-import { type TimekeepingEnvelope, timekeepingEnvelope } from '../protocol/timekeeping.ts'
-import { SERVERS_TOPIC } from '../protocol/topics.ts'
-import type { ServerContext } from './context.ts'
-import type { Peers } from './peers/peers.ts'
-import type { Publisher } from './peers/publisher.ts'
+} from '../../core/time/timekeeper.ts'
+import type { ClockStatus } from '../../protocol/clock-status.ts'
+import { encode } from '../../protocol/codec.ts'
+import { type TimekeepingEnvelope, timekeepingEnvelope } from '../../protocol/timekeeping.ts'
+import { SERVERS_TOPIC } from '../../protocol/topics.ts'
+import type { ServerContext } from '../context.ts'
+import type { Peers } from '../peers/peers.ts'
+import type { Publisher } from '../peers/publisher.ts'
 
 export type TimekeepingOptions = {
   replica: Replica

@@ -1,21 +1,17 @@
 /** Carries out the core's effects: disk, other servers, clients, subscribers, ref, log output. */
-import type { Replica } from '../core/replica.ts'
-import type { Effect, Input, Outcome } from '../core/types.ts'
-import { makeCopied } from '../core/views/copy.ts'
-import type { Store } from '../platform/store/store.ts'
-import { encode } from '../protocol/codec.ts'
-import { extend } from '../protocol/envelope.ts'
-import { refuse } from '../protocol/errors.ts'
-import { type ReplicaMessage, replicaEnvelope } from '../protocol/replica.ts'
-import { replicaTopic } from '../protocol/topics.ts'
-import { createChat } from './chat.ts'
-import { createLookups, type Lookups } from './clients/lookups.ts'
-import { answer, answerFound, hasRoom, type Token } from './clients/replies.ts'
-import type { ServerContext } from './context.ts'
-import type { Effects } from './engine.ts'
-import { complainOfDamage } from './peers/file-service.ts'
-import type { Peers } from './peers/peers.ts'
-import type { Publisher } from './peers/publisher.ts'
+import type { Replica } from '../../core/replica.ts'
+import type { Effect, Input } from '../../core/types.ts'
+import { makeCopied } from '../../core/views/copy.ts'
+import type { Store } from '../../platform/store/store.ts'
+import { encode } from '../../protocol/codec.ts'
+import { type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
+import { replicaTopic } from '../../protocol/topics.ts'
+import { createOutcomes } from '../clients/outcomes.ts'
+import type { ServerContext } from '../context.ts'
+import { complainOfDamage } from '../peers/file-service.ts'
+import type { Peers } from '../peers/peers.ts'
+import type { Publisher } from '../peers/publisher.ts'
+import type { Effects } from '../steps.ts'
 
 /** The number of bytes of public lines in one piece for a server that copies. */
 const COPY_BYTES = 512 * 1024
@@ -28,8 +24,6 @@ export type EffectsOptions = {
   peers: Peers
   publisher: Publisher
   post(input: Input): void
-  /** See `Effects`. */
-  handBack: Effects['handBack']
   /** Ends this server's process. */
   stop(why: string): void
   /** Sends a heartbeat to ref soon. */
@@ -38,13 +32,12 @@ export type EffectsOptions = {
   stepDone(): void
 }
 
-export function createEffects(context: ServerContext, options: EffectsOptions): Effects {
+export function createEffects(context: ServerContext, options: EffectsOptions): Effects<Input, Effect> {
   const { time, logger, complain } = context
   const { replica, store, peers, publisher, post } = options
   const topic = replicaTopic(replica.rank)
   const give = createGiver(context, options)
-  const chat = createChat(logger)
-  const lookups = createLookups((query, upTo) => store.query(query, upTo))
+  const outcomes = createOutcomes(context, publisher, (query, upTo) => store.query(query, upTo))
   const carryOut = (effect: Effect): Input | null => {
     switch (effect.type) {
       case 'broadcast': {
@@ -74,11 +67,10 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
         store.checkpoint(effect, () => post({ type: 'checkpointed', token: effect.token }))
         return null
       case 'reply':
-        reply(context, replica, lookups, effect.token as Token, effect.outcome)
+        outcomes.reply(effect, replica.position)
         return null
       case 'notify':
-        chat.tell(effect.event)
-        notify(publisher, effect)
+        outcomes.notify(effect)
         return null
       case 'report':
         options.report()
@@ -97,7 +89,6 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
   return {
     announce: createAnnouncer(context),
     carryOut,
-    handBack: options.handBack,
     stepDone() {
       publisher.flush()
       options.stepDone()
@@ -109,7 +100,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
  * Logs the messages of a step before any of its effects is carried out. Their clocks were set in the step, and
  * answering requests raises the clock further.
  */
-function createAnnouncer({ messages }: ServerContext): Effects['announce'] {
+function createAnnouncer({ messages }: ServerContext): Effects<Input, Effect>['announce'] {
   if (messages === null) return null
   return (effects) => {
     // The same message may be sent to several servers.
@@ -122,22 +113,6 @@ function createAnnouncer({ messages }: ServerContext): Effects['announce'] {
       messages.sent(`server>server ${message.type}`, message.instance, message.clock)
     }
   }
-}
-
-const BUSY = refuse('unavailable', 'too many history queries are waiting; try again')
-
-/** Answers a request. A query is looked up in the public files first. */
-function reply({ complain }: ServerContext, replica: Replica, lookups: Lookups, token: Token, outcome: Outcome): void {
-  if (!('query' in outcome)) return answer(token, outcome)
-  const { query, stale } = outcome
-  if (!hasRoom(token)) return answerFound(token, null, stale)
-  lookups.ask(query, replica.position).then(
-    (found) => (found === null ? answer(token, { refusal: BUSY }) : answerFound(token, found, stale || found.stale)),
-    (error: Error) => {
-      complainOfDamage(complain, error)
-      answer(token, { refusal: refuse('unavailable', 'this server cannot read the history; try again') })
-    },
-  )
 }
 
 /** Sends public lines to servers that copy them, a few pieces at a time. */
@@ -157,14 +132,4 @@ function createGiver({ messages, complain }: ServerContext, { replica, store, pe
       giving--
     }
   }
-}
-
-/** Publishes an event to its subscribers. If there are none, the publication is not made. */
-function notify(publisher: Publisher, { event, origin }: Extract<Effect, { type: 'notify' }>): void {
-  const { service, body, time, clock, seq, id } = event
-  const { publication } = service
-  if (publication === undefined) return
-  const topic = publication.topic(body)
-  if (!publisher.wanted(topic)) return
-  publisher.gather(topic, extend(publication.map(body), { timestamp: time, clock, origin, seq, id }))
 }

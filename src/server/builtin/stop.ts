@@ -3,14 +3,16 @@
  * and makes everything durable.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { isQuiet } from '../core/views/report.ts'
-import { lastCheckpoint } from '../core/writes/checkpoint.ts'
-import type { Logger } from '../platform/process/logger.ts'
-import type { Store } from '../platform/store/store.ts'
-import type { Workers } from './clients/intake.ts'
-import type { Engine } from './engine.ts'
-import type { PeerLink } from './ref/asking.ts'
-import type { Membership } from './ref/membership.ts'
+import type { Replica } from '../../core/replica.ts'
+import type { Input } from '../../core/types.ts'
+import { isQuiet } from '../../core/views/report.ts'
+import { lastCheckpoint } from '../../core/writes/checkpoint.ts'
+import type { Logger } from '../../platform/process/logger.ts'
+import type { Store } from '../../platform/store/store.ts'
+import type { Workers } from '../clients/intake.ts'
+import type { PeerLink } from '../ref/asking.ts'
+import type { Steps } from '../steps.ts'
+import type { Membership } from './membership.ts'
 
 /** The time limit for answering requests. The whole process has 5 s to stop. */
 const QUIET_LIMIT_MS = 3000
@@ -20,7 +22,8 @@ const LAST_ROUND_MS = 120
 const LEAVE_LIMIT_MS = 500
 
 export type Stopping = {
-  engine: Engine
+  replica: Replica
+  steps: Steps<Input>
   workers: Workers
   membership: Membership
   ref: PeerLink
@@ -29,10 +32,10 @@ export type Stopping = {
   logger: Logger
 }
 
-export async function stopServer({ engine, workers, membership, ref, store, name, logger }: Stopping): Promise<void> {
-  const { replica } = engine
+export async function stopServer(stopping: Stopping): Promise<void> {
+  const { replica, steps, workers, membership, ref, store, name, logger } = stopping
   workers.drain()
-  engine.post({ type: 'drain' })
+  steps.post({ type: 'drain' })
   const from = performance.now()
   const isDone = (): boolean => isQuiet(replica) && workers.unanswered === 0
   while (!isDone() && performance.now() - from < QUIET_LIMIT_MS) await sleep(LOOK_MS)
@@ -43,7 +46,7 @@ export async function stopServer({ engine, workers, membership, ref, store, name
   membership.stop()
   const { instance, position } = replica
   const left = await ref.ask('leave', { user: name, instance }, LEAVE_LIMIT_MS)
-  engine.stop()
+  steps.stop()
   await store.close(lastCheckpoint(replica))
   logger.info({ position, quiet, left: left !== null, ms: Math.round(performance.now() - from) }, 'stopped')
 }

@@ -1,0 +1,97 @@
+/** Starts the built-in engine, whose servers replicate among themselves. */
+import { createReplica, hear, step } from '../../core/replica.ts'
+import type { Effect, Input } from '../../core/types.ts'
+import { pauseOf } from '../../core/writes/acks.ts'
+import { createTicker } from '../../platform/process/ticker.ts'
+import { openStore } from '../../platform/store/open.ts'
+import { NO_CLUSTER } from '../../protocol/replica.ts'
+import type { ServerContext } from '../context.ts'
+import type { Engine, ServerParts } from '../engine.ts'
+import { createReadiness } from '../readiness.ts'
+import { createMark } from '../ref/rank.ts'
+import { createSteps } from '../steps.ts'
+import { createEffects } from './effects.ts'
+import { createMembership } from './membership.ts'
+import { conditionOf, statusOf } from './status.ts'
+import { stopServer } from './stop.ts'
+import { createTimekeeping } from './timekeeping.ts'
+
+/** The interval of ticks while the other servers' clocks are being read. */
+const ASKING_TICK_MS = 50
+
+export async function startBuiltinEngine(context: ServerContext, parts: ServerParts): Promise<Engine> {
+  const { name, instance, logger, messages, complain, clock, time } = context
+  const { config, app, rank, disk, endpoint, ref, peers, publisher, workers, fatal } = parts
+  const { directory } = disk
+
+  // Load the directory. If it is damaged, the other servers help to repair it.
+  const from = performance.now()
+  const { store, restored } = await openStore(disk)
+  const replica = createReplica(rank, instance, app, restored, { requestTimeoutMs: config.requestTimeoutMs })
+  parts.keepClockIn(replica)
+  const { position } = replica
+  logger.info({ rank, instance, position, ms: Math.round(performance.now() - from) }, `${directory} is loaded`)
+
+  // Create everything that surrounds the replica.
+  const post = (input: Input): void => steps.post(input)
+  const readiness = createReadiness(parts, conditionOf(replica))
+  const { refUrl } = config
+  const membership = createMembership(context, { replica, directory, refUrl, endpoint, ref, peers, post, stop: fatal })
+  const clocks = createTimekeeping(context, { replica, peers, publisher })
+  const ticker = createTicker(
+    () => (clocks.isAsking ? ASKING_TICK_MS : pauseOf(replica)),
+    () => {
+      post({ type: 'tick' })
+      clocks.tick()
+    },
+  )
+  const mark = createMark(directory, name)
+  const effects = createEffects(context, {
+    replica,
+    store,
+    peers,
+    publisher,
+    post,
+    report: () => membership.report(),
+    stop: fatal,
+    stepDone() {
+      mark(replica.cluster)
+      clocks.look()
+      readiness.look(replica.now)
+      ticker.look()
+    },
+  })
+  const steps = createSteps<Input, Effect>((now, inputs) => step(replica, now, inputs), app, time, effects)
+
+  if (parts.space.isFull) post({ type: 'disk', full: true })
+  post({ type: 'tick' })
+  membership.report()
+  logger.info({ rank, ...endpoint }, 'waiting for a view')
+  return {
+    status: () => statusOf(replica, name, clocks.status()),
+    readable: (log) => store.readable(log),
+    onRequests: steps.request,
+    onRef: membership.take,
+    onDisk: (full) => post({ type: 'disk', full }),
+    onExchange: clocks.exchanged,
+    onTimekeeping: clocks.take,
+    onMessage(message) {
+      // A server with an empty disk belongs to no cluster until ref has named one, but may already hear the others.
+      if (replica.cluster === NO_CLUSTER) return
+      if (message.cluster !== replica.cluster) {
+        const fields = { theirs: message.cluster, ours: replica.cluster, instance: message.instance }
+        return complain(
+          'discarded a message of another cluster: one of its servers uses an address of this cluster',
+          fields,
+        )
+      }
+      hear(replica, message)
+      messages?.received(`server>server ${message.type}`, message.instance, message.clock, clock.now)
+      post({ type: 'message', message })
+    },
+    async stop() {
+      await stopServer({ replica, steps, workers, membership, ref, store, name, logger })
+      ticker.stop()
+    },
+  }
+}

@@ -1,0 +1,48 @@
+/** What a replica says about itself, to tools and to the health server. */
+import { showDigest } from '../../core/hash.ts'
+import type { Replica } from '../../core/replica.ts'
+import type { ClockStatus } from '../../protocol/clock-status.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import type { Condition } from '../readiness.ts'
+
+export type ServerState = 'installed' | 'frozen' | 'learner'
+
+/**
+ * `installed`: in a view, and answering. `frozen`: a newer view is known but not installed yet. `learner`: in no view.
+ */
+export const stateOf = (replica: Replica): ServerState =>
+  replica.origin === null ? 'learner' : replica.active ? 'installed' : 'frozen'
+
+export function statusOf(replica: Replica, name: string, time: ClockStatus | null): Data {
+  const view = replica.known
+  let unordered = 0
+  for (const events of replica.origins.values()) unordered += events.held - events.ordered
+  return {
+    rank: replica.rank,
+    name,
+    origin: replica.origin,
+    instance: replica.instance,
+    state: stateOf(replica),
+    cluster: replica.cluster,
+    view: view === null ? null : { ...view, members: view.members.map((member) => member.rank) },
+    position: replica.position,
+    digest: showDigest(replica.digest),
+    unordered,
+    waiting: replica.requests.writes.size,
+    clock: replica.clock,
+    time,
+    memory: process.memoryUsage().rss,
+  }
+}
+
+export const conditionOf = (replica: Replica): Condition => ({
+  // True from the first installed view until the server is left out. During a view change, requests are still
+  // accepted, but nothing is ordered.
+  takesRequests: () => replica.own !== null && replica.origin !== null,
+  isActive: () => replica.active,
+  state: () => stateOf(replica),
+  detail() {
+    const { rank, origin, known, position, clock } = replica
+    return { rank, origin, state: stateOf(replica), view: known?.number ?? null, position, clock }
+  },
+})
