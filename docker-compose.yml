@@ -111,6 +111,7 @@ services:
     volumes: [*plugins]
     environment:
       <<: *environment
+      HEALTH_ADDRESSES: ref:9100,broker:9100,proxy:9100,console:9100,server:9100,client_auto:9100
       HTTP_CORS_ORIGIN: ${HTTP_CORS_ORIGIN:-}
     depends_on: [broker, proxy]
     ports: ['127.0.0.1:${HTTP_HOST_PORT:-8080}:8080']

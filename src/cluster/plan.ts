@@ -51,7 +51,7 @@ export function planCluster(config: Config, env: Environment): ProcessPlan[] {
     const name = `server-${index + 1}`
     return plan(name, 'server', FIRST_SERVER + index, { SERVER_NAME: name, PEER_PORT: '0', PEER_PUB_PORT: '0' })
   }
-  return [
+  const plans = [
     plan('ref', 'ref', 0),
     plan('broker', 'broker', 1),
     plan('proxy', 'proxy', 2),
@@ -59,6 +59,9 @@ export function planCluster(config: Config, env: Environment): ProcessPlan[] {
     ...Array.from({ length: config.replicas }, (_, index) => server(index)),
     ...Array.from({ length: config.bots }, (_, index) => plan(`bot-${index + 1}`, 'client', firstBot + index)),
   ]
+  const addresses = plans.map(({ healthPort }) => `${reachable(config.bindHost)}:${healthPort}`)
+  for (const { role, env } of plans) if (role === 'console') env.HEALTH_ADDRESSES = addresses.join(',')
+  return plans
 }
 
 /** Every port that the cluster will bind, and its owner. The servers' own ports are missing: they use any free ones. */

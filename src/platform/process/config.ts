@@ -27,6 +27,8 @@ export type Config = {
   peerPort: number
   peerPubPort: number
   healthPort: number
+  /** The health ports of all processes, as `host:port`. The console watches them. */
+  healthAddresses: string[]
   httpPort: number
   /** The only foreign origin whose pages may use the HTTP gateway. */
   httpCorsOrigin: string | null
@@ -127,6 +129,15 @@ const urls = variable((text) => {
   return all
 }, undefined)
 
+const addresses = variable((text) => {
+  const all = text.split(',').map((one) => one.trim())
+  demand(
+    all.every((one) => URL_FORM.test(`tcp://${one}`)),
+    'host:port, or several separated by commas',
+  )
+  return all
+}, [])
+
 // The form that browsers send: lower case, no path.
 const ORIGIN_FORM = /^https?:\/\/[a-z0-9.-]+(:\d{1,5})?$/
 const ROUTES_FORM = /^[^=,\s]{1,64}=\d{1,5}(,[^=,\s]{1,64}=\d{1,5})*$/
@@ -160,6 +171,7 @@ const VARIABLES = {
   PEER_PORT: portOrAny(PORTS.peer),
   PEER_PUB_PORT: portOrAny(PORTS.peerPub),
   HEALTH_PORT: portOrAny(PORTS.health),
+  HEALTH_ADDRESSES: addresses,
   HTTP_PORT: port(PORTS.http),
   HTTP_CORS_ORIGIN: text(ORIGIN_FORM, 'one origin, as http://host or https://host:port'),
   BROKER_URL: urls,
@@ -208,6 +220,7 @@ function assemble(given: Given): Config {
     peerPort: at('PEER_PORT'),
     peerPubPort: at('PEER_PUB_PORT'),
     healthPort: at('HEALTH_PORT'),
+    healthAddresses: given.HEALTH_ADDRESSES,
     httpPort: at('HTTP_PORT'),
     httpCorsOrigin: given.HTTP_CORS_ORIGIN ?? null,
     brokerUrls: given.BROKER_URL ?? [local(brokerPort)],

@@ -1,9 +1,10 @@
 /**
  * The health check `GET /healthz`: 200 if requests would succeed now, 503 if not. The body describes the process and
  * its state. It also shows the process's Lamport clock, like a log line does: the check is not a message of the system,
- * so it does not advance the clock.
+ * so it does not advance the clock. The same port serves `GET /trace` (trace.ts).
  */
-import { createServer, type Server } from 'node:http'
+import { createServer, type Server, type ServerResponse } from 'node:http'
+import { trace } from './trace.ts'
 
 export type Health = { set(ready: boolean, detail?: Record<string, unknown>): void }
 
@@ -27,18 +28,15 @@ export async function startHealth(
 ): Promise<HealthServer> {
   let ready = false
   let detail: Record<string, unknown> = {}
+  const routes = new Map<string, (response: ServerResponse) => void>([
+    ['/healthz', (response) => sendJson(response, ready ? 200 : 503, { role, ready, ...detail, clock: clock() })],
+    ['/trace', sendTrace],
+  ])
   const server = createServer((request, response) => {
-    const path = request.url?.split('?')[0]
-    const known = path === '/healthz' && (request.method === 'GET' || request.method === 'HEAD')
-    const answer = known ? { role, ready, ...detail, clock: clock() } : { error: 'only GET /healthz exists here' }
-    const body = Buffer.from(`${JSON.stringify(answer)}\n`)
-    response.writeHead(known ? (ready ? 200 : 503) : 404, {
-      'content-type': 'application/json; charset=utf-8',
-      'content-length': body.length,
-      'cache-control': 'no-store',
-      'x-content-type-options': 'nosniff',
-    })
-    response.end(body)
+    response.setHeader('cache-control', 'no-store').setHeader('x-content-type-options', 'nosniff')
+    const route = routes.get(request.url?.split('?')[0] ?? '')
+    if (route !== undefined && (request.method === 'GET' || request.method === 'HEAD')) route(response)
+    else sendJson(response, 404, { error: `this port answers only GET ${[...routes.keys()].join(', ')}` })
   })
   limit(server)
   await new Promise<void>((resolve, reject) => {
@@ -58,6 +56,18 @@ export async function startHealth(
         server.closeAllConnections()
       }),
   }
+}
+
+function sendJson(response: ServerResponse, status: number, answer: unknown): void {
+  const body = Buffer.from(`${JSON.stringify(answer)}\n`)
+  response.writeHead(status, { 'content-type': 'application/json; charset=utf-8', 'content-length': body.length })
+  response.end(body)
+}
+
+function sendTrace(response: ServerResponse): void {
+  response.writeHead(200, { 'content-type': 'application/x-ndjson' })
+  if (response.req.method === 'HEAD') response.end()
+  else trace.addReader(response)
 }
 
 // A health check is one small request, so connections that stay open longer are closed.

@@ -1,15 +1,14 @@
 /**
- * Writes a debug record for every message that a process sends or receives, with its Lamport clock. `compasso lamport`
- * checks the clock rule with these records. If debug records are disabled, there is no message log and no cost.
+ * Notes every message that a process sends or receives, with its Lamport clock: in the trace while somebody reads it,
+ * and in the log output at debug level. `compasso lamport` checks the clock rule with the debug records.
  *
  * Both ends give a message the same name: a digest of its body, or a name chosen by its sender. In a `sent` record,
  * `clock` is the clock that the message carries. In a `received` record, that is `carried`, and `clock` is the
  * receiver's clock afterwards.
  */
 import { createHash } from 'node:crypto'
-
-/** The sender and the receiver, and the kind of message where that matters. */
-export type MessageLink = `${string}>${string}`
+import type { MessageLink } from '../../protocol/trace.ts'
+import { trace } from './trace.ts'
 
 /** The part of a logger that is used here. A logger without levels gets no records. */
 type DebugLog = {
@@ -17,24 +16,60 @@ type DebugLog = {
   debug?(fields: Record<string, unknown>, text: string): void
 }
 
+type Message = Uint8Array | string
+
 export type MessageLog = {
+  /** Whether messages are noted anywhere at present. */
+  readonly isOn: boolean
   /** Call this right after the clock was raised for the message, before anything else raises it. */
-  sent(link: MessageLink, message: Uint8Array | string, clock: number): void
+  sent(link: MessageLink, message: Message, clock: number): void
   /** Call this right after the clock was merged. */
-  received(link: MessageLink, message: Uint8Array | string, carried: number, clock: number): void
+  received(link: MessageLink, message: Message, carried: number, clock: number): void
 }
 
-/** @returns null if there is no logger, or if it writes no debug records */
+/** @returns null if there is no logger */
 export function createMessageLog(log: DebugLog | undefined): MessageLog | null {
-  if (log?.isLevelEnabled?.('debug') !== true) return null
+  if (log === undefined) return null
+  const isDebug = log.isLevelEnabled?.('debug') === true
   return {
-    sent: (link, message, clock) => log.debug?.({ link, message: nameOf(message), clock }, 'sent'),
-    received: (link, message, carried, clock) =>
-      log.debug?.({ link, message: nameOf(message), carried, clock }, 'received'),
+    get isOn() {
+      return isDebug || trace.isRead
+    },
+    sent(link, message, clock) {
+      if (isDebug) log.debug?.({ link, message: digestOf(message), clock }, 'sent')
+      if (trace.isRead) traceSent(link, message, clock)
+    },
+    received(link, message, carried, clock) {
+      if (isDebug) log.debug?.({ link, message: digestOf(message), carried, clock }, 'received')
+      if (trace.isRead) traceReceived(link, message, carried, clock)
+    },
   }
 }
 
-const NAME_LENGTH = 16
+function traceSent(link: MessageLink, message: Message, clock: number): void {
+  trace.record(clock, () => ({ kind: 'sent', link, message: shortNameOf(message) }))
+}
 
-const nameOf = (message: Uint8Array | string): string =>
-  typeof message === 'string' ? message : createHash('sha1').update(message).digest('hex').slice(0, NAME_LENGTH)
+function traceReceived(link: MessageLink, message: Message, carried: number, clock: number): void {
+  trace.record(clock, () => ({ kind: 'received', link, message: shortNameOf(message), carried }))
+}
+
+const DIGEST_LENGTH = 16
+
+const digestOf = (message: Message): string =>
+  typeof message === 'string' ? message : createHash('sha1').update(message).digest('hex').slice(0, DIGEST_LENGTH)
+
+const SHORT_LENGTH = 6
+const END_BYTES = 64
+/** Brokers and proxies replace the clock in the last bytes of a body (protocol/carried.ts). */
+const CLOCK_BYTES = 8
+
+/** A name that is cheap for bodies of any size: the FNV-1a hash of both ends, where the ids and times are. */
+function shortNameOf(message: Message): string {
+  if (typeof message === 'string') return message.slice(-SHORT_LENGTH)
+  const end = message.length - CLOCK_BYTES
+  let hash = message.length
+  for (let at = 0; at < end; at = at === END_BYTES ? Math.max(at + 1, end - END_BYTES) : at + 1)
+    hash = Math.imul(hash ^ message[at]!, 0x01000193)
+  return (hash >>> 8).toString(36)
+}

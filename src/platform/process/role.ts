@@ -15,7 +15,6 @@ import { StartError } from './start-error.ts'
 export type RoleContext = {
   config: Config
   logger: Logger
-  /** Null if debug records are disabled. */
   messages: MessageLog | null
   /** Registers a function to run before the process ends. The function registered last runs first. */
   onStop(stopper: () => Promise<void> | void): void

@@ -1,0 +1,112 @@
+/**
+ * Finds the processes of the cluster. `HEALTH_ADDRESSES` names their health ports. A host name stands for all its
+ * addresses, so a service of Docker Compose can be scaled. Each process says under `/healthz` what it is.
+ */
+import { lookup } from 'node:dns/promises'
+import { get, type IncomingMessage } from 'node:http'
+import { json } from 'node:stream/consumers'
+import { z } from 'zod'
+import type { LiveProcess } from '../../protocol/live.ts'
+import { isDoneWithin } from '../done-within.ts'
+
+/** `url` is the process's health port, as `http://host:port`. */
+export type Process = LiveProcess & { url: string }
+
+export type Processes = {
+  /** Asks all processes. A process that no longer answers stays in the list, with its last name. Never rejects. */
+  list(): Promise<Process[]>
+}
+
+/** How long `list` waits for a process. An answer that comes later counts for the next list. */
+const PATIENCE_MS = 700
+const LIMIT_MS = 5000
+
+const HEALTH = z.object({
+  role: z.string(),
+  ready: z.boolean(),
+  clock: z.number(),
+  rank: z.number().optional(),
+  name: z.string().optional(),
+})
+
+/** @param addresses `host:port` of each health port */
+export function findProcesses(addresses: readonly string[]): Processes {
+  /** The processes behind each address, by URL. */
+  const found = new Map(addresses.map((address) => [address, new Map<string, Process>()]))
+  const pending = new Map<string, Promise<void>>()
+
+  /** Starts a task unless it is still running from an earlier list. Only the caller that started it waits for it. */
+  const attempt = async (key: string, task: () => Promise<void>): Promise<boolean> => {
+    if (pending.has(key)) return false
+    const running = task().finally(() => pending.delete(key))
+    pending.set(key, running)
+    return isDoneWithin(running, PATIENCE_MS)
+  }
+  const resolved = new Map<string, string[]>()
+  const visit = async (address: string, known: Map<string, Process>): Promise<void> => {
+    await attempt(address, async () => void resolved.set(address, await urlsOf(address)))
+    const urls = resolved.get(address) ?? []
+    const mark = (url: string, state: Process['state']): void => {
+      const before = known.get(url)
+      if (before !== undefined) known.set(url, { ...before, state })
+    }
+    for (const url of known.keys()) if (!urls.includes(url)) mark(url, 'down')
+    const check = async (url: string): Promise<void> => {
+      try {
+        const process = await identify(url)
+        // A container may come back with another address. A bot comes back with another name, too.
+        for (const old of known.values())
+          if (old.state === 'down' && (old.name === process.name || old.role === 'client')) known.delete(old.url)
+        known.set(url, process)
+      } catch (error) {
+        mark(url, (error as Error).name === 'AbortError' ? 'silent' : 'down')
+      }
+    }
+    await Promise.all(urls.map(async (url) => (await attempt(url, () => check(url))) || mark(url, 'silent')))
+  }
+
+  let round: Promise<unknown> | null = null
+  return {
+    async list() {
+      round ??= Promise.all([...found].map(([address, known]) => visit(address, known))).finally(() => {
+        round = null
+      })
+      await round
+      return withUniqueNames([...found.values()].flatMap((known) => [...known.values()]))
+    },
+  }
+}
+
+async function urlsOf(address: string): Promise<string[]> {
+  const [host, port] = address.split(':')
+  const all = await lookup(host!, { all: true, family: 4 }).catch(() => [])
+  return all.map(({ address }) => `http://${address}:${port}`).sort()
+}
+
+/** @throws if nothing answers there, or a server that has no rank yet */
+async function identify(url: string): Promise<Process> {
+  const response = await httpGet(`${url}/healthz`, AbortSignal.timeout(LIMIT_MS))
+  const { role, ready, clock, rank, name } = HEALTH.parse(await json(response))
+  if (role === 'server' && rank === undefined) throw new Error('the server has no rank yet')
+  return {
+    name: role === 'server' ? `server-${rank}` : (name ?? role),
+    role,
+    state: ready ? 'ready' : 'waiting',
+    clock,
+    url,
+  }
+}
+
+/** A second broker becomes `broker-2`. */
+function withUniqueNames(processes: readonly Process[]): Process[] {
+  const counts = new Map<string, number>()
+  return processes.map((process) => {
+    const count = (counts.get(process.name) ?? 0) + 1
+    counts.set(process.name, count)
+    return count === 1 ? process : { ...process, name: `${process.name}-${count}` }
+  })
+}
+
+/** Resolves when the headers of the response have arrived. */
+export const httpGet = (url: string, signal: AbortSignal): Promise<IncomingMessage> =>
+  new Promise((resolve, reject) => void get(url, { signal }, resolve).on('error', reject))

@@ -1,0 +1,102 @@
+/**
+ * Records this process's trace (protocol/trace.ts) while somebody reads it. Without a reader, tracing costs one
+ * comparison for each message.
+ *
+ * The allowance of records is renewed at each full second of the machine's time. So under load all processes record the
+ * beginning of the same second, and the messages of that moment can be followed from end to end.
+ */
+import type { Writable } from 'node:stream'
+import { type Happening, MOST_RECORDS_PER_SECOND, type TraceBatch, type TraceRecord } from '../../protocol/trace.ts'
+
+const FLUSH_MS = 200
+/** A reader that has this many bytes waiting is disconnected. */
+const MOST_UNREAD = 2 << 20
+/** The most request ids in one record. */
+const MOST_IDS = 4
+/** If the machine's time departs from the monotonic clock by this much, it was set, or the machine has slept. */
+const JUMP_MS = 500
+
+export class Trace {
+  /** Whether anybody reads the trace. */
+  isRead = false
+  /** Reads the process's own clock at a monotonic time. Servers set it, because their clocks can be wrong on purpose. */
+  ownClock: ((monotonic: number) => number) | null = null
+  readonly #readers = new Set<Writable>()
+  readonly #monotonic: () => number
+  #origin = performance.timeOrigin
+  #timer: NodeJS.Timeout | undefined
+  #records: TraceRecord[] = []
+  #counted: Extract<TraceRecord, { kind: 'counted' }> | null = null
+  #second = 0
+  #allowance = 0
+
+  constructor(monotonic: () => number = () => performance.now()) {
+    this.#monotonic = monotonic
+  }
+
+  /** Writes batches to a stream, one per line, until the stream closes. */
+  addReader(reader: Writable): void {
+    if (!this.isRead) this.#timer = setInterval(() => this.flush(), FLUSH_MS).unref()
+    this.isRead = true
+    this.#readers.add(reader)
+    reader.once('close', () => {
+      this.#readers.delete(reader)
+      if (this.#readers.size > 0) return
+      this.isRead = false
+      clearInterval(this.#timer)
+      this.flush()
+    })
+    this.flush()
+  }
+
+  /**
+   * Adds a record, or counts it if this second's allowance is used up. On hot paths, check `isRead` first.
+   * @param describe called only if the record is kept
+   */
+  record(clock: number, describe: () => Happening): void {
+    if (!this.isRead) return
+    const at = Math.round((this.#origin + this.#monotonic()) * 100) / 100
+    const second = Math.floor(at / 1000)
+    if (second !== this.#second) {
+      this.#second = second
+      this.#allowance = MOST_RECORDS_PER_SECOND
+      this.#counted = null
+    }
+    if (this.#allowance-- > 0) {
+      this.#records.push(Object.assign(describe(), { at, clock }))
+      return
+    }
+    if (this.#counted === null) {
+      this.#counted = { kind: 'counted', count: 0, until: at, at, clock }
+      this.#records.push(this.#counted)
+    }
+    this.#counted.count++
+    this.#counted.until = at
+  }
+
+  /** Says which requests the message that was just recorded is about. */
+  tag(requests: readonly { id?: unknown }[]): void {
+    if (!this.isRead || requests.length === 0) return
+    const last = this.#records.at(-1)
+    if (last !== undefined && 'link' in last) last.ids = requests.slice(0, MOST_IDS).map(({ id }) => String(id))
+  }
+
+  /** Writes the records since the last batch to all readers. */
+  flush(): void {
+    const now = this.#monotonic()
+    if (Math.abs(Date.now() - this.#origin - now) > JUMP_MS) this.#origin = Date.now() - now
+    const skewMs = this.ownClock === null ? 0 : Math.round(this.ownClock(now) - this.#origin - now)
+    // A server sets its clock from a time in whole milliseconds, so a difference of one means nothing.
+    const batch: TraceBatch = { records: this.#records, skewMs: Math.abs(skewMs) <= 1 ? 0 : skewMs }
+    this.#records = []
+    this.#counted = null
+    const line = `${JSON.stringify(batch)}\n`
+    for (const reader of this.#readers) {
+      if (reader.writableLength > MOST_UNREAD) reader.destroy()
+      else reader.write(line)
+    }
+  }
+}
+
+/** The trace of this process. */
+export const trace = new Trace()
