@@ -6,11 +6,12 @@
  * half a megabyte, and there may be hundreds of slow readers. So only a few pages are in memory at a time (see turns.ts), each
  * for at most a second. If the reader has not read a whole page by then, the rest is requested again later.
  */
+
+import { isDoneWithin } from '../client/done-within.ts'
 import type { Page } from '../client/pages.ts'
 import { pause } from '../client/waiting.ts'
-import { isDoneWithin } from './done-within.ts'
+import type { Turns } from '../rpc/turns.ts'
 import { type Feed, itemOf } from './feeds.ts'
-import type { Turns } from './turns.ts'
 
 /** The source of the events. */
 export type Source = {

@@ -5,8 +5,8 @@
  */
 import type { Data, Subscription } from '../client/client.ts'
 import { pause } from '../client/waiting.ts'
+import { toJson } from '../rpc/to-json.ts'
 import { createKept, type Item } from './kept.ts'
-import { toJson } from './to-json.ts'
 
 /** Subscribes to everything after a position. */
 export type Open = (from: number) => Subscription

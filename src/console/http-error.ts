@@ -1,4 +1,4 @@
-import { toJson } from './to-json.ts'
+import { toJson } from '../rpc/to-json.ts'
 
 /** An error that is answered with an HTTP status and `{"error": message}`, because the request did not become a call. */
 export class HttpError extends Error {

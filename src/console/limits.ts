@@ -16,9 +16,8 @@ export const HTTP_LIMITS = {
   batchReplies: 4 << 20,
   /** Pages of history in memory, of up to half a megabyte each, for event streams that are behind. */
   streamPages: 16,
-  /** The same for calls with large replies, of all requests and of one request. */
+  /** The same for calls with large replies. */
   callPages: 8,
-  callPagesOfRequest: 2,
   /** Results of up to this many characters are always sent, even if `replies` is used up. */
   smallReply: 4096,
   /** The longest idempotency key. In a batch, up to four characters are added (`.999`), and an id may have 64. */

@@ -1,19 +1,19 @@
 /** The process of the HTTP gateway. */
 import { connect } from '../client/client.ts'
+import { isDoneWithin } from '../client/done-within.ts'
+import { watchCluster } from '../client/readiness.ts'
 import { everySecond } from '../platform/process/every-second.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import { runRole } from '../platform/process/role.ts'
 import { version } from '../platform/process/version.ts'
+import { createInvoke } from '../rpc/calls.ts'
+import { createMethods } from '../rpc/methods.ts'
+import { openRpcOf } from '../rpc/openrpc.ts'
+import { createTurns } from '../rpc/turns.ts'
 import { createApplication, NO_HOST } from '../server/services/index.ts'
-import { createInvoke } from './calls.ts'
-import { isDoneWithin } from './done-within.ts'
 import { createGateway, type Gateway } from './gateway.ts'
 import { HTTP_LIMITS } from './limits.ts'
-import { createMethods } from './methods.ts'
-import { openRpcOf } from './openrpc.ts'
-import { watchCluster } from './readiness.ts'
-import { createTurns } from './turns.ts'
 
 /** When the process stops, calls in flight get GRACE_MS, and their answers LEAVE_MS. The launcher waits for 1.5 s in total. */
 const GRACE_MS = 1000

@@ -4,10 +4,10 @@ import { CallError } from '../client/client.ts'
 import { type ErrorCode, isRetriable } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { checkId } from '../protocol/names.ts'
+import { refusal } from '../rpc/calls.ts'
+import { answer, type Invoke, type RpcError, readMessage } from '../rpc/json-rpc.ts'
 import { type Budget, createBudget } from './budget.ts'
-import { refusal } from './calls.ts'
 import { HttpError } from './http-error.ts'
-import { answer, type Invoke, type RpcError, readMessage } from './json-rpc.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
 export type RpcRouteOptions = {

@@ -18,9 +18,10 @@ const MAY: Readonly<Record<string, { folders: readonly string[]; packages: 'any'
   'src/ref': { folders: ['src/platform', 'src/core', 'src/protocol'], packages: 'any' },
   'src/server': { folders: ['src/platform', 'src/core', 'src/protocol', 'src/server/services'], packages: 'any' },
   'src/client': { folders: ['src/platform', 'src/core', 'src/protocol'], packages: 'any' },
+  'src/rpc': { folders: ['src/protocol', 'src/client'], packages: ['zod'] },
   // The services are pure: what they take and answer, and their schemas.
   'src/console': {
-    folders: ['src/platform', 'src/core', 'src/protocol', 'src/client', 'src/server/services'],
+    folders: ['src/platform', 'src/core', 'src/protocol', 'src/client', 'src/rpc', 'src/server/services'],
     packages: 'any',
   },
   'src/cluster': { folders: ['src/platform', 'src/core', 'src/protocol', 'src/client'], packages: 'any' },

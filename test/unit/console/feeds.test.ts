@@ -8,7 +8,7 @@ import type { Page } from '../../../src/client/pages.ts'
 import { onAbort } from '../../../src/client/waiting.ts'
 import { type Sink, streamEvents } from '../../../src/console/event-stream.ts'
 import { createFeed, type Feed, itemOf, type Open } from '../../../src/console/feeds.ts'
-import { createTurns, type Turns } from '../../../src/console/turns.ts'
+import { createTurns, type Turns } from '../../../src/rpc/turns.ts'
 
 const PAGE_ITEMS = 3
 

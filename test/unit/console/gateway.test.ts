@@ -4,11 +4,11 @@ import { connect, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { connect as connectClient } from '../../../src/client/client.ts'
 import { createGateway, type Gateway } from '../../../src/console/gateway.ts'
-import type { Invoke } from '../../../src/console/json-rpc.ts'
 import { HTTP_LIMITS } from '../../../src/console/limits.ts'
 import { createLogger } from '../../../src/platform/process/logger.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
-import { EXAMPLES, exampleMethods } from './json-rpc-examples.ts'
+import type { Invoke } from '../../../src/rpc/json-rpc.ts'
+import { EXAMPLES, exampleMethods } from '../rpc/json-rpc-examples.ts'
 
 const ORIGIN = 'https://app.example.org'
 const logged: string[] = []

@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
-import { createMethods } from '../../../src/console/methods.ts'
 import { WINDOW_POSITIONS } from '../../../src/core/writes/window.ts'
 import { isMap } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
+import { createMethods } from '../../../src/rpc/methods.ts'
 import { createApplication, RULES } from '../../../src/server/services/index.ts'
 
 const app = createApplication()

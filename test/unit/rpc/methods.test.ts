@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { createMethods, dataOf } from '../../../src/console/methods.ts'
-import { openRpcOf } from '../../../src/console/openrpc.ts'
+import { createMethods, dataOf } from '../../../src/rpc/methods.ts'
+import { openRpcOf } from '../../../src/rpc/openrpc.ts'
 import { createApplication } from '../../../src/server/services/index.ts'
 
 const methods = createMethods(

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { CallError, type CallOptions, type Client, type Data } from '../../../src/client/client.ts'
-import { createInvoke } from '../../../src/console/calls.ts'
-import { createMethods } from '../../../src/console/methods.ts'
-import { createTurns } from '../../../src/console/turns.ts'
+import { createInvoke } from '../../../src/rpc/calls.ts'
+import { createMethods } from '../../../src/rpc/methods.ts'
+import { createTurns } from '../../../src/rpc/turns.ts'
 import { createApplication } from '../../../src/server/services/index.ts'
 
 const methods = createMethods(createApplication().services)

@@ -4,7 +4,7 @@ import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import fc from 'fast-check'
-import { createTurns, type Turns } from '../../../src/console/turns.ts'
+import { createTurns, type Turns } from '../../../src/rpc/turns.ts'
 
 /** Work that ends when it is told to. `result`: what became of it, also of what failed. */
 function createWork(turns: Turns, name: number, begun: number[]) {

@@ -4,7 +4,6 @@ import { type ErrorCode, isRetriable, readCode } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { RPC_ERROR_OF, RPC_ERRORS, RPC_OTHER } from '../protocol/rpc-errors.ts'
 import type { Invocation, Invoke, RpcError } from './json-rpc.ts'
-import { HTTP_LIMITS } from './limits.ts'
 import { dataOf, type Methods } from './methods.ts'
 import { createTurns, type Turns } from './turns.ts'
 
@@ -26,11 +25,13 @@ type NoRoom = () => CallError | null
 const DEADLINE_MS = 15_000
 /** How much of that time the call may spend waiting for its turn. */
 const PATIENCE_MS = 10_000
+/** How many calls with large replies of one request run at the same time. */
+const TURNS_OF_REQUEST = 2
 const TOO_MANY = new CallError('unavailable', 'too many calls with large replies are waiting, try again', true)
 
 /**
- * Creates a function that calls services for one HTTP request.
- * @param key the idempotency key of the HTTP request, or null. In a batch, the calls get the keys key.0, key.1, …
+ * Creates a function that calls services for one request.
+ * @param key the idempotency key of the request, or null. In a batch, the calls get the keys key.0, key.1, …
  * @param noRoom returns an error if there is no room for another large result, otherwise null
  */
 export function createInvoke(options: CallsOptions, key: string | null, noRoom: NoRoom): Invoke {
@@ -53,13 +54,13 @@ export function createInvoke(options: CallsOptions, key: string | null, noRoom: 
 }
 
 /**
- * Like `client.call`, but each call waits for its turn, and fails if there is no room for its result. Each HTTP request
+ * Like `client.call`, but each call waits for its turn, and fails if there is no room for its result. Each request
  * has few turns at a time, so that a batch of hundreds of calls neither blocks all others nor reads results that it has
  * no room for.
  */
 function createLargeCall({ client, turns }: CallsOptions, noRoom: NoRoom) {
   const begunAt = performance.now()
-  const own = createTurns(HTTP_LIMITS.callPagesOfRequest)
+  const own = createTurns(TURNS_OF_REQUEST)
   let patience: AbortSignal | null = null
   const throwIfFull = (): void => {
     const full = noRoom()
@@ -98,7 +99,7 @@ function errorOf(error: unknown, { method }: Invocation): RpcError {
   return { ...kind, data: { code, description, retriable, service: method } }
 }
 
-/** An error of the gateway itself, in the same form as errors of the cluster. */
+/** An error that arises in this process, in the same form as errors of the cluster. */
 export const refusal = (code: ErrorCode, description: string): RpcError => ({
   ...RPC_ERROR_OF[code],
   data: { code, description, retriable: isRetriable(code) },
