@@ -4,12 +4,19 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Logger } from '../platform/process/logger.ts'
 import type { Readiness } from '../platform/process/role.ts'
+import type { LabNotice, LabRequest, ServerFaults } from '../protocol/faults.ts'
 import { type Output, parseRecord, readLines } from './output.ts'
 import type { ProcessPlan } from './plan.ts'
 
 export type Child = {
   readonly plan: ProcessPlan
   start(): void
+  /** Undefined while the process is not running. Then `signal` and `send` do nothing. */
+  pid(): number | undefined
+  signal(signal: NodeJS.Signals): void
+  send(message: LabNotice | ServerFaults): void
+  /** With true, kills the process and does not restart it. With false, starts it again. */
+  keepDead(isDead: boolean): void
   /**
    * Asks the process to end, and kills it if it has not ended in time.
    * @returns whether it ended by itself
@@ -20,6 +27,9 @@ export type Child = {
 export type ChildEvents = {
   /** Called when the process reports that it is ready, or no longer ready. */
   onReadiness(name: string, readiness: Readiness): void
+  onStart(name: string): void
+  onEnd(name: string): void
+  onLabRequest(name: string, request: LabRequest): void
   output: Output
   logger: Logger
   /** Called if the process could not start. @param reason one line that says why @returns whether to try again */
@@ -43,6 +53,7 @@ export function createChild(plan: ProcessPlan, events: ChildEvents): Child {
   let current: ChildProcess | null = null
   let timer: NodeJS.Timeout | null = null
   let stopping = false
+  let isKeptDead = false
   let delayMs = FIRST_DELAY_MS
 
   const start = (): void => {
@@ -51,13 +62,18 @@ export function createChild(plan: ProcessPlan, events: ChildEvents): Child {
     const child = launch(plan)
     current = child
     events.logger.info({ child: plan.name, child_pid: child.pid }, 'started')
-    child.on('message', (readiness: Readiness) => events.onReadiness(plan.name, readiness))
+    child.on('message', (message: Readiness | LabRequest) => {
+      if ('lab' in message) events.onLabRequest(plan.name, message)
+      else events.onReadiness(plan.name, message)
+    })
+    events.onStart(plan.name)
     const startFailure = follow(plan.name, child, events.output)
     // 'close' instead of 'exit', because then all output of the process has been read.
     child.once('close', (code, signal) => {
       current = null
       events.onReadiness(plan.name, { ready: false, clock: 0 })
-      if (stopping) return
+      events.onEnd(plan.name)
+      if (stopping || isKeptDead) return
       const reason = startFailure()
       if (code === 1 && reason !== null && !events.onStartFailure(plan.name, reason)) return
       if (Date.now() - startedAt > SETTLED_MS) delayMs = FIRST_DELAY_MS
@@ -72,7 +88,23 @@ export function createChild(plan: ProcessPlan, events: ChildEvents): Child {
     if (timer !== null) clearTimeout(timer)
     return current === null ? true : end(plan.name, current, limitMs, events.logger)
   }
-  return { plan, start, stop }
+  const keepDead = (isDead: boolean): void => {
+    isKeptDead = isDead
+    delayMs = FIRST_DELAY_MS
+    if (timer !== null) clearTimeout(timer)
+    if (isDead) current?.kill('SIGKILL')
+    else if (current === null && !stopping) start()
+  }
+  return {
+    plan,
+    start,
+    stop,
+    keepDead,
+    pid: () => current?.pid,
+    signal: (signal) => current?.kill(signal),
+    // The callback ignores errors: the process may have died a moment ago.
+    send: (message) => current?.send(message, () => {}),
+  }
 }
 
 /**

@@ -10,7 +10,8 @@ import { warnIfOpen } from '../platform/process/open-ports.ts'
 import type { Readiness } from '../platform/process/role.ts'
 import { addresses, banner } from './banner.ts'
 import { prepare } from './checks.ts'
-import { type Child, createChild } from './child.ts'
+import { type Child, type ChildEvents, createChild } from './child.ts'
+import { createFaults } from './faults.ts'
 import { createOutput } from './output.ts'
 import { type ProcessPlan, planCluster, portsOf, STOP_ORDER } from './plan.ts'
 import { awaitReadiness } from './readiness.ts'
@@ -64,7 +65,21 @@ export async function runCluster(config: Config, env: Environment): Promise<stri
     clock.merge(readiness.clock)
     becomes(name, readiness.ready)
   }
-  running.children = plans.map((plan) => createChild(plan, { output, logger, onReadiness, onStartFailure }))
+  const faults = createFaults((name) => running.children.find(({ plan }) => plan.name === name), logger)
+  const events: ChildEvents = {
+    output,
+    logger,
+    onReadiness,
+    onStartFailure,
+    onStart: faults.started,
+    onEnd(name) {
+      if (name === 'console') faults.heal()
+    },
+    onLabRequest(name, request) {
+      if (config.lab && name === 'console' && !running.stopping.signal.aborted) faults.take(request)
+    },
+  }
+  running.children = plans.map((plan) => createChild(plan, events))
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => running.stopping.abort())
   // `npm start | head`: nobody reads the output any more.
   process.stdout.on('error', () => running.stopping.abort())
@@ -74,6 +89,7 @@ export async function runCluster(config: Config, env: Environment): Promise<stri
   logger.info({ servers: config.replicas, bots: config.bots }, 'starting')
   for (const child of running.children) child.start()
   await aborted(running.stopping.signal)
+  faults.heal()
   return bringDown(running, lock)
 }
 

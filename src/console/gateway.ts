@@ -22,6 +22,7 @@ export type GatewayOptions = {
   /** The answer to `/healthz`. `ready`: whether the cluster answers requests. */
   health(): { ready: boolean } & Record<string, unknown>
   invokeFor: RpcRouteOptions['invokeFor']
+  routes?: ((app: FastifyInstance) => void)[]
 }
 
 export type Gateway = {
@@ -47,6 +48,7 @@ export function createGateway(options: GatewayOptions): Gateway {
     },
   })
   const events = addEventsRoute(app, client, logger)
+  for (const add of options.routes ?? []) add(app)
   const read = (url: string, handler: (request: FastifyRequest, reply: FastifyReply) => unknown): void => {
     app.route({ method: ['GET', 'HEAD'], url, handler: async (request, reply) => handler(request, reply) })
   }

@@ -13,6 +13,7 @@ import { openRpcOf } from '../rpc/openrpc.ts'
 import { createTurns } from '../rpc/turns.ts'
 import { createApplication, NO_HOST } from '../server/services/index.ts'
 import { createGateway, type Gateway } from './gateway.ts'
+import { addLabRoutes } from './lab/routes.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
 /** When the process stops, calls in flight get GRACE_MS, and their answers LEAVE_MS. The launcher waits for 1.5 s in total. */
@@ -34,6 +35,7 @@ runRole('console', async ({ config, logger, onStop, setHealth, setClock }) => {
     logger,
     openRpc,
     invokeFor: (key, noRoom) => createInvoke({ client, methods, openRpc, turns }, key, noRoom),
+    routes: [(app) => addLabRoutes(app, config, client)],
     guard: { corsOrigin: config.httpCorsOrigin, ownName: config.advertiseHost },
     health: () => ({ ready, ...(why !== undefined && { why }), clock: client.clock }),
   })

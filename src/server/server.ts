@@ -14,6 +14,7 @@ import { startBuiltinEngine } from './builtin/start.ts'
 import { createWorkers } from './clients/intake.ts'
 import type { ServerContext } from './context.ts'
 import type { Engine } from './engine.ts'
+import { listenForFaults } from './faults.ts'
 import { createFileService } from './peers/file-service.ts'
 import { createPeers } from './peers/peers.ts'
 import { createPublisher } from './peers/publisher.ts'
@@ -74,6 +75,7 @@ export async function startServer({
     },
     (error) => fatal(`${directory} cannot be used: ${error.message}`),
   )
+  listenForFaults(space)
 
   // The other servers can connect before this one has loaded its files: they may need its undamaged blocks.
   const listenUrl = (port: number): string => `tcp://${config.bindHost}:${port === 0 ? '*' : port}`

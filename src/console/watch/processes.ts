@@ -6,8 +6,8 @@ import { lookup } from 'node:dns/promises'
 import { get, type IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { z } from 'zod'
+import { isDoneWithin } from '../../client/done-within.ts'
 import type { LiveProcess } from '../../protocol/live.ts'
-import { isDoneWithin } from '../done-within.ts'
 
 /** `url` is the process's health port, as `http://host:port`. */
 export type Process = LiveProcess & { url: string }

@@ -53,6 +53,8 @@ export type Config = {
   /** Deliberate errors of the servers' clocks, for experiments: an offset in ms, and a drift in parts per million. */
   clockSkewMs: PerRank
   clockDriftPpm: PerRank
+  /** Whether the console may ask the launcher to break servers. Never true if other machines can reach the cluster. */
+  lab: boolean
   logLevel: 'debug' | 'info' | 'warn' | 'error'
   logFormat: 'pretty' | 'json'
 }
@@ -190,6 +192,7 @@ const VARIABLES = {
   SERVER_NAME: text(/^[\w.-]{1,64}$/, 'a name of 1 to 64 letters, digits, dots, hyphens and underscores'),
   CLOCK_SKEW_MS: perRank('milliseconds', DAY_MS),
   CLOCK_DRIFT_PPM: perRank('parts per million', MOST_DRIFT_PPM),
+  LAB: oneOf('0 or 1', ['0', '1'], '1'),
   LOG_LEVEL: oneOf('debug, info, warn or error', ['debug', 'info', 'warn', 'error'], 'info'),
   LOG_FORMAT: oneOf('pretty or json', ['pretty', 'json'], undefined),
 }
@@ -244,6 +247,7 @@ function assemble(given: Given): Config {
     name: given.SERVER_NAME ?? hostname(),
     clockSkewMs: given.CLOCK_SKEW_MS,
     clockDriftPpm: given.CLOCK_DRIFT_PPM,
+    lab: given.LAB === '1' && given.BIND_HOST.startsWith('127.'),
     logLevel: given.LOG_LEVEL,
     logFormat: given.LOG_FORMAT ?? (process.stdout.isTTY ? 'pretty' : 'json'),
   }

@@ -2,6 +2,7 @@
  * The log output as people read it: one sentence for each thing that happens. docs/logs.md shows it. All other records are for machines: they
  * are shown with `LOG_LEVEL=debug`, and always with `LOG_FORMAT=json`.
  */
+import type { FaultKind } from '../../protocol/faults.ts'
 
 export type LogRecord = Record<string, unknown>
 
@@ -12,6 +13,15 @@ const NOTABLE_CLOCK_MS = 50
 /** Longer texts are cut, so that a line fits into 100 columns. */
 const MOST_TEXT = 50
 const MOST_SAID = 100
+
+const FAULTS: Readonly<Record<FaultKind, string>> = {
+  pause: 'is paused',
+  kill: 'is killed and stays dead',
+  cut: 'is cut off',
+  delay: 'has a slow network',
+  clock: 'has a wrong clock',
+  disk: 'has a full disk',
+}
 
 type Back = { rank: number; away_ms: number; copied: number }
 
@@ -42,6 +52,10 @@ export class Story {
         // If it was a server, ref says what that means.
         if (String(record.child).startsWith('server-')) return []
         return [`${record.child} died (${record.signal ?? `exit code ${record.code}`}) and is being started again`]
+      case 'fault begins':
+        return [`Lab: server ${record.server} ${FAULTS[record.fault as FaultKind]} for ${record.seconds} s`]
+      case 'fault healed':
+        return [`Lab: the fault "${record.fault}" of server ${record.server} is healed`]
       case 'new view':
         return tellView(record)
       case 'no majority':

@@ -15,6 +15,8 @@ export type SpaceWatch = {
   readonly isFull: boolean
   /** Call this when a write found the disk full. It counts as full until the next check says otherwise. */
   full(): void
+  /** For the Lab: while this is set, the disk seems to have no free byte. */
+  pretendFull(isPretending: boolean): void
   stop(): void
 }
 
@@ -29,6 +31,7 @@ export function watchSpace(
   onFailure: (error: Error) => void,
 ): SpaceWatch {
   let isFull = false
+  let seemsFull = false
   const change = (full: boolean, free: number): void => {
     if (full === isFull) return
     isFull = full
@@ -36,7 +39,7 @@ export function watchSpace(
   }
   const look = async (): Promise<void> => {
     const { bavail, bsize, blocks } = await statfs(directory)
-    const free = bavail * bsize
+    const free = seemsFull ? 0 : bavail * bsize
     const least = Math.min(LEAST_FREE, (blocks * bsize) / 20)
     if (free < least) change(true, free)
     else if (free >= 2 * least) change(false, free)
@@ -48,6 +51,11 @@ export function watchSpace(
       return isFull
     },
     full: () => change(true, 0),
+    pretendFull(isPretending) {
+      seemsFull = isPretending
+      if (isPretending) change(true, 0)
+      else void look().catch(onFailure)
+    },
     stop,
   }
 }

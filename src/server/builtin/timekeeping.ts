@@ -15,6 +15,7 @@ import { encode } from '../../protocol/codec.ts'
 import { type TimekeepingEnvelope, timekeepingEnvelope } from '../../protocol/timekeeping.ts'
 import { SERVERS_TOPIC } from '../../protocol/topics.ts'
 import type { ServerContext } from '../context.ts'
+import { wallClock } from '../faults.ts'
 import type { Peers } from '../peers/peers.ts'
 import type { Publisher } from '../peers/publisher.ts'
 
@@ -61,7 +62,7 @@ export function createTimekeeping(context: ServerContext, options: TimekeepingOp
       return keeper.rounds?.running ?? false
     },
     tick() {
-      run({ type: 'tick', wall: Date.now() })
+      run({ type: 'tick', wall: wallClock() })
       announce()
     },
     look() {

@@ -8,6 +8,7 @@ import { dial, type Frames, type Line, listen, type Peer } from '../../platform/
 import { encode } from '../../protocol/codec.ts'
 import { type Endpoint, type Instance, type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
 import type { ServerContext } from '../context.ts'
+import { overNetwork } from '../faults.ts'
 import { MESSAGE_BYTES, type Receivers, receiveMessage } from './receive.ts'
 
 /**
@@ -48,7 +49,8 @@ type Channel = { url: string; line: Line }
 
 export async function createPeers(context: ServerContext, options: PeersOptions): Promise<Peers> {
   const { instance, time, complain } = context
-  const receive = (frames: Buffer[]): void => receiveMessage(frames.at(-1)!, options, complain)
+  const receiveBody = overNetwork((body) => receiveMessage(body, options, complain))
+  const receive = (frames: Buffer[]): void => receiveBody(frames.at(-1)!)
   /** The connections made by others, by identity, and those of them that want broadcasts. */
   const callers = new Map<string, Peer>()
   const listeners = new Set<Peer>()
@@ -79,15 +81,16 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
     })
     return { url, line }
   }
-  const sendBody = (to: Instance, body: Uint8Array): void => put(channels.get(to)?.line ?? callers.get(to), [body])
+  const sendTo = overNetwork((body, to: Instance) => put(channels.get(to)?.line ?? callers.get(to), [body]))
+  const sendBody = (to: Instance, body: Uint8Array): void => sendTo(body, to)
 
   return {
     endpoint: listener.endpoint,
     send: (to, message) => sendBody(to, encode(replicaEnvelope(message, time.now()))),
     sendBody,
-    sendAll(body) {
+    sendAll: overNetwork((body) => {
       for (const peer of listeners) put(peer, [body])
-    },
+    }),
     flush() {
       for (const peer of listeners) peer.flush()
     },

@@ -7,6 +7,7 @@ import { dial, type Frames } from '../../platform/zmtp/zmtp.ts'
 import { decode, encode } from '../../protocol/codec.ts'
 import { type Data, isMap, readClock } from '../../protocol/envelope.ts'
 import type { ServerContext } from '../context.ts'
+import { overNetwork } from '../faults.ts'
 
 const ASK_AGAIN_MS = 1000
 /** The maximum number of messages that wait for a connection. */
@@ -46,37 +47,35 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
   const { logger, messages, complain, clock, time } = context
   const asked = new Map<string, (data: Data) => void>()
   let lastId = 0
-  const receive = (frames: Buffer[]): void => {
-    const envelope = readEnvelope(frames.at(-1)!)
+  const receive = overNetwork((body) => {
+    const envelope = readEnvelope(body)
     if (envelope === null) return complain(`discarded an invalid message from ${peer}`)
     const { service, id, data } = envelope
     clock.merge(data.clock)
-    messages?.received(
-      peer === 'ref' ? 'ref>server' : 'server>tool',
-      frames.at(-1)!,
-      readClock(data.clock) ?? 0,
-      clock.now,
-    )
+    messages?.received(peer === 'ref' ? 'ref>server' : 'server>tool', body, readClock(data.clock) ?? 0, clock.now)
     const resolve = typeof id === 'string' ? asked.get(id) : undefined
     if (resolve !== undefined) resolve(data)
     else if (service === 'heartbeat' || service === 'view') onAnswer?.(data)
-  }
+  })
   let waiting: Frames[] = []
   const line = dial(url, {
     identity,
     heartbeats: true,
-    onMessage: receive,
+    onMessage: (frames) => receive(frames.at(-1)!),
     onOpen() {
       for (const frames of waiting) line.send(frames)
       waiting = []
     },
   })
-  const send = (service: string, id: string | undefined, data: Data): void => {
-    const body = encode({ service, id, data: { ...data, timestamp: time.now(), clock: clock.tick() } })
-    messages?.sent(peer === 'ref' ? 'server>ref' : 'tool>server', body, clock.now)
+  const transmit = overNetwork((body) => {
     const frames = [EMPTY, body]
     if (!line.isOpen) waiting = [...waiting, frames].slice(-MOST_WAITING)
     else if (line.unsent < MOST_UNSENT) line.send(frames)
+  })
+  const send = (service: string, id: string | undefined, data: Data): void => {
+    const body = encode({ service, id, data: { ...data, timestamp: time.now(), clock: clock.tick() } })
+    messages?.sent(peer === 'ref' ? 'server>ref' : 'tool>server', body, clock.now)
+    transmit(body)
   }
 
   return {

@@ -7,9 +7,9 @@ import { createReadStream } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { serversIn } from '../../../platform/files/compare.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { Failure } from '../../cluster/failure.ts'
-import { serversIn } from '../verify/compare.ts'
 
 /** The longest copy of a public file. `bytes` is its length when it was found; anything written later is ignored. */
 export type LogFile = { log: string; path: string; bytes: number }

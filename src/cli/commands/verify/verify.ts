@@ -1,9 +1,9 @@
 /** `compasso verify`: checks that the files of all servers are the same. */
 import { type Command, Option } from 'commander'
+import { compareServers, type FileReport, type LogReport, serversIn } from '../../../platform/files/compare.ts'
 import { loadConfig } from '../../../platform/process/config.ts'
 import { EXIT } from '../../cluster/failure.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
-import { compareServers, type FileReport, type LogReport, serversIn } from './compare.ts'
 
 type Options = { data?: string; json?: true }
 

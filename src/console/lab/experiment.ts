@@ -1,0 +1,144 @@
+/** What lessons and the challenge do to the real cluster: send messages, break servers, wait, and read the files. */
+import { randomBytes } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { CallError, type Client, type Publication } from '../../client/client.ts'
+import type { Config } from '../../platform/process/config.ts'
+import { type FaultKind, MOST_FAULT_SECONDS } from '../../protocol/faults.ts'
+import type { Copy, Line, Observation, Said } from '../../protocol/lab.ts'
+import { findDifferences, followCopies } from './files.ts'
+import type { Launcher } from './launcher.ts'
+import { readServers, type ServerView } from './servers.ts'
+
+const CHANNEL = 'lab'
+const PUBLICATIONS = 'publications.jsonl'
+const POLL_MS = 100
+/** The limit for each wait. A lesson's faults last longer, so they never heal in the middle of one. */
+const PATIENCE_MS = 40_000
+
+export type Surroundings = { config: Config; client: Client; launcher: Launcher; servers: number[] }
+
+export type SayOptions = { id?: string; deadlineMs?: number }
+
+export type Experiment = Awaited<ReturnType<typeof beginExperiment>>
+
+/**
+ * Heals the cluster, and waits until it is whole.
+ * @param signal ends the experiment: whatever it is waiting for then rejects
+ * @param observe receives what the learner is to see
+ */
+export async function beginExperiment(
+  { config, client, launcher, servers }: Surroundings,
+  signal: AbortSignal,
+  observe: (observation: Observation) => void,
+) {
+  /** The ids of all requests begin with this name. */
+  const name = `lab-${randomBytes(4).toString('hex')}`
+  let requests = 0
+  const follow = (file: string) => followCopies(config.dataDir, servers, file, name)
+  const publications = await follow(PUBLICATIONS)
+  const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal })
+  const look = (among: readonly number[] = servers): Promise<ServerView[]> =>
+    until('the servers to answer', () => readServers(config.refUrl, among))
+
+  /** Tries something until it gives a result. @param what completes "waited in vain for …" */
+  async function until<T>(what: string, attempt: () => Promise<T | false | undefined>): Promise<T> {
+    for (const end = performance.now() + PATIENCE_MS; performance.now() < end; await wait(POLL_MS)) {
+      const result = await attempt()
+      if (result !== false && result !== undefined) return result
+    }
+    throw new Error(`waited ${PATIENCE_MS / 1000} s in vain for ${what}`)
+  }
+
+  async function call(service: string, data: Record<string, string>, options: SayOptions = {}) {
+    const { id = `${name}-${++requests}`, deadlineMs = PATIENCE_MS } = options
+    const from = performance.now()
+    let answer = 'OK'
+    try {
+      await client.call(service, data, { id, deadlineMs, signal })
+    } catch (error) {
+      if (!(error instanceof CallError)) throw error
+      answer = error.code
+    }
+    return { id, answer, ms: Math.round(performance.now() - from) }
+  }
+
+  async function say(user: string, text: string, options?: SayOptions): Promise<Said> {
+    return { user, text, ...(await call('publish', { user, channel: CHANNEL, message: text }, options)) }
+  }
+
+  /** Waits until these servers have written everything that was answered so far, whatever that is. */
+  async function settle(among: readonly number[] = servers): Promise<void> {
+    // A login comes after all earlier answers in the order, and the files are written in that order.
+    const logins = await follow('logins.jsonl')
+    const { id } = await call('login', { user: 'ana' })
+    const { n } = await until('a login to reach a file', async () =>
+      (await logins()).flatMap(({ lines }) => lines).find((line) => line.id === id),
+    )
+    await until('the servers to write their files', async () =>
+      (await look(among)).every(({ position }) => position >= n),
+    )
+  }
+
+  async function copiesOf(messages: readonly { id: string }[]): Promise<Copy[]> {
+    const ids = new Set(messages.map(({ id }) => id))
+    return (await publications()).map(({ server, lines }) => ({ server, lines: lines.filter(({ id }) => ids.has(id)) }))
+  }
+
+  async function heal(): Promise<void> {
+    signal.throwIfAborted()
+    await launcher.heal()
+    await until('all servers to work together', async () => (await look()).every(({ isWorking }) => isWorking))
+  }
+
+  async function breakQuietly(kind: FaultKind, targets: number[], ms = 0): Promise<void> {
+    signal.throwIfAborted()
+    await launcher.break({ kind, servers: targets, seconds: MOST_FAULT_SECONDS, ms })
+  }
+
+  await heal()
+  await call('channel', { channel: CHANNEL })
+  return {
+    name,
+    servers,
+    observe,
+    wait,
+    until,
+    look,
+    call,
+    say,
+    follow,
+    settle,
+    copiesOf,
+    heal,
+    breakQuietly,
+    differences: () => findDifferences(config.dataDir, servers),
+    async break(kind: FaultKind, targets: number[], ms = 0): Promise<void> {
+      await breakQuietly(kind, targets, ms)
+      observe({ type: 'fault', kind, servers: targets, ms })
+    },
+    /** Subscribes until the experiment ends. @returns a list that grows with each of the experiment's messages */
+    async listen(from?: number): Promise<Publication[]> {
+      const subscription =
+        from === undefined ? client.subscribe(CHANNEL, { signal }) : client.subscribe(CHANNEL, { from, signal })
+      const heard: Publication[] = []
+      const collect = async (): Promise<void> => {
+        for await (const item of subscription as AsyncIterable<Publication>)
+          if (item.id.startsWith(name)) heard.push(item)
+      }
+      // A subscription fails only before its first item, and then `ready` rejects too.
+      collect().catch(() => {})
+      await subscription.ready
+      return heard
+    },
+    /** Waits until some server has the message in its file. */
+    lineOf: (said: Said): Promise<Line> =>
+      until('a message to reach a file', async () => (await copiesOf([said])).flatMap(({ lines }) => lines)[0]),
+    /** Shows what each file has of these messages, once all servers but the broken ones are up to date. */
+    async showFiles(messages: readonly { id: string }[], broken: number[] = []): Promise<Copy[]> {
+      await settle(servers.filter((server) => !broken.includes(server)))
+      const copies = await copiesOf(messages)
+      observe({ type: 'files', file: PUBLICATIONS, copies, broken })
+      return copies
+    },
+  }
+}

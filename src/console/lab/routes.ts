@@ -1,0 +1,115 @@
+/** The routes under `/lab`. Each answers with the Lab's whole state. docs/lab.md describes them. */
+import type { FastifyInstance } from 'fastify'
+import { z } from 'zod'
+import type { Client } from '../../client/client.ts'
+import type { Config } from '../../platform/process/config.ts'
+import { FAULT_KINDS, MOST_FAULT_SECONDS, USUAL_FAULT_SECONDS } from '../../protocol/faults.ts'
+import type { LabState } from '../../protocol/lab.ts'
+import { HttpError } from '../http-error.ts'
+import { type Challenge, runChallenge } from './challenge.ts'
+import { connectLauncher } from './launcher.ts'
+import { LESSONS, type LessonRun, runLesson } from './lessons/run.ts'
+
+const BODY_BYTES = 4096
+const MOST_DELAY_MS = 2000
+const DAY_MS = 86_400_000
+/** With fewer servers, none may fail. */
+const LEAST_SERVERS = 3
+
+/** Only a console that the launcher has started can have a Lab. */
+export const hasLab = (config: Config): boolean => config.lab && process.connected === true
+
+export function addLabRoutes(app: FastifyInstance, config: Config, client: Client): void {
+  if (!hasLab(config)) return
+  const launcher = connectLauncher()
+  const servers = Array.from({ length: config.replicas }, (_, index) => index + 1)
+  const surroundings = { config, client, launcher, servers }
+  // There is one cluster, so there is one experiment at a time, which all pages see.
+  let lesson: LessonRun | null = null
+  let challenge: Challenge | null = null
+  const stopExperiment = (): void => {
+    lesson?.stop()
+    challenge?.stop()
+    lesson = null
+    challenge = null
+  }
+  const state = (): LabState => ({
+    servers,
+    faults: launcher.faults().map(({ seconds, until, ...what }) => ({
+      what: lesson?.hidesFaults() ? null : what,
+      seconds,
+      leftMs: Math.max(0, until - Date.now()),
+    })),
+    lesson: lesson?.state ?? null,
+    challenge: challenge?.state() ?? null,
+  })
+
+  void app.register(async (scope) => {
+    const post = <T>(path: string, schema: z.ZodType<T>, act: (body: T) => unknown): void => {
+      scope.post(path, { bodyLimit: BODY_BYTES }, async ({ body }) => {
+        await act(check(schema, body))
+        return state()
+      })
+    }
+    const nothing = z.strictObject({})
+    // Any site can post plain text, but JSON only with CORS. The origin that may call services may not break servers.
+    scope.removeContentTypeParser('text/plain')
+    scope.addHook('onRequest', async ({ headers: { origin, host } }) => {
+      if (origin !== undefined && origin !== `http://${host}`)
+        throw new HttpError(403, "only the console's own page may use the Lab")
+    })
+    scope.addHook('onClose', async () => stopExperiment())
+
+    scope.get('/lab', async () => state())
+    post('/lab/faults', faultSchema(servers.length), (order) => {
+      if (lesson?.isBusy()) throw new HttpError(409, 'a lesson is using the cluster; wait, or heal everything')
+      if (challenge?.state().phase === 'judging') throw new HttpError(409, 'wait for the verdict of the challenge')
+      challenge?.note(order)
+      return launcher.break(order)
+    })
+    post('/lab/heal', nothing, () => {
+      // Without its faults, a lesson would come to a wrong result.
+      if (lesson?.isBusy()) stopExperiment()
+      return launcher.heal()
+    })
+    post('/lab/lesson', z.strictObject({ number: z.int().min(1).max(LESSONS.length) }), ({ number }) => {
+      if (servers.length < LEAST_SERVERS)
+        throw new HttpError(409, `the lessons need ${LEAST_SERVERS} servers or more; REPLICAS is ${servers.length}`)
+      stopExperiment()
+      lesson = runLesson(surroundings, number)
+    })
+    post('/lab/prediction', z.strictObject({ choice: z.string() }), ({ choice }) => {
+      if (lesson?.state.phase !== 'asking') throw new HttpError(409, 'no lesson is waiting for a prediction')
+      const { choices } = lesson.state
+      if (!choices.includes(choice)) throw new HttpError(400, `choice must be one of: ${choices.join(', ')}`)
+      lesson.predict(choice)
+    })
+    post('/lab/challenge', nothing, () => {
+      stopExperiment()
+      challenge = runChallenge(surroundings)
+    })
+    post('/lab/verdict', nothing, () => {
+      if (challenge?.state().phase !== 'running') throw new HttpError(409, 'no challenge is running')
+      challenge.finish()
+    })
+  })
+}
+
+function faultSchema(servers: number) {
+  const common = z.strictObject({
+    servers: z.array(z.int().min(1).max(servers)).min(1).max(servers),
+    seconds: z.int().min(1).max(MOST_FAULT_SECONDS).default(USUAL_FAULT_SECONDS),
+  })
+  return z.discriminatedUnion('kind', [
+    common.extend({ kind: z.enum(FAULT_KINDS).exclude(['delay', 'clock']), ms: z.literal(0).default(0) }),
+    common.extend({ kind: z.literal('delay'), ms: z.int().min(1).max(MOST_DELAY_MS).default(200) }),
+    common.extend({ kind: z.literal('clock'), ms: z.int().min(-DAY_MS).max(DAY_MS).default(5000) }),
+  ])
+}
+
+function check<T>(schema: z.ZodType<T>, body: unknown): T {
+  const result = schema.safeParse(body)
+  if (result.success) return result.data
+  const { path, message } = result.error.issues[0]!
+  throw new HttpError(400, `${path.join('.') || 'the body'}: ${message}`)
+}

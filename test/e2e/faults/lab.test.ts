@@ -1,0 +1,132 @@
+/** The Lab's faults really happen, always heal, and cannot be caused by strangers. */
+import assert from 'node:assert/strict'
+import { rmSync } from 'node:fs'
+import { after, before, test } from 'node:test'
+import { type Client, connect } from '../../../src/client/client.ts'
+import { probe, readServers, readStatus } from '../../../src/console/lab/servers.ts'
+import { areEqual, type Cluster, startCluster, waitFor } from '../support/cluster.ts'
+import { postLab, useLab } from '../support/lab.ts'
+
+const ALL = [1, 2, 3]
+const FRIEND = 'http://friend.example'
+let cluster: Cluster
+let client: Client
+
+before(async () => {
+  cluster = await startCluster({ env: { HTTP_CORS_ORIGIN: FRIEND } })
+  client = connect({ broker: cluster.config.brokerUrls })
+  await cluster.ready
+})
+after(async () => {
+  await client.close(0)
+  await cluster.stop()
+})
+
+const breakServers = (kind: string, servers: number[], more = {}) =>
+  useLab(cluster, '/faults', { kind, servers, seconds: 60, ...more })
+const login = (deadlineMs = 30_000) => client.call('login', { user: 'ana' }, { deadlineMs })
+const refusal = (deadlineMs: number): Promise<string> => login(deadlineMs).then(() => '', String)
+
+/** Waits until all servers work. @returns their peer ports */
+const whole = (): Promise<string[]> =>
+  waitFor(async () => {
+    const servers = await readServers(cluster.config.refUrl, ALL)
+    return servers?.every(({ isWorking }) => isWorking) && servers.map(({ url }) => url)
+  }, 'all servers to work')
+
+async function heal(): Promise<void> {
+  assert.deepEqual((await useLab(cluster, '/heal')).faults, [])
+  await whole()
+  await login()
+  await waitFor(() => areEqual(cluster.publicFiles()), 'equal files')
+}
+
+test('wrong orders and other sites are refused', async () => {
+  const order = { kind: 'kill', servers: [1] }
+  for (const [wrong, error] of [
+    [{ kind: 'burn' }, /kind: .*pause/],
+    [{ servers: [4] }, /servers.0: .*3/],
+    [{ seconds: 61 }, /seconds: .*60/],
+    [{ kind: 'delay', ms: -1 }, /ms: /],
+  ] as const) {
+    const response = await postLab(cluster, '/faults', { ...order, ...wrong })
+    assert.equal(response.status, 400)
+    assert.match(await response.text(), error)
+  }
+  assert.equal((await postLab(cluster, '/faults', order, { 'content-type': 'text/plain' })).status, 415)
+  assert.equal((await postLab(cluster, '/faults', order, { origin: FRIEND })).status, 403)
+  assert.equal((await postLab(cluster, '/prediction', { choice: 'ana' })).status, 409)
+  assert.deepEqual((await useLab(cluster)).faults, [])
+})
+
+test('a server that is cut off still answers, but writes nothing', async () => {
+  const [url] = await whole()
+  await breakServers('cut', [1])
+  await login()
+  await login()
+  const [other] = await waitFor(() => readServers(cluster.config.refUrl, [2]), 'server 2')
+  await login()
+  assert.ok((await waitFor(() => readStatus(url!), 'server 1')).position <= other!.position)
+  assert.ok(!areEqual(cluster.publicFiles()))
+  await heal()
+})
+
+test('a delay holds messages back, but loses none', async () => {
+  await breakServers('delay', ALL, { ms: 100 })
+  await login()
+  assert.match(await refusal(200), /timeout|unavailable/)
+  await heal()
+})
+
+test('servers with full disks refuse writes', async () => {
+  await breakServers('disk', ALL)
+  await waitFor(async () => /disk of this server is full/.test(await refusal(500)), 'a refusal')
+  await heal()
+})
+
+test('a kill heals by itself, and a wrong clock outlasts the restart', async () => {
+  const starts = cluster.starts('server-3')
+  await breakServers('clock', [3], { ms: -90_000 })
+  await breakServers('kill', [3], { seconds: 1 })
+  await cluster.back('server-3', starts)
+  const url = (await whole())[2]!
+  await waitFor(async () => Math.abs((await probe(url)).clockMs! + 90_000) < 5000, 'the clock to be found wrong')
+  assert.deepEqual(
+    (await useLab(cluster)).faults.map(({ what }) => what?.kind),
+    ['clock'],
+  )
+  await heal()
+})
+
+test('servers stay paused and dead, until the console dies', async () => {
+  const [first] = await whole()
+  const starts = { console: cluster.starts('console'), server: cluster.starts('server-2') }
+  await breakServers('pause', [1])
+  await breakServers('kill', [2])
+  assert.equal((await probe(first!)).process, 'silent')
+  assert.equal(cluster.starts('server-2'), starts.server)
+  cluster.kill('console')
+  await whole()
+  await cluster.back('console', starts.console)
+})
+
+test('Ctrl-C stops a broken cluster cleanly', async () => {
+  await breakServers('pause', [1])
+  await breakServers('delay', [2])
+  await breakServers('kill', [3])
+  await cluster.stop()
+})
+
+test('a paused server does not outlive a launcher that is killed', async (t) => {
+  const own = await startCluster({ servers: 1 })
+  t.after(async () => {
+    await own.killAll()
+    rmSync(own.dataDir, { recursive: true })
+  })
+  await own.ready
+  const [server] = await waitFor(() => readServers(own.config.refUrl, [1]), 'the server')
+  assert.match(await (await postLab(own, '/lesson', { number: 1 })).text(), /need 3 servers/)
+  await useLab(own, '/faults', { kind: 'pause', servers: [1], seconds: 60 })
+  process.kill(own.launcherPid, 'SIGKILL')
+  await waitFor(async () => (await probe(server!.url)).process === 'gone', 'the server to end')
+})
