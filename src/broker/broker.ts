@@ -1,10 +1,12 @@
 /** The broker's sockets and timers. The rules are in traffic.ts and dispatch.ts. */
+
 import { randomBytes } from 'node:crypto'
+import { measure } from '../platform/metrics/measure.ts'
 import type { Config } from '../platform/process/config.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import { createFront } from '../platform/zmtp/front.ts'
 import { type BackEnd, createBackEnd } from './backend.ts'
-import { Traffic } from './traffic.ts'
+import { MAX_WAITING, Traffic } from './traffic.ts'
 
 export type BrokerConfig = Pick<Config, 'bindHost' | 'brokerPort' | 'brokerBackPort' | 'brokerRoutes' | 'redispatchMs'>
 
@@ -37,13 +39,14 @@ export async function startBroker(
     limits: { redispatchMs: config.redispatchMs, maxRequests: MAX_REQUESTS, maxBytes: MAX_BYTES },
     logger,
     toClient: (frames) => front.send(frames),
+    wallTime: Date.now,
   })
   const backEnds = await startBackEnds(config, traffic, logger, onWorkers)
   let stopping = false
   /** Runs only while requests are unanswered. */
   let sweeper: NodeJS.Timeout | null = null
   const sweep = (): void => {
-    traffic.sweep(Date.now())
+    traffic.sweep(performance.now())
     for (const backEnd of backEnds) backEnd.forgetDone()
     front.resume()
     if (traffic.unanswered > 0) return
@@ -54,13 +57,18 @@ export async function startBroker(
     url: `tcp://${config.bindHost}:${config.brokerPort}`,
     isOpen: () => !stopping && !traffic.full,
     onMessage(frames) {
-      traffic.request(frames, Date.now())
+      traffic.request(frames, performance.now())
       sweeper ??= setInterval(sweep, SWEEP_MS)
     },
     onDrop: () => traffic.counts.undeliverable++,
   })
   logger.info({ endpoint: front.endpoint, routes: [...traffic.routes.keys()] }, 'taking requests')
   const summary = setInterval(() => traffic.summarise(), SUMMARY_MS)
+  measure(() => ({
+    ...traffic.readings(),
+    queue_limit: { requests: MAX_REQUESTS, request_bytes: MAX_BYTES, unsent: MAX_WAITING },
+    connections: { clients: front.clients, workers: backEnds.reduce((sum, { workers }) => sum + workers, 0) },
+  }))
 
   return {
     get clock() {
@@ -68,8 +76,9 @@ export async function startBroker(
     },
     async stop(graceMs) {
       stopping = true
-      const until = Date.now() + graceMs
-      while (traffic.unanswered > 0 && Date.now() < until) await new Promise((next) => setTimeout(next, SWEEP_MS))
+      const until = performance.now() + graceMs
+      while (traffic.unanswered > 0 && performance.now() < until)
+        await new Promise((next) => setTimeout(next, SWEEP_MS))
       clearInterval(summary)
       if (sweeper !== null) clearInterval(sweeper)
       traffic.summarise()
@@ -89,8 +98,8 @@ async function startBackEnds(
     const backEnd = await createBackEnd({
       name,
       url: `tcp://${config.bindHost}:${port}`,
-      toFrames: (request) => traffic.toFrames(request, Date.now()),
-      onReply: (frames) => traffic.reply(frames, Date.now()),
+      toFrames: (request) => traffic.toFrames(request, performance.now()),
+      onReply: (frames) => traffic.reply(frames, performance.now()),
       onWorkers(workers, before) {
         logger.info({ backEnd: name, workers }, workers > before ? 'a worker connected' : 'a worker disconnected')
         onWorkers(workers)

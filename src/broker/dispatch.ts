@@ -161,6 +161,11 @@ export class Dispatch {
     return this.#waiting.size
   }
 
+  /** The number of requests in these messages. */
+  get requests(): number {
+    return this.#requests
+  }
+
   get bytes(): number {
     return this.#bytes
   }

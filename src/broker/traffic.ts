@@ -4,7 +4,10 @@
  * back ends of their own (BROKER_ROUTES). Otherwise it reads and writes only the messages' Lamport clocks, because the
  * broker has a clock like every other process (protocol/carried.ts).
  */
+
 import { mergeClient, mergeTrusted, tick } from '../core/lamport.ts'
+import { createHistogram, observe } from '../platform/metrics/histogram.ts'
+import type { Readings } from '../platform/metrics/measure.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/process/message-log.ts'
 import { type Complain, createComplaints } from '../platform/sockets/complaints.ts'
@@ -31,6 +34,8 @@ export type TrafficOptions = {
   limits: DispatchLimits
   logger: Logger
   toClient(frames: Uint8Array[]): void
+  /** The time for timestamps, ms since 1970, if the `now` of the methods counts from another moment. */
+  wallTime?(): number
 }
 
 /** The maximum number of requests queued for one back end. */
@@ -53,7 +58,11 @@ export class Traffic {
   readonly outlets: Outlet[] = []
   /** Service → index of its back end. */
   readonly routes = new Map<string, number>()
+  /** Since the start. */
   readonly counts = { ...NOTHING }
+  #summarised = NOTHING
+  readonly #durations = createHistogram()
+  readonly #wallTime: (() => number) | undefined
   readonly #boot: Buffer
   readonly #dispatch: Dispatch
   readonly #logger: Logger
@@ -62,7 +71,8 @@ export class Traffic {
   readonly #toClient: (frames: Uint8Array[]) => void
   #clock = 0
 
-  constructor({ boot, limits, logger, toClient }: TrafficOptions) {
+  constructor({ boot, limits, logger, toClient, wallTime }: TrafficOptions) {
+    this.#wallTime = wallTime
     this.#boot = boot
     this.#dispatch = new Dispatch(limits)
     this.#logger = logger
@@ -83,6 +93,18 @@ export class Traffic {
 
   get clock(): number {
     return this.#clock
+  }
+
+  readings(): Readings {
+    return {
+      broker_messages_total: this.counts,
+      broker_request_seconds: this.#durations,
+      queue_length: {
+        requests: this.#dispatch.requests,
+        request_bytes: this.#dispatch.bytes,
+        unsent: this.outlets[MAIN]!.waiting,
+      },
+    }
   }
 
   /** Handles a message from a client. */
@@ -140,6 +162,7 @@ export class Traffic {
       return
     }
     this.counts.replies++
+    observe(this.#durations, now - request.cameAt, request.count)
     this.#clock = tick(this.#clock)
     setLastClock(body, 'clock', this.#clock)
     this.#messages?.sent('broker>client', body, this.#clock)
@@ -189,16 +212,19 @@ export class Traffic {
 
   /** Logs the counts since the last summary, unless all are zero. */
   summarise(): void {
-    const happened = Object.entries(this.counts).filter(([, count]) => count > 0)
+    const happened = Object.entries(this.counts)
+      .map(([kind, count]) => [kind, count - this.#summarised[kind as keyof typeof NOTHING]] as const)
+      .filter(([, count]) => count > 0)
     if (happened.length === 0) return
     this.#logger.info({ ...Object.fromEntries(happened), waiting: this.#dispatch.size }, 'requests')
-    Object.assign(this.counts, NOTHING)
+    this.#summarised = { ...this.counts }
   }
 
   #refuse(request: Request, reason: string, now: number): void {
     this.counts.refused++
+    observe(this.#durations, now - request.cameAt, request.count)
     this.#clock = tick(this.#clock)
-    const body = unavailableReply(request.body, reason, now, this.#clock)
+    const body = unavailableReply(request.body, reason, this.#wallTime?.() ?? now, this.#clock)
     this.#messages?.sent('broker>client', body, this.#clock)
     this.#toClient([...request.route, EMPTY, body])
   }

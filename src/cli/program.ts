@@ -38,6 +38,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
       return (program) => addStart(program.command('start'))
     }),
     one('status', async () => (await import('./commands/status/status.ts')).addStatus),
+    one('top', async () => (await import('./commands/top/top.ts')).addTop),
     one('clocks', async () => (await import('./commands/clocks/clocks.ts')).addClocks),
     one('verify', async () => (await import('./commands/verify/verify.ts')).addVerify),
     one('forget', async () => (await import('./commands/forget.ts')).addForget),
@@ -55,7 +56,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     one('tail', async () => (await import('./commands/tail/tail.ts')).addTail),
   ],
   'Music:': [
-    { names: ['catalog', 'play', 'plays', 'top'], load: async () => (await import('./commands/music.ts')).addMusic },
+    { names: ['catalog', 'play', 'plays', 'hits'], load: async () => (await import('./commands/music.ts')).addMusic },
     one('playlist', async () => (await import('./commands/playlist.ts')).addPlaylist),
   ],
   'Everything else:': [

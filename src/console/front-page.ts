@@ -8,6 +8,10 @@ POST /rpc                       JSON-RPC 2.0: method = service, params = its dat
 GET  /events?channel=NAME       server-sent events; also user=NAME, from=POSITION
 GET  /openrpc.json              the services and their parameters
 GET  /healthz                   whether the cluster answers requests
+GET  /metrics                   the metrics of all processes, for Prometheus
+GET  /summary                   rates, latencies, queues, and who is behind
+GET  /logs?level=warn           the newest log lines; also process=NAME, text=WORD
+GET  /past?position=N           users, channels and playlists as they stood then
 
 curl -s ${base}/rpc -H 'content-type: application/json' \\
   -d '{"jsonrpc":"2.0","method":"login","params":{"user":"rita"},"id":1}'

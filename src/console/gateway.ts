@@ -77,6 +77,10 @@ export function createGateway(options: GatewayOptions): Gateway {
 const ROUTES: Readonly<Record<string, string>> = {
   '/rpc': 'POST',
   '/events': 'GET',
+  '/metrics': 'GET',
+  '/summary': 'GET',
+  '/logs': 'GET',
+  '/past': 'GET',
   '/': 'GET, HEAD',
   '/openrpc.json': 'GET, HEAD',
   '/healthz': 'GET, HEAD',

@@ -1,7 +1,9 @@
 /** The process of the HTTP gateway. */
+
 import { connect } from '../client/client.ts'
 import { isDoneWithin } from '../client/done-within.ts'
 import { watchCluster } from '../client/readiness.ts'
+import { measure } from '../platform/metrics/measure.ts'
 import { everySecond } from '../platform/process/every-second.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import { loadServices } from '../platform/process/plugins.ts'
@@ -15,6 +17,9 @@ import { createApplication, NO_HOST } from '../server/services/index.ts'
 import { createGateway, type Gateway } from './gateway.ts'
 import { addLabRoutes } from './lab/routes.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import { addOperatorRoutes } from './operate/routes.ts'
+import { addPastRoute } from './past/route.ts'
+import { findProcesses } from './watch/processes.ts'
 
 /** When the process stops, calls in flight get GRACE_MS, and their answers LEAVE_MS. The launcher waits for 1.5 s in total. */
 const GRACE_MS = 1000
@@ -30,14 +35,23 @@ runRole('console', async ({ config, logger, onStop, setHealth, setClock }) => {
   const stopping = new AbortController()
   let ready = false
   let why: string | undefined = 'the cluster has not been asked yet'
+  const processes = findProcesses(config.healthAddresses)
   const gateway = createGateway({
     client,
     logger,
     openRpc,
     invokeFor: (key, noRoom) => createInvoke({ client, methods, openRpc, turns }, key, noRoom),
-    routes: [(app) => addLabRoutes(app, config, client)],
+    routes: [
+      (http) => addOperatorRoutes(http, processes),
+      (http) => addPastRoute(http, app, config.refUrl),
+      (app) => addLabRoutes(app, config, client),
+    ],
     guard: { corsOrigin: config.httpCorsOrigin, ownName: config.advertiseHost },
     health: () => ({ ready, ...(why !== undefined && { why }), clock: client.clock }),
+  })
+  measure(() => {
+    const { calls, streams } = gateway.counts()
+    return { http_calls_total: calls, connections: { streams } }
   })
   const port = await gateway.listen(config.bindHost, config.httpPort)
   onStop(async () => {
@@ -52,6 +66,8 @@ runRole('console', async ({ config, logger, onStop, setHealth, setClock }) => {
   logger.info({ host: config.bindHost, port, brokers: config.brokerUrls }, 'listening; waiting for a server to answer')
   void watchCluster(client, stopping.signal, (nowReady, reason) => {
     if (nowReady !== ready) {
+      // A process can be reported as down only if it has been seen once.
+      void processes.list()
       if (nowReady) logger.info('the cluster answers')
       else logger.warn({ why: reason }, 'the cluster does not answer')
     }

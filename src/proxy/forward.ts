@@ -32,6 +32,8 @@ export type ForwardOptions = {
 }
 
 export class Forward {
+  /** The number of publications since the start. */
+  forwarded = 0
   readonly #options: ForwardOptions
   readonly #complain: Complain
   readonly #messages: MessageLog | null
@@ -62,6 +64,7 @@ export class Forward {
       return
     }
     this.#counts.publications++
+    this.forwarded++
     const body = frames[1]!
     this.#counts.bytes += body.length
     const sent = lastClock(body, 'sent')

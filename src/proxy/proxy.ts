@@ -1,4 +1,5 @@
 /** The proxy's sockets and timers. The rules are in forward.ts. */
+import { measure } from '../platform/metrics/measure.ts'
 import type { Config } from '../platform/process/config.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import { bindSocket, createSocket, createSocketWriter, readLoop, watchPeers } from '../platform/sockets/sockets.ts'
@@ -43,8 +44,16 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<P
     toSubscribers: (frames) => down.send(frames),
     toPublishers: (frames) => up.send(frames),
   })
-  watchPeers(publishers, (count) => logger.info({ publishers: count }, 'publishers'))
-  watchPeers(subscribers, (count) => logger.debug({ subscribers: count }, 'subscribers'))
+  const connections = { publishers: 0, subscribers: 0 }
+  measure(() => ({ connections, publications_total: forward.forwarded, topics: forward.topics }))
+  watchPeers(publishers, (count) => {
+    connections.publishers = count
+    logger.info({ publishers: count }, 'publishers')
+  })
+  watchPeers(subscribers, (count) => {
+    connections.subscribers = count
+    logger.debug({ subscribers: count }, 'subscribers')
+  })
   const host = `tcp://${config.bindHost}`
   const input = await bindSocket(publishers, `${host}:${config.proxyInPort}`)
   const output = await bindSocket(subscribers, `${host}:${config.proxyOutPort}`)

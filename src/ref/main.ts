@@ -2,9 +2,11 @@
  * ref's process: it assigns ranks, receives heartbeats and issues views. Its state is on disk before anybody is told
  * what follows from it.
  */
+
 import { join } from 'node:path'
 import { pauseOf } from '../core/ref/ref.ts'
 import { createRefState } from '../core/ref/state.ts'
+import { measure } from '../platform/metrics/measure.ts'
 import { lockDirectory } from '../platform/process/lock.ts'
 import { runRole } from '../platform/process/role.ts'
 import { createTicker } from '../platform/process/ticker.ts'
@@ -29,6 +31,14 @@ runRole('ref', async ({ config, logger, onStop, setHealth, setClock }) => {
     send: (frames) => front.send(frames),
   })
   setClock(() => ref.clock)
+  measure(() => ({
+    view: state.view?.number,
+    view_members: state.view?.members.length,
+    quorum: state.view?.quorum,
+    member: Object.fromEntries(
+      state.ranks.map((rank) => [`server-${rank}`, state.view?.members.some((member) => member.rank === rank) ? 1 : 0]),
+    ),
+  }))
   const ticker = createTicker(
     () => pauseOf(state),
     () => {

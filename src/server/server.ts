@@ -1,6 +1,8 @@
 /** Starts a server: creates its parts in the order in which they need each other, and connects them. */
+
 import { randomBytes } from 'node:crypto'
 import { createClock, merge } from '../core/lamport.ts'
+import { measure } from '../platform/metrics/measure.ts'
 import { describeHost } from '../platform/process/host.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import type { RoleContext } from '../platform/process/role.ts'
@@ -15,6 +17,7 @@ import { createWorkers } from './clients/intake.ts'
 import type { ServerContext } from './context.ts'
 import type { Engine } from './engine.ts'
 import { listenForFaults } from './faults.ts'
+import { serverReadings } from './metrics.ts'
 import { createFileService } from './peers/file-service.ts'
 import { createPeers } from './peers/peers.ts'
 import { createPublisher } from './peers/publisher.ts'
@@ -82,6 +85,7 @@ export async function startServer({
   const advertised = (endpoint: string): string => `tcp://${config.advertiseHost}:${endpoint.split(':').at(-1)}`
   const publisher = await createPublisher(context, listenUrl(config.peerPubPort), config.proxyInUrls)
   let tools: Tools = mending.tools
+  measure(() => serverReadings(tools, app.logs))
   const file = createFileService((log) => tools.readable(log), complain)
   const peers = await createPeers(context, {
     url: listenUrl(config.peerPort),

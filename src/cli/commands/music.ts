@@ -1,4 +1,4 @@
-/** The commands for music: `catalog`, `play`, `plays`, `top`. */
+/** The commands for music: `catalog`, `play`, `plays`, `hits`. */
 import type { Command } from 'commander'
 import type { Client, Data } from '../../client/client.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -19,7 +19,7 @@ export function addMusic(program: Command): void {
   addCatalog(program)
   addPlay(program)
   addPlays(program)
-  addTop(program)
+  addHits(program)
 }
 
 function addCatalog(program: Command): void {
@@ -53,7 +53,7 @@ Examples:
 function addPlay(program: Command): void {
   program
     .command('play')
-    .description('Play a track: adds it to your plays, and counts it for top.')
+    .description('Play a track: adds it to your plays, and counts it for hits.')
     .argument('<track...>', 'its id, or words from its title and artist')
     .option(...USER)
     .option(...JSON_OPTION)
@@ -83,13 +83,13 @@ function addPlays(program: Command): void {
     })
 }
 
-function addTop(program: Command): void {
+function addHits(program: Command): void {
   program
-    .command('top')
+    .command('hits')
     .description('List the most played tracks.')
     .option('-n, --limit <number>', 'the maximum number of tracks', wholeBetween(1, 100), 10)
     .option(...JSON_OPTION)
-    .addHelpText('after', '\nExamples:\n  npx compasso top\n  npx compasso top --limit 3 --json')
+    .addHelpText('after', '\nExamples:\n  npx compasso hits\n  npx compasso hits --limit 3 --json')
     .action(async ({ limit, json }: Options) => {
       const reply = await withClient((client) => client.call('top', { limit: limit ?? 10 }))
       if (json === true) printJson(reply)

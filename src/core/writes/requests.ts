@@ -88,7 +88,7 @@ function isBehind(r: Replica, own: OriginEvents): boolean {
   return own.held + r.batch.lines.length - own.ordered >= unorderedEvents || r.requests.unorderedBytes >= unorderedBytes
 }
 
-function hearsQuorum(r: Replica): boolean {
+export function hearsQuorum(r: Replica): boolean {
   if (r.installed === null) return false
   let heard = 1
   for (const peer of r.peers.values()) if (r.now - peer.heardAt <= QUORUM_SILENCE_MS) heard++

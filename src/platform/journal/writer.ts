@@ -1,9 +1,14 @@
 /** Writes the journal's groups one at a time and in order. Each is fsynced before the next is written. */
+
 import { fdatasync, fdatasyncSync, writeSync } from 'node:fs'
+import { createHistogram, observe } from '../metrics/histogram.ts'
 
 /** Groups with fewer bytes than this are fsynced in the event loop. */
 const SYNC_BYTES = 32 * 1024
 const RETRY_MS = 1000
+
+/** How long this process's fsyncs of the journal took. */
+export const fsyncTimes = createHistogram()
 
 export type WriterOptions = {
   /** Called after an error that leaves the content of the disk unknown. The process must end. */
@@ -55,23 +60,28 @@ export function createWriter({ onFailure, onFull }: WriterOptions): Writer {
   }
   /** Fsyncs the first group in the event loop. @returns whether that succeeded */
   const syncNow = ({ descriptor }: Write): boolean => {
+    const from = performance.now()
     try {
       fdatasyncSync(descriptor)
     } catch (error) {
       onFailure(error as Error)
       return false
     }
+    observe(fsyncTimes, performance.now() - from)
     queue.shift()
     return true
   }
   /** Fsyncs the first group in a thread, and then writes the next one. */
-  const sync = (group: Write): void =>
+  const sync = (group: Write): void => {
+    const from = performance.now()
     fdatasync(group.descriptor, (error) => {
       if (error !== null) return onFailure(error)
+      observe(fsyncTimes, performance.now() - from)
       queue.shift()
       next()
       group.done()
     })
+  }
   const next = (): void => {
     const group = queue[0]
     if (group !== undefined) {

@@ -1,9 +1,14 @@
 /**
  * The health check `GET /healthz`: 200 if requests would succeed now, 503 if not. The body describes the process and
  * its state. It also shows the process's Lamport clock, like a log line does: the check is not a message of the system,
- * so it does not advance the clock. The same port serves `GET /trace` (trace.ts).
+ * so it does not advance the clock. The same port serves `GET /trace` (trace.ts), `/logs` (recent-log.ts), and the
+ * metrics: `/metrics` for Prometheus, `/metrics.json` for the console.
  */
+
 import { createServer, type Server, type ServerResponse } from 'node:http'
+import { processReadings, type Readings, readMetrics } from '../metrics/measure.ts'
+import { toPrometheus } from '../metrics/prometheus.ts'
+import { recentLog } from './recent-log.ts'
 import { trace } from './trace.ts'
 
 export type Health = { set(ready: boolean, detail?: Record<string, unknown>): void }
@@ -28,9 +33,18 @@ export async function startHealth(
 ): Promise<HealthServer> {
   let ready = false
   let detail: Record<string, unknown> = {}
+  const readings = (): Readings => ({
+    ...processReadings(),
+    ...readMetrics(),
+    ready: Number(ready),
+    lamport_time: clock(),
+  })
   const routes = new Map<string, (response: ServerResponse) => void>([
     ['/healthz', (response) => sendJson(response, ready ? 200 : 503, { role, ready, ...detail, clock: clock() })],
     ['/trace', sendTrace],
+    ['/logs', (response) => sendJson(response, 200, recentLog.read())],
+    ['/metrics', (response) => void sendMetrics(response, readings())],
+    ['/metrics.json', (response) => sendJson(response, 200, readings())],
   ])
   const server = createServer((request, response) => {
     response.setHeader('cache-control', 'no-store').setHeader('x-content-type-options', 'nosniff')
@@ -62,6 +76,11 @@ function sendJson(response: ServerResponse, status: number, answer: unknown): vo
   const body = Buffer.from(`${JSON.stringify(answer)}\n`)
   response.writeHead(status, { 'content-type': 'application/json; charset=utf-8', 'content-length': body.length })
   response.end(body)
+}
+
+async function sendMetrics(response: ServerResponse, readings: Readings): Promise<void> {
+  const { type, text } = await toPrometheus([{ labels: {}, readings }])
+  response.writeHead(200, { 'content-type': type }).end(text)
 }
 
 function sendTrace(response: ServerResponse): void {

@@ -1,8 +1,10 @@
 /** The logger. It writes records synchronously, so a crash loses none. */
+
 import pino from 'pino'
 import { escapeJson } from '../../protocol/escape.ts'
 import type { Config } from './config.ts'
 import { createPretty, createTeller } from './pretty.ts'
+import { recentLog } from './recent-log.ts'
 import type { LogRecord } from './story.ts'
 
 export type Logger = pino.Logger
@@ -20,7 +22,12 @@ export function createLogger(
   clock?: () => number,
 ): Logger {
   // The wrapper hides the stream from pino, which passes more than the line to some streams.
-  const lines = { write: (line: string) => stream.write(line) }
+  const lines = {
+    write(line: string) {
+      stream.write(line)
+      recentLog.add(line)
+    },
+  }
   const options = { level: config.logLevel, base: { pid: process.pid, role } }
   return pino(clock === undefined ? options : { ...options, ...withClock(clock) }, lines)
 }

@@ -2,7 +2,9 @@
  * Checks the free disk space every second, so that writes can be refused before they are half done. `cannotWrite` in
  * core/writes/requests.ts refuses them.
  */
+
 import { statfs } from 'node:fs/promises'
+import { measure } from '../metrics/measure.ts'
 import { everySecond } from '../process/every-second.ts'
 
 /**
@@ -32,6 +34,8 @@ export function watchSpace(
 ): SpaceWatch {
   let isFull = false
   let seemsFull = false
+  let freeBytes: number | undefined
+  measure(() => ({ disk_free_bytes: freeBytes, disk_full: Number(isFull) }))
   const change = (full: boolean, free: number): void => {
     if (full === isFull) return
     isFull = full
@@ -40,6 +44,7 @@ export function watchSpace(
   const look = async (): Promise<void> => {
     const { bavail, bsize, blocks } = await statfs(directory)
     const free = seemsFull ? 0 : bavail * bsize
+    freeBytes = free
     const least = Math.min(LEAST_FREE, (blocks * bsize) / 20)
     if (free < least) change(true, free)
     else if (free >= 2 * least) change(false, free)

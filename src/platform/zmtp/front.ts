@@ -19,6 +19,8 @@ export type FrontOptions = {
 
 export type Front = {
   readonly endpoint: string
+  /** The number of connected clients. */
+  readonly clients: number
   /** Sends a reply `[identity, …]`. */
   send(frames: Frames): void
   resume(): void
@@ -69,6 +71,9 @@ export async function createFront({ url, onMessage, onDrop, ...reading }: FrontO
   })
   return {
     endpoint,
+    get clients() {
+      return clients.size
+    },
     resume,
     close,
     send([identity, ...frames]) {

@@ -1,7 +1,9 @@
 /** Starts the built-in engine, whose servers replicate among themselves. */
+
 import { createReplica, hear, step } from '../../core/replica.ts'
 import type { Effect, Input } from '../../core/types.ts'
 import { pauseOf } from '../../core/writes/acks.ts'
+import { measure } from '../../platform/metrics/measure.ts'
 import { createTicker } from '../../platform/process/ticker.ts'
 import { openStore } from '../../platform/store/open.ts'
 import { NO_CLUSTER } from '../../protocol/replica.ts'
@@ -12,7 +14,7 @@ import { createMark } from '../ref/rank.ts'
 import { createSteps } from '../steps.ts'
 import { createEffects } from './effects.ts'
 import { createMembership } from './membership.ts'
-import { conditionOf, statusOf } from './status.ts'
+import { conditionOf, readingsOf, statusOf } from './status.ts'
 import { stopServer } from './stop.ts'
 import { createTimekeeping } from './timekeeping.ts'
 
@@ -35,6 +37,7 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
   // Create everything that surrounds the replica.
   const post = (input: Input): void => steps.post(input)
   const readiness = createReadiness(parts, conditionOf(replica))
+  measure(() => readingsOf(replica))
   const { refUrl } = config
   const membership = createMembership(context, { replica, directory, refUrl, endpoint, ref, peers, post, stop: fatal })
   const clocks = createTimekeeping(context, { replica, peers, publisher })

@@ -1,6 +1,9 @@
 /** What a replica says about itself, to tools and to the health server. */
+
 import { showDigest } from '../../core/hash.ts'
 import type { Replica } from '../../core/replica.ts'
+import { hearsQuorum } from '../../core/writes/requests.ts'
+import type { Readings } from '../../platform/metrics/measure.ts'
 import type { ClockStatus } from '../../protocol/clock-status.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { Condition } from '../readiness.ts'
@@ -32,6 +35,19 @@ export function statusOf(replica: Replica, name: string, time: ClockStatus | nul
     clock: replica.clock,
     time,
     memory: process.memoryUsage().rss,
+  }
+}
+
+export function readingsOf(replica: Replica): Readings {
+  const { known, own, options, peers, position } = replica
+  return {
+    view: known?.number,
+    view_members: known?.members.length,
+    quorum: known?.quorum,
+    lag_events: Math.max(0, ...[...peers.values()].map(({ ordered }) => ordered - position)),
+    hears_quorum: replica.origin === null ? undefined : Number(hearsQuorum(replica)),
+    queue_length: { unordered: own === null ? 0 : own.held - own.ordered, kept_bytes: own?.bytes ?? 0 },
+    queue_limit: { unordered: options.unorderedEvents, kept_bytes: 2 * options.lagBytes },
   }
 }
 

@@ -2,10 +2,12 @@
  * The connections to the brokers, over which requests arrive and replies leave. They exist only while this server is in
  * a view, so that brokers give requests only to servers that can answer them.
  */
+
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Clock } from '../../core/lamport.ts'
 import type { ClientRequest } from '../../core/types.ts'
+import { measure } from '../../platform/metrics/measure.ts'
 import type { Complain } from '../../platform/sockets/complaints.ts'
 import { dial, type Frames, type Line } from '../../platform/zmtp/zmtp.ts'
 import { decode } from '../../protocol/codec.ts'
@@ -16,6 +18,7 @@ import { isStamp, mayHandBack, restamp, stampClock, stampId } from '../../protoc
 import type { ServerContext } from '../context.ts'
 import { type Answer, answer, type Batch, encodeReply, type Token } from './replies.ts'
 import { createReplyLine, type ReplyLine } from './reply-line.ts'
+import { createTally } from './tally.ts'
 
 /** With this many unanswered requests, no more are read. */
 const MOST_UNANSWERED = 20_000
@@ -63,6 +66,11 @@ export function createWorkers(context: ServerContext, options: WorkersOptions): 
   /** Whether reading has stopped. */
   let stopped = false
   const here = createHere(options.app, clock)
+  const tally = createTally(options.app)
+  measure(() => ({
+    queue_length: { requests: unanswered, request_bytes: bytes },
+    queue_limit: { requests: MOST_UNANSWERED, request_bytes: MOST_BYTES },
+  }))
 
   const isOpen = (): boolean => {
     stopped = draining || unanswered >= MOST_UNANSWERED || bytes >= MOST_BYTES
@@ -75,6 +83,7 @@ export function createWorkers(context: ServerContext, options: WorkersOptions): 
     const message = readMessage(frames)
     if (message === null) return complain('dropped a message from a broker: an empty frame and a body were expected')
     const size = message.body.length
+    const cameAt = performance.now()
     const letGo = (batch: Batch): void => {
       unanswered -= batch.requests.length
       bytes -= size
@@ -82,6 +91,7 @@ export function createWorkers(context: ServerContext, options: WorkersOptions): 
     }
     const reply = (done: Batch): Frames => {
       letGo(done)
+      tally(done, performance.now() - cameAt)
       const body = encodeReply(done, time.now(), clock.tick())
       messages?.sent('server>broker', body, clock.now)
       return toFrames(message, body, clock.now)

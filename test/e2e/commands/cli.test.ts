@@ -152,8 +152,8 @@ test('music: catalogue, plays, playlists', async () => {
   assert.equal((await json('play gaivota-de-papel --user ana')).status, 'OK')
   assert.match(await done('plays --user ana'), /^position +time +track\n +\d+ +\d{4}-\d\d-\d\d .* gaivota-de-papel\n/)
   assert.equal(((await json('plays --user ana --limit 1')).items as unknown[]).length, 1)
-  assert.match(await done('top'), /^plays +id +title +artist\n +2 +gaivota-de-papel/)
-  assert.equal(((await json('top --limit 1')).tracks as { plays: number }[])[0]!.plays, 2)
+  assert.match(await done('hits'), /^plays +id +title +artist\n +2 +gaivota-de-papel/)
+  assert.equal(((await json('hits --limit 1')).tracks as { plays: number }[])[0]!.plays, 2)
   assert.equal(await done('playlist create evening --user ana'), 'playlist evening of ana has been created\n')
   assert.equal(await done('playlist add evening gaivota --user ana'), 'added Gaivota de Papel to evening\n')
   assert.match(await done('playlist show evening --user ana'), /\ngaivota-de-papel /)
@@ -307,7 +307,7 @@ const refused: [line: string, code: number, errors: RegExp][] = [
   ['call sum --data [1]', 2, /^compasso: .*it must be a JSON object, such as \{"a": 1\}\. — npx compasso call --help$/],
   ['call sum 1 2 --deadline 0', 2, /it must be a number of seconds from 0\.001 to 86400/],
   ['history', 2, /^compasso: give either a channel or --user — npx compasso history --help$/],
-  ['top --limit 101', 2, /it must be a whole number from 1 to 100\. — npx compasso top --help$/],
+  ['hits --limit 101', 2, /it must be a whole number from 1 to 100\. — npx compasso hits --help$/],
   ['history choro --limit 1001', 2, /it must be a whole number from 1 to 1000\. — npx compasso history --help$/],
   ['tail choro --user ana', 2, /^compasso: give either a channel or --user — /],
   ['tail choro --from x', 2, /it must be a position, 0 or more, or "last"\. — npx compasso tail --help$/],
@@ -340,7 +340,7 @@ test('without a cluster every command fails soon and says what to do', async () 
     'history a',
     'play a',
     'playlist list',
-    'top',
+    'hits',
     'menu',
     'status',
   ]

@@ -1,0 +1,96 @@
+/** The screen of `compasso top`. It fits 80 columns, and what is wrong comes first, so that a short terminal shows it. */
+import { escapeControls } from '../../../platform/process/pretty.ts'
+import type { ProcessSummary, ServerSummary, Summary, Trouble } from '../../../protocol/summary.ts'
+
+const COLUMNS = 80
+
+const TROUBLES: Readonly<Record<Trouble, string>> = {
+  down: 'is not running',
+  silent: 'does not answer',
+  waiting: 'waits for the rest of the cluster',
+  loading: 'reads its files after a start',
+  repairing: 'replaces damaged files',
+  disk_full: 'refuses writes: its disk is full',
+  no_majority: 'refuses writes: it hears no majority',
+  cut_off: 'refuses writes: it cannot reach the log',
+  copying: 'catches up with the others before it takes requests',
+  changing_view: 'changes to a new view',
+  slow_disk: 'is behind: its disk is slow',
+  busy: 'is behind: it uses a whole core',
+  late: 'is behind: it waits for messages of the others',
+}
+
+export function describeSummary(summary: Summary): string[] {
+  const { view, coordinator, requests, refusals, events, latency, services, servers } = summary
+  const others = summary.others.filter(({ role }) => role !== 'client')
+  const troubles = [...servers, ...others].flatMap(({ name, trouble }) =>
+    trouble === null ? [] : [`! ${name} ${TROUBLES[trouble]}`],
+  )
+  const otherRows = columns([['process', ...LOAD_HEAD], ...others.map((process) => [process.name, ...loadOf(process)])])
+  const connections = ['connections', ...others.map(connectionsOf)]
+  return [
+    ...(view === null
+      ? []
+      : [
+          `view ${view.number}, members ${view.members}, quorum ${view.quorum}, coordinator ${coordinator ?? 'unknown'}`,
+        ]),
+    `${figure(requests)} requests/s, ${figure(refusals)} refused/s, ${figure(events)} events/s`,
+    latency === null
+      ? 'no request was answered'
+      : `answered within ${figure(latency.p50)} ms (p50), ${figure(latency.p99)} ms (p99)`,
+    ...(troubles.length === 0 ? ['nobody is behind'] : troubles),
+    '',
+    ...columns([
+      ['server', 'req/s', 'p50', 'p99', 'fsync', 'position', 'behind', ...LOAD_HEAD],
+      ...servers.map(serverRow),
+    ]),
+    '',
+    ...otherRows.map((row, index) => `${row}  ${connections[index]}`.trimEnd()),
+    ...(services.length === 0 ? [] : ['', busiest(services)]),
+  ].map(escapeControls)
+}
+
+const serverRow = (server: ServerSummary): string[] => [
+  server.name,
+  ...[server.requests, server.latency?.p50, server.latency?.p99, server.fsync?.p99].map(figure),
+  whole(server.position),
+  whole(server.behind),
+  ...loadOf(server),
+]
+
+const LOAD_HEAD = ['queue', 'cpu', 'MiB']
+
+const loadOf = ({ queues, cpu, memoryBytes }: ProcessSummary): string[] => [
+  percent(queues.length === 0 ? null : Math.max(...queues.map(({ length, limit }) => length / limit))),
+  percent(cpu),
+  whole(memoryBytes === null ? null : memoryBytes / 2 ** 20),
+]
+
+const connectionsOf = ({ connections }: ProcessSummary): string =>
+  Object.entries(connections)
+    .map(([kind, count]) => `${kind} ${whole(count)}`)
+    .join(', ')
+
+/** As many services as fit into a line. */
+function busiest(services: Summary['services']): string {
+  const line = `req/s: ${services.map(({ name, requests }) => `${name} ${figure(requests)}`).join(', ')}`
+  return line.length > COLUMNS ? busiest(services.slice(0, -1)) : line
+}
+
+const whole = (number: number | null): string => (number === null ? '-' : Math.round(number).toLocaleString('en'))
+const percent = (share: number | null): string => (share === null ? '-' : `${Math.round(share * 100)}%`)
+const figure = (number: number | null = null): string => (number && number < 9.95 ? number.toFixed(1) : whole(number))
+
+/** Columns have room for usual values, so that they do not move with every refresh. */
+const LEAST_WIDTH = 5
+
+/** Aligns names to the left and all other cells to the right. */
+function columns(rows: readonly string[][]): string[] {
+  const widths = rows[0]!.map((_, column) => Math.max(LEAST_WIDTH, ...rows.map((row) => row[column]!.length)))
+  const align = (gap: string): string[] =>
+    rows.map((row) =>
+      row.map((cell, column) => (column === 0 ? cell.padEnd(widths[0]!) : cell.padStart(widths[column]!))).join(gap),
+    )
+  const roomy = align('  ')
+  return roomy[0]!.length > COLUMNS ? align(' ') : roomy
+}

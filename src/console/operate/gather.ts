@@ -1,0 +1,48 @@
+/** Reads metrics and log records from the health ports of all processes. */
+import { json } from 'node:stream/consumers'
+import type { Readings } from '../../platform/metrics/measure.ts'
+import { isMap } from '../../protocol/envelope.ts'
+import { httpGet, type Process, type Processes } from '../watch/processes.ts'
+
+const LIMIT_MS = 2000
+
+/** The readings of a process that did not answer have only `up`. */
+export type Measured = Pick<Process, 'name' | 'role' | 'state'> & { readings: Readings }
+
+/** @returns the process's answer, or null if it gives none */
+export async function readFrom({ url, state }: Process, path: string): Promise<unknown> {
+  if (state === 'down' || state === 'silent') return null
+  return httpGet(`${url}${path}`, AbortSignal.timeout(LIMIT_MS))
+    .then(json)
+    .catch(() => null)
+}
+
+export async function gatherMetrics(processes: Processes): Promise<Measured[]> {
+  const read = async (process: Process): Promise<Measured> => {
+    const answer = await readFrom(process, '/metrics.json')
+    return { ...process, readings: isMap(answer) ? { ...answer, up: 1 } : { up: 0 } }
+  }
+  return withRoster(await Promise.all((await processes.list()).map(read)))
+}
+
+/** ref knows which servers should run. This adds those that the console has never seen, and drops forgotten ones. */
+function withRoster(all: Measured[]): Measured[] {
+  const expected = all.find(({ role }) => role === 'ref')?.readings.member
+  if (expected === undefined) return all
+  const unseen = Object.keys(expected).filter((name) => !all.some((process) => process.name === name))
+  return [
+    ...all.filter(({ name, role, state }) => role !== 'server' || state !== 'down' || name in expected),
+    ...unseen.map((name): Measured => ({ name, role: 'server', state: 'silent', readings: { up: 0 } })),
+  ]
+}
+
+/** Lets all who call a function while it runs share its result, so that many readers cost the cluster no more than one. */
+export function shared<T>(read: () => Promise<T>): () => Promise<T> {
+  let running: Promise<T> | null = null
+  return () => {
+    running ??= read().finally(() => {
+      running = null
+    })
+    return running
+  }
+}

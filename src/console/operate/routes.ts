@@ -1,0 +1,68 @@
+/** The routes for operators: `/metrics`, `/summary` and `/logs`. The console reads the processes only when it is asked. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { FastifyInstance } from 'fastify'
+import { z } from 'zod'
+import { toPrometheus } from '../../platform/metrics/prometheus.ts'
+import type { LogLine, Summary } from '../../protocol/summary.ts'
+import { readQuery } from '../query.ts'
+import type { Process, Processes } from '../watch/processes.ts'
+import { gatherMetrics, type Measured, readFrom, shared } from './gather.ts'
+import { type Sample, summarise } from './summary.ts'
+
+/** Rates cover at most this time, and samples are at least that far apart. */
+const WINDOW_MS = 5500
+const APART_MS = 500
+const MOST_LINES = 200
+
+const LEVELS = ['info', 'warn', 'error'] as const
+const LOG_QUERY = z.strictObject({
+  process: z.string().optional(),
+  level: z.enum(LEVELS).default('info'),
+  text: z.string().default(''),
+})
+const RECORDS = z.array(z.looseObject({ level: z.number(), time: z.number(), msg: z.string().catch('') })).catch([])
+
+export function addOperatorRoutes(app: FastifyInstance, processes: Processes): void {
+  const gather = shared(() => gatherMetrics(processes))
+  app.get('/metrics', async (_, reply) => {
+    const all = (await gather()).map(({ name, role, readings }) => ({ labels: { process: name, role }, readings }))
+    const { type, text } = await toPrometheus(all)
+    return reply.type(type).send(text)
+  })
+  app.get('/summary', shared(createSummaries(gather)))
+
+  const gatherLines = shared(async () => (await Promise.all((await processes.list()).map(readLines))).flat())
+  app.get('/logs', async (request) => {
+    const { process, level, text } = readQuery(LOG_QUERY, request.query)
+    const lines = (await gatherLines())
+      .filter((line) => process === undefined || line.process === process)
+      .filter((line) => LEVELS.indexOf(line.level) >= LEVELS.indexOf(level))
+      .filter((line) => `${line.text} ${JSON.stringify(line.fields)}`.toLowerCase().includes(text.toLowerCase()))
+    return { lines: lines.sort((a, b) => a.time - b.time).slice(-MOST_LINES) }
+  })
+}
+
+/** A rate needs two samples, so the first summary after a pause takes a moment. */
+function createSummaries(gather: () => Promise<Measured[]>): () => Promise<Summary> {
+  let samples: Sample[] = []
+  return async () => {
+    samples = samples.filter(({ at }) => performance.now() - at < WINDOW_MS)
+    do {
+      const last = samples.at(-1)
+      if (last !== undefined) await sleep(Math.max(0, last.at + APART_MS - performance.now()))
+      samples.push({ processes: await gather(), at: performance.now() })
+    } while (samples.length < 2)
+    return summarise(samples, Date.now())
+  }
+}
+
+async function readLines(process: Process): Promise<LogLine[]> {
+  return RECORDS.parse(await readFrom(process, '/logs')).map(({ level, time, msg, pid: _, role: __, ...fields }) => ({
+    time,
+    process: process.name,
+    // pino's levels are 30, 40, 50, and 60 for fatal errors.
+    level: LEVELS[level / 10 - 3] ?? 'error',
+    text: msg,
+    fields,
+  }))
+}

@@ -1,0 +1,54 @@
+/** Finds the last lines up to a position in all public files, by binary search. */
+import type { Readable } from '../../platform/files/lines.ts'
+import { queryLines } from '../../platform/files/query.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import type { PastLine } from '../../protocol/past.ts'
+import { describeTrack } from '../../server/services/music/catalogue.ts'
+import type { Files } from './fold.ts'
+
+const MOST_LINES = 12
+const MOST_TEXT = 500
+const BLOCK_BYTES = 64 * 1024
+/** No other field is shown: the text of a direct message is in `messages.jsonl`, and may be in `skipped.jsonl`. */
+const SHOWN = ['user', 'channel', 'src', 'dst', 'operation', 'name', 'track', 'skipped'] as const
+
+export async function lastLines(files: Files, position: number): Promise<PastLine[]> {
+  const lines: PastLine[] = []
+  for (const [log, file] of files) {
+    const query = { log, anyOf: [{}], limit: MOST_LINES, before: null, after: null }
+    const { items } = await queryLines(inBlocks(file), query, position)
+    lines.push(...items.map((item) => toLine(log, item)))
+  }
+  return lines.filter(({ n }) => n > position - MOST_LINES).sort((a, b) => a.n - b.n)
+}
+
+function toLine(log: string, item: Data): PastLine {
+  const line: PastLine = {
+    n: Number(item.n),
+    log,
+    time: Number(item.timestamp),
+    clock: Number(item.clock),
+    origin: String(item.origin),
+  }
+  for (const field of log === 'publications' ? ([...SHOWN, 'message'] as const) : SHOWN) {
+    const text = item[field]
+    if (typeof text === 'string') line[field] = text.length > MOST_TEXT ? `${text.slice(0, MOST_TEXT)}…` : text
+  }
+  if (line.track !== undefined) line.title = describeTrack(line.track).title ?? line.track
+  return line
+}
+
+/** A search makes many small reads close to each other. This reads a block around them once, to save round trips. */
+function inBlocks(file: Readable): Readable {
+  let block: { start: number; bytes: Buffer } = { start: 0, bytes: Buffer.alloc(0) }
+  return {
+    ...file,
+    async read(start, end) {
+      if (start < block.start || Math.min(end, file.length) > block.start + block.bytes.length) {
+        const from = Math.max(0, start - BLOCK_BYTES / 2)
+        block = { start: from, bytes: await file.read(from, end + BLOCK_BYTES / 2) }
+      }
+      return block.bytes.subarray(start - block.start, end - block.start)
+    },
+  }
+}

@@ -1,0 +1,48 @@
+/**
+ * All metrics. Prometheus sees each name with `compasso_` in front. docs/operating.md has the same list, and a test
+ * compares the two.
+ */
+
+/** A metric with a `label` has one value for each value of the label. */
+export type Metric = { type: 'counter' | 'gauge' | 'histogram'; help: string; label?: string }
+
+export const METRICS = {
+  up: { type: 'gauge', help: '1 if the process answered the console, 0 if not.' },
+  ready: { type: 'gauge', help: '1 if requests would succeed now, as in /healthz.' },
+  uptime_seconds: { type: 'gauge', help: 'Time since the process started.' },
+  cpu_seconds_total: { type: 'counter', help: 'CPU time of the process.' },
+  memory_bytes: { type: 'gauge', help: 'Resident memory of the process.' },
+  lamport_time: { type: 'gauge', help: 'The Lamport clock of the process.' },
+  connections: { type: 'gauge', label: 'kind', help: 'Open connections.' },
+  queue_length: { type: 'gauge', label: 'queue', help: 'What waits in a queue.' },
+  queue_limit: { type: 'gauge', label: 'queue', help: 'The length at which a queue takes no more.' },
+
+  broker_request_seconds: { type: 'histogram', help: 'Time from a request to its reply, at the broker.' },
+  broker_messages_total: { type: 'counter', label: 'kind', help: 'Messages by what became of them. A batch is one.' },
+  publications_total: { type: 'counter', help: 'Messages that the proxy forwarded. A batch is one.' },
+  topics: { type: 'gauge', help: 'Topics that have a subscriber.' },
+  http_calls_total: { type: 'counter', help: 'JSON-RPC calls that the console took.' },
+
+  view: { type: 'gauge', help: 'The number of the newest view that the process knows.' },
+  view_members: { type: 'gauge', help: 'Servers in that view.' },
+  quorum: { type: 'gauge', help: 'Servers that a write needs in that view.' },
+  member: { type: 'gauge', label: 'server', help: 'For each server that ref expects: 1 if it is in the view.' },
+
+  requests_total: { type: 'counter', label: 'service', help: 'Requests that the server answered.' },
+  refusals_total: { type: 'counter', label: 'code', help: 'Requests that it answered with an error.' },
+  request_seconds: { type: 'histogram', help: 'Time from a request to its reply, at the server.' },
+  state: { type: 'gauge', label: 'state', help: '1 for the state of the server, as in compasso status.' },
+  position: { type: 'gauge', help: 'Events that the server has ordered.' },
+  lag_events: { type: 'gauge', help: 'Events that another member has ordered and this server has not.' },
+  hears_quorum: { type: 'gauge', help: '1 if the member hears enough servers to take writes.' },
+  fsync_seconds: { type: 'histogram', help: 'Time for one fsync of the journal.' },
+  files_bytes: { type: 'gauge', help: 'Size of the public files.' },
+  disk_free_bytes: { type: 'gauge', help: 'Free space on the disk of the server.' },
+  disk_full: { type: 'gauge', help: '1 while the server refuses writes because its disk is full.' },
+  coordinator: { type: 'gauge', help: 'The rank of the coordinator that the server follows.' },
+  clock_offset_seconds: { type: 'gauge', help: 'How far the corrected clock is ahead of the agreed time.' },
+  clock_raw_offset_seconds: { type: 'gauge', help: 'The same for the clock of the machine.' },
+  clock_error_seconds: { type: 'gauge', help: 'The largest possible error of both offsets.' },
+} as const satisfies Record<string, Metric>
+
+export type MetricName = keyof typeof METRICS

@@ -1,0 +1,40 @@
+/**
+ * The metrics of this process. Each part keeps plain numbers, and says here how to read them. They are read only when
+ * somebody asks, so an unwatched process does no more than count.
+ */
+import { METRICS, type MetricName } from './catalogue.ts'
+import type { Histogram } from './histogram.ts'
+
+type ValueOf<M> = M extends { type: 'histogram' }
+  ? Histogram
+  : M extends { label: string }
+    ? Record<string, number>
+    : number
+
+/** The values of metrics at one moment. An unknown value is left out. */
+export type Readings = { [Name in MetricName]?: ValueOf<(typeof METRICS)[Name]> | undefined }
+
+const sources: (() => Readings)[] = []
+
+/** Adds a source of metrics, for as long as the process runs. */
+export function measure(source: () => Readings): void {
+  sources.push(source)
+}
+
+/** Reads all sources. Several may contribute to a metric that has a label. */
+export function readMetrics(): Readings {
+  const all: Record<string, unknown> = {}
+  for (const [name, value] of sources.flatMap((source) => Object.entries(source())))
+    all[name] = 'label' in METRICS[name as MetricName] ? Object.assign({}, all[name], value) : value
+  return all
+}
+
+/** The metrics that every process has. */
+export function processReadings(): Readings {
+  const { user, system } = process.cpuUsage()
+  return {
+    uptime_seconds: process.uptime(),
+    cpu_seconds_total: (user + system) / 1e6,
+    memory_bytes: process.memoryUsage.rss(),
+  }
+}

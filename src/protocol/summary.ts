@@ -1,0 +1,73 @@
+/**
+ * The answers of the console's `GET /summary` and `GET /logs`, for `compasso top` and the view Servers. This file has
+ * only types, and browsers use them too. Rates are per second. Null means unknown, or that there was nothing to measure.
+ */
+
+/** The median and the 99th percentile, ms. They are estimated from the buckets of a histogram. */
+export type Latency = { p50: number; p99: number }
+
+/** A queue whose name ends in `_bytes` is measured in bytes. */
+export type Queue = { name: string; length: number; limit: number }
+
+/** Why a process does not keep up. The last three are for a member that lacks events which another had a second ago. */
+export type Trouble =
+  | 'down'
+  | 'silent'
+  | 'waiting'
+  | 'loading'
+  | 'repairing'
+  | 'disk_full'
+  | 'no_majority'
+  | 'cut_off'
+  | 'copying'
+  | 'changing_view'
+  | 'slow_disk'
+  | 'busy'
+  | 'late'
+
+export type ProcessSummary = {
+  name: string
+  role: string
+  trouble: Trouble | null
+  uptimeSeconds: number | null
+  /** 1 is one core. */
+  cpu: number | null
+  memoryBytes: number | null
+  connections: Record<string, number>
+  queues: Queue[]
+}
+
+export type ServerSummary = ProcessSummary & {
+  requests: number | null
+  latency: Latency | null
+  fsync: Latency | null
+  position: number | null
+  /** The number of events that it lacks, of those that another server had at the reading before. */
+  behind: number | null
+  filesBytes: number | null
+  diskFreeBytes: number | null
+}
+
+export type Summary = {
+  /** The console's time, ms since 1970. */
+  at: number
+  /** The time that rates and latencies cover. */
+  seconds: number
+  view: { number: number; members: number; quorum: number } | null
+  /** The name of the server that coordinates the clocks. */
+  coordinator: string | null
+  requests: number
+  /** Requests that were answered with an error. */
+  refusals: number
+  events: number
+  /** At the broker, so it includes the time in all queues. */
+  latency: Latency | null
+  /** The services that were called, the busiest first. */
+  services: { name: string; requests: number }[]
+  servers: ServerSummary[]
+  others: ProcessSummary[]
+}
+
+export type LogLevel = 'info' | 'warn' | 'error'
+
+export type LogLine = { time: number; process: string; level: LogLevel; text: string; fields: Record<string, unknown> }

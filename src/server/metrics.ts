@@ -1,0 +1,25 @@
+/** The metrics that a server has with every engine, and while it is still loading. */
+import { SKIPPED } from '../core/records/lines.ts'
+import { fsyncTimes } from '../platform/journal/writer.ts'
+import { sumOf } from '../platform/metrics/histogram.ts'
+import type { Readings } from '../platform/metrics/measure.ts'
+import { readClockStatus } from '../protocol/clock-status.ts'
+import type { Tools } from './status.ts'
+
+export function serverReadings(tools: Tools, logs: readonly string[]): Readings {
+  const { state, position, time } = tools.status()
+  const clock = readClockStatus(time)
+  return {
+    state: { [String(state)]: 1 },
+    position: state === 'loading' ? undefined : Number(position),
+    files_bytes: sumOf([...logs, SKIPPED].map((log) => tools.readable(log)?.length ?? 0)),
+    fsync_seconds: fsyncTimes,
+    coordinator: clock?.coordinator ?? undefined,
+    // Without an error bound, the offsets mean nothing.
+    ...(typeof clock?.errorMs === 'number' && {
+      clock_offset_seconds: clock.offsetMs / 1000,
+      clock_raw_offset_seconds: clock.rawOffsetMs / 1000,
+      clock_error_seconds: clock.errorMs / 1000,
+    }),
+  }
+}

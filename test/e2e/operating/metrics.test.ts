@@ -1,0 +1,111 @@
+/** What an operator sees of a real cluster: `/metrics`, `/logs`, `/past` and `compasso top`. */
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { type Client, connect } from '../../../src/client/client.ts'
+import { METRICS } from '../../../src/platform/metrics/catalogue.ts'
+import type { Past } from '../../../src/protocol/past.ts'
+import type { LogLine, Summary } from '../../../src/protocol/summary.ts'
+import { type Cluster, startCluster, waitFor } from '../support/cluster.ts'
+import { compasso } from '../support/command.ts'
+
+let cluster: Cluster
+let client: Client
+
+before(async () => {
+  cluster = await startCluster({ bots: 1 })
+  await cluster.ready
+  client = connect({ broker: cluster.config.brokerUrls })
+})
+after(async () => {
+  await client?.close()
+  await cluster?.stop()
+})
+
+const get = (path: string): Promise<Response> => fetch(`http://127.0.0.1:${cluster.config.httpPort}${path}`)
+const getJson = async <T>(path: string): Promise<T> => (await get(path)).json() as T
+const top = (...args: string[]) => compasso(['top', '--once', ...args], { PORT_OFFSET: String(cluster.portOffset) })
+
+/** Waits until the samples of the console's `/metrics` that match add up to at least `least`. */
+async function counted(sample: RegExp, least: number): Promise<void> {
+  await waitFor(async () => {
+    const lines = (await (await get('/metrics')).text()).split('\n').filter((line) => sample.test(line))
+    return lines.length > 0 && lines.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0) >= least
+  }, `${sample} to reach ${least}`)
+}
+
+test('every process serves its metrics, and the console serves every metric of the catalogue', async () => {
+  for (const name of ['ref', 'broker', 'proxy', 'console', 'server-1', 'bot-1']) {
+    const response = await fetch(new URL('/metrics', cluster.healthUrl(name)))
+    assert.match(response.headers.get('content-type')!, /^text\/plain; version=0\.0\.4/)
+    assert.match(await response.text(), /^compasso_memory_bytes \d{7,}$/m, name)
+  }
+  for (const name of Object.keys(METRICS))
+    await counted(new RegExp(`^compasso_${name}(_count)?\\{`), Number.NEGATIVE_INFINITY)
+})
+
+test('each request of a batch is counted, and made-up services share one label', async () => {
+  await Promise.all(Array.from({ length: 500 }, () => client.call('mean', { values: [1] })))
+  await assert.rejects(client.call('made-up', {}))
+  await counted(/^compasso_requests_total.*"mean"/, 500)
+  await counted(/^compasso_request_seconds_count/, 500)
+  await counted(/^compasso_broker_request_seconds_count/, 500)
+  await counted(/^compasso_fsync_seconds_count/, 1)
+  await counted(/^compasso_refusals_total.*"unknown_service"/, 1)
+  await counted(/^compasso_requests_total.*"\(unknown\)"/, 1)
+})
+
+test('logs and the past tell of a direct message, but not its text', async () => {
+  const dst = await waitFor(async () => (await client.call('users', {})).users[0], 'the bot to log in')
+  await waitFor(async () => {
+    await client.call('message', { src: 'rita', dst, message: 'a secret' })
+    return (await getJson<{ lines: LogLine[] }>('/logs?text=RECEIVED+a+direct')).lines.some(
+      ({ fields }) => fields.user === 'rita',
+    )
+  }, 'the bot to receive a message')
+  assert.deepEqual(await getJson('/logs?text=a+secret'), { lines: [] })
+  const { items } = await client.call('history', { user: dst })
+  const past = await waitFor(async () => {
+    const response = await get(`/past?position=${items.findLast(({ src }) => src === 'rita')!.n}`)
+    return response.ok && ((await response.json()) as Past)
+  }, 'the past')
+  assert.equal(past.lines.at(-1)!.src, 'rita')
+  assert.doesNotMatch(JSON.stringify(past), /a secret/)
+})
+
+test('wrong parameters are refused with what is allowed', async () => {
+  const cases: [string, RegExp][] = [
+    ['/logs?level=loud', /level: .*info.*warn.*error/],
+    ['/logs?proces=ref', /takes process, level, text/],
+    ['/past?position=-1', /position: must be a whole number/],
+  ]
+  for (const [path, expected] of cases) {
+    const response = await get(path)
+    assert.equal(response.status, 400)
+    assert.match(await response.text(), expected)
+  }
+  await waitFor(async () => (await get('/past?position=99999999')).status === 404, 'a position to be unknown')
+  assert.equal((await top('--url', 'nonsense')).code, 2)
+})
+
+test('top fits 80 × 24 and names a paused server; without a cluster it says so', async () => {
+  await waitFor(async () => {
+    const { requests, latency, view } = JSON.parse((await top('--json')).out) as Summary
+    return requests > 0 && latency !== null && view?.members === 3
+  }, "top to show the bot's requests")
+  const starts = cluster.starts('server-2')
+  cluster.kill('server-2', 'SIGSTOP')
+  try {
+    const { out } = await top()
+    assert.match(out, /^! server-2 does not answer$/m)
+    const lines = out.split('\n')
+    assert.ok(lines.length < 24 && lines.every((line) => line.length <= 80), out)
+    assert.match(await (await get('/metrics')).text(), /^compasso_up\{process="server-2",role="server"\} 0$/m)
+  } finally {
+    cluster.kill('server-2')
+  }
+  await cluster.back('server-2', starts)
+  await cluster.stop()
+  const { code, errors } = await top()
+  assert.equal(code, 3)
+  assert.match(errors, /no console answers/)
+})

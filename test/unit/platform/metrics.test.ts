@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { METRICS } from '../../../src/platform/metrics/catalogue.ts'
+import { createHistogram, observe, quantile } from '../../../src/platform/metrics/histogram.ts'
+import { toPrometheus } from '../../../src/platform/metrics/prometheus.ts'
+import { createRecentLog, KEPT_RECORDS } from '../../../src/platform/process/recent-log.ts'
+
+test('a histogram has cumulative buckets in seconds, and a bound belongs to its bucket', async () => {
+  const histogram = createHistogram()
+  assert.equal(quantile(histogram.counts, 0.5), null)
+  observe(histogram, 2, 3)
+  observe(histogram, 60_000)
+  assert.equal(quantile(histogram.counts, 0.375), 1.5)
+  assert.equal(quantile(histogram.counts, 0.99), 10_000)
+  const { text } = await toPrometheus([{ labels: {}, readings: { fsync_seconds: histogram } }])
+  const expected = [
+    'bucket{le="0.001"} 0',
+    'bucket{le="0.002"} 3',
+    'bucket{le="10"} 3',
+    'bucket{le="+Inf"} 4',
+    'sum 60.006',
+    'count 4',
+  ]
+  for (const line of expected) assert.ok(text.includes(`compasso_fsync_seconds_${line}\n`), `${line} in ${text}`)
+})
+
+test('docs/operating.md lists every metric, and names no other', () => {
+  const text = readFileSync(new URL('../../../../docs/operating.md', import.meta.url), 'utf8')
+  const [, section] = /## Metrics\n(.*?)\n## /s.exec(text)!
+  assert.deepEqual(new Set(section!.match(/(?<=compasso_)\w+/g)), new Set(Object.keys(METRICS)))
+})
+
+test('the recent log is bounded, keeps warnings through chatter, and has texts only of channels', () => {
+  const log = createRecentLog()
+  let time = 0
+  const add = (level: number, fields: object): void => log.add(JSON.stringify({ level, time: ++time, ...fields }))
+  add(40, { msg: 'warning' })
+  for (let i = 0; i < 3 * KEPT_RECORDS; i++) add(30, { channel: 'choro', text: 'x'.repeat(10_000) })
+  add(30, { user: 'rita', text: 'secret' })
+  add(20, { msg: 'secret' })
+  const records = log.read()
+  assert.equal(records.length, KEPT_RECORDS + 1)
+  assert.equal(records[0]!.msg, 'warning')
+  assert.match(String(records[1]!.text), /^x{500}…$/)
+  assert.doesNotMatch(JSON.stringify(records), /secret/)
+})
