@@ -1,9 +1,10 @@
 /**
  * The only file that creates sockets of ZeroMQ's library. (Requests and replies do not use the library; see zmtp.ts.)
- * It sets every option whose default is dangerous: message size, high-water marks, heartbeats, connection time limits,
+ * It sets every option whose default is dangerous: message size, high-water marks, keep-alive, connection time limits,
  * linger.
  */
-import { Dealer, Publisher, Router, Subscriber, XPublisher, XSubscriber } from 'zeromq'
+import { createRequire } from 'node:module'
+import type { Dealer, Publisher, Router, Subscriber, XPublisher, XSubscriber } from 'zeromq'
 import { LIMITS } from '../../protocol/limits.ts'
 
 export { type PeerCount, watchPeers } from './peers.ts'
@@ -63,8 +64,12 @@ export async function bindSocket(socket: AnySocket, url: string): Promise<string
   return socket.lastEndpoint ?? url
 }
 
-/** Heartbeats are sent by libzmq's own thread. They detect dead connections, not busy or stuck processes. */
-const HEARTBEATS = { heartbeatInterval: 1000, heartbeatTimeout: 3000 }
+/**
+ * The kernel detects dead connections; the times are seconds. ZMTP heartbeats must stay off. If a connection breaks while its
+ * queue is full, as after a pause or a laptop's sleep, the next heartbeat makes libzmq 4.3.5 abort the process with
+ * `Assertion failed: !_io_error`.
+ */
+const KEEP_ALIVE = { tcpKeepalive: 1, tcpKeepaliveIdle: 1, tcpKeepaliveInterval: 1, tcpKeepaliveCount: 3 }
 
 /**
  * How long a peer may leave data unread, ms. It is set as TCP_USER_TIMEOUT, which also detects a process that hangs:
@@ -80,7 +85,7 @@ const common = (options: SocketOptions) => ({
   zapDomain: 'compasso',
   maxMessageSize: options.maxMessageSize ?? LIMITS.frameBytes,
   linger: options.linger ?? 0,
-  ...HEARTBEATS,
+  ...KEEP_ALIVE,
   handshakeInterval: 5000,
   connectTimeout: 2000,
   reconnectInterval: 100,
@@ -95,12 +100,16 @@ const receiving = (options: SocketOptions) => ({
 })
 const both = (options: SocketOptions) => ({ ...common(options), ...sending(options), ...receiving(options) })
 
+// The library is loaded with the first socket, because a client that only sends requests never needs it.
+const zeromq = (): typeof import('zeromq') => createRequire(import.meta.url)('zeromq')
+
 const MAKERS: { [K in SocketKind]: (options: SocketOptions) => SocketKinds[K] } = {
   // With `handover`, a client that returns under the same identity replaces its old, half-open connection.
-  router: (options) => new Router({ ...both(options), ...UNREAD, mandatory: true, handover: true, sendTimeout: 0 }),
-  dealer: (options) => new Dealer({ ...both(options), immediate: options.immediate ?? false }),
-  pub: (options) => new Publisher({ ...common(options), ...sending(options) }),
-  sub: (options) => new Subscriber({ ...common(options), ...receiving(options) }),
-  xpub: (options) => new XPublisher({ ...both(options), ...UNREAD }),
-  xsub: (options) => new XSubscriber(both(options)),
+  router: (options) =>
+    new (zeromq().Router)({ ...both(options), ...UNREAD, mandatory: true, handover: true, sendTimeout: 0 }),
+  dealer: (options) => new (zeromq().Dealer)({ ...both(options), immediate: options.immediate ?? false }),
+  pub: (options) => new (zeromq().Publisher)({ ...common(options), ...sending(options) }),
+  sub: (options) => new (zeromq().Subscriber)({ ...common(options), ...receiving(options), ...UNREAD }),
+  xpub: (options) => new (zeromq().XPublisher)({ ...both(options), ...UNREAD }),
+  xsub: (options) => new (zeromq().XSubscriber)(both(options)),
 }

@@ -50,9 +50,9 @@ test('ref, proxy and broker are paused in turn, then all servers at once', async
     // Replies that were on their way may still arrive; after that, none can.
     const operations = (): number => load.operations().length
     await waitFor(() => {
-      const since = performance.now() - 2000
+      const since = performance.now() - (stopped === servers ? STOPPED_MS : 2000)
       return load.operations().every(({ answeredAt }) => answeredAt === null || answeredAt < since)
-    }, 'two seconds without an answer')
+    }, 'some seconds without an answer')
     assert.ok(operations() > 0 && load.answered() <= before + servers.length * 10, `${stopped} stopped`)
     for (const name of stopped) cluster.kill(name, 'SIGCONT')
     await load.more(10)

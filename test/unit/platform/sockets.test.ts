@@ -44,8 +44,8 @@ test(
       const socket = open(createSocket(kind))
       assert.equal(socket.maxMessageSize, LIMITS.frameBytes)
       assert.equal(socket.linger, 0)
-      assert.equal(socket.heartbeatInterval, 1000)
-      assert.equal(socket.heartbeatTimeout, 3000)
+      assert.equal(socket.heartbeatInterval, 0)
+      assert.equal(socket.tcpKeepalive, 1)
       assert.ok(socket.handshakeInterval > 0 && socket.connectTimeout > 0)
       assert.ok(socket.reconnectInterval > 0 && socket.reconnectMaxInterval > 0)
     }
