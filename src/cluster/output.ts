@@ -1,7 +1,8 @@
 /** Prints the log output of all processes, each line with the coloured name of its process. */
+
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
-import { isColorSupported } from 'pino-pretty'
+import { isColorSupported } from '../platform/process/colours.ts'
 import type { Config } from '../platform/process/config.ts'
 import { createLogStream, type LogStream } from '../platform/process/logger.ts'
 import { escapeControls } from '../platform/process/pretty.ts'

@@ -18,6 +18,9 @@ import { readRequest } from './requests.ts'
 /** The requests that only servers send. They contain the server's instance. */
 const SERVERS_ASK: ReadonlySet<string> = new Set(['rank', 'heartbeat', 'join', 'leave'])
 
+/** Between two log records about heartbeats, ms. */
+const TELL_HEARTBEATS_MS = 60_000
+
 export type RefOptions = {
   state: RefState
   logger: Logger
@@ -33,6 +36,7 @@ export class Ref {
   readonly #plain = createPlainServers()
   /** The servers present at the last check, to detect changes. Instance → name. */
   #present = new Map<string, string>()
+  #heartbeatsToldAt: number | null = null
   #clock = 0
   /** `#unsaved` is written before the messages in `#unsent` are sent. */
   #unsaved: Persisted | null = null
@@ -72,6 +76,7 @@ export class Ref {
     this.#step({ type: 'tick' }, now)
     this.flush()
     this.#tellPresence()
+    this.#tellHeartbeats(now)
   }
 
   /** Writes the state, once for all requests that arrived together, and then sends all messages that depend on it. */
@@ -154,6 +159,16 @@ export class Ref {
     })
     this.#messages?.sent('ref>server', body, this.#clock)
     for (const instance of effect.to) this.#unsent.push([Buffer.from(instance), Buffer.alloc(0), body])
+  }
+
+  /** Logs now and then whose heartbeats arrive, so that the log keeps saying it while a server is missing. */
+  #tellHeartbeats(now: number): void {
+    this.#heartbeatsToldAt ??= now
+    if (now - this.#heartbeatsToldAt < TELL_HEARTBEATS_MS) return
+    this.#heartbeatsToldAt = now
+    const { state, logger } = this.#options
+    const heard = [...state.servers.values()].map((server) => server.heard.report.rank).sort((a, b) => a - b)
+    logger.info({ heard, silent: state.ranks.filter((rank) => !heard.includes(rank)) }, 'heartbeats')
   }
 
   /** Logs which servers have appeared and disappeared since the last call. */

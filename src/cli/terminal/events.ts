@@ -1,6 +1,7 @@
 /** Formats a message as one line. */
-import { isColorSupported } from 'pino-pretty'
+
 import type { Data } from '../../client/client.ts'
+import { isColorSupported } from '../../platform/process/colours.ts'
 import { escapeControls } from '../../platform/process/pretty.ts'
 import { readTimestamp } from '../../protocol/envelope.ts'
 

@@ -6,6 +6,7 @@
 import { createRequire } from 'node:module'
 import type { PrettyOptions } from 'pino-pretty'
 import { escapeJson, escapeUnit } from '../../protocol/escape.ts'
+import { isColorSupported } from './colours.ts'
 import { type LogRecord, Story } from './story.ts'
 
 type Colors = { gray(text: string): string; red(text: string): string; reset(text: string): string }
@@ -32,7 +33,7 @@ export type PrettyLine = (record: LogRecord, who?: string) => string
  * @returns a function from a record to its line, including the line end; `who` replaces the record's role
  */
 export function createPretty(colors?: boolean): PrettyLine {
-  const { isColorSupported, prettyFactory } = load('pino-pretty') as typeof import('pino-pretty')
+  const { prettyFactory } = load('pino-pretty') as typeof import('pino-pretty')
   const options: PrettyOptions = {
     colorize: colors ?? isColorSupported,
     translateTime: 'SYS:HH:MM:ss.l',
@@ -79,18 +80,20 @@ function stackOf(error: unknown): string {
 /** As wide as `server-1`. */
 const WHO_WIDTH = 8
 
-/** Creates the formatter for people, who want to know what happens. Most records have no line. */
-export function createTeller(colors?: boolean): PrettyLine {
+/**
+ * Creates the formatter for people, who want to know what happens. Most records have no line. Without `who`, a line does not
+ * name its process: the log has only one, and Docker puts the container's name in front.
+ */
+export function createTeller(colors: boolean = isColorSupported): PrettyLine {
   const story = new Story()
   const full = createPretty(colors)
-  const { isColorSupported } = load('pino-pretty') as typeof import('pino-pretty')
-  const yellow = (text: string): string => ((colors ?? isColorSupported) ? `\u001b[33m${text}\u001b[39m` : text)
+  const yellow = (text: string): string => (colors ? `\u001b[33m${text}\u001b[39m` : text)
   return (record, who) => {
-    const name = (who ?? escapeControls(String(record.role ?? ''))).padEnd(WHO_WIDTH)
-    const lines = story.tell(record, name)
+    const lines = story.tell(record, who ?? null)
     if (lines === null) return full(record, who)
     const time = new Date(Number(record.time)).toLocaleTimeString('en-GB')
+    const name = who === undefined ? '' : `${who.padEnd(WHO_WIDTH)}  `
     const mark = Number(record.level) >= 40 ? yellow('WARN ') : ''
-    return lines.map((line) => `${time}  ${name}  ${mark}${escapeControls(line)}\n`).join('')
+    return lines.map((line) => `${time}  ${name}${mark}${escapeControls(line)}\n`).join('')
   }
 }

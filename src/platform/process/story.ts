@@ -7,11 +7,13 @@ import type { FaultKind } from '../../protocol/faults.ts'
 export type LogRecord = Record<string, unknown>
 
 /** Between two lines about replicated events, ms. */
-const REPLICATED_MS = 5000
+const REPLICATED_MS = 10_000
+/** The same if every server has a log of its own, as under Docker: three of them together keep that pace. */
+const OWN_REPLICATED_MS = 3 * REPLICATED_MS
 /** A clock that is off by less is not worth a line, ms. */
 const NOTABLE_CLOCK_MS = 50
-/** Longer texts are cut, so that a line fits into 100 columns. */
-const MOST_TEXT = 50
+/** Longer chat lines are cut, so that they fit into 100 columns after the time and Docker's prefix. */
+const CHAT_COLUMNS = 72
 const MOST_SAID = 100
 
 const FAULTS: Readonly<Record<FaultKind, string>> = {
@@ -28,7 +30,7 @@ type Back = { rank: number; away_ms: number; copied: number }
 /** A log output has one story, which may be that of several processes. */
 export class Story {
   /** For each server, the position that it has reached. */
-  readonly #positions = new Map<string, number>()
+  readonly #positions = new Map<string | null, number>()
   /** Of the newest messages: one that was sent again may have been taken by two servers. */
   readonly #said = new Set<unknown>()
   #isStalled = false
@@ -37,13 +39,15 @@ export class Story {
 
   /**
    * Tells what a record means, in no, one or several lines.
-   * @param who the process that wrote it
+   * @param who the process that wrote it; null if the log has only one process
    * @returns null if the record has no place in the story; then only a warning or an error is shown, as it is
    */
-  tell(record: LogRecord, who: string): string[] | null {
+  tell(record: LogRecord, who: string | null): string[] | null {
     switch (record.msg) {
       case 'starting':
-        return [`starting ${record.servers} servers, ${record.bots} bots, and the processes that connect them`]
+        return [
+          `starting ${count(Number(record.servers), 'server')}, ${count(Number(record.bots), 'bot')}, and what connects them`,
+        ]
       case 'cluster ready':
         return ['cluster ready']
       case 'stopped':
@@ -57,6 +61,8 @@ export class Story {
       case 'fault healed':
         return [`Lab: the fault "${record.fault}" of server ${record.server} is healed`]
       case 'new view':
+        // A server that has left must not count among those that have the next events.
+        this.#positions.clear()
         return tellView(record)
       case 'no majority':
         this.#isStalled = true
@@ -70,10 +76,13 @@ export class Story {
         return [`… and ${count(Number(record.messages), 'more message')} in that second`]
       case 'replicated':
         return this.#tellReplicated(record, who)
+      case 'heartbeats':
+        return [tellHeartbeats(record)]
       case 'round':
+      case 'round: clocks that are more than 10 s away are thrown out':
         return tellClocks(record)
       case 'round: no majority of clocks within 10 s of each other, so no correction':
-        return ['the clocks are more than 10 s apart, and no majority of them agrees: none is corrected']
+        return ['most clocks are more than 10 s apart, so none is corrected']
       case 'the cluster does not answer':
         return this.#isStalled ? [] : ['no server answers']
       // The bots go on trying by themselves.
@@ -93,15 +102,15 @@ export class Story {
   }
 
   /** One line for all servers, now and then. */
-  #tellReplicated({ events, position, clock, time }: LogRecord, who: string): string[] {
+  #tellReplicated({ events, position, clock, time }: LogRecord, who: string | null): string[] {
     this.#positions.set(who, Number(position))
     const [first] = this.#positions.keys()
     if (who === first) this.#events += Number(events)
     const now = Number(time)
-    if (now - this.#toldAt < REPLICATED_MS || this.#events === 0) return []
+    if (now - this.#toldAt < (who === null ? OWN_REPLICATED_MS : REPLICATED_MS) || this.#events === 0) return []
     const reached = Math.min(...this.#positions.values())
-    const where = this.#positions.size === 1 ? '' : ` on all ${this.#positions.size} servers`
-    const line = `${count(this.#events, 'new event')}${where}, up to position ${reached}; Lamport time ${clock}`
+    const where = this.#positions.size === 1 ? '' : ` on ${this.#positions.size} servers`
+    const line = `${count(this.#events, 'event')} replicated${where}, up to position ${reached}; Lamport time ${clock}`
     this.#toldAt = now
     this.#events = 0
     this.#positions.clear()
@@ -137,9 +146,13 @@ function servers(ranks: readonly number[]): string {
 
 function tellMessage({ user, channel, to, text }: LogRecord): string {
   if (to !== undefined) return `${user} has written to ${to}`
-  const said = String(text)
-  const short = said.length > MOST_TEXT ? `${said.slice(0, MOST_TEXT - 1)}…` : said
-  return `#${channel}  ${user}: ${short}`
+  const line = `#${channel}  ${user}: ${text}`
+  return line.length > CHAT_COLUMNS ? `${line.slice(0, CHAT_COLUMNS - 1)}…` : line
+}
+
+function tellHeartbeats({ heard, silent }: LogRecord): string {
+  if (!isList(heard)) return 'no server sends heartbeats'
+  return `heartbeats come from ${servers(heard)}${isList(silent) ? `, but not from ${servers(silent)}` : ''}`
 }
 
 function tellClocks({ correction_ms: corrections }: LogRecord): string[] {

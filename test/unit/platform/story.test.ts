@@ -8,7 +8,7 @@ import type { LogRecord } from '../../../src/platform/process/story.ts'
 const at = (seconds: number): number => Date.parse('2026-12-22T19:54:50') + seconds * 1000
 
 /** Tells records, each `[seconds, who, message, fields]`, and gives the lines without colours. */
-function tell(records: readonly [number, string, string, LogRecord?][]): string[] {
+function tell(records: readonly [number, string | undefined, string, LogRecord?][]): string[] {
   const pretty = createTeller(false)
   const text = records.map(([seconds, who, msg, fields = {}]) =>
     pretty({ level: 30, time: at(seconds), msg, ...fields }, who),
@@ -41,11 +41,11 @@ test('a server that dies and returns is told in two lines, as docs/logs.md shows
     [12, 'ref', 'new view', view([1, 2, 3], { back: [{ rank: 2, away_ms: 3210, copied: 19 }] })],
   ])
   assert.deepEqual(lines, [
-    '19:54:50  cluster   starting 3 servers, 2 bots, and the processes that connect them',
+    '19:54:50  cluster   starting 3 servers, 2 bots, and what connects them',
     '19:54:53  ref       servers 1, 2 and 3 are the cluster; writes need 2 of them',
     '19:54:54  server-1  #samba  ana: Good evening',
     '19:54:55  server-3  rui has written to ana',
-    `19:54:56  server-3  #samba  rui: ${'x'.repeat(49)}…`,
+    `19:54:56  server-3  #samba  rui: ${'x'.repeat(58)}…`,
     '19:54:59  ref       WARN server 2 is gone; servers 1 and 3 go on',
     '19:55:02  ref       server 2 is back after 3.2 s and has copied 19 events',
   ])
@@ -78,13 +78,13 @@ test('replicated events are one line for all servers every few seconds', () => {
     [1, 'server-1', 'replicated', of(2, 3)],
     [1, 'server-2', 'replicated', of(2, 3)],
     [4, 'server-1', 'replicated', of(9, 12)],
-    [6, 'server-2', 'replicated', of(7, 10)],
+    [11, 'server-2', 'replicated', of(7, 10)],
   ])
   assert.deepEqual(
     lines.map((line) => line.slice(10)),
     [
-      'server-1  1 new event, up to position 1; Lamport time 7',
-      'server-2  11 new events on all 2 servers, up to position 10; Lamport time 70',
+      'server-1  1 event replicated, up to position 1; Lamport time 7',
+      'server-2  11 events replicated on 2 servers, up to position 10; Lamport time 70',
     ],
   )
 })
@@ -96,4 +96,13 @@ test('clocks that are off by little are not worth a line, and unknown warnings a
   ])
   assert.equal(lines[0]!.slice(10), 'server-1  the clock of server 2 was 2.1 s behind and is being corrected')
   assert.match(lines[1]!, /WARN {2}server-1: disk trouble {2}free=5$/)
+})
+
+test("a container's lines fit 100 columns after Docker's prefix, and do not repeat its name", () => {
+  const lines = tell([
+    [0, undefined, 'heartbeats', { role: 'ref', heard: [1, 3], silent: [2] }],
+    [0, undefined, 'said', { id: 'a', user: 'pixinguinha-9x8w', channel: 'maracatu-91', text: 'x'.repeat(200) }],
+  ])
+  assert.equal(lines[0], '19:54:50  heartbeats come from servers 1 and 3, but not from server 2')
+  assert.ok(`client_auto-1  | ${lines[1]}`.length <= 100, lines[1])
 })

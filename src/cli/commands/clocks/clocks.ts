@@ -1,6 +1,7 @@
 /** `compasso clocks`: shows the Lamport clock of every process, and the synchronisation of the servers' physical clocks. */
+
 import type { Command } from 'commander'
-import { isColorSupported } from 'pino-pretty'
+import { isColorSupported } from '../../../platform/process/colours.ts'
 import { type Config, loadConfig } from '../../../platform/process/config.ts'
 import { readInterval } from '../../cluster/numbers.ts'
 import { print, printJson } from '../../terminal/output.ts'

@@ -1,5 +1,5 @@
 /** Shows the verdicts: one line for each rule as soon as it was tested, or one JSON document at the end. */
-import { isColorSupported } from 'pino-pretty'
+import { isColorSupported } from '../../../platform/process/colours.ts'
 import type { Rule } from './rule.ts'
 import type { Target, Verdict } from './run.ts'
 

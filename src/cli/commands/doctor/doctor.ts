@@ -1,6 +1,7 @@
 /** `compasso doctor`: finds out what is wrong with an installation, and says what to do about it. */
+
 import type { Command } from 'commander'
-import { isColorSupported } from 'pino-pretty'
+import { isColorSupported } from '../../../platform/process/colours.ts'
 import { escapeControls } from '../../../platform/process/pretty.ts'
 import { EXIT } from '../../cluster/failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
