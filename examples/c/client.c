@@ -80,8 +80,18 @@ static int run(compasso *client, const char *service, int count, char **argument
     return 2;
 }
 
+/* Creates a channel unless it exists; returns the exit code. */
+static int ensure_channel(compasso *client, char *channel) {
+    compasso_reply reply;
+    const msgpack_object *data = compasso_call(client, "channel", &(compasso_field){"channel", channel}, 1, &reply);
+    const bool exists = data != NULL && compasso_is(compasso_get(data, "code"), "already_exists");
+    const int code = exists ? 0 : show("channel", data);
+    compasso_free(&reply);
+    return code;
+}
+
 static int demo(compasso *client, char *user, char *channel) {
-    const int failed = run(client, "login", 1, &user) || run(client, "channel", 1, &channel) ||
+    const int failed = run(client, "login", 1, &user) || ensure_channel(client, channel) ||
                        run(client, "publish", 3, (char *[]){user, channel, "Hello from C"}) ||
                        run(client, "history", 1, &channel);
     printf("clock %llu\n", (unsigned long long)client->clock);

@@ -1,51 +1,14 @@
-/** `npx compasso`: runs a command. If the command fails, prints one line that says why. */
-import { type Command, CommanderError } from 'commander'
-import { CallError } from '../client/error.ts'
-import { ConfigError } from '../platform/process/config.ts'
-import { escapeControls } from '../platform/process/pretty.ts'
-import { EXIT, Failure, fileError, hintFor } from './cluster/failure.ts'
-import { createProgram } from './program.ts'
-import { say } from './terminal/output.ts'
-import { endOnClosedOutput } from './terminal/signals.ts'
+/** `npx compasso`: runs a command, or opens the prompt if there is none. */
+import { runCommand } from './run.ts'
+import { endOnClosedOutput, endOnSignals } from './terminal/signals.ts'
 
+const words = process.argv.slice(2)
 endOnClosedOutput()
-const program = await createProgram(process.argv[2])
-try {
-  await program.parseAsync()
-} catch (error) {
-  const { line, exitCode } = explain(error)
-  if (line !== '') for (const one of line.split('\n')) say(one)
-  process.exitCode = exitCode
-}
-
-function explain(error: unknown): { line: string; exitCode: number } {
-  if (error instanceof CommanderError) return explainUsage(error)
-  if (error instanceof ConfigError) return { line: error.message, exitCode: EXIT.usage }
-  if (error instanceof Failure) return { line: escapeControls(error.message), exitCode: error.exitCode }
-  if (error instanceof CallError) return explainCall(error)
-  const { code, message, stack } = error as NodeJS.ErrnoException
-  // An error of the operating system needs no stack trace. Any other error is a bug, and the trace shows where it is.
-  const refused = escapeControls(fileError(error as NodeJS.ErrnoException) ?? message)
-  return { line: code === undefined ? String(stack) : refused, exitCode: EXIT.failed }
-}
-
-function explainCall({ code, message, retriable }: CallError): { line: string; exitCode: number } {
-  const hint = hintFor(code)
-  const line = escapeControls(hint === undefined ? message : `${message} — ${hint}`)
-  return { line, exitCode: retriable ? EXIT.unreachable : EXIT.failed }
-}
-
-/** Explains an error of the command line. Help and version end here too, but are not errors. */
-function explainUsage({ exitCode, code, message }: CommanderError): { line: string; exitCode: number } {
-  if (exitCode === 0) return { line: '', exitCode: EXIT.ok }
-  if (code === 'commander.help') return { line: '', exitCode: EXIT.usage }
-  const command = ['npx compasso', ...typedCommand(program, process.argv.slice(2)), '--help'].join(' ')
-  const what = message.replace(/^error: /, '').replace(/\n(?=\(Did you mean)/, ' ')
-  return { line: `${escapeControls(what)} — ${command}`, exitCode: EXIT.usage }
-}
-
-/** The leading words that name a command or subcommand. */
-function typedCommand(parent: Command, words: readonly string[]): string[] {
-  const command = parent.commands.find((one) => one.name() === words[0])
-  return command === undefined ? [] : [command.name(), ...typedCommand(command, words.slice(1))]
+if (words.length === 0 && process.stdin.isTTY && process.stdout.isTTY) {
+  const { openPrompt } = await import('./prompt/prompt.ts')
+  await openPrompt()
+} else {
+  // `start` shuts the cluster down when it is interrupted; every other command ends at once.
+  if (words[0] !== 'start') endOnSignals()
+  await runCommand(words)
 }

@@ -1,9 +1,12 @@
 /** Defines the program `npx compasso` with all its commands. A new command needs a file, and an entry in COMMANDS. */
+
 import { Command } from 'commander'
 import { version } from '../platform/process/version.ts'
-import { endOnSignals } from './terminal/signals.ts'
+import { fitHelp } from './terminal/fit.ts'
 
 const HELP = `
+Without a command, npx compasso opens a prompt with history and completion.
+
 The addresses of the cluster come from the environment or .env: BROKER_URL, PROXY_OUT_URL and REF_URL. PORT_OFFSET selects
 another cluster on this machine.
 
@@ -28,8 +31,8 @@ type Entry = { names: readonly string[]; load(): Promise<Add> }
 const one = (name: string, load: () => Promise<Add>): Entry => ({ names: [name], load })
 
 /**
- * All commands, by their heading in the help. Loading all takes a third longer than loading one, so only the command that
- * was typed is loaded.
+ * All commands, by their heading in the help. Only the command that was typed is loaded. Help and completion load all, so a
+ * command imports what is slow to load (zod, the services, the launcher) in its action.
  */
 const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
   'The cluster:': [
@@ -62,8 +65,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
   'Everything else:': [
     one('menu', async () => (await import('./commands/menu/menu.ts')).addMenu),
     one('call', async () => (await import('./commands/call.ts')).addCall),
-    // Without a name, it is loaded only together with all other commands, which it needs to see.
-    { names: [], load: async () => (await import('./commands/completion.ts')).addCompletion },
+    one('completion', async () => (await import('./commands/completion.ts')).addCompletion),
   ],
 }
 
@@ -76,7 +78,7 @@ export async function createProgram(typed?: string): Promise<Command> {
     .description('A replicated messaging and RPC cluster on ZeroMQ.')
     .version(version(), '-V, --version')
     .exitOverride()
-    .configureOutput({ outputError: () => {} })
+    .configureOutput({ outputError: () => {}, writeOut: (text) => process.stdout.write(fitHelp(text)) })
     .addHelpText('after', HELP)
   const groups = Object.entries(COMMANDS)
   const wanted = groups
@@ -87,9 +89,5 @@ export async function createProgram(typed?: string): Promise<Command> {
     for (const entry of entries) if (wanted === undefined || entry === wanted) (await entry.load())(program)
   }
   program.helpCommand('help [command]', 'Show the help of a command.')
-  // `start` shuts the cluster down when it is interrupted; every other command ends at once.
-  program.hook('preAction', (_, command) => {
-    if (command.name() !== 'start') endOnSignals()
-  })
   return program
 }

@@ -2,7 +2,6 @@
 import { relative } from 'node:path'
 import type { Config } from '../platform/process/config.ts'
 import { table } from '../platform/process/table.ts'
-import { PORTS } from '../protocol/ports.ts'
 import { type ProcessPlan, reachable } from './plan.ts'
 
 /** The addresses, as fields of a log record. */
@@ -18,8 +17,8 @@ export function addresses(config: Config, plans: readonly ProcessPlan[]): Record
   }
 }
 
-/** The addresses and the commands, as text for people. */
-export function banner(config: Config): string {
+/** The addresses and the commands, as text for people. @param hasEnter whether Enter shows them again */
+export function banner(config: Config, hasEnter: boolean): string {
   const host = reachable(config.bindHost)
   const data = relative('', config.dataDir).startsWith('..') ? config.dataDir : relative('', config.dataDir) || '.'
   const offset = config.portOffset === 0 ? '' : `PORT_OFFSET=${config.portOffset} `
@@ -28,16 +27,13 @@ export function banner(config: Config): string {
     ['requests', `tcp://${host}:${config.brokerPort}`, 'broker: REQ or DEALER, see docs/protocol.md'],
     ['events', `tcp://${host}:${config.proxyOutPort}`, 'proxy: SUB, topic = channel or user'],
     ['http', `http://${host}:${config.httpPort}`, 'JSON-RPC and events, see docs/http.md'],
-    ['ref', `tcp://${host}:${config.refPort}`, 'ranks and views'],
-    ['health', `http://${host}:${PORTS.health + config.portOffset}/healthz`, 'of ref; the others count up from there'],
-    ['data', data, 'one folder per server, one line of JSON per event'],
-    ['try', `${offset}npx compasso menu`, 'use the services from a menu'],
-    ['', `${offset}npx compasso tail`, 'show new messages, live'],
-    ['', `${offset}npx compasso status`, 'show the state of all servers'],
-    ['', `npx compasso verify${where}`, "compare the servers' files"],
-    ['stop', 'Ctrl-C', ''],
   ]
-  return `${table(rows)
-    .map((line) => `  ${line}\n`)
-    .join('')}`
+  const commands = [
+    ['try', `${offset}npx compasso`, 'a prompt for all commands'],
+    ['', `${offset}npx compasso status`, 'the state of all servers'],
+    ['', `npx compasso verify${where}`, "compare the servers' files"],
+  ]
+  const keys = `${hasEnter ? 'Enter shows this again. ' : ''}Ctrl-C stops the cluster.`
+  const lines = [...table(rows), `data      ${data}`, '', ...table(commands), '', keys]
+  return `\n${lines.map((line) => `  ${line}`.trimEnd()).join('\n')}\n\n`
 }

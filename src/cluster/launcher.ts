@@ -2,6 +2,7 @@
  * Runs a whole cluster on one machine, with the same processes as under Docker. Starts them, restarts those that die, reports
  * when all are ready, and stops them in an order in which no process loses another one that it still needs.
  */
+
 import { type Clock, createClock } from '../core/lamport.ts'
 import type { Config, Environment } from '../platform/process/config.ts'
 import type { DirectoryLock } from '../platform/process/lock.ts'
@@ -11,6 +12,7 @@ import type { Readiness } from '../platform/process/role.ts'
 import { addresses, banner } from './banner.ts'
 import { prepare } from './checks.ts'
 import { type Child, type ChildEvents, createChild } from './child.ts'
+import { onEnter } from './enter.ts'
 import { createFaults } from './faults.ts'
 import { createOutput } from './output.ts'
 import { type ProcessPlan, planCluster, portsOf, STOP_ORDER } from './plan.ts'
@@ -100,7 +102,9 @@ function announce(config: Config, running: Running, plans: readonly ProcessPlan[
   const ports = portsOf(config, plans).map(({ port }) => port)
   // 0 stands for the ports of the servers, which are any free ones.
   warnIfOpen(logger, config.bindHost, [...ports, 0])
-  if (config.logFormat === 'pretty') process.stdout.write(banner(config))
+  if (config.logFormat !== 'pretty') return
+  const hasEnter = onEnter(() => process.stdout.write(banner(config, true)))
+  process.stdout.write(banner(config, hasEnter))
 }
 
 async function bringDown(running: Running, lock: DirectoryLock): Promise<string | null> {

@@ -2,9 +2,12 @@
 import type { Command } from 'commander'
 import { type Config, ConfigError, type Environment, loadConfig, readEnvironment } from '../platform/process/config.ts'
 import { StartError } from '../platform/process/start-error.ts'
-import { runCluster } from './launcher.ts'
 
 type Options = { servers?: string; bots?: string }
+
+/** The exit codes of all commands: docs/cli.md. */
+const FAILED = 1
+export const INVALID = 2
 
 const HELP = `
 Environment variables, or the file .env, set these options and others (.env.example lists all):
@@ -29,23 +32,27 @@ export function addStart(command: Command): Command {
     .action(async (options: Options, { args }: Command) => {
       // `npm start --servers 5` leaves only the 5, because npm keeps the option for itself.
       const isKept = process.env.npm_config_servers !== undefined || process.env.npm_config_bots !== undefined
-      if (args.length > 0 || isKept) {
-        process.stderr.write('compasso: put -- before the options: npm start -- --servers 5\n')
-        process.exit(1)
-      }
-      const failure = await start(options)
-      if (failure !== null) process.stderr.write(`compasso: ${failure}\n`)
-      process.exit(failure === null ? 0 : 1)
+      if (args.length > 0 || isKept) fail('put -- before the options: npm start -- --servers 5', INVALID)
+      await start(options)
+      process.exit(0)
     })
 }
 
-async function start(options: Options): Promise<string | null> {
+function fail(line: string, exitCode: number): never {
+  process.stderr.write(`compasso: ${line}\n`)
+  process.exit(exitCode)
+}
+
+async function start(options: Options): Promise<void> {
+  const { runCluster } = await import('./launcher.ts')
   try {
     const env: Environment = { ...readEnvironment() }
     env.LOG_FORMAT ||= 'pretty'
-    return await runCluster(readOptions(options, env), env)
+    const failure = await runCluster(readOptions(options, env), env)
+    if (failure !== null) fail(failure, FAILED)
   } catch (error) {
-    if (error instanceof ConfigError || error instanceof StartError) return error.message
+    if (error instanceof ConfigError) fail(error.message, INVALID)
+    if (error instanceof StartError) fail(error.message, FAILED)
     throw error
   }
 }

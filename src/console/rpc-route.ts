@@ -73,7 +73,7 @@ export function addRpcRoute(app: FastifyInstance, { invokeFor, onCalls }: RpcRou
     void done.then(() => release(shares, ticket))
     const text = await response
     if (text === null) return reply.code(204).send()
-    return reply.type('application/json; charset=utf-8').send(text)
+    return reply.type('application/json; charset=utf-8').send(`${text}\n`)
   }
 
   // In a scope of its own, because no other route reads a body.

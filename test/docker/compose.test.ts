@@ -1,4 +1,5 @@
 /** The cluster in Docker, for real: healthy, chatting, killed, scaled, taken down and up again; files belong to their owner. */
+
 import assert from 'node:assert/strict'
 import { type ExecFileOptions, execFile } from 'node:child_process'
 import { chownSync, lstatSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
@@ -6,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
+import { compasso } from '../e2e/support/command.ts'
 import { readEvents } from '../e2e/support/events.ts'
 import { areEqual, assertPrefixes, linesOf, type PublicFiles, publicFilesIn } from '../e2e/support/files.ts'
 import { freeOffset } from '../e2e/support/ports.ts'
@@ -180,6 +182,16 @@ test('compasso in a container: status knows all servers, verify finds the same f
   }
   assert.match(await compose('exec', '-T', 'ref', 'compasso', 'verify'), /prefix|identical/)
   assert.equal(await compose('exec', '-T', 'ref', 'compasso', 'call', 'sum', '10', '5'), 'result: 15\n')
+})
+
+test('status, clocks and doctor work on the host too', async () => {
+  const host = { PORT_OFFSET: String(Number(env.BROKER_HOST_PORT) - 5555) }
+  const expected = { status: /^ +5 +server-5 /m, clocks: /^server-5 +\d/m, doctor: /✓ ref +answers/ }
+  for (const [command, line] of Object.entries(expected)) {
+    const { out, errors } = await compasso([command], host)
+    assert.equal(errors, `compasso: the servers are in Docker, so this runs in ${name}-ref-1\n`)
+    assert.match(out, line)
+  }
 })
 
 test('down and up again keep all data', async () => {

@@ -5,7 +5,7 @@ export const EXIT = {
   ok: 0,
   /** The request was refused, or a check found something wrong. */
   failed: 1,
-  /** The command line or an environment variable is invalid; nothing was sent. */
+  /** The command line or an environment variable is invalid; nothing was changed. */
   usage: 2,
   /** Nothing listens at the address, or no answer came in time. The same command may succeed later. */
   unreachable: 3,
@@ -44,7 +44,8 @@ const HINTS: Readonly<Record<string, string>> = {
   unknown_channel: 'npx compasso channels lists all channels, npx compasso channel NAME creates one',
   unknown_user: 'npx compasso users lists all users; npx compasso login NAME adds one',
   unknown_service: 'npx compasso call lists all services',
-  unavailable: 'perhaps a majority of the servers is not running; see npx compasso status',
+  unavailable:
+    'perhaps a majority of the servers is not running, and a write may still take effect; see npx compasso status',
   timeout: 'the request may have taken effect or not; npx compasso status shows which servers are running',
 }
 

@@ -1,11 +1,4 @@
-/**
- * Turns the words of a command line into the data of a request. The service's schema gives the order of the fields and
- * their types.
- */
-import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
-import type { Schema, Service } from '../../protocol/service.ts'
-import { createApplication } from '../../server/services/index.ts'
 import { EXIT, Failure } from './failure.ts'
 
 export type Field = {
@@ -19,24 +12,7 @@ export type Field = {
   alias: boolean
   description: string
 }
-export type KnownService = { name: string; summary: string; schema: Schema; fields: readonly Field[] }
-
-const services: ReadonlyMap<string, Service<never>> = createApplication().services
-
-/** The names of all services that come with Compasso, aliases included. */
-export const serviceNames = (): string[] => [...services.keys()]
-
-/** Describes a service that comes with Compasso; null for any other (a worker behind BROKER_ROUTES, a plug-in). */
-export function knownService(name: string): KnownService | null {
-  const service = services.get(name)
-  if (service === undefined) return null
-  return {
-    name,
-    summary: 'summary' in service ? String(service.summary) : '',
-    schema: service.schema,
-    fields: fieldsOf(service.schema),
-  }
-}
+export type KnownService = { name: string; summary: string; fields: readonly Field[] }
 
 export type JsonSchema = {
   type?: string | string[]
@@ -46,13 +22,6 @@ export type JsonSchema = {
   required?: string[]
   description?: string
   deprecated?: boolean
-}
-
-/** The fields of a request in the order of its schema. */
-export function fieldsOf(schema: Schema): Field[] {
-  const options = { io: 'input', unrepresentable: 'any' } as const
-  const { properties = {}, required = [] } = z.toJSONSchema(schema as unknown as z.ZodType, options) as JsonSchema
-  return Object.entries(properties).map(([name, one]) => fieldOf(name, one, required.includes(name)))
 }
 
 /** Describes a field by its JSON schema. */

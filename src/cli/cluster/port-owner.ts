@@ -45,13 +45,18 @@ function linkOf(path: string): string {
   }
 }
 
-/** The program and its first argument that is not an option, each with at most one folder in front. */
+/** The program and its first argument that is not an option, the argument with at most one folder in front. */
 function nameOf(pid: string): string {
   const words = readFileSync(`/proc/${pid}/cmdline`, 'latin1').split('\0')
   return words
     .filter((word) => !word.startsWith('-'))
     .slice(0, 2)
-    .map((word) => word.split('/').slice(-2).join('/'))
+    .map((word, index) =>
+      word
+        .split('/')
+        .slice(index === 0 ? -1 : -2)
+        .join('/'),
+    )
     .join(' ')
     .trim()
 }

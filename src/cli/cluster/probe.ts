@@ -15,6 +15,9 @@ const LIMIT_MS = 1500
 /** The first byte that a ZeroMQ peer sends, without being asked: its signature is FF, eight bytes, 7F. */
 const SIGNATURE = 0xff
 
+/** Whether an endpoint is on this machine. */
+export const isLocal = (url: string): boolean => /^\w+:\/\/(127\.|localhost:)/.test(url)
+
 /** Finds out what is at `tcp://host:port`, within 1.5 s. */
 export function probe(url: string): Promise<Presence> {
   const [, host, port] = /^tcp:\/\/(.+):(\d+)$/.exec(url) ?? []

@@ -1,12 +1,26 @@
 /** The client with which a command talks to the cluster. */
+
 import { userInfo } from 'node:os'
-import { type Client, connect, type ReplyOf, type RequestOf, type ServiceName } from '../../client/client.ts'
+import type { CallOptions, Client, Data, ReplyOf, RequestOf, ServiceName } from '../../client/client.ts'
 import { loadConfig } from '../../platform/process/config.ts'
+import { say } from '../terminal/output.ts'
+import { EXIT, Failure } from './failure.ts'
 import { requireThere } from './probe.ts'
 
 export type SessionOptions = {
   /** Whether the command also subscribes. */
   proxy?: boolean
+  /** Whether its requests run in the background, so that the user is not told when they take long. */
+  quiet?: boolean
+}
+
+const PATIENCE_MS = 1000
+let interruption = new AbortController()
+
+/** Ends the requests of the running command. The prompt does this after Ctrl-C, because its process goes on. */
+export function interrupt(): void {
+  interruption.abort(new Failure('interrupted; a write that was sent may still take effect', EXIT.interrupted))
+  interruption = new AbortController()
 }
 
 /**
@@ -14,15 +28,26 @@ export type SessionOptions = {
  * @throws {Failure} within two seconds if no broker (or proxy) answers
  */
 export async function withClient<T>(use: (client: Client) => Promise<T>, options: SessionOptions = {}): Promise<T> {
+  const { signal } = interruption
   const { brokerUrls, proxyOutUrls } = loadConfig()
   await requireThere('broker', brokerUrls)
   if (options.proxy === true) await requireThere('proxy', proxyOutUrls)
+  const { connect } = await import('../../client/client.ts')
   const client = connect({ broker: brokerUrls, ...(options.proxy === true && { proxy: proxyOutUrls }) })
   try {
-    return await use(client)
+    return await use(options.quiet === true ? client : attended(client, signal))
   } finally {
     await client.close(0)
   }
+}
+
+/** A client for which a person waits: it says why an answer takes long, and can be interrupted. */
+function attended(client: Client, signal: AbortSignal): Client {
+  const call = (service: string, data: Data, options?: CallOptions): Promise<Data> => {
+    const timer = setTimeout(say, PATIENCE_MS, 'no answer yet: waiting for a majority of the servers')
+    return client.call(service, data, { signal, ...options }).finally(() => clearTimeout(timer))
+  }
+  return Object.assign(Object.create(client), { call })
 }
 
 /** Sends one request to a service that comes with Compasso. @throws {CallError} if it is refused or not answered */
@@ -30,8 +55,18 @@ export function request<Name extends ServiceName>(service: Name, data: RequestOf
   return withClient((client) => client.call(service, data))
 }
 
-/** The default of `--user`: the name of the operating system's user. */
+let loggedIn: string | null = null
+
+/** Makes a user the default for the later commands of the prompt. */
+export function setDefaultUser(user: string): void {
+  loggedIn = user
+}
+
+export const userOption = (description = 'the user') => ['-u, --user <name>', description, defaultUser()] as const
+
+/** The default of `--user`: who has logged in at the prompt, or else the operating system's user. */
 export function defaultUser(): string {
+  if (loggedIn !== null) return loggedIn
   try {
     return userInfo().username
   } catch {

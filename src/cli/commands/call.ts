@@ -1,20 +1,19 @@
 /** `compasso call`: calls any service of the cluster, given its name and the values of its fields. */
+
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Data } from '../../client/client.ts'
+import { CallError } from '../../client/error.ts'
 import { escapeControls } from '../../platform/process/pretty.ts'
 import { isMap } from '../../protocol/envelope.ts'
-import { checkRequest } from '../../protocol/service.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
-import { inOrder, type KnownService, knownService, readWords, serviceNames, usageOf } from '../cluster/fields.ts'
-import { secondsBetween } from '../cluster/numbers.ts'
-import { closest, otherServices } from '../cluster/other-services.ts'
+import { inOrder, readWords, usageOf } from '../cluster/fields.ts'
+import { DEADLINE_OPTION, newId, undecided } from '../cluster/repeat.ts'
+import { allServices, closest } from '../cluster/services.ts'
 import { withClient } from '../cluster/session.ts'
 import { printJson, printTable } from '../terminal/output.ts'
 import { printReply } from '../terminal/reply.ts'
 
-const DAY_SECONDS = 86_400
-
-type Options = { data?: Data; id?: string; deadline?: number; json?: true }
+type Options = { data?: Data; id?: string; deadline: number; json?: true }
 
 const HELP = `
 Give the values in the order of the service's fields, or as field=value. A text that contains "=" needs field=value too.
@@ -39,7 +38,7 @@ export function addCall(program: Command): void {
     .argument('[values...]', 'the values of its fields in order, or field=value')
     .option('--data <json>', 'fields as a JSON object; values on the command line take precedence', readData)
     .option('--id <id>', 'idempotency key (default: a new one)')
-    .option('--deadline <seconds>', 'how long to try (default: 15)', secondsBetween(0.001, DAY_SECONDS))
+    .option(...DEADLINE_OPTION)
     .option('--json', 'print all data of the reply as JSON')
     .addHelpText('after', HELP)
     .action(async (service: string | undefined, words: string[], options: Options) => {
@@ -50,38 +49,37 @@ export function addCall(program: Command): void {
     })
 }
 
-async function call(name: string, words: readonly string[], { data = {}, id, deadline }: Options): Promise<Data> {
-  const others = knownService(name) === null ? await otherServices() : []
-  const service = knownService(name) ?? others.find((one) => one.name === name) ?? null
+async function call(
+  name: string,
+  words: readonly string[],
+  { data = {}, id = newId(), deadline }: Options,
+): Promise<Data> {
+  const services = await allServices()
+  const service = services.find((one) => one.name === name) ?? null
+  const meant =
+    service === null
+      ? closest(
+          name,
+          services.map((one) => one.name),
+        )
+      : undefined
+  const typo = new Failure(`there is no service ${JSON.stringify(name)} — did you mean ${meant}?`, EXIT.usage)
   // A worker behind BROKER_ROUTES may have any name, and takes fields by their names.
-  if (service === null && words.some((word) => !word.includes('='))) {
-    const meant = closest(name, [...serviceNames(), ...others.map((one) => one.name)])
-    if (meant !== undefined)
-      throw new Failure(`there is no service ${JSON.stringify(name)} — did you mean ${meant}?`, EXIT.usage)
-  }
+  if (meant !== undefined && words.some((word) => !word.includes('='))) throw typo
   const all = { ...data, ...readWords(service, words) }
-  if (service !== null) check(service, all)
-  return withClient((client) =>
-    client.call(name, all, {
-      ...(id !== undefined && { id }),
-      ...(deadline !== undefined && { deadlineMs: deadline * 1000 }),
-    }),
-  )
-}
-
-/** Checks a request by the servers' own rules before it is sent. */
-function check(service: KnownService, data: Data): void {
-  const result = checkRequest(service.schema, data)
-  if (!('refusal' in result)) return
-  const { code, description } = result.refusal
-  throw new Failure(
-    `${code}: ${description} — usage: npx compasso call ${service.name} ${usageOf(service)}`,
-    EXIT.usage,
-  )
+  try {
+    return await withClient((client) => client.call(name, all, { id, deadlineMs: deadline * 1000 }))
+  } catch (error) {
+    if (!(error instanceof CallError)) throw error
+    if (error.code === 'unknown_service' && meant !== undefined) throw typo
+    if (error.code === 'bad_request' && service !== null)
+      throw new Failure(`${error.message} — usage: npx compasso call ${name} ${usageOf(service)}`, EXIT.usage)
+    throw error.retriable ? undecided(error, 'the request may still take effect', id) : error
+  }
 }
 
 async function listServices(json: boolean): Promise<void> {
-  const services = [...serviceNames().map((name) => knownService(name)!), ...(await otherServices())]
+  const services = await allServices()
   if (json)
     printJson(
       services.map(({ name, summary, fields }) => ({

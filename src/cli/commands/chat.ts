@@ -1,15 +1,14 @@
 /** The commands for the chat: `publish`, `message`, `channel`, `channels`, `login`, `users`. */
+
 import type { Command } from 'commander'
 import type { Data } from '../../client/client.ts'
 import { escapeControls } from '../../platform/process/pretty.ts'
-import { defaultUser, request, withClient } from '../cluster/session.ts'
+import { request, setDefaultUser, withClient } from '../cluster/session.ts'
 import { namesAfter } from '../names.ts'
 import { JSON_OPTION, print, printJson, say } from '../terminal/output.ts'
+import { addMessage, addPublish } from './publish.ts'
 
 type Options = { json?: true }
-type Said = Options & { user: string }
-
-const USER = ['-u, --user <name>', 'the sender', defaultUser()] as const
 
 export function addChat(program: Command): void {
   addPublish(program)
@@ -35,53 +34,13 @@ export function addChat(program: Command): void {
     name: 'login',
     description: 'Log in a user, who can then receive direct messages.',
     example: 'ana',
-    act: (user) => request('login', { user }),
+    act: async (user) => {
+      const reply = await request('login', { user })
+      setDefaultUser(user)
+      return reply
+    },
     done: 'is logged in',
   })
-}
-
-const PUBLISH_HELP = `
-"OK" means that the message is on the disks of a majority of the servers.
-
-Examples:
-  npx compasso publish choro Good evening
-  npx compasso publish choro 'It is 5 > 4, no?' --user ana --json
-`
-
-function addPublish(program: Command): void {
-  program
-    .command('publish')
-    .description('Publish a message in a channel.')
-    .argument('<channel>', 'an existing channel; npx compasso channels lists them')
-    .argument('<text...>', 'the text')
-    .option(...USER)
-    .option(...JSON_OPTION)
-    .addHelpText('after', PUBLISH_HELP)
-    .action((channel: string, words: string[], { user, json }: Said) =>
-      show(request('publish', { user, channel, message: words.join(' ') }), json, 'OK'),
-    )
-}
-
-const MESSAGE_HELP = `
-The receiver must have logged in at least once. "OK" means that the message is on the disks of a majority of the servers.
-
-Examples:
-  npx compasso message ana See you tonight
-  npx compasso message ana 'See you tonight' --user rui --json
-`
-
-function addMessage(program: Command): void {
-  program
-    .command('message')
-    .description('Send a direct message to a user.')
-    .argument('<to>', 'the receiver; npx compasso users lists all users')
-    .argument('<text...>', 'the text')
-    .option(...USER)
-    .option(...JSON_OPTION)
-    .addHelpText('after', MESSAGE_HELP)
-    .action((to: string, words: string[], { user, json }: Said) =>
-      show(request('message', { src: user, dst: to, message: words.join(' ') }), json, 'OK'),
-    )
 }
 
 type Names = { name: 'channels' | 'users'; description: string; none: string }

@@ -4,7 +4,7 @@ import type { Client, Data } from '../../client/client.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { Failure } from '../cluster/failure.ts'
 import { wholeBetween } from '../cluster/numbers.ts'
-import { defaultUser, withClient } from '../cluster/session.ts'
+import { userOption, withClient } from '../cluster/session.ts'
 import { JSON_OPTION, print, printJson, printTable, say } from '../terminal/output.ts'
 import { show, timeOf } from '../terminal/reply.ts'
 
@@ -12,8 +12,6 @@ import { show, timeOf } from '../terminal/reply.ts'
 const readLimit = wholeBetween(1, LIMITS.historyItems)
 
 type Options = { user: string; genre?: string; limit?: number; json?: true }
-
-export const USER = ['-u, --user <name>', 'the user', defaultUser()] as const
 
 export function addMusic(program: Command): void {
   addCatalog(program)
@@ -55,7 +53,7 @@ function addPlay(program: Command): void {
     .command('play')
     .description('Play a track: adds it to your plays, and counts it for hits.')
     .argument('<track...>', 'its id, or words from its title and artist')
-    .option(...USER)
+    .option(...userOption())
     .option(...JSON_OPTION)
     .addHelpText('after', PLAY_HELP)
     .action((words: string[], { user, json }: Options) =>
@@ -72,7 +70,7 @@ function addPlays(program: Command): void {
   program
     .command('plays')
     .description('List the tracks that a user has played, the newest last.')
-    .option(...USER)
+    .option(...userOption())
     .option('-n, --limit <number>', 'the maximum number of plays', readLimit, 20)
     .option('--json', 'print JSON: {"items": […], "next": …}')
     .addHelpText('after', '\nExamples:\n  npx compasso plays\n  npx compasso plays --user ana --limit 5 --json')

@@ -1,11 +1,12 @@
 /** `compasso playlist …`: manages a user's playlists. */
+
 import type { Command } from 'commander'
 import type { Data } from '../../client/client.ts'
 import { escapeControls } from '../../platform/process/pretty.ts'
-import { request, withClient } from '../cluster/session.ts'
+import { request, userOption, withClient } from '../cluster/session.ts'
 import { JSON_OPTION, print, printJson, printTable, say } from '../terminal/output.ts'
 import { timeOf } from '../terminal/reply.ts'
-import { findTrack, printTracks, USER } from './music.ts'
+import { findTrack, printTracks } from './music.ts'
 
 type Options = { user: string; json?: true }
 
@@ -40,7 +41,7 @@ function addList(playlist: Command): void {
   playlist
     .command('list')
     .description("List a user's playlists.")
-    .option(...USER)
+    .option(...userOption())
     .option(...JSON_OPTION)
     .addHelpText('after', example('list'))
     .action(async ({ user, json }: Options) => {
@@ -59,8 +60,8 @@ function addShow(playlist: Command): void {
   playlist
     .command('show')
     .description('Show the tracks of a playlist.')
-    .argument('<name>')
-    .option(...USER)
+    .argument('<playlist>')
+    .option(...userOption())
     .option(...JSON_OPTION)
     .addHelpText('after', example('show evening'))
     .action(async (name: string, { user, json }: Options) => {
@@ -74,8 +75,8 @@ function addNamed(playlist: Command, verb: 'create' | 'delete', description: str
   playlist
     .command(verb)
     .description(description)
-    .argument('<name>')
-    .option(...USER)
+    .argument('<playlist>')
+    .option(...userOption())
     .option(...JSON_OPTION)
     .addHelpText('after', example(`${verb} evening`))
     .action(async (name: string, { user, json }: Options) => {
@@ -89,9 +90,9 @@ function addTrackCommand(playlist: Command, verb: 'add' | 'remove', description:
   playlist
     .command(verb)
     .description(description)
-    .argument('<name>', "the playlist's name")
+    .argument('<playlist>', "the playlist's name")
     .argument('<track...>', 'its id, or words from its title and artist')
-    .option(...USER)
+    .option(...userOption())
     .option(...JSON_OPTION)
     .addHelpText('after', example(`${verb} evening espevitado`))
     .action((name: string, words: string[], { user, json }: Options) =>

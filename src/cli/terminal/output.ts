@@ -2,9 +2,10 @@
  * Prints the output of commands: data to standard output, everything else to standard error. Text from users and servers
  * could contain control codes for the terminal, so tables and JSON are escaped here.
  */
+
 import { escapeControls } from '../../platform/process/pretty.ts'
-import { table } from '../../platform/process/table.ts'
 import { escapeJson } from '../../protocol/escape.ts'
+import { fitTable } from './fit.ts'
 
 /** The option `--json` of commands that print the data of one reply. */
 export const JSON_OPTION = ['--json', 'print the data of the reply as JSON'] as const
@@ -26,10 +27,10 @@ export function printJsonLine(value: unknown): void {
 
 type Rows = readonly (readonly (string | number)[])[]
 
-/** The lines of a table. Text is escaped, numbers are aligned to the right. */
+/** The lines of a table that fits the terminal. Text is escaped, numbers are aligned to the right. */
 export function tableOf(head: readonly string[], rows: Rows): string[] {
   const cells = rows.map((row) => row.map((cell) => (typeof cell === 'number' ? cell : escapeControls(cell))))
-  return table([head, ...cells])
+  return fitTable([head, ...cells])
 }
 
 export const printTable = (head: readonly string[], rows: Rows): void => print(tableOf(head, rows).join('\n'))

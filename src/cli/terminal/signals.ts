@@ -8,7 +8,19 @@ const CODES = { SIGINT: EXIT.interrupted, SIGTERM: 143, SIGHUP: 129 } as const
 
 /** From now on, these signals end the process and restore the terminal. */
 export function endOnSignals(): void {
-  for (const [signal, code] of Object.entries(CODES)) process.on(signal, () => leave(code))
+  for (const [signal, code] of Object.entries(CODES)) process.on(signal, () => cleanUpAndLeave(code))
+}
+
+let cleanUp: (() => Promise<void>) | null = null
+
+/** Sets work that must be finished even if the command is interrupted. It may be called more than once. */
+export function beforeLeaving(work: () => Promise<void>): void {
+  cleanUp = work
+}
+
+function cleanUpAndLeave(code: number): void {
+  if (cleanUp === null) leave(code)
+  void cleanUp().finally(() => leave(code))
 }
 
 const leftovers = new Set<string>()
@@ -28,7 +40,7 @@ export function leave(code: number): never {
 
 /** Undoes what a prompt may have changed. */
 function restoreTerminal(): void {
-  if (process.stdin.isTTY) process.stdin.setRawMode(false)
+  if (process.stdin.isTTY && process.stdin.isRaw) process.stdin.setRawMode(false)
   if (process.stderr.isTTY) process.stderr.write(SHOW_CURSOR)
 }
 
@@ -36,9 +48,9 @@ function restoreTerminal(): void {
 export function endOnClosedOutput(): void {
   for (const stream of [process.stdout, process.stderr])
     stream.on('error', (error: NodeJS.ErrnoException) => {
-      if (error.code === 'EPIPE') process.exit(EXIT.ok)
+      if (error.code === 'EPIPE') return cleanUpAndLeave(EXIT.ok)
       if (stream === process.stdout)
         process.stderr.write(`compasso: the output could not be written: ${error.message}\n`)
-      process.exit(EXIT.failed)
+      cleanUpAndLeave(EXIT.failed)
     })
 }

@@ -1,17 +1,27 @@
 /** Implements `--watch`: reads and shows something repeatedly until Ctrl-C, on a terminal, as text, or as lines of JSON. */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { escapeControls } from '../../platform/process/pretty.ts'
 import { Failure } from '../cluster/failure.ts'
+import { wrapAt } from './fit.ts'
 import { print, printJsonLine } from './output.ts'
-import { openScreen, type Screen } from './screen.ts'
+import { openScreen } from './screen.ts'
+
+/** Whether a command line has the option `--watch`. */
+export const isWatching = (words: readonly string[]): boolean => words.some((word) => /^(-w|--watch)/.test(word))
+
+export type Room = { columns: number; rows: number }
+
+/** The heading and the cursor take a row each. */
+const OWN_ROWS = 2
 
 export type Watched<T> = {
   /** Reads what is to be shown. A Failure is shown and does not end the command, because the next attempt may succeed. */
   read(): Promise<T>
   /** The text output; must escape text from users and servers. */
   lines(seen: T): string[]
-  /** Further lines below those, only on a terminal. @param above how many lines are above */
-  plot?(screen: Screen, above: number): string[]
+  /** Replaces `lines` on a terminal. @param room the columns and rows that it may fill */
+  picture?(seen: T, room: Room): string[]
   /** The JSON output; for a Failure, it gets the message as `error`. */
   json(seen: T | { error: string }): Record<string, unknown>
 }
@@ -20,7 +30,7 @@ export type Watched<T> = {
 export async function watch<T>(
   seconds: number,
   json: boolean,
-  { read, lines, plot, json: asJson }: Watched<T>,
+  { read, lines, picture, json: asJson }: Watched<T>,
 ): Promise<never> {
   const screen = process.stdout.isTTY === true && !json ? openScreen(process.stdout) : null
   for (;;) {
@@ -31,9 +41,13 @@ export async function watch<T>(
     const head = `${new Date().toLocaleTimeString('en-GB')}, every ${seconds} s, Ctrl-C ends`
     if (json) printJsonLine(asJson(seen instanceof Failure ? { error: seen.message } : seen))
     else {
-      const shown = [head, ...(seen instanceof Failure ? [escapeControls(seen.message)] : lines(seen))]
+      const shown = [
+        head,
+        ...(seen instanceof Failure ? wrapAt(0, escapeControls(seen.message)).split('\n') : lines(seen)),
+      ]
       if (screen === null) print(shown.join('\n'))
-      else screen.draw([...shown, ...(plot?.(screen, shown.length) ?? [])])
+      else if (picture === undefined || seen instanceof Failure) screen.draw(shown)
+      else screen.draw([head, ...picture(seen, { columns: screen.columns, rows: screen.rows - OWN_ROWS })])
     }
     await sleep(seconds * 1000)
   }

@@ -29,6 +29,8 @@ const MESSAGES_A_ROUND = 10
 /** On average, one round in DIRECT_ROUNDS sends a direct message, and one in MUSIC_ROUNDS plays a track. */
 const DIRECT_ROUNDS = 2
 const MUSIC_ROUNDS = 2
+/** The names that `compasso conformance` creates. Bots stay away from them, so as not to disturb its rules. */
+const OF_CONFORMANCE = /^cf[0-9a-f]{8}-/
 const RETRY_MS = 1000
 /** Up to this many received messages per second are logged at level info. Any further ones are only counted there. */
 const SHOWN_A_SECOND = 5
@@ -77,7 +79,9 @@ async function chat(options: BotOptions, channel: string): Promise<void> {
 
 /** Lists all channels, and creates one first if there are fewer than CHANNELS_WANTED. */
 async function someChannels(options: BotOptions): Promise<string[]> {
-  const channels = namesIn(await insist(options, 'channels', {}), 'channels')
+  const channels = namesIn(await insist(options, 'channels', {}), 'channels').filter(
+    (name) => !OF_CONFORMANCE.test(name),
+  )
   if (channels.length >= CHANNELS_WANTED) return channels
   const channel = randomChannel(options.random)
   if ((await insist(options, 'channel', { channel, user: options.name })) === null) return channels
@@ -87,7 +91,9 @@ async function someChannels(options: BotOptions): Promise<string[]> {
 
 async function writeToSomebody(options: BotOptions): Promise<void> {
   const { logger, name, random } = options
-  const others = namesIn(await insist(options, 'users', {}), 'users').filter((user) => user !== name)
+  const others = namesIn(await insist(options, 'users', {}), 'users').filter(
+    (user) => user !== name && !OF_CONFORMANCE.test(user),
+  )
   if (others.length === 0) return
   const dst = pick(others, random)
   const reply = await insist(options, 'message', { src: name, dst, message: randomText(random) })

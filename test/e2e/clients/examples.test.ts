@@ -62,6 +62,8 @@ test('a client in C logs in, creates a channel, publishes and reads it back', { 
   assert.match(stdout, /^sucesso\nsucesso\nOK\n\[choro\] cora: Hello from C\nclock \d+\n$/)
   assert.equal((await client('users')).stdout, 'cora\n')
   assert.equal((await client('channels')).stdout, 'choro\n')
+  const again = await client('demo', 'cora', 'choro')
+  assert.deepEqual([again.code, again.stderr], [0, ''], 'the channel may exist already')
 })
 
 test('errors are reported in one line', { skip }, async () => {

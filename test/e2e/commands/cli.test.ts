@@ -1,10 +1,11 @@
 /** Every command for users of a cluster, on a running cluster: output for people, JSON for programs, and error messages. */
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { promisify } from 'node:util'
 import { type Cluster, startCluster, waitFor } from '../support/cluster.ts'
 import { compasso, type Ended, PROGRAM, startCommand } from '../support/command.ts'
 import { linesOf, publicFilesIn } from '../support/files.ts'
@@ -138,6 +139,10 @@ test('tail reports when the proxy is gone, and when it is back', async () => {
     await done('publish choro again --user rui')
     return tail.out().includes('rui: again')
   }, 'what is said then')
+  // The launcher starts it again at once.
+  const told = tail.errors().length
+  cluster.kill('proxy')
+  await waitFor(() => /does not answer any more.*\n.*is back/.test(tail.errors().slice(told)), 'both lines again')
   tail.child.kill('SIGINT')
   assert.equal((await tail.ended).code, 130)
 })
@@ -297,6 +302,8 @@ const refused: [line: string, code: number, errors: RegExp][] = [
   ['tail nowhere', 1, /^compasso: there is no channel "nowhere" — /],
   ['tail --user nobody', 1, /^compasso: there is no user "nobody" — /],
   ['call nonsense x=1', 1, /^compasso: unknown_service: .* — npx compasso call lists all services$/],
+  ['publish choro', 2, /^compasso: there is no text — /],
+  ['call summ a=1', 2, /did you mean sum\?$/],
   ['call nonsense 1', 2, /^compasso: the fields of this service are not known — give each value as field=value$/],
   [
     'call sum ten 5',
@@ -364,11 +371,60 @@ test('doctor without a cluster: what is missing, and which process uses a port',
   })
   server.close()
   assert.equal(code, 1)
-  assert.match(out, /✗ broker +no broker at .*\n +→ is the cluster running\? Start it with npm start\n/)
-  assert.match(out, new RegExp(`✗ ports +port ${5558 + offset} \\(proxy\\) is in use by .*pid ${process.pid}`))
+  assert.match(out, /✗ cluster +not running: .*\n +→ start it: npm start\n/)
+  assert.match(out, /\nerrors: 2,/)
+  assert.doesNotMatch(out, /compasso doctor/)
+  assert.match(out, new RegExp(`✗ ports +port ${5558 + offset} \\(proxy\\) is in use by node .*pid ${process.pid}`))
   const elsewhere = await compasso(['doctor'], { PORT_OFFSET: String(offset), DATA_DIR: cluster.dataDir })
   assert.match(elsewhere.out, /! data .* in use by npm start \(pid \d+ on .*\)\n +→ that cluster uses other ports/)
   const wrong = await compasso(['doctor', '--json'], { REF_URL: 'x' })
   assert.equal(wrong.code, 1)
   assert.equal(JSON.parse(wrong.out).findings.at(-1).found, 'REF_URL must be tcp://host:port, got "x"')
+})
+
+async function messagesIn(channel: string): Promise<string[]> {
+  const { items } = (await json(`history ${channel}`)) as { items: { message: string }[] }
+  return items.map(({ message }) => message)
+}
+
+test('publish sends the lines of its input in order, -n times each, and only once with the same --id', async () => {
+  await done('channel lines')
+  for (const _ of ['first', 'again']) {
+    const { code, out } = await compasso(words('publish lines -n 2 --id song'), env, 'one\r\n\ntwo')
+    assert.deepEqual([code, out], [0, 'OK, 4 messages\n'])
+  }
+  assert.deepEqual(await messagesIn('lines'), ['one', 'one', 'two', 'two'])
+})
+
+test('Tab in bash offers the names of the cluster, quoted so that the shell does not run them', async () => {
+  await done('channel ch_$(id)')
+  const script = `${await done('completion bash')}
+for COMP_LINE; do COMP_POINT=\${#COMP_LINE} COMPREPLY=(); _compasso; echo "\${COMPREPLY[*]}"; done`
+  const lines = ['npx compasso history ch', 'compasso tail --user r', 'compasso play gaiv']
+  const { stdout } = await promisify(execFile)('bash', ['-c', script, 'bash', ...lines], {
+    env: { ...process.env, ...env },
+  })
+  assert.equal(stdout, 'ch\\ \\$\\(id\\) choro\nrui\ngaivota-de-papel\n')
+})
+
+test('without a majority, publish says so while it waits, and then how to try again safely', async (t) => {
+  await done('channel patient')
+  const signal = (name: NodeJS.Signals): void => {
+    for (const server of ['server-2', 'server-3']) cluster.kill(server, name)
+  }
+  t.after(() => signal('SIGCONT'))
+  signal('SIGSTOP')
+  const waiting = startCommand(words('publish patient once --deadline 2'), env)
+  await waiting.printed('waiting for a majority')
+  const { code, errors } = await waiting.ended
+  signal('SIGCONT')
+  assert.equal(code, 3)
+  const [, id] = /the message may still appear .* add --id (\w+)\n$/.exec(errors) ?? assert.fail(errors)
+  assert.equal(await done(`publish patient once --id ${id} --deadline 60`), 'OK\n')
+  // A server that is still catching up answers with what it has.
+  const messages = await waitFor(async () => {
+    const found = await messagesIn('patient')
+    return found.length > 0 && found
+  }, 'the message')
+  assert.deepEqual(messages, ['once'])
 })

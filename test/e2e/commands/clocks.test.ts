@@ -10,7 +10,7 @@ import type { Clocks } from '../../../src/cli/commands/clocks/read.ts'
 import { REQUIRED } from '../../../src/cli/commands/lamport/check.ts'
 import { type Cluster, startCluster, waitFor } from '../support/cluster.ts'
 import { compasso, startCommand } from '../support/command.ts'
-import { hasNoTmux, openTerminal } from '../support/terminal.ts'
+import { hasNoTmux, openTerminal, SMALL } from '../support/terminal.ts'
 
 const program = join(import.meta.dirname, '..', '..', '..', '..', 'bin', 'compasso.mjs')
 const PROCESSES = [
@@ -73,20 +73,20 @@ test('the table, once and repeatedly, as plain lines if the output is not a term
   for (const line of (await lines.ended).out.trimEnd().split('\n')) assert.ok(Array.isArray(JSON.parse(line).processes))
 })
 
-test('--watch on a terminal redraws table and plot, and Ctrl-C restores the screen', {
+test('--watch on a terminal of 80×24 redraws table and plot, and Ctrl-C restores the screen', {
   skip: hasNoTmux(),
 }, async (t) => {
-  const terminal = openTerminal(t, env)
-  terminal.type('echo before')
-  terminal.type(`node ${program} clocks --watch 0.2; echo "code $?"`)
+  const terminal = openTerminal(t, env, SMALL)
+  await terminal.run(`echo before; node ${program} clocks --watch 0.2; echo "code $?"`)
   await terminal.shows('corrected clocks against the agreed time')
   await terminal.shows('█ server-3')
+  await terminal.shows(/^process .* follows$/m)
   assert.ok(!terminal.screen().includes('echo before'), 'it has the whole screen')
   const [head] = terminal.screen().split('\n')
   await waitFor(() => terminal.screen().split('\n')[0] !== head, 'it to be redrawn')
   terminal.press('C-c')
   await terminal.shows('code 130')
-  const left = terminal.screen()
+  const left = terminal.scrolled()
   assert.ok(left.includes('echo before'), 'what was there is back')
   assert.equal(left.split('coordinator: server').length, 2, 'the last picture once')
   terminal.type('echo "still $((1 + 1))"')

@@ -1,12 +1,16 @@
 /** Runs the conformance kit on a Compasso cluster, on a student's server, and on servers that break one rule each. */
+
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { pythonIsMissing, root, until, watch } from '../processes/broker-harness.ts'
 import { type Cluster, startCluster } from '../support/cluster.ts'
+import { compasso } from '../support/command.ts'
 import { startSpoiler } from '../support/spoiler.ts'
 import { FULL_FAULTS, oftenUnavailable } from '../support/spoiler-faults.ts'
+import { temporaryFolder } from '../support/temporary.ts'
 
 type Judged = {
   id: string
@@ -67,6 +71,19 @@ test('a Compasso cluster keeps every rule', async () => {
   assert.deepEqual([code, ok, counts.failed], [0, true, 0])
   assert.ok(counts.ok! > 75, `${counts.ok} rules`)
   assert.equal(new Set(rules.map(({ id }) => id)).size, rules.length, 'every rule has an id of its own')
+})
+
+test("the user's own cluster is spared, and a temporary one leaves nothing behind", async (t) => {
+  const env = { PORT_OFFSET: String(cluster.portOffset), DATA_DIR: cluster.dataDir, TMPDIR: temporaryFolder(t) }
+  const channels = (await compasso(['channels'], env)).out
+  const refused = await compasso(['conformance', cluster.config.brokerUrls[0]!], env)
+  assert.equal(refused.code, 2)
+  assert.match(refused.errors, /--force/)
+  const { code, out, errors } = await compasso(['conformance', '--level', 'course'], env)
+  assert.equal(code, 0, out + errors)
+  assert.match(out, / 0 failed, 0 skipped\n$/)
+  assert.deepEqual(readdirSync(env.TMPDIR), [])
+  assert.equal((await compasso(['channels'], env)).out, channels)
 })
 
 test('the text report has one heading per section, one line per rule, and no colours', async () => {

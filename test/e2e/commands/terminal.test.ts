@@ -1,12 +1,17 @@
-/** The command line in a real terminal: the menu, tail, and Ctrl-C at any moment. */
+/**
+ * The command line in a real terminal of 80×24: menu, prompt, tables, and Ctrl-C at any moment. A test types only when the
+ * prompt is in the last line, and waits only for text that no earlier step has left on the screen.
+ */
 import assert from 'node:assert/strict'
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { closeSync, constants, mkdirSync, openSync, read, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { type Cluster, startCluster, waitFor } from '../support/cluster.ts'
-import { compasso, PROGRAM as program } from '../support/command.ts'
+import { type Cluster, startCluster } from '../support/cluster.ts'
+import { compasso, PROGRAM } from '../support/command.ts'
+import { freeOffset } from '../support/ports.ts'
 import { temporaryFolder } from '../support/temporary.ts'
-import { hasNoTmux, openTerminal } from '../support/terminal.ts'
+import { hasNoTmux, openTerminal, SMALL, type Terminal } from '../support/terminal.ts'
 
 const skip = hasNoTmux()
 let cluster: Cluster
@@ -16,97 +21,114 @@ before(async () => {
   if (skip !== false) return
   cluster = await startCluster({ servers: 1 })
   await cluster.ready
-  env = { PORT_OFFSET: String(cluster.portOffset), DATA_DIR: cluster.dataDir }
+  env = { PORT_OFFSET: String(cluster.portOffset), DATA_DIR: cluster.dataDir, PROGRAM }
   await compasso(['channel', 'choro'], env)
 })
 after(() => cluster?.stop())
 
-test('the menu asks, rejects invalid input, shows results, goes back, and ends with 0', { skip }, async (t) => {
-  const terminal = openTerminal(t, env)
-  terminal.type(`node ${program} menu --user ana; echo "code $?"`)
-  await terminal.shows('Your choice')
-  assert.match(terminal.screen(), /1 {2}sum +Adds two numbers\.\n +2 {2}mean/)
-  terminal.type('9')
-  await terminal.shows('type a number from 0 to 6')
-  terminal.press('BSpace')
-  terminal.type('1')
-  await terminal.shows('a: the first number')
-  terminal.type('ten')
+const CHOICE = /^Your choice .*\):$/
+const PROMPT = /@compasso>$/
+
+/** When the command has ended, the shell prints its exit code, and `-echo` if it has left the terminal in raw mode. */
+const start = (terminal: Terminal, args: string): Promise<void> =>
+  terminal.run(`node "$PROGRAM" ${args}; echo "code $? $(stty -a | grep -Eow -- '-?echo')"`)
+const ends = (terminal: Terminal, code: number): Promise<void> => terminal.shows(`code ${code} echo`)
+
+test('the menu forgets a wrong answer, keeps results in sight, and offers names by number', { skip }, async (t) => {
+  const terminal = openTerminal(t, env, SMALL)
+  await start(terminal, 'menu --user ana')
+  await terminal.answer(CHOICE, 'chart')
+  await terminal.shows('type a number from 0 to 7')
+  await terminal.answer(CHOICE, '1')
+  await terminal.answer(/^a: the first number.*:$/, 'ten')
   await terminal.shows('must be a number, got "ten"')
-  for (const _ of 'ten') terminal.press('BSpace')
-  terminal.type('10')
-  await terminal.shows('b: the second number')
-  terminal.type('5')
-  await terminal.shows('result: 15')
-  terminal.type('chat')
-  await terminal.shows('0  back')
-  terminal.type('publish')
-  await terminal.shows('channel: ')
-  terminal.type('nowhere')
-  await terminal.shows('message: ')
-  terminal.type('hello')
-  await terminal.shows('✗ there is no channel "nowhere"')
-  terminal.type('0')
-  await waitFor(
-    () => terminal.screen().trimEnd().endsWith('└') && /What would you like to do\?[^?]*$/.test(terminal.screen()),
-    () => terminal.screen(),
-  )
-  terminal.type('0')
-  await terminal.shows(/^Bye\ncode 0$/m)
+  await terminal.answer(/^a: the first number.*:$/, '10')
+  await terminal.answer(/^b: the second number/, '5')
+  await terminal.shows(/\nresult: 15\nYour choice .*$/)
+  await terminal.answer(CHOICE, 'music')
+  await terminal.answer(CHOICE, 'play')
+  await terminal.asks(/^track: a number/)
+  const [, track] = /^ {3}1 (\S+)/m.exec(terminal.screen())!
+  await terminal.answer(/^track: a number/, '1')
+  await terminal.answer(CHOICE, 'top')
+  await terminal.shows(new RegExp(`\nplays +id .*\n +1 +${track} `))
+  await terminal.answer(CHOICE, '0')
+  await terminal.answer(CHOICE, 'sum')
+  await terminal.asks(/^a: the first number/)
+  terminal.press('Escape')
+  await terminal.answer(CHOICE, '')
+  await ends(terminal, 0)
 })
 
 test('Ctrl-C ends a question, listening, tail and status --watch', { skip }, async (t) => {
-  const terminal = openTerminal(t, env)
-  // The screen must be empty first. Otherwise the test could take the last program's prompt for that of the new one.
-  const run = async (args: string): Promise<void> => {
-    await terminal.clear()
-    terminal.type(`node ${program} ${args}; echo "code $?"; stty -a | grep -ow echo`)
-  }
-  const left = async (): Promise<void> => {
+  const terminal = openTerminal(t, env, SMALL)
+  const interrupt = async (): Promise<void> => {
     terminal.press('C-c')
-    await terminal.shows(/^(\^C)?code 130\necho$/m)
+    await ends(terminal, 130)
     assert.doesNotMatch(terminal.screen(), / at .*\.js/)
   }
-  await run('menu --user ana')
-  await terminal.shows('Your choice')
-  terminal.type('sum')
-  await terminal.shows('a: the first number')
-  await left()
-  await run('menu --user ana')
-  await terminal.shows('Your choice')
-  terminal.type('chat')
-  await terminal.shows('0  back')
-  terminal.type('listen')
-  await terminal.shows('channel (Enter')
-  terminal.type('choro')
+  await start(terminal, 'menu --user ana')
+  await terminal.asks(CHOICE)
+  await interrupt()
+  await start(terminal, 'menu --user ana')
+  await terminal.answer(CHOICE, 'chat')
+  await terminal.answer(CHOICE, 'listen')
+  await terminal.answer(/^channel: a number/, '1')
   await terminal.shows('listening to choro; Enter ends')
   await compasso(['publish', 'choro', 'heard', 'by', 'ear', '--user', 'rui'], env)
   await terminal.shows('rui: heard by ear')
-  await left()
-  await run('tail choro')
+  await interrupt()
+  await start(terminal, 'tail choro')
   await terminal.shows('listening to choro; Ctrl-C ends')
   await compasso(['publish', 'choro', 'live \u001b[2J\u001b[H', '--user', 'rui'], env)
   await terminal.shows('rui: live \\u001b[2J\\u001b[H')
-  await left()
-  await run('status --watch 0.2')
-  await terminal.shows(/server-1@1 +1 +installed/)
-  await left()
+  await interrupt()
+  await start(terminal, 'status --watch 0.2')
+  await terminal.shows(/server-1@\d+ +\d+ +installed .* [0-9a-f]{8}$/m)
+  await interrupt()
 })
 
-test('Escape goes back, and Enter without input leaves the menu', { skip }, async (t) => {
-  const terminal = openTerminal(t, env)
-  terminal.type(`node ${program} menu --user ana; echo "code $?"`)
-  await terminal.shows('Your choice')
-  terminal.type('search')
-  await terminal.shows('name: one or more words')
-  terminal.press('Escape')
-  await waitFor(
-    () => terminal.screen().split('What would you like to do?').length === 3,
-    () => terminal.screen(),
-  )
-  await terminal.shows(/Your choice\n.*\n.*└$/)
-  terminal.press('Enter')
-  await terminal.shows(/^Bye\ncode 0$/m)
+test('the prompt completes names, survives errors and Ctrl-C, and remembers its lines', { skip }, async (t) => {
+  const terminal = openTerminal(t, { ...env, HOME: temporaryFolder(t) }, SMALL)
+  const completes = async (text: string, line: RegExp): Promise<void> => {
+    terminal.write(text)
+    // A Tab that arrives together with other keys counts as pasted text.
+    await terminal.asks(new RegExp(`${text}$`))
+    terminal.press('Tab')
+    await terminal.asks(line)
+  }
+  await start(terminal, '')
+  await terminal.answer(PROMPT, 'login eva')
+  await terminal.asks(/^eva@compasso>$/)
+  await completes('pub', /> publish$/)
+  await completes('ch', /> publish choro$/)
+  terminal.type("it's late")
+  await terminal.answer(PROMPT, 'call summ 1 2')
+  await terminal.shows('did you mean sum?')
+  await terminal.answer(PROMPT, 'tail choro --from 0')
+  await terminal.shows("eva: it's late")
+  terminal.press('C-c')
+  await terminal.answer(PROMPT, 'publish choro without end -n 1000000 --json')
+  await terminal.shows('"status":"OK"')
+  terminal.press('C-c')
+  await terminal.shows('compasso: interrupted')
+  await terminal.answer(PROMPT, 'npx compasso call sum 40 2')
+  await terminal.shows('result: 42')
+  await terminal.asks(PROMPT)
+  terminal.press('C-d')
+  await ends(terminal, 0)
+  await start(terminal, '')
+  await terminal.asks(PROMPT)
+  terminal.press('Up')
+  await terminal.asks(/call sum 40 2$/)
+})
+
+test('a table that is wider than the terminal breaks its cells between words', { skip }, async (t) => {
+  const terminal = openTerminal(t, env, SMALL)
+  await start(terminal, 'catalog lua')
+  await ends(terminal, 0)
+  assert.match(terminal.screen(), /^id +title +artist +genre +year +length$/m)
+  assert.match(terminal.screen(), /^lua-de-papel .* Dona Iara do .* 2:58\n +Salgueiro$/m)
 })
 
 test('a long export shows a progress bar, and Ctrl-C leaves no partial file', { skip }, async (t) => {
@@ -114,12 +136,41 @@ test('a long export shows a progress bar, and Ctrl-C leaves no partial file', { 
   mkdirSync(join(data, 'server-1'))
   const lines = Array.from({ length: 400_000 }, (_, index) => `{"n":${index + 1},"user":"ana","message":"something"}\n`)
   writeFileSync(join(data, 'server-1', 'publications.jsonl'), lines.join(''))
-  const terminal = openTerminal(t, env)
-  const file = join(data, 'all.csv')
-  terminal.type(`node ${program} logs export ${file} --data ${data}; echo "code $?"`)
+  const file = join(data, 'all.jsonl')
+  // The partial file is a pipe that the test empties slowly, so that the export cannot end before Ctrl-C.
+  execFileSync('mkfifo', [`${file}.part`])
+  const pipe = openSync(`${file}.part`, constants.O_RDONLY | constants.O_NONBLOCK)
+  const reading = setInterval(() => read(pipe, Buffer.alloc(32_768), 0, 32_768, null, () => {}), 50)
+  t.after(() => {
+    clearInterval(reading)
+    closeSync(pipe)
+  })
+  const terminal = openTerminal(t, env, SMALL)
+  await start(terminal, `logs export ${file} --data ${data}`)
   await terminal.shows(/exporting {2}█*░+ {2}\d+ %/)
-  assert.ok(existsSync(`${file}.part`))
   terminal.press('C-c')
-  await terminal.shows(/code 130/)
+  await ends(terminal, 130)
   assert.deepEqual(readdirSync(data), ['server-1'])
+})
+
+test('Enter shows the addresses again, and typing does not stop a cluster in the background', { skip }, async (t) => {
+  let pid = 0
+  // Registered first, so that the cluster has ended before its folder is removed.
+  t.after(async () => {
+    if (pid === 0) return
+    for (const signal of ['SIGTERM', 'SIGCONT']) process.kill(pid, signal)
+    await terminal.shows('all processes have stopped')
+  })
+  const size = { REPLICAS: '1', BOTS: '0' }
+  const own = { ...size, PORT_OFFSET: String(await freeOffset(size)), DATA_DIR: temporaryFolder(t), PROGRAM }
+  const terminal = openTerminal(t, own, { columns: 80, rows: 100 })
+  await terminal.run('node "$PROGRAM" start &')
+  await terminal.shows('Enter shows this again')
+  pid = Number(/\[1\] (\d+)/.exec(terminal.screen())![1])
+  // While the shell sleeps, the second line waits in the terminal, where a careless reader would try to take it.
+  terminal.type('sleep 1')
+  terminal.type('jobs; fg')
+  await terminal.shows(/^\[1\]\+ +Running .*\n[\s\S]*^node "\$PROGRAM" start$/m)
+  terminal.press('Enter')
+  await terminal.shows(/Enter shows this again[\s\S]*requests +tcp:[\s\S]*Enter shows this again/)
 })

@@ -1,14 +1,17 @@
 /** Runs the plug-ins that docs/services.md shows in a real cluster, and a server whose plug-ins differ. */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { promisify } from 'node:util'
 import { CallError, type Client, connect, type Data } from '../../../src/client/client.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
 import { compasso } from '../support/command.ts'
 
 const DOCS = join(import.meta.dirname, '..', '..', '..', '..', 'docs', 'services.md')
+const TAB = join(import.meta.dirname, '..', '..', '..', 'src', 'cli', 'tab.js')
 const folder = mkdtempSync(join(tmpdir(), 'compasso-services-'))
 let cluster: Cluster
 let client: Client
@@ -51,6 +54,10 @@ test('the command line knows plug-ins and their fields, and suggests a name afte
   const env = { PORT_OFFSET: String(cluster.config.portOffset) }
   assert.match((await compasso(['call', 'double', '21'], env)).out, /^result: 42\n/)
   assert.match((await compasso(['call'], env)).out, /^double +<value> +Doubles a number\.$/m)
+  assert.match((await compasso(['menu'], env, 'plug-ins\ndouble\n4\n')).out, /\nvalue.*\nresult: 8\n/)
+  const tab = async (...words: string[]): Promise<string> =>
+    (await promisify(execFile)(process.execPath, [TAB, 'call', ...words], { env })).stdout
+  assert.deepEqual([await tab('dou'), await tab('double', '')], ['double\n', 'value=\n'])
   const ended = await compasso(['call', 'dubble', '21'], env)
   assert.deepEqual([ended.code, ended.errors], [2, 'compasso: there is no service "dubble" — did you mean double?\n'])
 })

@@ -142,10 +142,10 @@ const refusals: [what: string, args: string[], env: Record<string, string>, line
   ],
 ]
 for (const [what, args, env, line] of refusals)
-  test(`${what} is reported in one line with exit code 1, and no file is created`, async () => {
+  test(`${what} is reported in one line, and no file is created`, async () => {
     const dataDir = join(root, 'never-made')
     const ended = await launch(args, { DATA_DIR: dataDir, PORT_OFFSET: String(await freeOffset({})), ...env })
-    assert.equal(ended.code, 1)
+    assert.equal(ended.code, 'DATA_DIR' in env ? 1 : 2)
     assert.equal(ended.out, '')
     assert.equal(ended.errors.length, 1, ended.errors.join('\n'))
     assert.match(ended.errors[0]!, line)
@@ -175,7 +175,7 @@ test('options that npm took for its own are not lost in silence', async () => {
     [[], { npm_config_servers: '5' }],
   ] as const) {
     const { code, errors } = await launch([...args], env)
-    assert.deepEqual([code, errors], [1, hint])
+    assert.deepEqual([code, errors], [2, hint])
   }
 })
 

@@ -6,6 +6,9 @@ import { waitFor } from './wait.ts'
 
 export const PROGRAM = join(import.meta.dirname, '..', '..', '..', '..', 'bin', 'compasso.mjs')
 
+/** On a busy machine any command may say this, so `Ended` leaves it out. `printed` sees it. */
+const SLOW = /^compasso: no answer yet: .*\n/gm
+
 export type Ended = { code: number | null; out: string; errors: string }
 export type Running = {
   child: ChildProcess
@@ -32,7 +35,7 @@ export function startCommand(args: readonly string[], env: Readonly<Record<strin
     errors += text
   })
   child.stdin.on('error', () => {})
-  const ended = once(child, 'close').then(([code]): Ended => ({ code, out, errors }))
+  const ended = once(child, 'close').then(([code]): Ended => ({ code, out, errors: errors.replace(SLOW, '') }))
   return {
     child,
     out: () => out,

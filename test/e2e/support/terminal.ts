@@ -13,10 +13,22 @@ export type Terminal = {
   press(key: string): void
   /** The text on the screen. */
   screen(): string
+  /** The same, after the lines that have scrolled off. */
+  scrolled(): string
   /** Resolves when this text is on the screen. */
   shows(text: string | RegExp): Promise<void>
-  clear(): Promise<void>
+  /** Types a text without Enter. */
+  write(text: string): void
+  /** Resolves when the last line on the screen matches. Unlike `shows`, it is not satisfied by an earlier prompt. */
+  asks(prompt: RegExp): Promise<void>
+  /** Waits for a prompt, types a line, and waits until the screen has changed. */
+  answer(prompt: RegExp, text: string): Promise<void>
+  /** Waits for the shell, and gives it a command on an empty screen. */
+  run(command: string): Promise<void>
 }
+
+/** The smallest terminal that everything must fit. */
+export const SMALL = { columns: 80, rows: 24 }
 
 /** Why there is no terminal, or false; for the option `skip` of a test. @throws in CI, where no tool may be missing */
 export function hasNoTmux(): string | false {
@@ -31,7 +43,11 @@ export function hasNoTmux(): string | false {
 }
 
 /** Opens a terminal with a plain shell. @param env variables for the shell, in addition to those of the tests */
-export function openTerminal(t: TestContext, env: Readonly<Record<string, string>>): Terminal {
+export function openTerminal(
+  t: TestContext,
+  env: Readonly<Record<string, string>>,
+  { columns, rows } = { columns: 140, rows: 60 },
+): Terminal {
   const folder = mkdtempSync(join(tmpdir(), 'compasso-tmux-'))
   const tmux = (...args: string[]): string =>
     execFileSync('tmux', ['-S', join(folder, 's'), ...args], { encoding: 'utf8' })
@@ -48,13 +64,13 @@ export function openTerminal(t: TestContext, env: Readonly<Record<string, string
       'new-session',
       '-d',
       '-x',
-      '140',
+      String(columns),
       '-y',
-      '60',
+      String(rows),
       ...variables,
-      'bash --norc --noprofile',
+      "env PS1='$ ' HISTFILE= bash --norc --noprofile",
     ],
-    { env: { ...inherited, PS1: '$ ', LC_ALL: 'C.UTF-8' } },
+    { env: { ...inherited, LC_ALL: 'C.UTF-8' } },
   )
   t.after(() => {
     tmux('kill-server')
@@ -66,20 +82,36 @@ export function openTerminal(t: TestContext, env: Readonly<Record<string, string
     await waitFor(has, () => `${text} on the screen\n${screen()}`)
   }
   const press = (key: string): void => void tmux('send-keys', key)
+  const write = (text: string): void => void tmux('send-keys', '-l', '--', text)
+  const type = (text: string): void => write(`${text}\r`)
+  const asks = async (prompt: RegExp): Promise<void> => {
+    await waitFor(
+      () => prompt.test(screen().split('\n').at(-1)!),
+      () => `${prompt} in the last line\n${screen()}`,
+    )
+  }
   return {
-    type(text) {
-      tmux('send-keys', '-l', text)
-      press('Enter')
-    },
+    type,
+    write,
     press,
     screen,
+    scrolled: () => tmux('capture-pane', '-p', '-S', '-'),
     shows,
-    async clear() {
-      press('C-l')
+    asks,
+    async answer(prompt, text) {
+      await asks(prompt)
+      const before = screen()
+      type(text)
       await waitFor(
-        () => screen().split('\n').length <= 2,
-        () => `an empty screen\n${screen()}`,
+        () => screen() !== before,
+        () => `the echo of ${text}\n${before}`,
       )
+    },
+    async run(command) {
+      await asks(/\$$/)
+      press('C-l')
+      await shows(/^\$$/)
+      type(command)
     },
   }
 }

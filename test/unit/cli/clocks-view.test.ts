@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ProcessClocks, summarise } from '../../../src/cli/commands/clocks/read.ts'
-import { type Course, describeClocks, follow, plotCourses } from '../../../src/cli/commands/clocks/view.ts'
+import { type Course, describeClocks, drawClocks, follow, plotCourses } from '../../../src/cli/commands/clocks/view.ts'
 import type { ClockStatus } from '../../../src/protocol/clock-status.ts'
 
 const time = (status: Partial<ClockStatus> = {}): ClockStatus => ({
@@ -31,11 +31,11 @@ test('a table of all processes, the numbers under each other', () => {
   const lines = describeClocks(summarise([broker, server(1, time()), server(2, slewing)]))
   assert.deepEqual(lines, [
     'coordinator: server 1, term 3, round 7',
-    'process   lamport  before, ms  after, ms   ± ms  drift, ppm  round  coordinator',
+    'process   lamport  before, ms  after, ms   ± ms    ppm  round  follows',
     'broker         88',
-    'server-1    1,235  +2,500.600     +0.250  1.500       +21.4      7       1 in 3',
-    'server-2    1,236  -2,498.600   -300.000  1.500           -      7       1 in 3  slewing',
-    "largest difference between the servers' clocks: 4,999.200 ms uncorrected, 300.250 ms corrected",
+    'server-1    1,235  +2,500.600     +0.250  1.500  +21.4      7   1 in 3',
+    'server-2    1,236  -2,498.600   -300.000  1.500      -      7   1 in 3  slewing',
+    'largest difference: 4,999.200 ms uncorrected, 300.250 ms corrected',
   ])
 })
 
@@ -100,4 +100,17 @@ test('where the clocks meet in the plot it says 0, the agreed time', () => {
     [0.001, 0],
   ])
     assert.ok(draw(...offsets).some((line) => /^ *0┤/.test(line)))
+})
+
+test('table and plot of three and of five servers fit a terminal of 80×24', () => {
+  for (const count of [3, 5]) {
+    const far = time({ offsetMs: -2498.6, driftPpm: -400, slewing: true })
+    const servers = Array.from({ length: count }, (_, index) => server(index + 1, far))
+    const clocks = summarise([...Array(7).fill({ ...broker, name: 'this command' }), ...servers])
+    const courses = new Map<string, Course>()
+    for (const seconds of [0, 100]) follow(courses, clocks, seconds)
+    const lines = drawClocks(clocks, [...courses.values()], { columns: 80, rows: 22 }, false)
+    assert.ok(lines.length <= 22 && lines.every(({ length }) => length <= 80), lines.join('\n'))
+    assert.match(lines.at(-1)!, /^█ server-1/)
+  }
 })

@@ -1,20 +1,15 @@
 /** From words on a command line to the data of a request. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
+import { builtInServices, fieldsOf } from '../../../src/cli/cluster/built-in.ts'
 import { Failure } from '../../../src/cli/cluster/failure.ts'
-import {
-  fieldsOf,
-  type KnownService,
-  knownService,
-  readWords,
-  serviceNames,
-  usageOf,
-} from '../../../src/cli/cluster/fields.ts'
+import { type KnownService, readWords, usageOf } from '../../../src/cli/cluster/fields.ts'
 
 const service = (shape: z.ZodRawShape): KnownService => {
   const schema = z.object(shape)
-  return { name: 'it', summary: '', schema, fields: fieldsOf(schema) }
+  return { name: 'it', summary: '', fields: fieldsOf(schema) }
 }
 const decimal = z.union([z.number(), z.string().regex(/^\d+$/)]).transform(Number)
 const add = service({ a: decimal.describe('the first'), b: z.number() })
@@ -78,9 +73,10 @@ test('fields know their order, what they take, and whether they must be given', 
 })
 
 test('every service that comes with Compasso has fields that can be told', () => {
-  assert.ok(serviceNames().length > 6)
-  for (const name of serviceNames()) {
-    const known = knownService(name)!
+  const services = builtInServices()
+  const knownService = (name: string) => services.find((one) => one.name === name) ?? null
+  assert.ok(services.length > 6)
+  for (const { name, ...known } of services) {
     for (const field of known.fields) assert.ok(field.types.size > 0, `${name}.${field.name} takes anything`)
     assert.notEqual(known.summary, '')
   }
@@ -88,5 +84,4 @@ test('every service that comes with Compasso has fields that can be told', () =>
   // Names that only old clients use are understood, not shown.
   assert.equal(usageOf(knownService('message')!), '<src> <dst> <message>')
   assert.deepEqual(readWords(knownService('mean'), ['valores=3 4,8']), { valores: [3, 4, 8] })
-  assert.equal(knownService('nobody'), null)
 })

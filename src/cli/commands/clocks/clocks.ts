@@ -5,10 +5,9 @@ import { isColorSupported } from '../../../platform/process/colours.ts'
 import { type Config, loadConfig } from '../../../platform/process/config.ts'
 import { readInterval } from '../../cluster/numbers.ts'
 import { print, printJson } from '../../terminal/output.ts'
-import type { Screen } from '../../terminal/screen.ts'
 import { watch } from '../../terminal/watch.ts'
 import { type Clocks, readClocks } from './read.ts'
-import { type Course, describeClocks, follow, plotCourses } from './view.ts'
+import { type Course, describeClocks, drawClocks, follow } from './view.ts'
 
 type Options = { watch?: number | true; json?: true }
 
@@ -17,14 +16,13 @@ lamport      the process's Lamport clock when it was asked
 before, ms   how far a server's uncorrected clock is ahead of the agreed time
 after, ms    the same for its corrected clock, which gives events their timestamps
 ± ms         the largest possible error of these two values; while it is unknown, they are not shown
-drift, ppm   how much faster than the agreed time the server's uncorrected clock runs
-coordinator  the rank of the coordinator that the server follows, and the term
+ppm          the drift: how much faster than the agreed time the server's uncorrected clock runs
+follows      the rank of the coordinator that the server follows, and the term
 docs/clocks.md explains both kinds of clocks.
 
 Examples:
   npx compasso clocks --watch
-  CLOCK_SKEW_MS=1:+3000,2:-2000,3:+500 npm start        a cluster with three clocks that disagree
-  docker compose exec ref compasso clocks
+  CLOCK_SKEW_MS=1:+3000,2:-2000,3:+500 npm start
 `
 
 export function addClocks(program: Command): void {
@@ -59,21 +57,7 @@ async function watchClocks(config: Config, seconds: number, json: boolean): Prom
       return clocks
     },
     lines: describeClocks,
-    plot: (screen, above) => ['', ...plotOn(screen, above, [...courses.values()])],
+    picture: (clocks, room) => drawClocks(clocks, [...courses.values()], room, isColorSupported),
     json: (seen) => asJson(config, seen),
   })
-}
-
-const MOST_HEIGHT = 14
-const LEAST_HEIGHT = 4
-const MOST_WIDTH = 100
-/** The room that a plot needs around its curves: rows for title, axis and legend, columns for the numbers at the left. */
-const FRAME = { rows: 8, columns: 14 }
-
-/** Draws the largest plot that fits below the table. */
-function plotOn({ columns, rows }: Screen, above: number, courses: readonly Course[]): string[] {
-  const height = Math.min(MOST_HEIGHT, rows - above - FRAME.rows - courses.length)
-  if (height < LEAST_HEIGHT) return []
-  const width = Math.min(MOST_WIDTH, columns - FRAME.columns)
-  return plotCourses(courses, { width, height, colours: isColorSupported })
 }

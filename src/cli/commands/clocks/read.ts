@@ -2,12 +2,15 @@
  * Reads the clocks of all processes. Servers report theirs on their peer socket, all other processes under `/healthz`.
  * With `npm start`, each process has its own health port; in containers, the port is the same on every host.
  */
+
 import { lookup } from 'node:dns/promises'
 import { type ProcessPlan, planCluster, reachable } from '../../../cluster/plan.ts'
 import type { Config } from '../../../platform/process/config.ts'
 import { type ClockStatus, readClockStatus } from '../../../protocol/clock-status.ts'
 import { readClock } from '../../../protocol/envelope.ts'
 import { ownClock } from '../../cluster/ask.ts'
+import { getJson } from '../../cluster/http.ts'
+import { isLocal } from '../../cluster/probe.ts'
 import { type Row, readStatus, stateOf } from '../status/read.ts'
 
 export type ProcessClocks = {
@@ -72,15 +75,13 @@ type Place = { name: string; role: ProcessPlan['role']; host: string; port: numb
 
 /** Asks broker, proxy, HTTP gateway and bots. Bots that do not answer are left out: nobody knows how many there are. */
 async function readOthers(config: Config): Promise<ProcessClocks[]> {
-  const places = isLocal(config) ? localPlaces(config) : await containerPlaces(config)
+  const places = isLocal(config.brokerUrls[0]!) ? localPlaces(config) : await containerPlaces(config)
   const found = await Promise.all(places.map(readHealth))
   return found.filter((one) => one.clock !== null || one.role !== 'client')
 }
 
 /** The command looks for up to this many bots more than the configuration has. */
 const MORE_BOTS = 8
-
-const isLocal = ({ brokerUrls }: Config): boolean => /^tcp:\/\/(127\.|localhost[:/])/.test(brokerUrls[0]!)
 
 function localPlaces(config: Config): Place[] {
   const bots = Math.min(99, config.bots + MORE_BOTS)
@@ -103,12 +104,9 @@ async function containerPlaces({ brokerUrls, proxyOutUrls, healthPort }: Config)
   ]
 }
 
-const LIMIT_MS = 1000
-
 async function readHealth({ name, role, host, port }: Place): Promise<ProcessClocks> {
   try {
-    const response = await fetch(`http://${host}:${port}/healthz`, { signal: AbortSignal.timeout(LIMIT_MS) })
-    const body = (await response.json()) as { role?: unknown; clock?: unknown }
+    const body = (await getJson(`http://${host}:${port}/healthz`)) as { role?: unknown; clock?: unknown }
     // Another program may use the port of a bot that does not run.
     return { name, role, clock: body.role === role ? readClock(body.clock) : null }
   } catch {

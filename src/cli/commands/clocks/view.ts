@@ -1,18 +1,22 @@
 /** Draws the clocks as text: a table of all processes, and a plot of the servers' offsets over time. Has no side effects. */
+
 import { type Color, plot } from 'simple-ascii-chart'
 import { escapeControls } from '../../../platform/process/pretty.ts'
 import { table } from '../../../platform/process/table.ts'
+import { terminalWidth } from '../../terminal/fit.ts'
+import type { Room } from '../../terminal/watch.ts'
 import type { Clocks, ProcessClocks } from './read.ts'
 
-const HEAD = ['process', 'lamport', 'before, ms', 'after, ms', '± ms', 'drift, ppm', 'round', 'coordinator', '']
+const HEAD = ['process', 'lamport', 'before, ms', 'after, ms', '± ms', 'ppm', 'round', 'follows', '']
 
 /** The table's lines, with the coordinator above and the largest difference below. */
-export function describeClocks(clocks: Clocks): string[] {
+export function describeClocks(clocks: Clocks, width = terminalWidth()): string[] {
   const rows = clocks.processes.map(row)
   const widths = HEAD.map((head, column) => Math.max(head.length, ...rows.map((cells) => cells[column]!.length)))
   const right = (cells: readonly string[]): string[] =>
     cells.map((cell, column) => (column === 0 || column === HEAD.length - 1 ? cell : cell.padStart(widths[column]!)))
-  return [headline(clocks), ...table([right(HEAD), ...rows.map(right)]), distance(clocks)]
+  const gap = widths.reduce((sum, one) => sum + one + 2, -2) > width ? 1 : 2
+  return [headline(clocks), ...table([right(HEAD), ...rows.map(right)], gap), distance(clocks)]
 }
 
 function headline({ coordinator, term, round }: Clocks): string {
@@ -22,7 +26,7 @@ function headline({ coordinator, term, round }: Clocks): string {
 
 function distance({ apartBeforeMs, apartMs }: Clocks): string {
   if (apartBeforeMs === null || apartMs === null) return 'the difference between the servers’ clocks is not known yet'
-  return `largest difference between the servers' clocks: ${show(apartBeforeMs)} ms uncorrected, ${show(apartMs)} ms corrected`
+  return `largest difference: ${show(apartBeforeMs)} ms uncorrected, ${show(apartMs)} ms corrected`
 }
 
 function row({ name, clock, state, time }: ProcessClocks): string[] {
@@ -59,9 +63,34 @@ export function follow(courses: Map<string, Course>, { processes }: Clocks, seco
   }
 }
 
+const MOST_HEIGHT = 14
+const LEAST_HEIGHT = 5
+const MOST_WIDTH = 100
+/** The room that a plot needs around its curves: rows for title, axes and legend, columns for the numbers at the left. */
+const FRAME = { rows: 6, columns: 14 }
+
+/** The table, and the largest plot that fits below it. If there is little room, the table has only the servers. */
+export function drawClocks(clocks: Clocks, courses: readonly Course[], room: Room, colours: boolean): string[] {
+  const servers = { ...clocks, processes: clocks.processes.filter(({ role }) => role === 'server') }
+  const width = Math.min(MOST_WIDTH, room.columns - FRAME.columns)
+  for (const shown of [clocks, servers]) {
+    const lines = describeClocks(shown, room.columns)
+    const height = Math.min(MOST_HEIGHT, room.rows - lines.length - FRAME.rows)
+    if (height >= LEAST_HEIGHT) return [...lines, '', ...plotCourses(courses, { width, height, colours })]
+  }
+  return ['the plot needs a taller window', ...describeClocks(clocks, room.columns)]
+}
+
 /** Ticks on the time axis; by default, the library draws one for every point. */
 const TICKS = 6
-const COLOURS: Color[] = ['ansiCyan', 'ansiGreen', 'ansiYellow', 'ansiMagenta', 'ansiBlue', 'ansiRed']
+const COLOURS: [name: Color, code: number][] = [
+  ['ansiCyan', 36],
+  ['ansiGreen', 32],
+  ['ansiYellow', 33],
+  ['ansiMagenta', 35],
+  ['ansiBlue', 34],
+  ['ansiRed', 31],
+]
 
 /** The plot's lines; none until a curve has two points. */
 export function plotCourses(
@@ -79,17 +108,21 @@ export function plotCourses(
       width,
       height,
       title: 'corrected clocks against the agreed time, ms, over seconds',
-      ...(colours && { color: drawn.map((_, index) => COLOURS[index % COLOURS.length]!) }),
+      ...(colours && { color: drawn.map((_, index) => COLOURS[index % COLOURS.length]![0]) }),
       yRange: [low, high],
       // By default, the library labels a row with any value that falls into it: the clocks then seem to meet at 167, not at 0.
       customYAxisTicks: [...new Set([low, 0, high])],
       customXAxisTicks: Array.from({ length: TICKS }, (_, i) => from + ((to - from) * i) / (TICKS - 1)),
-      legend: { position: 'bottom', series: drawn.map(({ name }) => escapeControls(name)) },
       formatter: (value, { axis }) => (axis === 'x' ? Math.round(value) : Number(value.toPrecision(3))),
     },
   )
   const lines = text.split('\n').map((line) => line.trimEnd())
-  return lines.filter((line) => line !== '')
+  // The library's own legend takes a row for each curve.
+  const legend = drawn.map(({ name }, index) => {
+    const mark = colours ? `\u001b[${COLOURS[index % COLOURS.length]![1]}m█\u001b[39m` : '█'
+    return `${mark} ${escapeControls(name)}`
+  })
+  return [...lines.filter((line) => line !== ''), legend.join('  ')]
 }
 
 /** The range of all offsets, extended to include 0, the agreed time. It is never empty. */

@@ -1,24 +1,28 @@
 /** `compasso conformance`: tests any broker against the rules of docs/protocol.md. */
+
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { EXIT } from '../../cluster/failure.ts'
+import { loadConfig } from '../../../platform/process/config.ts'
+import { EXIT, Failure } from '../../cluster/failure.ts'
 import { requireThere } from '../../cluster/probe.ts'
-import { print, printJson } from '../../terminal/output.ts'
+import { servicesOfGateway } from '../../cluster/services.ts'
+import { print, printJson, say } from '../../terminal/output.ts'
 import { describeTarget, type Judged, linesFor, summary, toJson } from './report.ts'
 import type { Level } from './rule.ts'
-import { rulesOf } from './rules/index.ts'
-import { runRules, type Target } from './run.ts'
+import type { Target } from './run.ts'
 
-type Options = { proxy?: string; level: Level; json?: true }
+type Options = { proxy?: string; level: Level; force?: true; json?: true }
 
 const HELP = `
 Connects like any client, tests one rule of docs/protocol.md after the other, and reports for each: ok; FAILED, with what was
 expected and what came; or skipped, with the reason. Creates users and channels whose names begin with "cf", and publishes
-messages there.
+messages there. The protocol cannot delete them. Without a broker, the command tests a temporary Compasso cluster, and
+leaves nothing behind.
 
 Levels: course (the rules that every server of the course's protocol keeps), full (all rules of docs/protocol.md).
 The exit code is 0 if no rule failed, 1 if one did, and 3 if the broker or proxy cannot be reached.
 
 Examples:
+  npx compasso conformance
   npx compasso conformance tcp://127.0.0.1:5555 --proxy tcp://127.0.0.1:5558
   npx compasso conformance tcp://127.0.0.1:5555 --level course --json
 `
@@ -27,7 +31,7 @@ export function addConformance(program: Command): void {
   program
     .command('conformance')
     .description('Test any broker against the rules of the protocol.')
-    .argument('<broker>', 'the endpoint for clients, tcp://host:port', readUrl)
+    .argument('[broker]', 'the endpoint for clients, tcp://host:port (default: a temporary cluster)', readUrl)
     .addOption(
       new Option(
         '--proxy <url>',
@@ -35,11 +39,34 @@ export function addConformance(program: Command): void {
       ).argParser(readUrl),
     )
     .addOption(new Option('--level <level>', 'the rules to test').choices(['course', 'full']).default('full'))
+    .option('--force', 'test your own Compasso cluster, although the test data stays in it')
     .option('--json', 'print JSON')
     .addHelpText('after', HELP)
-    .action(async (broker: string, { proxy, level, json }: Options) => {
-      process.exitCode = await conformance({ broker, proxy: proxy ?? null, level }, json === true)
+    .action(async (broker: string | undefined, options: Options) => {
+      process.exitCode = await (broker === undefined ? testScratch(options) : testBroker(broker, options))
     })
+}
+
+async function testScratch({ proxy, level, json }: Options): Promise<number> {
+  if (proxy !== undefined) throw new Failure('--proxy needs a broker — npx compasso conformance --help', EXIT.usage)
+  const { withScratchCluster } = await import('./scratch.ts')
+  say('starting a temporary cluster')
+  return withScratchCluster((endpoints) => conformance({ ...endpoints, level }, json === true))
+}
+
+async function testBroker(broker: string, { proxy, level, force, json }: Options): Promise<number> {
+  if (force !== true && (await isOwnCluster(broker)))
+    throw new Failure(
+      'the test would leave channels in your cluster for ever — npx compasso conformance alone tests a temporary cluster; --force tests this one',
+      EXIT.usage,
+    )
+  return conformance({ broker, proxy: proxy ?? null, level }, json === true)
+}
+
+/** Whether this is the Compasso cluster that the other commands use. A student's broker has its port, but no gateway. */
+async function isOwnCluster(broker: string): Promise<boolean> {
+  const plain = (url: string): string => url.replace('//localhost:', '//127.0.0.1:')
+  return loadConfig().brokerUrls.map(plain).includes(plain(broker)) && (await servicesOfGateway()) !== null
 }
 
 function readUrl(text: string): string {
@@ -51,6 +78,8 @@ function readUrl(text: string): string {
 async function conformance(target: Target, json: boolean): Promise<number> {
   await requireThere('broker', [target.broker])
   if (target.proxy !== null) await requireThere('proxy', [target.proxy])
+  const { rulesOf } = await import('./rules/index.ts')
+  const { runRules } = await import('./run.ts')
   const rules = rulesOf(target.level)
   const width = Math.max(...rules.map(({ id }) => id.length))
   const judged: Judged[] = []

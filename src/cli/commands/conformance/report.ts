@@ -1,5 +1,7 @@
 /** Shows the verdicts: one line for each rule as soon as it was tested, or one JSON document at the end. */
+
 import { isColorSupported } from '../../../platform/process/colours.ts'
+import { wrapAt } from '../../terminal/fit.ts'
 import type { Rule } from './rule.ts'
 import type { Target, Verdict } from './run.ts'
 
@@ -16,7 +18,9 @@ export function linesFor({ rule, verdict }: Judged, before: Rule | null, width: 
     lines.push('', `${level}docs/protocol.md#${rule.section}`)
   }
   const [word, colour] = SHOWN[verdict.result]
-  lines.push(`  ${coloured(word.padEnd(7), colour)}  ${rule.id.padEnd(width)}  ${rule.says}`)
+  lines.push(
+    `  ${coloured(word.padEnd(7), colour)}  ${rule.id.padEnd(width)}  ${wrapAt(INDENT.length + width + 2, rule.says)}`,
+  )
   if (verdict.result === 'failed')
     lines.push(`${INDENT}expected  ${verdict.expected}`, `${INDENT}got       ${verdict.got}`)
   if (verdict.result === 'skipped') lines.push(`${INDENT}because   ${verdict.why}`)

@@ -1,10 +1,13 @@
 /** The checks of `doctor` that concern the cluster: which processes can be reached, answers, versions, clocks. */
+
 import { type Client, connect } from '../../../client/client.ts'
-import { reachable } from '../../../cluster/plan.ts'
 import type { Config } from '../../../platform/process/config.ts'
 import { version } from '../../../platform/process/version.ts'
 import { readClockStatus } from '../../../protocol/clock-status.ts'
-import { describePresence, type Presence, probe } from '../../cluster/probe.ts'
+import { isMap } from '../../../protocol/envelope.ts'
+import { gatewayUrl, getJson } from '../../cluster/http.ts'
+import { portOwner } from '../../cluster/port-owner.ts'
+import { describePresence, isLocal, type Presence, probe } from '../../cluster/probe.ts'
 import { readStatus, stateOf } from '../status/read.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 
@@ -18,6 +21,11 @@ export async function probeAll(config: Config): Promise<{ present: ReadonlySet<s
   ]
   const all = places.flatMap(([who, urls]) => urls.map((url) => ({ who, url })))
   const found = await Promise.all(all.map(({ who, url }) => (who === 'gateway' ? probeHttp(url) : probe(url))))
+  if (!found.includes('there') && found[0] === 'refused')
+    return {
+      present: new Set(),
+      findings: [wrong('cluster', `not running: there is no broker at ${all[0]!.url}`, 'start it: npm start')],
+    }
   return {
     present: new Set(all.filter((_, index) => found[index] === 'there').map(({ who }) => who)),
     findings: all.map(({ who, url }, index) => presenceFinding(who, url, found[index]!)),
@@ -27,23 +35,27 @@ export async function probeAll(config: Config): Promise<{ present: ReadonlySet<s
 function presenceFinding(who: string, url: string, presence: Presence): Finding {
   if (presence === 'there') return fine(who, `answers at ${url}`)
   const [found = '', next = ''] = describePresence(presence, who, url).split(' — ')
-  return wrong(who, found, next)
+  if (presence === 'refused' || presence === 'unknown') return wrong(who, found, next)
+  // The other commands send people here in these cases.
+  const owner = isLocal(url) ? portOwner(Number(new URL(url).port)) : null
+  const remedy =
+    presence === 'silent'
+      ? 'if it is paused or stuck, resume or restart it'
+      : 'stop it, or move all ports: PORT_OFFSET=100'
+  return wrong(who, found, `${owner ?? 'a program'} has this port; ${remedy}`)
 }
 
 /** Empty if the broker is on another machine or in another container: no variable says where the gateway is then. */
-function gatewayUrls({ brokerUrls, bindHost, httpPort }: Config): string[] {
-  const isHere = brokerUrls.some((url) => /^tcp:\/\/(127\.|localhost:)/.test(url))
-  return isHere ? [`http://${reachable(bindHost)}:${httpPort}`] : []
-}
-
-const HTTP_LIMIT_MS = 1500
+const gatewayUrls = (config: Config): string[] => (isLocal(config.brokerUrls[0]!) ? [gatewayUrl(config)] : [])
 
 async function probeHttp(url: string): Promise<Presence> {
   try {
-    const response = await fetch(`${url}/openrpc.json`, { signal: AbortSignal.timeout(HTTP_LIMIT_MS) })
-    return (await response.text()).includes('"openrpc"') ? 'there' : 'other'
+    const document = await getJson(`${url}/openrpc.json`)
+    return isMap(document) && 'openrpc' in document ? 'there' : 'other'
   } catch (error) {
-    return (error as Error).name === 'TimeoutError' ? 'silent' : 'refused'
+    const { name, code } = error as NodeJS.ErrnoException
+    if (name === 'AbortError') return 'silent'
+    return code === 'ECONNREFUSED' ? 'refused' : 'other'
   }
 }
 

@@ -4,10 +4,9 @@ import type { Command } from 'commander'
 import { isColorSupported } from '../../../platform/process/colours.ts'
 import { escapeControls } from '../../../platform/process/pretty.ts'
 import { EXIT } from '../../cluster/failure.ts'
+import { wrapAt } from '../../terminal/fit.ts'
 import { print, printJson } from '../../terminal/output.ts'
-import { checkCluster, probeAll } from './cluster.ts'
 import { type Finding, type State, wrong } from './finding.ts'
-import { checkConfig, checkData, checkNode, checkPorts } from './machine.ts'
 
 const HELP = `
 Checks the version of Node, the environment variables, the data directory (permissions, free space), whether broker, proxy,
@@ -36,6 +35,8 @@ export function addDoctor(program: Command): void {
 }
 
 async function examine(): Promise<Finding[]> {
+  const { checkCluster, probeAll } = await import('./cluster.ts')
+  const { checkConfig, checkData, checkNode, checkPorts } = await import('./machine.ts')
   const { config, findings } = checkConfig()
   const first = [checkNode(), ...findings]
   if (config === null) return first
@@ -61,8 +62,8 @@ function show(findings: readonly Finding[]): void {
   const width = Math.max(...findings.map(({ check }) => check.length))
   for (const { check, state, found, next } of findings) {
     const mark = isColorSupported ? `\u001b[${COLOURS[state]}m${MARKS[state]}\u001b[39m` : MARKS[state]
-    print(`${mark} ${check.padEnd(width)}  ${escapeControls(found)}`)
-    if (next !== '') print(`  ${' '.repeat(width)}  → ${escapeControls(next)}`)
+    print(`${mark} ${check.padEnd(width)}  ${wrapAt(width + 4, escapeControls(found))}`)
+    if (next !== '') print(`  ${' '.repeat(width)}  → ${wrapAt(width + 6, escapeControls(next))}`)
   }
   const count = (wanted: State): number => findings.filter(({ state }) => state === wanted).length
   const [faults, warnings] = [count('wrong'), count('warning')]

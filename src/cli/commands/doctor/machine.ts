@@ -47,8 +47,8 @@ export async function checkData({ dataDir }: Config, present: ReadonlySet<string
   }
   const holder = await holderOf(dataDir)
   const servers = (await readdir(dataDir)).filter((name) => /^server-\d+$/.test(name))
-  const use = holder === null ? 'not in use' : `in use by npm start (${holder})`
-  const about = `${dataDir} holds ${servers.length} servers' files, ${use}`
+  const use = holder === null ? '' : `, in use by npm start (${holder})`
+  const about = `${dataDir} holds ${servers.length} servers' files${use}`
   const elsewhere = holder !== null && present.size === 0
   const finding = elsewhere
     ? warning('data', about, 'that cluster uses other ports: set PORT_OFFSET to the value that npm start had')

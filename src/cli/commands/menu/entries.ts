@@ -1,11 +1,15 @@
 /** The entries of the menu. Most of them call a service, whose schema determines the questions. */
+
 import type { Client, Data } from '../../../client/client.ts'
-import { type Field, inOrder, knownService, readValue } from '../../cluster/fields.ts'
+import { Failure } from '../../cluster/failure.ts'
+import { type Field, inOrder, type KnownService, readValue } from '../../cluster/fields.ts'
+import { type Named, namedBy, namesToOffer } from '../../names.ts'
 import { describeEvent } from '../../terminal/events.ts'
 import { print } from '../../terminal/output.ts'
 import { printReply, show } from '../../terminal/reply.ts'
 import { findTrack, printPlays, printTop, printTracks } from '../music.ts'
 import { followChannel } from '../tail/follow.ts'
+import { pick } from './pick.ts'
 import type { Prompter } from './prompter.ts'
 
 /** The menu waits this long for a reply. */
@@ -25,15 +29,13 @@ type ServiceEntry = {
   show?(reply: Data): void
 }
 
-function service({
-  service: id,
-  name = id,
-  about,
-  ask,
-  own = ['user', 'src'],
-  show: display = printReply,
-}: ServiceEntry): Entry {
-  const known = knownService(id)!
+type Services = readonly KnownService[]
+
+function serviceEntry(
+  services: Services,
+  { service: id, name = id, about, ask, own = ['user', 'src'], show: display = printReply }: ServiceEntry,
+): Entry {
+  const known = services.find((one) => one.name === id)!
   const isOwn = (field: Field): boolean => own.includes(field.name)
   const toAsk = inOrder(known.fields).flatMap((field) => {
     const need = ask === undefined ? (field.required && !isOwn(field) ? 'must' : undefined) : ask[field.name]
@@ -58,35 +60,33 @@ function service({
 const BACK = Symbol('back')
 
 /** @returns the value; undefined if an optional field was left out; BACK if the user wants to go back */
-async function askField({ prompter, client }: MenuContext, id: string, field: Field, must: boolean): Promise<unknown> {
+async function askField(context: MenuContext, id: string, field: Field, must: boolean): Promise<unknown> {
+  const { isBuiltIn, whatIsWrong } = await import('../../cluster/built-in.ts')
   const { name, description } = field
-  const isTrack = name === 'track'
-  const what = isTrack ? 'its id, or words from its title and artist' : description
-  const about = what === '' ? name : `${name}: ${what}`
-  const answer = await prompter.ask(
-    `${about} (Enter ${must ? 'goes back' : 'leaves it out'})`,
-    // A track is not checked here: findTrack looks it up.
-    (text) => (isTrack ? null : whatIsWrong(id, field, text)),
-  )
+  const named = must && isBuiltIn(id) ? namedBy(name, id) : undefined
+  if (named !== undefined) return (await askName(context, named)) ?? BACK
+  const about = show(description === '' ? name : `${name}: ${description}`)
+  const question = `${about} (Enter ${must ? 'goes back' : 'leaves it out'})`
+  const answer = await context.prompter.ask(question, (text) => whatIsWrong(id, field, text))
   if (answer === null || (answer === '' && must)) return BACK
-  if (answer === '') return undefined
-  return isTrack ? (await findTrack(client, answer)).id : readValue(field, answer)
+  return answer === '' ? undefined : readValue(field, answer)
 }
 
-/** Checks an answer by the servers' own rules before a request is sent. @returns what is wrong, or null */
-function whatIsWrong(id: string, field: Field, text: string): string | null {
-  const result = knownService(id)!.schema.safeParse({ [field.name]: readValue(field, text) })
-  if (result.success) return null
-  const issue = result.error.issues.find(({ path }) => path[0] === field.name)
-  return issue === undefined ? null : issue.message
+/** Asks for something that exists. @returns its name; null if the user wants to go back */
+async function askName({ client, prompter, user }: MenuContext, named: Named): Promise<string | null> {
+  const names = await namesToOffer(client, named, user)
+  if (names.length === 0) throw new Failure(`there are no ${named} yet`)
+  const answer = await pick(prompter, named.replace(/s$/, ''), names)
+  return answer !== null && named === 'tracks' ? String((await findTrack(client, answer)).id) : answer
 }
 
 const listen: Entry = {
   name: 'listen',
   about: 'Shows new messages of a channel, live.',
-  async run({ client, prompter }) {
-    const channel = await prompter.ask('channel (Enter goes back)', () => null)
-    if (channel === null || channel === '') return
+  async run(context) {
+    const { client, prompter } = context
+    const channel = await askName(context, 'channels')
+    if (channel === null) return
     const ended = new AbortController()
     const ready = new AbortController()
     const following = followChannel(
@@ -106,7 +106,7 @@ const listen: Entry = {
     // `following` fails if there is no such channel.
     await Promise.race([started, following])
     try {
-      await Promise.race([prompter.enter(ended.signal), following])
+      await prompter.enter()
     } finally {
       ended.abort()
     }
@@ -119,9 +119,8 @@ const login: Entry = {
   name: 'login',
   about: 'Logs you in, so that others can write to you.',
   async run(context) {
-    const field = knownService('login')!.fields[0]!
     const question = `your name (Enter: ${show(context.user)})`
-    const answer = await context.prompter.ask(question, (text) => whatIsWrong('login', field, text))
+    const answer = await context.prompter.ask(question)
     if (answer === null) return
     const user = answer === '' ? context.user : answer
     await context.client.call('login', { user }, { deadlineMs: DEADLINE_MS })
@@ -142,18 +141,18 @@ const showNames = (field: string) => (reply: Data) => {
   else printReply({ [field]: names, ...(reply.next != null && { more: `npx compasso ${field} lists all` }) })
 }
 
-const chatMenu = (): Menu => ({
+const chatMenu = (services: Services): Menu => ({
   title: 'Chat',
   entries: [
     login,
-    service({ service: 'channels', show: showNames('channels') }),
-    service({ service: 'channel' }),
-    service({ service: 'publish' }),
+    serviceEntry(services, { service: 'channels', show: showNames('channels') }),
+    serviceEntry(services, { service: 'channel' }),
+    serviceEntry(services, { service: 'publish' }),
     listen,
-    service({ service: 'history', ask: { channel: 'must' }, own: [], show: showHistory }),
-    service({ service: 'users', show: showNames('users') }),
-    service({ service: 'message' }),
-    service({
+    serviceEntry(services, { service: 'history', ask: { channel: 'must' }, own: [], show: showHistory }),
+    serviceEntry(services, { service: 'users', show: showNames('users') }),
+    serviceEntry(services, { service: 'message' }),
+    serviceEntry(services, {
       service: 'history',
       name: 'messages',
       about: 'Your direct messages.',
@@ -164,40 +163,59 @@ const chatMenu = (): Menu => ({
   ],
 })
 
-const musicMenu = (): Menu => ({
+const musicMenu = (services: Services): Menu => ({
   title: 'Music',
   entries: [
-    service({ service: 'catalog', ask: { query: 'may', genre: 'may' }, show: showTracks }),
-    service({ service: 'play' }),
-    service({ service: 'plays', show: printPlays }),
-    service({ service: 'top', show: printTop }),
-    service({ service: 'playlist.list', name: 'playlists' }),
-    service({ service: 'playlist.get', name: 'show', show: showTracks }),
-    service({ service: 'playlist.create', name: 'create' }),
-    service({ service: 'playlist.add', name: 'add' }),
-    service({ service: 'playlist.remove', name: 'remove' }),
-    service({ service: 'playlist.delete', name: 'delete' }),
-    service({ service: 'profile.get', name: 'profile' }),
-    service({ service: 'profile.set', name: 'set profile', ask: { about: 'may', city: 'may', genre: 'may' } }),
+    serviceEntry(services, { service: 'catalog', ask: { query: 'may', genre: 'may' }, show: showTracks }),
+    serviceEntry(services, { service: 'play' }),
+    serviceEntry(services, { service: 'plays', show: printPlays }),
+    serviceEntry(services, { service: 'top', show: printTop }),
+    serviceEntry(services, { service: 'playlist.list', name: 'playlists' }),
+    serviceEntry(services, { service: 'playlist.get', name: 'show', show: showTracks }),
+    serviceEntry(services, { service: 'playlist.create', name: 'create' }),
+    serviceEntry(services, { service: 'playlist.add', name: 'add' }),
+    serviceEntry(services, { service: 'playlist.remove', name: 'remove' }),
+    serviceEntry(services, { service: 'playlist.delete', name: 'delete' }),
+    serviceEntry(services, { service: 'profile.get', name: 'profile' }),
+    serviceEntry(services, {
+      service: 'profile.set',
+      name: 'set profile',
+      ask: { about: 'may', city: 'may', genre: 'may' },
+    }),
   ],
 })
 
-/** A function, so that the schemas are read only when the menu is opened. */
-export const topMenu = (): Menu => ({
+async function pluginMenu(services: Services): Promise<Menu> {
+  const { isBuiltIn } = await import('../../cluster/built-in.ts')
+  const entries = services
+    .filter(({ name }) => !isBuiltIn(name))
+    .map(({ name, fields }) => {
+      const asked = fields.filter((field) => field.name !== 'user')
+      const ask = Object.fromEntries(asked.map((field) => [field.name, field.required ? 'must' : 'may'] as const))
+      return serviceEntry(services, { service: name, ask, own: ['user'] })
+    })
+  return { title: entries.length === 0 ? 'No plug-ins were found' : 'Plug-ins', entries }
+}
+
+export const topMenu = (services: Services): Menu => ({
   title: 'What would you like to do?',
   entries: [
-    service({ service: 'sum' }),
-    service({ service: 'mean' }),
-    service({ service: 'search' }),
-    service({ service: 'info' }),
-    { name: 'chat', about: 'Channels, messages, users.', menu: chatMenu() },
-    { name: 'music', about: 'The catalogue, plays, playlists, profiles.', menu: musicMenu() },
+    serviceEntry(services, { service: 'sum' }),
+    serviceEntry(services, { service: 'mean' }),
+    serviceEntry(services, { service: 'search' }),
+    serviceEntry(services, { service: 'info' }),
+    { name: 'chat', about: 'Channels, messages, users.', menu: () => chatMenu(services) },
+    { name: 'music', about: 'The catalogue, plays, playlists, profiles.', menu: () => musicMenu(services) },
+    { name: 'plug-ins', about: 'Your own services: docs/services.md.', menu: () => pluginMenu(services) },
   ],
 })
 
 export type MenuContext = { client: Client; prompter: Prompter; user: string }
 
 /** An entry runs something, or opens another menu. */
-export type Entry = { name: string; about: string } & ({ run(context: MenuContext): Promise<void> } | { menu: Menu })
+export type Entry = { name: string; about: string } & (
+  | { run(context: MenuContext): Promise<void> }
+  | { menu(): Menu | Promise<Menu> }
+)
 
 export type Menu = { title: string; entries: readonly Entry[] }

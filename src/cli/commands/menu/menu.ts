@@ -1,13 +1,16 @@
 /** `compasso menu`: offers the services in a numbered menu, for users who do not want to remember commands. */
+
 import type { Command } from 'commander'
-import { CallError } from '../../../client/client.ts'
+import { CallError } from '../../../client/error.ts'
 import { loadConfig } from '../../../platform/process/config.ts'
 import { escapeControls } from '../../../platform/process/pretty.ts'
 import { Failure, hintFor } from '../../cluster/failure.ts'
 import { requireThere } from '../../cluster/probe.ts'
+import { allServices } from '../../cluster/services.ts'
 import { defaultUser, withClient } from '../../cluster/session.ts'
+import { fitTable } from '../../terminal/fit.ts'
 import { print } from '../../terminal/output.ts'
-import { type Entry, type Menu, type MenuContext, topMenu } from './entries.ts'
+import type { Entry, Menu, MenuContext } from './entries.ts'
 import { createPrompter, EndOfInput } from './prompter.ts'
 
 const HELP = `
@@ -23,16 +26,18 @@ Examples:
 export function addMenu(program: Command): void {
   program
     .command('menu')
-    .description('Use the services from a numbered menu: sum, mean, search, info, chat, music.')
+    .description('Use the services from a numbered menu: sum, mean, search, info, chat, music, plug-ins.')
     .option('-u, --user <name>', 'your name', defaultUser())
     .addHelpText('after', HELP)
     .action(({ user }: { user: string }) =>
       withClient(
         async (client) => {
-          const prompter = await createPrompter()
+          const { topMenu } = await import('./entries.ts')
+          const menu = topMenu(await allServices())
+          const prompter = createPrompter()
           try {
             print(`Compasso at ${loadConfig().brokerUrls.join(', ')} — you are ${escapeControls(user)}`)
-            await show({ client, prompter, user }, topMenu(), 'leave')
+            await show({ client, prompter, user }, menu, 'leave')
             print('Bye')
           } catch (error) {
             if (!(error instanceof EndOfInput)) throw error
@@ -45,20 +50,29 @@ export function addMenu(program: Command): void {
     )
 }
 
-/** Shows a menu until the user goes back. @param back the label of entry 0 */
+/**
+ * Asks for choices until the user goes back. The entries are not printed again after an answer, which they would push off the
+ * screen.
+ * @param back the label of entry 0
+ */
 async function show(context: MenuContext, menu: Menu, back: string): Promise<void> {
+  printMenu(menu, back)
   for (;;) {
-    print(`\n${menu.title}`)
-    menu.entries.forEach(({ name, about }, index) => {
-      print(`  ${String(index + 1).padStart(2)}  ${name.padEnd(16)}${about}`)
-    })
-    print(`   0  ${back}\n`)
-    const answer = await context.prompter.ask('Your choice', (text) => checkChoice(menu, text))
+    const answer = await context.prompter.ask('Your choice (? shows the menu)', (text) => checkChoice(menu, text))
     const entry = answer === null ? undefined : choose(menu, answer)
-    if (entry === undefined) return
-    if ('menu' in entry) await show(context, entry.menu, 'back')
-    else await attempt(context, entry)
+    if (answer === '?') printMenu(menu, back)
+    else if (entry === undefined) return
+    else if ('run' in entry) await attempt(context, entry)
+    else {
+      await show(context, await entry.menu(), 'back')
+      printMenu(menu, back)
+    }
   }
+}
+
+function printMenu({ title, entries }: Menu, back: string): void {
+  const rows = entries.map(({ name, about }, index) => ['', index + 1, escapeControls(name), escapeControls(about)])
+  print(['', title, ...fitTable([...rows, ['', 0, back, '']]), ''].join('\n'))
 }
 
 /** @returns the chosen entry; undefined for 0 and for an empty answer, which go back */
@@ -67,7 +81,7 @@ function choose({ entries }: Menu, text: string): Entry | undefined {
 }
 
 function checkChoice(menu: Menu, text: string): string | null {
-  if (text === '0' || choose(menu, text) !== undefined) return null
+  if (text === '0' || text === '?' || choose(menu, text) !== undefined) return null
   return `type a number from 0 to ${menu.entries.length}, or a name from the list`
 }
 

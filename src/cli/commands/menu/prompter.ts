@@ -1,9 +1,8 @@
-/**
- * Asks the user questions. On a terminal this uses @clack/prompts; otherwise the answers are lines of standard input, so that
- * a script can give them.
- */
-import { createInterface, type Interface } from 'node:readline'
+/** Asks the user questions. The answers are lines of standard input, so that a script can give them too. */
+import type { Key } from 'node:readline'
 import { EXIT } from '../../cluster/failure.ts'
+import { wrapAt } from '../../terminal/fit.ts'
+import { openLines } from '../../terminal/lines.ts'
 import { print } from '../../terminal/output.ts'
 import { leave } from '../../terminal/signals.ts'
 
@@ -13,90 +12,44 @@ export type Prompter = {
    * @param check returns what is wrong with an answer, or null; an empty answer is never checked
    * @returns the answer, or null if the user wants to go back (Escape)
    */
-  ask(question: string, check: (text: string) => string | null): Promise<string | null>
-  /** Resolves when the user presses Enter or the signal is aborted. */
-  enter(signal: AbortSignal): Promise<void>
+  ask(question: string, check?: (text: string) => string | null): Promise<string | null>
+  /** Resolves when the user presses Enter. */
+  enter(): Promise<unknown>
   close(): void
 }
 
 /** Standard input has ended, so there are no more answers. */
 export class EndOfInput extends Error {}
 
-export async function createPrompter(): Promise<Prompter> {
-  return process.stdin.isTTY && process.stdout.isTTY ? createTerminalPrompter() : createLinePrompter()
-}
-
-type Key = { ctrl?: boolean; name?: string }
-
-async function createTerminalPrompter(): Promise<Prompter> {
-  // Loaded here because it takes a moment, and only the menu needs it.
-  const { isCancel, text } = await import('@clack/prompts')
-  let last: Key = {}
-  // A prompt reports that it was cancelled, but not by which key.
-  const note = (_: unknown, key: Key): void => {
-    last = key
-    if (key.ctrl === true && key.name === 'd') leave(EXIT.ok)
-  }
-  process.stdin.on('keypress', note)
-  return {
-    async ask(question, check) {
-      const answer = await text({
-        message: question,
-        validate: (value) => {
-          const trimmed = (value ?? '').trim()
-          return trimmed === '' ? undefined : (check(trimmed) ?? undefined)
-        },
-      })
-      if (!isCancel(answer)) return (answer ?? '').trim()
-      if (last.ctrl === true) leave(EXIT.interrupted)
-      return null
-    },
-    enter: (signal) =>
-      withLines((lines) => {
-        lines.on('SIGINT', () => leave(EXIT.interrupted))
-        return nextLine(lines, signal)
-      }),
-    close: () => process.stdin.off('keypress', note),
-  }
-}
-
-async function withLines(use: (lines: Interface) => Promise<void>): Promise<void> {
-  const lines = createInterface({ input: process.stdin, output: process.stdout })
-  try {
-    await use(lines)
-  } finally {
-    lines.close()
-  }
-}
-
-const nextLine = (lines: Interface, signal: AbortSignal): Promise<void> =>
-  new Promise((resolve) => {
-    lines.once('line', () => resolve())
-    lines.once('close', resolve)
-    signal.addEventListener('abort', () => resolve())
+export function createPrompter(): Prompter {
+  const { editor, read, discard } = openLines()
+  let hasEscaped = false
+  editor.on('SIGINT', () => {
+    print('')
+    leave(EXIT.interrupted)
   })
-
-function createLinePrompter(): Prompter {
-  const lines = createInterface({ input: process.stdin, crlfDelay: Number.POSITIVE_INFINITY })
-  const iterator = lines[Symbol.asyncIterator]()
-  const next = async (): Promise<string> => {
-    const { done, value } = await iterator.next()
-    if (done === true) throw new EndOfInput()
-    return value.trim()
+  process.stdin.on('keypress', (_, key: Key) => {
+    if (key.name !== 'escape') return
+    hasEscaped = true
+    discard()
+  })
+  const next = async (prompt: string): Promise<string | null> => {
+    const line = await read(prompt)
+    if (line === null) throw new EndOfInput()
+    const answer = hasEscaped ? null : line
+    hasEscaped = false
+    return answer
   }
   return {
     async ask(question, check) {
       for (;;) {
-        print(`${question}:`)
-        const answer = await next()
-        const wrong = answer === '' ? null : check(answer)
+        const answer = await next(wrapAt(0, `${question}: `))
+        const wrong = answer ? (check?.(answer) ?? null) : null
         if (wrong === null) return answer
-        print(`  ${wrong}`)
+        print(`✗ ${wrong}`)
       }
     },
-    enter: async () => {
-      await next()
-    },
-    close: () => lines.close(),
+    enter: () => next(''),
+    close: () => editor.close(),
   }
 }

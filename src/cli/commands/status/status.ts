@@ -65,6 +65,8 @@ function asJson(refUrl: string, ref: RefStatus, rows: readonly Row[]): Record<st
   return { ref: refUrl, view: ref.view ?? null, total: ref.total, servers }
 }
 
+/** Enough digits to see whether two digests differ. --json has all. */
+const DIGEST_SHOWN = 8
 const HEAD = ['rank', 'name', 'origin', 'view', 'state', 'position', 'behind', 'clock', 'digest']
 
 function describeStatus(refUrl: string, ref: RefStatus, rows: readonly Row[]): string[] {
@@ -72,7 +74,7 @@ function describeStatus(refUrl: string, ref: RefStatus, rows: readonly Row[]): s
   const cells = rows.map((row) => {
     const { status } = row
     const known = [status?.position ?? '-', status === null ? '-' : most - status.position]
-    const marks = [status?.clock ?? '-', status?.digest ?? '-']
+    const marks = [status?.clock ?? '-', status?.digest?.slice(0, DIGEST_SHOWN) ?? '-']
     const about = [row.rank, row.name, status?.origin ?? '-', String(status?.view ?? '-'), stateOf(row)]
     return [...about, ...known, ...marks]
   })

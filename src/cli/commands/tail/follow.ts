@@ -1,8 +1,10 @@
 /** Follows the messages of one channel, of all channels, or to a user. */
-import { setTimeout as sleep } from 'node:timers/promises'
-import { CallError, type Client, type Data, type Subscription } from '../../../client/client.ts'
+
+import type { Client, Data, Subscription } from '../../../client/client.ts'
+import { CallError } from '../../../client/error.ts'
 import { endedBy, pause } from '../../../client/waiting.ts'
 import { loadConfig } from '../../../platform/process/config.ts'
+import { createSocket, watchPeers } from '../../../platform/sockets/sockets.ts'
 import { Failure } from '../../cluster/failure.ts'
 import { probe } from '../../cluster/probe.ts'
 import { exists, namesAfter } from '../../names.ts'
@@ -101,12 +103,19 @@ const WATCH_MS = 3000
 /** Reports when the proxy stops answering, and when it is back: in between, no messages arrive. */
 export async function watchProxy(signal: AbortSignal): Promise<void> {
   const { proxyOutUrls } = loadConfig()
-  for (let here = true; !signal.aborted; ) {
-    await sleep(WATCH_MS, undefined, { signal, ref: false }).catch(() => {})
-    if (signal.aborted) return
-    const there = (await Promise.all(proxyOutUrls.map(probe))).includes('there')
-    if (there !== here)
-      say(there ? 'the proxy is back' : `the proxy at ${proxyOutUrls.join(', ')} does not answer any more — waiting`)
-    here = there
+  let wasThere = true
+  const report = (isThere: boolean): void => {
+    if (isThere === wasThere || signal.aborted) return
+    wasThere = isThere
+    say(isThere ? 'the proxy is back' : `the proxy at ${proxyOutUrls.join(', ')} does not answer any more — waiting`)
+  }
+  // A connection notices a proxy that dies and is back at once. The probes notice one that hangs.
+  const socket = createSocket('sub')
+  watchPeers(socket, (count) => report(count > 0))
+  for (const url of proxyOutUrls) socket.connect(url)
+  for (;;) {
+    await pause(WATCH_MS, signal)
+    if (signal.aborted) return socket.close()
+    report((await Promise.all(proxyOutUrls.map(probe))).includes('there'))
   }
 }

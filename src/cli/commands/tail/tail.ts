@@ -5,7 +5,7 @@ import { withClient } from '../../cluster/session.ts'
 import { describeEvent } from '../../terminal/events.ts'
 import { print, printJsonLine, say } from '../../terminal/output.ts'
 import { readPosition } from '../history.ts'
-import { type Follow, type From, followAll, followChannel, followUser, watchProxy } from './follow.ts'
+import type { Follow, From } from './follow.ts'
 
 type Options = { user?: string; from?: number | 'last'; json?: true }
 
@@ -40,10 +40,12 @@ export function addTail(program: Command): void {
 }
 
 function tail(channel: string | undefined, user: string | undefined, from: From, json: boolean): Promise<void> {
-  const { signal } = new AbortController()
+  const ended = new AbortController()
+  const { signal } = ended
   const what = user !== undefined ? `messages to ${user}` : (channel ?? 'all channels')
   return withClient(
     async (client) => {
+      const { followAll, followChannel, followUser, watchProxy } = await import('./follow.ts')
       const follow: Follow = {
         client,
         from,
@@ -57,8 +59,8 @@ function tail(channel: string | undefined, user: string | undefined, from: From,
       else if (channel !== undefined) await followChannel(follow, channel)
       else await followAll(follow)
     },
-    { proxy: true },
-  )
+    { proxy: true, quiet: true },
+  ).finally(() => ended.abort())
 }
 
 function readFrom(text: string): number | 'last' {

@@ -1,0 +1,26 @@
+/** The services that come with Compasso, from their own definitions. They are slow to load, so import this file only when needed. */
+import { z } from 'zod'
+import type { Schema } from '../../protocol/service.ts'
+import { createApplication } from '../../server/services/index.ts'
+import { type Field, fieldOf, type JsonSchema, type KnownService, readValue } from './fields.ts'
+
+const { services } = createApplication()
+
+export const builtInServices = (): KnownService[] =>
+  [...services].map(([name, { summary, schema }]) => ({ name, summary, fields: fieldsOf(schema) }))
+
+export const isBuiltIn = (service: string): boolean => services.has(service)
+
+/** The fields of a request in the order of its schema. */
+export function fieldsOf(schema: Schema): Field[] {
+  const options = { io: 'input', unrepresentable: 'any' } as const
+  const { properties = {}, required = [] } = z.toJSONSchema(schema as unknown as z.ZodType, options) as JsonSchema
+  return Object.entries(properties).map(([name, one]) => fieldOf(name, one, required.includes(name)))
+}
+
+/** Checks the value of one field by the servers' own rules. @returns what is wrong; null if nothing is, and for a plug-in */
+export function whatIsWrong(service: string, field: Field, text: string): string | null {
+  const result = services.get(service)?.schema.safeParse({ [field.name]: readValue(field, text) })
+  if (result === undefined || result.success) return null
+  return result.error.issues.find(({ path }) => path[0] === field.name)?.message ?? null
+}

@@ -1,0 +1,45 @@
+/** Finds out which services a cluster has. */
+import { loadConfig } from '../../platform/process/config.ts'
+import { fieldOf, type JsonSchema, type KnownService } from './fields.ts'
+import { gatewayUrl, getJson } from './http.ts'
+
+type Method = { name: string; summary: string; params: { name: string; required: boolean; schema: JsonSchema }[] }
+
+/** All services, plug-ins included. Without a gateway, only those that come with Compasso. */
+export async function allServices(): Promise<KnownService[]> {
+  return (await servicesOfGateway()) ?? (await import('./built-in.ts')).builtInServices()
+}
+
+/** The services as the gateway describes them; null if it does not answer, or another program does. */
+export async function servicesOfGateway(): Promise<KnownService[] | null> {
+  const url = `${gatewayUrl(loadConfig())}/openrpc.json`
+  try {
+    const { info, methods } = (await getJson(url)) as { info: { title: string }; methods: Method[] }
+    if (info.title !== 'Compasso') return null
+    return methods.map(({ name, summary, params }) => ({
+      name,
+      summary,
+      fields: params.map((param) => fieldOf(param.name, param.schema, param.required)),
+    }))
+  } catch {
+    return null
+  }
+}
+
+/** The name that was probably meant: the one that is at most two typing errors away. */
+export function closest(name: string, names: readonly string[]): string | undefined {
+  const near = names.map((one) => ({ one, errors: distance(name, one) })).sort((a, b) => a.errors - b.errors)
+  return near[0] !== undefined && near[0].errors <= Math.min(2, name.length / 2) ? near[0].one : undefined
+}
+
+/** The number of characters to insert, delete or replace (Levenshtein). */
+function distance(a: string, b: string): number {
+  let row = Array.from({ length: b.length + 1 }, (_, i) => i)
+  for (let i = 1; i <= a.length; i++) {
+    const next = [i]
+    for (let j = 1; j <= b.length; j++)
+      next.push(Math.min(row[j]! + 1, next[j - 1]! + 1, row[j - 1]! + (a[i - 1] === b[j - 1] ? 0 : 1)))
+    row = next
+  }
+  return row[b.length]!
+}

@@ -1,0 +1,107 @@
+/** `compasso publish` and `compasso message`: send a text, or the lines of standard input. */
+import { createInterface } from 'node:readline'
+import { type Command, InvalidArgumentError } from 'commander'
+import type { Data } from '../../client/client.ts'
+import { CallError } from '../../client/error.ts'
+import { EXIT, Failure } from '../cluster/failure.ts'
+import { wholeBetween } from '../cluster/numbers.ts'
+import { DEADLINE_OPTION, newId, undecided } from '../cluster/repeat.ts'
+import { userOption, withClient } from '../cluster/session.ts'
+import { JSON_OPTION, print, printJson, printJsonLine, say } from '../terminal/output.ts'
+
+type Options = { user: string; count: number; id?: string; deadline: number; json?: true }
+
+const MOST_REPEATS = 1_000_000
+/** Leaves room in the protocol's limit for the number of the message. */
+const LONGEST_ID = 48
+
+const HELP = `
+"OK" means that the message is on the disks of a majority of the servers. Without a text, each line of standard input is a
+message; empty lines are left out. A command that is repeated with the same --id has no second effect.
+`
+
+const PUBLISH_HELP = `${HELP}
+Examples:
+  npx compasso publish choro Good evening
+  npx compasso publish choro 'It is 5 > 4, no?' --user ana --json
+  npx compasso publish choro Once more -n 100
+  npx compasso publish choro < lyrics.txt
+`
+
+export function addPublish(program: Command): void {
+  const command = program
+    .command('publish')
+    .description('Publish a message in a channel.')
+    .argument('<channel>', 'an existing channel; npx compasso channels lists them')
+    .addHelpText('after', PUBLISH_HELP)
+  withText(command).action((channel: string, words: string[], options: Options) =>
+    send('publish', { user: options.user, channel }, words, options),
+  )
+}
+
+const MESSAGE_HELP = `${HELP}
+Examples:
+  npx compasso message ana See you tonight
+  npx compasso message ana 'See you tonight' --user rui --json
+`
+
+export function addMessage(program: Command): void {
+  const command = program
+    .command('message')
+    .description('Send a direct message to a user.')
+    .argument('<to>', 'a user who has logged in; npx compasso users lists them')
+    .addHelpText('after', MESSAGE_HELP)
+  withText(command).action((to: string, words: string[], options: Options) =>
+    send('message', { src: options.user, dst: to }, words, options),
+  )
+}
+
+const withText = (command: Command): Command =>
+  command
+    .argument('[text...]', 'the text (default: the lines of standard input)')
+    .option(...userOption('the sender'))
+    .option('-n, --count <number>', 'how often to send each message', wholeBetween(1, MOST_REPEATS), 1)
+    .option('--id <id>', 'idempotency key (default: a new one)', readId)
+    .option(...DEADLINE_OPTION)
+    .option(...JSON_OPTION)
+
+function readId(text: string): string {
+  if (text !== '' && text.length <= LONGEST_ID) return text
+  throw new InvalidArgumentError(`it must have 1 to ${LONGEST_ID} characters.`)
+}
+
+/** Sends one message after the other, so that they keep their order. */
+async function send(service: string, address: Data, words: readonly string[], options: Options): Promise<void> {
+  const { count, id = newId(), deadline, json } = options
+  const noText = new Failure('there is no text — give one, or lines on standard input', EXIT.usage)
+  if (words.length === 0 && process.stdin.isTTY) throw noText
+  const printReply = words.length > 0 && count === 1 ? printJson : printJsonLine
+  let sent = 0
+  try {
+    await withClient(async (client) => {
+      for await (const message of words.length > 0 ? [words.join(' ')] : linesOfInput()) {
+        for (let repeat = 0; repeat < count; repeat++) {
+          const key = sent === 0 ? id : `${id}#${sent + 1}`
+          const reply = await client.call(service, { ...address, message }, { id: key, deadlineMs: deadline * 1000 })
+          sent++
+          if (json === true) printReply(reply)
+        }
+      }
+    })
+  } catch (error) {
+    if (sent > 0) say(`stopped at message ${sent + 1}; those before it are OK`)
+    throw error instanceof CallError && error.retriable ? undecided(error, 'the message may still appear', id) : error
+  }
+  if (sent === 0) throw noText
+  if (json !== true) print(sent === 1 ? 'OK' : `OK, ${sent} messages`)
+}
+
+async function* linesOfInput(): AsyncGenerator<string> {
+  try {
+    for await (const line of createInterface({ input: process.stdin, crlfDelay: Number.POSITIVE_INFINITY }))
+      if (line.trim() !== '') yield line
+  } finally {
+    // After an error, an open pipe would keep the process alive.
+    process.stdin.destroy()
+  }
+}

@@ -1,0 +1,67 @@
+/** Fits text and tables into the width of the terminal. Lines are broken between words, and nothing is cut off. */
+import { showCell, table } from '../../platform/process/table.ts'
+
+type Cell = string | number
+
+/** Output to a pipe or a file has no limit, so that programs get one line for each row. */
+export const terminalWidth = (): number => process.stdout.columns || Number.POSITIVE_INFINITY
+
+/** Breaks a text at spaces. A word that is longer than the width stays whole. */
+function wrap(text: string, width: number): string[] {
+  if (text.length <= width) return [text]
+  const lines: string[] = []
+  for (const word of text.split(' ')) {
+    const last = lines.at(-1)
+    if (last === undefined || last.length + 1 + word.length > width) lines.push(word)
+    else lines[lines.length - 1] = `${last} ${word}`
+  }
+  return lines
+}
+
+/** Breaks a text that begins at a column, and indents the further lines to that column. */
+export const wrapAt = (column: number, text: string, width = terminalWidth()): string =>
+  wrap(text, width - column).join(`\n${' '.repeat(column)}`)
+
+/** Two spaces mark a line of a help text as an example, or as a term with its explanation. */
+const LAID_OUT = /^(.* {2})(\S.*)$/
+
+/** Fills the paragraphs of a help text anew, and breaks explanations. Examples stay whole, so that they can be copied. */
+export function fitHelp(text: string, width = terminalWidth()): string {
+  const isProse = (line: string): boolean => line !== '' && !LAID_OUT.test(line)
+  const lines: string[] = []
+  for (const line of text.split('\n')) {
+    const last = lines.at(-1) ?? ''
+    if (last.length > width && isProse(last) && isProse(line)) lines[lines.length - 1] = `${last} ${line}`
+    else lines.push(line)
+  }
+  const fit = (line: string): string => {
+    const [, term = '', explanation = line] = LAID_OUT.exec(line) ?? []
+    return term !== '' && term.trim() === '' ? line : term + wrapAt(term.length, explanation, width)
+  }
+  return lines.map(fit).join('\n')
+}
+
+const GAP = 2
+const longest = (texts: readonly string[]): number => texts.reduce((most, { length }) => Math.max(most, length), 0)
+
+/** The lines of a table. If it is too wide, the widest cells take several lines; if that is not enough, the gaps shrink. */
+export function fitTable(rows: readonly (readonly Cell[])[], width = terminalWidth()): string[] {
+  const columns = (rows[0] ?? []).map((_, index) => {
+    const texts = rows.map((row) => showCell(row[index] ?? ''))
+    return { width: longest(texts), least: longest(texts.flatMap((text) => text.split(' '))) }
+  })
+  let excess = columns.reduce((sum, column) => sum + column.width + GAP, -GAP) - width
+  for (; excess > 0; excess--) {
+    const [widest] = columns.filter((column) => column.width > column.least).sort((a, b) => b.width - a.width)
+    if (widest === undefined) break
+    widest.width--
+  }
+  const broken = rows.flatMap((row) => {
+    const cells = row.map((cell, index) =>
+      typeof cell === 'number' ? [cell] : wrap(cell, columns[index]?.width ?? width),
+    )
+    const height = Math.max(...cells.map(({ length }) => length))
+    return Array.from({ length: height }, (_, line) => cells.map((pieces) => pieces[line] ?? ''))
+  })
+  return table(broken, excess > 0 ? 1 : GAP)
+}
