@@ -9,7 +9,8 @@ RUN npm ci --ignore-scripts --omit=dev && mv node_modules production
 RUN npm ci --ignore-scripts
 COPY tsconfig.json ./
 COPY src src
-RUN npx tsc
+RUN npx tsc && npx tsc -p src/console/page \
+  && find src/console/page \( -name '*.css' -o -name '*.svg' \) -exec cp --parents -t dist {} +
 
 FROM node:24-bookworm-slim
 ENV NODE_ENV=production

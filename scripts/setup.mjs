@@ -7,7 +7,17 @@
  */
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { withSetupLock } from './setup-lock.mjs'
@@ -16,6 +26,8 @@ export const root = dirname(dirname(fileURLToPath(import.meta.url)))
 
 const OLDEST_NODE = [20, 15]
 const SOURCES = ['src', 'sim', 'test', 'bench', 'chaos']
+/** The console's page has compiler options of its own, and files that are only copied. */
+const PAGE = join('src', 'console', 'page')
 const modulesStamp = join(root, 'node_modules', '.compasso-stamp')
 const distStamp = join(root, 'dist', '.stamp')
 
@@ -67,7 +79,7 @@ function modulesKey() {
 function distKey() {
   const hash = createHash('sha256').update(modulesKey())
   const files = [join(root, 'tsconfig.json'), ...SOURCES.flatMap((folder) => filesBelow(join(root, folder), '.ts'))]
-  for (const path of files) {
+  for (const path of [...files, ...filesBelow(join(root, PAGE), '')]) {
     const { size, mtimeMs } = statSync(path)
     hash.update(`${path} ${size} ${mtimeMs}\n`)
   }
@@ -116,8 +128,13 @@ function linkCommand() {
 function compile() {
   say('compiling (tsc)')
   const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc')
-  const done = spawnSync(process.execPath, [compiler, '-p', root], { cwd: root, stdio: ['ignore', 2, 2] })
-  if (done.status !== 0) throw new SetupError('the sources do not compile; the errors are above')
+  for (const project of ['.', PAGE]) {
+    const done = spawnSync(process.execPath, [compiler, '-p', project], { cwd: root, stdio: ['ignore', 2, 2] })
+    if (done.status !== 0) throw new SetupError('the sources do not compile; the errors are above')
+  }
+  const assetsIn = (folder) => ['.css', '.svg'].flatMap((ending) => filesBelow(join(folder, PAGE), ending))
+  for (const old of assetsIn(join(root, 'dist'))) rmSync(old)
+  for (const path of assetsIn(root)) cpSync(path, join(root, 'dist', relative(root, path)))
 }
 
 /** Removes compiled files whose source no longer exists, so that deleted tests do not run. */
@@ -125,7 +142,7 @@ function removeOrphans() {
   const dist = join(root, 'dist')
   for (const path of [...filesBelow(dist, '.js'), ...filesBelow(dist, '.js.map')]) {
     const source = join(root, relative(dist, path)).replace(/\.js(\.map)?$/, '.ts')
-    if (!existsSync(source)) rmSync(path, { force: true })
+    if (!existsSync(source) && !existsSync(`${source}x`)) rmSync(path, { force: true })
   }
 }
 

@@ -56,7 +56,7 @@ export function addEventsRoute(app: FastifyInstance, client: Client, logger: Log
       await isDoneWithin(begun, FIRST_BYTE_MS)
       signal.throwIfAborted()
       const source: Source = { feed, turns, read: (after, signal) => readPage(of, after, signal) }
-      await stream(begun, source, from, start(reply), signal)
+      await stream(begun, source, from, startEventStream(reply), signal)
     } catch (error) {
       // If the client has closed the connection, there is nobody to answer.
       if (left.signal.aborted) reply.hijack()
@@ -115,8 +115,8 @@ async function stream(
   }
 }
 
-/** Sends the response's headers. From then on, this module writes the response, not Fastify. */
-function start(reply: FastifyReply): ServerResponse {
+/** Sends the response's headers. From then on, the caller writes the response, not Fastify. */
+export function startEventStream(reply: FastifyReply): ServerResponse {
   reply.hijack()
   const { raw } = reply
   for (const [name, value] of Object.entries(reply.getHeaders())) if (value !== undefined) raw.setHeader(name, value)
@@ -147,7 +147,7 @@ function readQuestion({ query, headers }: FastifyRequest): { of: Of; from: numbe
   return { of, from: from === undefined || from === 'last' ? null : readPosition(String(from), 'from') }
 }
 
-function readPosition(text: string, what: string): number {
+export function readPosition(text: string, what: string): number {
   if (/^\d{1,15}$/.test(text)) return Number(text)
   throw new HttpError(400, `${what} must be a position: a whole number, 0 or more`)
 }

@@ -1,4 +1,4 @@
-/** The page `GET /`, which describes the gateway for people with a browser or curl. */
+/** The page `GET /`, which describes the gateway for people with curl. Browsers get the console instead. */
 
 /** @param base the address of the gateway as the client knows it, `http://host:port` */
 export function frontPage(base: string): string {
@@ -8,6 +8,8 @@ POST /rpc                       JSON-RPC 2.0: method = service, params = its dat
 GET  /events?channel=NAME       server-sent events; also user=NAME, from=POSITION
 GET  /openrpc.json              the services and their parameters
 GET  /healthz                   whether the cluster answers requests
+GET  /live                      server-sent events: the status and the trace of all processes
+GET  /line?log=NAME&n=N         the event at a position
 GET  /metrics                   the metrics of all processes, for Prometheus
 GET  /summary                   rates, latencies, queues, and who is behind
 GET  /logs?level=warn           the newest log lines; also process=NAME, text=WORD
@@ -22,13 +24,7 @@ curl -s ${base}/rpc -H 'content-type: application/json' \\
        {"jsonrpc":"2.0","method":"users","id":4}]'
 curl -sN '${base}/events?channel=choro&from=0'
 
+The console: open ${base} in a browser
 Full description: docs/http.md
 `
 }
-
-/** The page as HTML. It loads nothing from other sites. */
-export const asHtml = (text: string): string =>
-  `<!doctype html>\n<html lang="en"><meta charset="utf-8"><title>Compasso</title><pre>${escapeHtml(text)}</pre></html>\n`
-
-const ENTITIES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' }
-const escapeHtml = (text: string): string => text.replace(/[&<>"]/g, (character) => ENTITIES[character]!)

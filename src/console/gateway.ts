@@ -8,10 +8,11 @@ import Fastify, { type FastifyError, type FastifyInstance, type FastifyReply, ty
 import type { Client } from '../client/client.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import { addEventsRoute } from './events-route.ts'
-import { asHtml, frontPage } from './front-page.ts'
+import { frontPage } from './front-page.ts'
 import { type GuardOptions, refusalOf } from './guard.ts'
 import { endsConnection, errorBody, HttpError } from './http-error.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import { pageFiles } from './page-files.ts'
 import { addRpcRoute, type RpcRouteOptions } from './rpc-route.ts'
 
 export type GatewayOptions = {
@@ -53,6 +54,7 @@ export function createGateway(options: GatewayOptions): Gateway {
     app.route({ method: ['GET', 'HEAD'], url, handler: async (request, reply) => handler(request, reply) })
   }
   read('/', showFrontPage)
+  read('/page/*', sendPageFile)
   read('/openrpc.json', () => openRpc)
   read('/healthz', (_, reply) => {
     const state = health()
@@ -77,6 +79,8 @@ export function createGateway(options: GatewayOptions): Gateway {
 const ROUTES: Readonly<Record<string, string>> = {
   '/rpc': 'POST',
   '/events': 'GET',
+  '/live': 'GET',
+  '/line': 'GET',
   '/metrics': 'GET',
   '/summary': 'GET',
   '/logs': 'GET',
@@ -149,9 +153,16 @@ const text = (header: string | string[] | undefined): string | undefined =>
   header === undefined ? undefined : String(header)
 
 function showFrontPage(request: FastifyRequest, reply: FastifyReply): unknown {
-  const page = frontPage(`http://${request.headers.host ?? 'localhost'}`)
-  if (request.headers.accept?.includes('text/html')) return reply.type('text/html; charset=utf-8').send(asHtml(page))
-  return reply.type('text/plain; charset=utf-8').send(page)
+  if (!request.headers.accept?.includes('text/html'))
+    return reply.type('text/plain; charset=utf-8').send(frontPage(`http://${request.headers.host ?? 'localhost'}`))
+  const { html, policy } = pageFiles()
+  return reply.header('content-security-policy', policy).type('text/html; charset=utf-8').send(html)
+}
+
+function sendPageFile(request: FastifyRequest, reply: FastifyReply): unknown {
+  const file = pageFiles().files.get((request.params as { '*': string })['*'])
+  if (file === undefined) throw new HttpError(404, 'the page has no such file')
+  return reply.type(file.type).send(file.bytes)
 }
 
 function sendError(reply: FastifyReply, status: number, message: string): FastifyReply {

@@ -3,6 +3,11 @@ export const HTTP_LIMITS = {
   connections: 1024,
   /** Open event streams. */
   streams: 256,
+  /** Open streams of `/live`. A page that has more than `unreadLiveBytes` waiting is disconnected. */
+  pages: 512,
+  unreadLiveBytes: 8 << 20,
+  /** Requests to /line in progress. */
+  lines: 64,
   /** Requests to /rpc in progress, including answered ones whose notifications are still running. */
   requests: 512,
   /** Calls in progress, notifications included. */

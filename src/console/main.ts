@@ -3,6 +3,7 @@
 import { connect } from '../client/client.ts'
 import { isDoneWithin } from '../client/done-within.ts'
 import { watchCluster } from '../client/readiness.ts'
+import { SKIPPED } from '../core/records/lines.ts'
 import { measure } from '../platform/metrics/measure.ts'
 import { everySecond } from '../platform/process/every-second.ts'
 import type { Logger } from '../platform/process/logger.ts'
@@ -20,6 +21,7 @@ import { HTTP_LIMITS } from './limits.ts'
 import { addOperatorRoutes } from './operate/routes.ts'
 import { addPastRoute } from './past/route.ts'
 import { findProcesses } from './watch/processes.ts'
+import { addLineRoute, addLiveRoute } from './watch/routes.ts'
 
 /** When the process stops, calls in flight get GRACE_MS, and their answers LEAVE_MS. The launcher waits for 1.5 s in total. */
 const GRACE_MS = 1000
@@ -36,12 +38,15 @@ runRole('console', async ({ config, logger, onStop, setHealth, setClock }) => {
   let ready = false
   let why: string | undefined = 'the cluster has not been asked yet'
   const processes = findProcesses(config.healthAddresses)
+  const watched = { processes, refUrl: config.refUrl, logs: [...app.logs, SKIPPED] }
   const gateway = createGateway({
     client,
     logger,
     openRpc,
     invokeFor: (key, noRoom) => createInvoke({ client, methods, openRpc, turns }, key, noRoom),
     routes: [
+      (http) => addLiveRoute(http, watched),
+      (http) => addLineRoute(http, watched),
       (http) => addOperatorRoutes(http, processes),
       (http) => addPastRoute(http, app, config.refUrl),
       (app) => addLabRoutes(app, config, client),

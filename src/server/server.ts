@@ -2,10 +2,12 @@
 
 import { randomBytes } from 'node:crypto'
 import { createClock, merge } from '../core/lamport.ts'
+import { rawAt } from '../core/time/physical.ts'
 import { measure } from '../platform/metrics/measure.ts'
 import { describeHost } from '../platform/process/host.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import type { RoleContext } from '../platform/process/role.ts'
+import { trace } from '../platform/process/trace.ts'
 import { createComplaints } from '../platform/sockets/complaints.ts'
 import { watchSpace } from '../platform/store/disk-full.ts'
 import type { StoreOptions } from '../platform/store/store.ts'
@@ -69,6 +71,7 @@ export async function startServer({
   const { rank, directory, lock } = await findPlace(config, ref, logger)
   onStop(() => lock.release())
   time.begin(config, rank)
+  trace.ownClock = (monotonic) => rawAt(time.clock, monotonic)
   const space = watchSpace(
     directory,
     (full, freeBytes) => {

@@ -7,6 +7,7 @@ import { decode, encode } from '../protocol/codec.ts'
 import { type Data, errorReply, type Request, readBody, replyEnvelope } from '../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../protocol/errors.ts'
 import type { ServerContext } from './context.ts'
+import { checksums, line } from './peers/inspection.ts'
 import type { ClusterTime } from './time.ts'
 
 /** The part of a server that answers: the engine, or a stand-in while the server is still loading. */
@@ -60,9 +61,16 @@ function answer(
   time: ClusterTime,
 ): Data | Refusal | Promise<Data | Refusal> {
   if (service === 'status') return tools.status()
-  if (service === 'file') return file?.(data) ?? refuse('bad_request', 'file must not be in a batch')
+  if (service === 'file' || service === 'line' || service === 'checksums') {
+    if (file === null) return refuse('bad_request', `${service} must not be in a batch`)
+    if (service === 'file') return file(data)
+    return service === 'line' ? line(tools, data) : checksums(tools, data)
+  }
   // The services `clock` and `election` of the course's protocol, for servers in other languages.
   if (service === 'clock') return { time: time.now() }
   if (service === 'election') return { election: 'OK' }
-  return refuse('unknown_service', `unknown service ${quote(service)}; there are clock, election, file, status`)
+  return refuse(
+    'unknown_service',
+    `unknown service ${quote(service)}; there are checksums, clock, election, file, line, status`,
+  )
 }

@@ -44,7 +44,7 @@ function sourcesBelow(folder: string): string[] {
     .flatMap((entry) => {
       const path = join(folder, entry.name)
       if (entry.isDirectory()) return sourcesBelow(path)
-      return entry.name.endsWith('.ts') ? [path] : []
+      return /\.tsx?$/.test(entry.name) ? [path] : []
     })
     .sort()
 }
@@ -120,10 +120,24 @@ test('no file imports itself by way of others, not even its types', () => {
   for (const file of files) walk(file, [])
 })
 
+test('the page imports only types from other folders, because a browser cannot load their code', () => {
+  const page = 'src/console/page'
+  const wrong = files
+    .filter((file) => isBelow(file, page))
+    .flatMap((file) =>
+      importsOf(file)
+        .filter(
+          (name) => name.startsWith('.') && !isBelow(join(dirname(file), name), page) && !typesOf(file).includes(name),
+        )
+        .map((name) => `${file} imports ${name}`),
+    )
+  assert.deepEqual(wrong, [])
+})
+
 test('relative imports name the source file', () => {
   const wrong = files.flatMap((file) =>
     importsOf(file)
-      .filter((name) => name.startsWith('.') && !name.endsWith('.ts'))
+      .filter((name) => name.startsWith('.') && !/\.tsx?$/.test(name))
       .map((name) => `${file} imports ${name}`),
   )
   assert.deepEqual(wrong, [])

@@ -95,4 +95,9 @@ export type Readable = {
    * @throws {DamageError} if the bytes differ from those that were written
    */
   read(start: number, end: number, room?: Buffer): Promise<Buffer>
+  /**
+   * One checksum of bytes [0, end), made from the checksums of their blocks. Only the last block is read from the disk.
+   * @throws {DamageError} as `read`
+   */
+  checksum?(end: number): Promise<number>
 }

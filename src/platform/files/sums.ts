@@ -70,7 +70,13 @@ export class BlockSums {
     const length = this.#length
     const last = this.#last
     const sumOf = (block: number): number => ((block + 1) * BLOCK_BYTES > length ? last : this.#sums[block]!)
-    return { log, length, read: (start, end, room) => readChecked(log, descriptor, length, sumOf, start, end, room) }
+    const read: Readable['read'] = (start, end, room) => readChecked(log, descriptor, length, sumOf, start, end, room)
+    const checksum = async (end: number): Promise<number> => {
+      if (end === 0 || length === 0) return 0
+      const earlier = Math.floor((Math.min(end, length) - 1) / BLOCK_BYTES)
+      return crc32(await read(earlier * BLOCK_BYTES, end), crc32(this.#sums.subarray(0, earlier)))
+    }
+    return { log, length, read, checksum }
   }
 
   #push(): void {

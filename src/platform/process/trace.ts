@@ -74,11 +74,21 @@ export class Trace {
     this.#counted.until = at
   }
 
+  /** Records that lines were appended to a public file. */
+  ordered(clock: number, { log, first, last }: { log: string; first: number; last: number }): void {
+    if (this.isRead) this.record(clock, () => ({ kind: 'ordered', log, first, last }))
+  }
+
+  /** The ids of the first few requests, for `tag`; null if there are none or nobody reads the trace. */
+  idsOf(requests: readonly { id?: unknown }[]): string[] | null {
+    return this.isRead && requests.length > 0 ? requests.slice(0, MOST_IDS).map(({ id }) => String(id)) : null
+  }
+
   /** Says which requests the message that was just recorded is about. */
-  tag(requests: readonly { id?: unknown }[]): void {
-    if (!this.isRead || requests.length === 0) return
+  tag(ids: readonly string[] | null): void {
+    if (ids === null) return
     const last = this.#records.at(-1)
-    if (last !== undefined && 'link' in last) last.ids = requests.slice(0, MOST_IDS).map(({ id }) => String(id))
+    if (last !== undefined && 'link' in last) last.ids = ids
   }
 
   /** Writes the records since the last batch to all readers. */

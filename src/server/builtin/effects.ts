@@ -2,6 +2,7 @@
 import type { Replica } from '../../core/replica.ts'
 import type { Effect, Input } from '../../core/types.ts'
 import { makeCopied } from '../../core/views/copy.ts'
+import { trace } from '../../platform/process/trace.ts'
 import type { Store } from '../../platform/store/store.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
@@ -57,11 +58,15 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
         // Send all messages first, so that nobody waits for this server's disk.
         peers.flush()
         publisher.flush()
-        const committed: Input = { type: 'committed', token: effect.token }
-        return store.commit(effect.records, () => post(committed)) ? committed : null
+        const committed = (): Input => {
+          if (trace.isRead) traceStored(replica)
+          return { type: 'committed', token: effect.token }
+        }
+        return store.commit(effect.records, () => post(committed())) ? committed() : null
       }
       case 'write':
         store.write(effect.log, effect.lines)
+        trace.ordered(replica.clock, effect)
         return null
       case 'checkpoint':
         store.checkpoint(effect, () => post({ type: 'checkpointed', token: effect.token }))
@@ -96,6 +101,15 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
   }
 }
 
+/** Call this when a commit has ended, before the replica learns of it. */
+function traceStored({ clock, journal }: Replica): void {
+  const marks = [...(journal.commit?.marks ?? [])]
+  trace.record(clock, () => ({
+    kind: 'stored',
+    seqs: Object.fromEntries(marks.map(([{ origin }, seq]) => [origin, seq])),
+  }))
+}
+
 /**
  * Logs the messages of a step before any of its effects is carried out. Their clocks were set in the step, and
  * answering requests raises the clock further.
@@ -103,6 +117,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
 function createAnnouncer({ messages }: ServerContext): Effects<Input, Effect>['announce'] {
   if (messages === null) return null
   return (effects) => {
+    if (!messages.isOn) return
     // The same message may be sent to several servers.
     const announced = new Set<ReplicaMessage>()
     for (const effect of effects) {

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Clock } from '../../core/lamport.ts'
 import type { ClientRequest } from '../../core/types.ts'
 import { measure } from '../../platform/metrics/measure.ts'
+import { trace } from '../../platform/process/trace.ts'
 import type { Complain } from '../../platform/sockets/complaints.ts'
 import { dial, type Frames, type Line } from '../../platform/zmtp/zmtp.ts'
 import { decode } from '../../protocol/codec.ts'
@@ -84,6 +85,7 @@ export function createWorkers(context: ServerContext, options: WorkersOptions): 
     if (message === null) return complain('dropped a message from a broker: an empty frame and a body were expected')
     const size = message.body.length
     const cameAt = performance.now()
+    let tracedIds: string[] | null = null
     const letGo = (batch: Batch): void => {
       unanswered -= batch.requests.length
       bytes -= size
@@ -94,6 +96,7 @@ export function createWorkers(context: ServerContext, options: WorkersOptions): 
       tally(done, performance.now() - cameAt)
       const body = encodeReply(done, time.now(), clock.tick())
       messages?.sent('server>broker', body, clock.now)
+      trace.tag(tracedIds)
       return toFrames(message, body, clock.now)
     }
     const carried = message.stamp === null ? 0 : stampClock(message.stamp)
@@ -109,6 +112,8 @@ export function createWorkers(context: ServerContext, options: WorkersOptions): 
     bytes += size
     options.onExchange(2 * batch.requests.length)
     const requests = toRequests(batch, message.stamp, here)
+    tracedIds = trace.idsOf(requests)
+    trace.tag(tracedIds)
     if (requests.length > 0) options.onRequests(requests)
   }
   const openLink = (url: string): Link => {

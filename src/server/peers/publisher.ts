@@ -2,6 +2,7 @@
  * Sends publications to the proxies, and to programs that subscribe here directly. It keeps track of the subscriptions,
  * so that publications without a subscriber are neither made nor sent.
  */
+import { trace } from '../../platform/process/trace.ts'
 import type { Complain } from '../../platform/sockets/complaints.ts'
 import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../platform/sockets/sockets.ts'
 import { lastClock, setLastClock, WIDE } from '../../protocol/carried.ts'
@@ -66,8 +67,10 @@ export async function createPublisher(
     flush() {
       if (gathered.size === 0) return
       for (const [topic, maps] of gathered)
-        for (const body of encodeMaps(maps, clock.tick)) {
+        for (const [index, body] of encodeMaps(maps, clock.tick).entries()) {
           messages?.sent('server>proxy', body, lastClock(body, 'sent')!)
+          if (trace.isRead && maps.length < ARRAY_FROM) trace.tag(trace.idsOf([maps[index]!]))
+          else if (index === 0) trace.tag(trace.idsOf(maps))
           publish(topic, body)
         }
       gathered.clear()

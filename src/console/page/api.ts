@@ -1,0 +1,44 @@
+/** Requests from the page to the gateway. */
+import { t } from './words.ts'
+
+/** A request failed. `code` is the cluster's error code, `http_<status>`, or `unreachable`. */
+export class ApiError extends Error {
+  readonly code: string
+
+  constructor(code: string, message: string) {
+    super(message)
+    this.code = code
+  }
+}
+
+/** Fetches JSON. With a body, the request is a POST. @throws {ApiError} */
+export async function request<Answer>(path: string, body?: unknown, headers: Record<string, string> = {}) {
+  const post = {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', ...headers },
+    body: JSON.stringify(body),
+  }
+  const response = await fetch(path, body === undefined ? {} : post).catch(() => null)
+  const answer = await response?.json().catch(() => undefined)
+  if (response === null || answer === undefined)
+    throw new ApiError('unreachable', t('the console does not answer', 'o console não responde'))
+  if (!response.ok) throw new ApiError(`http_${response.status}`, String(answer.error))
+  return answer as Answer
+}
+
+type Response<Result> =
+  | { result: Result }
+  | { error: { message: string; data?: { code: string; description: string } } }
+
+/** Calls a service. @param id the request's id; requests with the same id take effect once @throws {ApiError} */
+export async function call<Result>(method: string, params: object = {}, id?: string): Promise<Result> {
+  const headers = id === undefined ? {} : { 'idempotency-key': id }
+  const response = await request<Response<Result>>('/rpc', { jsonrpc: '2.0', method, params, id: 1 }, headers)
+  if ('result' in response) return response.result
+  const { message, data } = response.error
+  throw new ApiError(data?.code ?? 'internal', data?.description ?? message)
+}
+
+/** A new request id. `crypto.randomUUID` would need HTTPS beyond this machine. */
+export const newId = (): string =>
+  `page-${[...crypto.getRandomValues(new Uint32Array(3))].map((word) => word.toString(36)).join('')}`

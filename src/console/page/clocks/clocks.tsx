@@ -1,0 +1,172 @@
+/** The view Clocks: how wrong the servers' physical clocks are, the Lamport clocks, and why both exist. */
+import { useEffect, useState } from 'preact/hooks'
+import type { LiveServer } from '../../../protocol/live.ts'
+import { isAnswering, now, status } from '../live.ts'
+import { Composer } from '../messages/composer.tsx'
+import { linkTo } from '../route.ts'
+import { type Choice, newestFinished, Story } from '../score/story.tsx'
+import { duration, number, processNamed, serversNamed, stateNamed, t } from '../words.ts'
+import { colourOf, OffsetPlot } from './plot.tsx'
+
+/** Clocks that are closer together than this send no arrow backwards. */
+const APART_MS = 5
+
+export function Clocks() {
+  return (
+    <div class="clocks">
+      <h1>{t('No two clocks agree', 'Não há dois relógios iguais')}</h1>
+      <p class="lead">
+        {t(
+          'One server, the coordinator, reads all clocks and tells each server how far it is from the agreed time. This is Berkeley’s algorithm. A corrected clock runs faster or slower for a while, but it never goes back.',
+          'Um servidor, o coordenador, lê todos os relógios e diz a cada um a que distância está da hora combinada. É o algoritmo de Berkeley. Um relógio corrigido anda mais rápido ou mais devagar por um tempo, mas nunca volta.',
+        )}
+      </p>
+      <div class="clocks-pair">
+        <OffsetPlot />
+        <Offsets />
+      </div>
+      <h2>{t('Lamport clocks', 'Relógios de Lamport')}</h2>
+      <p class="lead">
+        {t(
+          'Each process also keeps a counter. It adds one when it sends, and catches up with the sender when it receives. So an effect never has a smaller number than its cause, whatever the physical clocks say.',
+          'Cada processo também tem um contador. Soma um ao enviar e alcança o remetente ao receber. Assim, um efeito nunca tem um número menor que a sua causa, digam o que disserem os relógios físicos.',
+        )}
+      </p>
+      <LamportTimes />
+      <TwoWays />
+    </div>
+  )
+}
+
+const signed = (value: number, digits: number): string => `${value < 0 ? '−' : '+'}${number(Math.abs(value), digits)}`
+
+function Offsets() {
+  const servers = status.value?.servers ?? []
+  const remarkOn = (server: LiveServer): string => {
+    if (!isAnswering(server)) return stateNamed(server.state)
+    if (server.time?.errorMs == null) return t('not measured', 'não medido')
+    const remarks = [
+      server.time.coordinator === server.rank && t('coordinator', 'coordenador'),
+      server.time.slewing && t('being corrected', 'em correção'),
+    ]
+    return remarks.filter(Boolean).join(', ')
+  }
+  return (
+    <section class="scrolls" tabIndex={0} aria-label={t('Offsets', 'Desvios')}>
+      <table class="offsets">
+        <caption>{t('Distance from the agreed time now, in ms', 'Distância da hora combinada agora, em ms')}</caption>
+        <thead>
+          <tr>
+            <th>{t('server', 'servidor')}</th>
+            <th class="number">{t('own clock', 'relógio próprio')}</th>
+            <th class="number">{t('correction', 'correção')}</th>
+            <th class="number">{t('corrected', 'corrigido')}</th>
+            <th class="number">{t('error', 'erro')}</th>
+          </tr>
+        </thead>
+        <tbody>
+          {servers.map((server) => {
+            const { rank, time } = server
+            const cells =
+              time?.errorMs == null || !isAnswering(server)
+                ? ['–', '–', '–', '–']
+                : [
+                    signed(time.rawOffsetMs, 1),
+                    signed(time.offsetMs - time.rawOffsetMs, 1),
+                    signed(time.offsetMs, 1),
+                    `± ${number(time.errorMs, 1)}`,
+                  ]
+            return (
+              <tr key={rank}>
+                <th scope="row">
+                  <i class={`dot ${colourOf(rank)}`} /> {serversNamed(rank)}
+                  <small>{remarkOn(server)}</small>
+                </th>
+                {cells.map((cell, index) => (
+                  <td key={index} class="number">
+                    {cell}
+                  </td>
+                ))}
+              </tr>
+            )
+          })}
+        </tbody>
+      </table>
+    </section>
+  )
+}
+
+function LamportTimes() {
+  return (
+    <dl class="lamport">
+      {status.value?.processes.map(({ name, clock, state }) => (
+        <div key={name}>
+          <dt>{processNamed(name)}</dt>
+          <dd>{state === 'down' ? '–' : number(clock)}</dd>
+        </div>
+      ))}
+    </dl>
+  )
+}
+
+/** One message, drawn by its causes or by the machines' own clocks. */
+function TwoWays() {
+  const [byClocks, setByClocks] = useState(false)
+  const [shown, setShown] = useState<Choice | null>(null)
+  useEffect(
+    () => (shown?.log === 'publications' ? undefined : now.subscribe(() => setShown(newestFinished()))),
+    [shown?.log],
+  )
+  return (
+    <>
+      <h2>{t('One message, drawn in two ways', 'Uma mensagem, desenhada de dois jeitos')}</h2>
+      <label class="switch">
+        <input type="checkbox" checked={byClocks} onChange={(event) => setByClocks(event.currentTarget.checked)} />
+        {t('Draw by the machines’ own clocks', 'Desenhar pelos relógios das máquinas')}
+      </label>
+      <Explanation byClocks={byClocks} />
+      {shown === null ? (
+        <Composer place={{ channel: 'lobby' }} />
+      ) : (
+        <Story {...shown} byClocks={byClocks}>
+          <button type="button" onClick={() => setShown(newestFinished())}>
+            {t('Show the newest', 'Mostrar a mais nova')}
+          </button>
+        </Story>
+      )}
+    </>
+  )
+}
+
+function Explanation({ byClocks }: { byClocks: boolean }) {
+  if (!byClocks)
+    return (
+      <p class="lead">
+        {t(
+          'Drawn by causes, every message arrives after it was sent.',
+          'Pelas causas, toda mensagem chega depois de sair.',
+        )}
+      </p>
+    )
+  const offsets = status.value?.servers.flatMap(({ time }) => time?.rawOffsetMs ?? []) ?? []
+  const apart = Math.max(...offsets) - Math.min(...offsets)
+  if (apart > APART_MS)
+    return (
+      <p class="lead">
+        {t(
+          `The machines’ clocks are ${duration(apart)} apart, so the dashed arrows run backwards: they arrive before they were sent. The numbers are Lamport times. They never fall along an arrow, and that is why they order the events.`,
+          `Os relógios das máquinas diferem em ${duration(apart)}, por isso as setas tracejadas andam para trás: chegam antes de sair. Os números são tempos de Lamport. Nunca diminuem ao longo de uma seta, e por isso são eles que ordenam os eventos.`,
+        )}
+      </p>
+    )
+  return (
+    <p class="lead">
+      {t(
+        'These machines’ clocks agree, so no arrow runs backwards. ',
+        'Os relógios destas máquinas concordam, então nenhuma seta anda para trás. ',
+      )}
+      <a href={linkTo('lab')}>{t('Set one clock wrong in the Lab', 'Desacerte um relógio no Laboratório')}</a>
+      {t(', and look again.', ' e olhe de novo.')}
+    </p>
+  )
+}

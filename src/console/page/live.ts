@@ -1,0 +1,89 @@
+/** What the page knows of the running cluster, from the stream `/live`. Everything that is kept here has a limit. */
+import { batch, signal } from '@preact/signals'
+import type { LiveServer, LiveStatus, LiveTrace } from '../../protocol/live.ts'
+import type { Note } from './score/notes.ts'
+
+/** About ten minutes of a quiet process, or ten seconds under load. */
+const MOST_NOTES = 20_000
+const STATUS_KEPT_MS = 120_000
+/** The span of the strip on the first screen. */
+export const STRIP_MS = 30_000
+/** Bars that are closer together cannot be told apart. */
+const BAR_GAP_MS = 20
+const BEAT_MS = 250
+const RETRY_MS = 1000
+/** A page that is hidden for this long disconnects, so that the cluster stops tracing. */
+const HIDDEN_MS = 60_000
+
+/** A server wrote position `n`; or, with `until`, it was too busy to trace everything. */
+export type Bar = { at: number; log: string; n: number } | { at: number; until: number }
+
+export const connection = signal<'connecting' | 'open' | 'lost'>('connecting')
+export const status = signal<LiveStatus | null>(null)
+/** The statuses of the last two minutes, oldest first. */
+export const statuses = signal<readonly LiveStatus[]>([])
+/** The console's time, updated a few times per second. Whatever reads `notes` or `bars` reads this to stay current. */
+export const now = signal(Date.now())
+/** The newest notes of each process, oldest first. */
+export const notes = new Map<string, Note[]>()
+/** The last half minute of each server. */
+export const bars = new Map<string, Bar[]>()
+
+export const isServing = ({ state }: LiveServer): boolean => state === 'installed' || state === 'following'
+export const isAnswering = ({ state }: LiveServer): boolean => state !== 'down' && state !== 'unreachable'
+
+/** How far the console's clock is ahead of the browser's. */
+let aheadMs = 0
+
+function takeStatus(next: LiveStatus): void {
+  aheadMs = next.at - Date.now()
+  // A bot has a new name after each start.
+  for (const name of notes.keys()) if (!next.processes.some((process) => process.name === name)) notes.delete(name)
+  batch(() => {
+    connection.value = 'open'
+    status.value = next
+    statuses.value = [...statuses.value.filter(({ at }) => at > next.at - STATUS_KEPT_MS), next]
+  })
+}
+
+function takeTrace({ process, batch: { records, skewMs } }: LiveTrace): void {
+  const kept = notes.get(process) ?? []
+  for (const record of records) kept.push(Object.assign(record, { process, skewMs }))
+  notes.set(process, kept.length > MOST_NOTES * 1.2 ? kept.slice(-MOST_NOTES) : kept)
+  if (!process.startsWith('server-')) return
+  const row = (bars.get(process) ?? []).filter(({ at }) => at > records[0]!.at - STRIP_MS)
+  for (const record of records) {
+    const last = row.at(-1)
+    if (record.kind === 'counted') row.push({ at: record.at, until: record.until })
+    else if (record.kind === 'ordered' && (last === undefined || record.at - last.at >= BAR_GAP_MS))
+      row.push({ at: record.at, log: record.log, n: record.first })
+  }
+  bars.set(process, row)
+}
+
+/** Connects to `/live`, and again whenever the connection is lost. */
+export function startLive(): void {
+  let source: EventSource | null = null
+  let retryAt = 0
+  let seenAt = Date.now()
+  const disconnect = (state: 'connecting' | 'lost'): void => {
+    source?.close()
+    source = null
+    retryAt = Date.now() + RETRY_MS
+    connection.value = state
+    // A story must not be put together from notes with a gap between them.
+    notes.clear()
+  }
+  const beat = (): void => {
+    now.value = Date.now() + aheadMs
+    if (!document.hidden) seenAt = Date.now()
+    if (Date.now() - seenAt > HIDDEN_MS) return disconnect('connecting')
+    if (source !== null || Date.now() < retryAt) return
+    source = new EventSource('/live')
+    source.addEventListener('status', ({ data }) => takeStatus(JSON.parse(data)))
+    source.addEventListener('trace', ({ data }) => takeTrace(JSON.parse(data)))
+    source.addEventListener('error', () => disconnect('lost'))
+  }
+  beat()
+  setInterval(beat, BEAT_MS)
+}

@@ -1,0 +1,79 @@
+/** The console's page: the header, and the view that the address names. */
+import { effect } from '@preact/signals'
+import { render } from 'preact'
+import { Clocks } from './clocks/clocks.tsx'
+import { startLive } from './live.ts'
+import { Messages } from './messages/messages.tsx'
+import { Now } from './now/now.tsx'
+import { linkTo, route } from './route.ts'
+import { language, theme } from './settings.ts'
+import { Differences, Verdict } from './verdict.tsx'
+import { locale, t } from './words.ts'
+
+const VIEWS = [
+  { name: 'now', title: () => t('Now', 'Agora'), View: Now },
+  { name: 'messages', title: () => t('Messages', 'Mensagens'), View: Messages },
+  { name: 'clocks', title: () => t('Clocks', 'Relógios'), View: Clocks },
+]
+
+const currentView = () => VIEWS.find(({ name }) => name === route.value[0]) ?? VIEWS[0]!
+
+function Page() {
+  const current = currentView()
+  return (
+    <>
+      <header class="top">
+        <a class="brand" href={linkTo('now')}>
+          Compasso
+        </a>
+        <nav aria-label={t('Views', 'Telas')}>
+          {VIEWS.map(({ name, title }) => (
+            <a key={name} href={linkTo(name)} aria-current={name === current.name ? 'page' : undefined}>
+              {title()}
+            </a>
+          ))}
+        </nav>
+        <Verdict />
+        <Settings />
+      </header>
+      <main>
+        <Differences />
+        <current.View />
+      </main>
+    </>
+  )
+}
+
+function Settings() {
+  const isDark = theme.value === 'dark'
+  const switchLanguage = (): void => {
+    language.value = t('pt', 'en')
+  }
+  const switchTheme = (): void => {
+    theme.value = isDark ? 'light' : 'dark'
+  }
+  return (
+    <div class="settings">
+      <button type="button" class="quiet" lang={t('pt-BR', 'en')} onClick={switchLanguage}>
+        {t('Português', 'English')}
+      </button>
+      <button
+        type="button"
+        class="quiet"
+        aria-pressed={isDark}
+        aria-label={t('Dark theme', 'Tema escuro')}
+        onClick={switchTheme}
+      >
+        ◐
+      </button>
+    </div>
+  )
+}
+
+effect(() => {
+  document.documentElement.lang = locale()
+  document.documentElement.dataset.theme = theme.value
+  document.title = `${currentView().title()} · Compasso`
+})
+startLive()
+render(<Page />, document.body)

@@ -1,0 +1,107 @@
+/** The box in which somebody publishes a message or sends a direct message. */
+import { useRef, useState } from 'preact/hooks'
+import { ApiError, call, newId } from '../api.ts'
+import { user } from '../settings.ts'
+import { duration, t } from '../words.ts'
+
+/** Where messages are: in a channel, or between this page's user and another one. These are parameters of `history`. */
+export type Place = { channel: string } | { user: string; with: string }
+
+export type Message = { n: number; id: string; timestamp: number; message: string; user?: string; src?: string }
+export type MessagePage = { items: Message[]; next: number | null }
+
+/** The position of a message that was just sent; null if it cannot be read now. */
+export async function findPosition(place: Place, id: string): Promise<number | null> {
+  const page = await call<MessagePage>('history', { ...place, limit: 100 }).catch(() => null)
+  return page?.items.find((item) => item.id === id)?.n ?? null
+}
+
+const prepared = new Set<string>()
+
+/** Makes sure, once, that a user or a channel exists. */
+export async function prepare(service: 'login' | 'channel', name: string): Promise<void> {
+  if (prepared.has(`${service} ${name}`)) return
+  await call(service, service === 'login' ? { user: name } : { channel: name }).catch((error: ApiError) => {
+    if (error.code !== 'already_exists') throw error
+  })
+  prepared.add(`${service} ${name}`)
+}
+
+/** After these errors, nobody knows whether the message was stored. */
+const UNCERTAIN = ['unavailable', 'timeout', 'expelled', 'unreachable']
+
+export function Composer({ place, onSent }: { place: Place; onSent?(id: string): void }) {
+  const [message, setMessage] = useState('')
+  const [outcome, setOutcome] = useState<'sending' | { ms: number } | ApiError | null>(null)
+  /** A message that is sent again keeps its id, so it cannot appear twice. */
+  const attempt = useRef<{ request: string; id: string } | null>(null)
+
+  const send = async (event: Event): Promise<void> => {
+    event.preventDefault()
+    if (outcome === 'sending') return
+    const isDirect = 'with' in place
+    const params = isDirect ? { src: user.value, dst: place.with, message } : { ...place, user: user.value, message }
+    const request = JSON.stringify(params)
+    const id = attempt.current?.request === request ? attempt.current.id : newId()
+    attempt.current = { request, id }
+    setOutcome('sending')
+    try {
+      await prepare('login', user.value)
+      if (!isDirect) await prepare('channel', place.channel)
+      const began = performance.now()
+      await call(isDirect ? 'message' : 'publish', params, id)
+      attempt.current = null
+      setOutcome({ ms: performance.now() - began })
+      setMessage((typed) => (typed === message ? '' : typed))
+      onSent?.(id)
+    } catch (error) {
+      if (!(error instanceof ApiError)) throw error
+      if (!UNCERTAIN.includes(error.code)) attempt.current = null
+      // The cluster may have been started again with empty disks.
+      prepared.clear()
+      setOutcome(error)
+    }
+  }
+  const rename = (name: string): void => {
+    user.value = name.trim()
+  }
+  const prompt =
+    'with' in place
+      ? t(`Write to ${place.with}`, `Escreva para ${place.with}`)
+      : t(`Say something in #${place.channel}`, `Diga algo em #${place.channel}`)
+  return (
+    <form class="composer" onSubmit={send}>
+      <input
+        required
+        aria-label={prompt}
+        placeholder={`${prompt}…`}
+        value={message}
+        onInput={(event) => setMessage(event.currentTarget.value)}
+      />
+      <label>
+        {t('as', 'como')}{' '}
+        <input
+          required
+          size={9}
+          maxLength={64}
+          defaultValue={user.value}
+          onChange={(event) => rename(event.currentTarget.value)}
+        />
+      </label>
+      <button type="submit" class="primary">
+        {t('Send', 'Enviar')}
+      </button>
+      <output class={outcome instanceof ApiError ? 'bad' : 'faint'}>{outcome && describe(outcome)}</output>
+    </form>
+  )
+}
+
+function describe(outcome: 'sending' | { ms: number } | ApiError): string {
+  if (outcome === 'sending') return t('Waiting for the servers…', 'Esperando os servidores…')
+  if ('ms' in outcome) return `OK, ${duration(outcome.ms)}`
+  if (!UNCERTAIN.includes(outcome.code)) return `${t('Refused', 'Recusada')}: ${outcome.message}`
+  return t(
+    'There was no confirmation, but the message may still appear. You can send it again: it will appear only once.',
+    'Não houve confirmação, mas a mensagem ainda pode aparecer. Pode enviar de novo: ela aparecerá só uma vez.',
+  )
+}

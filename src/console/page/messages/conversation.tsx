@@ -1,0 +1,144 @@
+/** The messages of one channel, or between two users: live, in pages, or searched. */
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { type ApiError, call } from '../api.ts'
+import { usePoll } from '../poll.ts'
+import { linkTo } from '../route.ts'
+import { locale, number, t } from '../words.ts'
+import { Composer, type Message, type MessagePage, type Place } from './composer.tsx'
+
+const PAGE = 50
+/** The newest page is polled. A stream would bring every message of a busy channel, and nobody can read that many. */
+const LIVE_MS = 700
+const STILL_MS = 30_000
+const TYPING_MS = 250
+/** One page of a search reads at most this many pieces of the history. "Older" goes on from there. */
+const SEARCH_PIECES = 20
+const SEARCH_PIECE = 1000
+
+const authorOf = (message: Message): string => message.user ?? message.src ?? ''
+const plain = (text: string): string => text.normalize('NFD').replace(/\p{M}/gu, '').toLowerCase()
+
+/** The newest messages before a position that contain a text, ignoring case and accents. */
+async function readPage(
+  place: Place,
+  before: number | null,
+  search: string,
+  signal: AbortSignal,
+): Promise<MessagePage> {
+  if (search === '') return call('history', { ...place, before, limit: PAGE })
+  const wanted = plain(search)
+  let items: Message[] = []
+  let next = before
+  for (let piece = 0; piece < SEARCH_PIECES && !signal.aborted; piece++) {
+    const page = await call<MessagePage>('history', { ...place, before: next, limit: SEARCH_PIECE })
+    items = [...page.items.filter((item) => plain(`${authorOf(item)} ${item.message}`).includes(wanted)), ...items]
+    if (items.length > PAGE) return { items: items.slice(-PAGE), next: items.at(-PAGE)!.n }
+    next = page.next
+    if (next === null) break
+  }
+  return { items, next }
+}
+
+export function Conversation({ place }: { place: Place }) {
+  const [typed, setTyped] = useState('')
+  /** `befores` has the end of each older page that was opened. Without any, the newest page is shown. */
+  const [query, setQuery] = useState({ search: '', befores: [] as number[] })
+  const [page, setPage] = useState<MessagePage | null>(null)
+  const [problem, setProblem] = useState('')
+  const scroller = useRef<HTMLElement>(null)
+  const isAtBottom = useRef(true)
+  const { search, befores } = query
+  const isLive = search === '' && befores.length === 0
+
+  useEffect(() => {
+    if (typed.trim() === search) return
+    const timer = setTimeout(() => setQuery({ search: typed.trim(), befores: [] }), TYPING_MS)
+    return () => clearTimeout(timer)
+  }, [typed, search])
+  usePoll(
+    isLive ? LIVE_MS : STILL_MS,
+    async (signal) => {
+      const read = await readPage(place, befores.at(-1) ?? null, search, signal).catch((error: ApiError) =>
+        // The channel or the user will exist with the first message.
+        error.code.startsWith('unknown_') ? { items: [], next: null } : error,
+      )
+      if (signal.aborted) return
+      setProblem(read instanceof Error ? read.message : '')
+      if (!(read instanceof Error)) setPage(read)
+    },
+    [query, JSON.stringify(place)],
+  )
+  useLayoutEffect(() => {
+    if (isAtBottom.current) scroller.current!.scrollTop = scroller.current!.scrollHeight
+  }, [page])
+
+  const onScroll = (): void => {
+    const { scrollTop, clientHeight, scrollHeight } = scroller.current!
+    isAtBottom.current = scrollHeight - scrollTop - clientHeight < 20
+  }
+  const showNewest = (): void => {
+    isAtBottom.current = true
+    setTyped('')
+    setQuery({ search: '', befores: [] })
+  }
+  const older = page?.next ?? null
+  const isDirect = 'with' in place
+  const searchLabel = t('Search the history', 'Buscar no histórico')
+  return (
+    <div class="conversation">
+      <div class="row">
+        <h2>{isDirect ? `${place.user} ${t('and', 'e')} ${place.with}` : `#${place.channel}`}</h2>
+        {isLive && problem === '' && (
+          <span class="faint">
+            <i class="dot good" /> {t('live', 'ao vivo')}
+          </span>
+        )}
+        <input
+          type="search"
+          aria-label={searchLabel}
+          placeholder={searchLabel}
+          value={typed}
+          onInput={(event) => setTyped(event.currentTarget.value)}
+        />
+        <button
+          type="button"
+          disabled={older === null || befores.includes(older)}
+          onClick={() => setQuery({ search, befores: [...befores, older!] })}
+        >
+          {t('Older', 'Anteriores')}
+        </button>
+        <button
+          type="button"
+          disabled={befores.length === 0}
+          onClick={() => setQuery({ search, befores: befores.slice(0, -1) })}
+        >
+          {t('Newer', 'Seguintes')}
+        </button>
+      </div>
+      {problem && <p class="notice warn">{problem}</p>}
+      <section ref={scroller} tabIndex={0} aria-label={t('Messages', 'Mensagens')} onScroll={onScroll}>
+        <ol>
+          {page?.items.map((item) => (
+            <li key={item.n}>
+              <time>{new Date(item.timestamp).toLocaleTimeString(locale(), { hourCycle: 'h23' })}</time>
+              <b>{authorOf(item)}</b>
+              <p>{item.message}</p>
+              <a href={linkTo('now', isDirect ? 'messages' : 'publications', item.n)}>
+                {number(item.n)} · {t('how did it get here?', 'como chegou aqui?')}
+              </a>
+            </li>
+          ))}
+        </ol>
+        {page?.items.length === 0 && <p class="empty">{describeNothing(search, older)}</p>}
+      </section>
+      <Composer place={place} onSent={showNewest} />
+    </div>
+  )
+}
+
+function describeNothing(search: string, older: number | null): string {
+  if (older !== null)
+    return t('Nothing so far. “Older” looks further back.', 'Nada até aqui. “Anteriores” procura mais atrás.')
+  if (search !== '') return t(`No message contains “${search}”.`, `Nenhuma mensagem contém “${search}”.`)
+  return t('Nobody has said anything here yet.', 'Ninguém disse nada aqui ainda.')
+}

@@ -1,0 +1,109 @@
+/** The view Messages: channels and users, and what was said. */
+import { useState } from 'preact/hooks'
+import { call } from '../api.ts'
+import { usePoll } from '../poll.ts'
+import { linkTo, route } from '../route.ts'
+import { user } from '../settings.ts'
+import { number, t } from '../words.ts'
+import { type Place, prepare } from './composer.tsx'
+import { Conversation } from './conversation.tsx'
+
+const NAMES_MS = 2000
+const MOST_NAMES = 1000
+const MOST_SHOWN = 40
+
+type Names = { channels: string[]; users: string[] }
+
+export function Messages() {
+  const [, kind, name] = route.value
+  const [names, setNames] = useState<Names | null>(null)
+  const [firstChannel, setFirstChannel] = useState<string>()
+  const [filter, setFilter] = useState('')
+  const [problem, setProblem] = useState('')
+
+  usePoll(NAMES_MS, async () => {
+    const read = (service: keyof Names) => call<Names>(service, { limit: MOST_NAMES }).catch(() => null)
+    const [channels, users] = await Promise.all([read('channels'), read('users')])
+    if (channels === null || users === null) return
+    setNames({ channels: channels.channels, users: users.users })
+    setFirstChannel((first) => first ?? channels.channels[0] ?? 'lobby')
+  }, [name])
+
+  const channel = kind === 'channel' && name ? name : firstChannel
+  let place: Place | null = channel === undefined ? null : { channel }
+  if (kind === 'user' && name) place = { user: user.value, with: name }
+  const wanted = filter.trim()
+  const create = async (): Promise<void> => {
+    try {
+      await prepare('channel', wanted)
+      location.assign(linkTo('messages', 'channel', wanted))
+      setFilter('')
+    } catch (error) {
+      setProblem((error as Error).message)
+    }
+  }
+  const type = (text: string): void => {
+    setFilter(text)
+    setProblem('')
+  }
+  const label = t('Find or create…', 'Buscar ou criar…')
+  return (
+    <div class="messages">
+      <h1 class="unseen">{t('Messages', 'Mensagens')}</h1>
+      <nav aria-label={t('Channels and users', 'Canais e usuários')}>
+        <input
+          type="search"
+          aria-label={label}
+          placeholder={label}
+          value={filter}
+          onInput={(event) => type(event.currentTarget.value)}
+        />
+        <h2>{t('Channels', 'Canais')}</h2>
+        <NameList
+          kind="channel"
+          names={names?.channels}
+          filter={wanted}
+          current={kind === 'user' ? undefined : channel}
+        />
+        {wanted !== '' && !names?.channels.includes(wanted) && (
+          <button type="button" onClick={create}>
+            {t('Create', 'Criar')} #{wanted}
+          </button>
+        )}
+        <output class="bad">{problem}</output>
+        <h2>{t('Users', 'Usuários')}</h2>
+        <NameList kind="user" names={names?.users} filter={wanted} current={kind === 'user' ? name : undefined} />
+      </nav>
+      {place === null ? (
+        <p class="faint">{t('Waiting for the servers…', 'Esperando os servidores…')}</p>
+      ) : (
+        <Conversation key={`${kind}/${name}`} place={place} />
+      )}
+    </div>
+  )
+}
+
+type NameListProps = {
+  kind: 'channel' | 'user'
+  names: string[] | undefined
+  filter: string
+  current: string | undefined
+}
+
+function NameList({ kind, names = [], filter, current }: NameListProps) {
+  const matching = names.filter((name) => name.toLowerCase().includes(filter.toLowerCase()))
+  const more = number(matching.length - MOST_SHOWN)
+  return (
+    <ul>
+      {matching.slice(0, MOST_SHOWN).map((name) => (
+        <li key={name}>
+          <a href={linkTo('messages', kind, name)} aria-current={name === current ? 'page' : undefined}>
+            {kind === 'channel' ? `#${name}` : name}
+          </a>
+        </li>
+      ))}
+      {matching.length === 0 && <li class="faint">{t('none', 'nenhum')}</li>}
+      {matching.length > MOST_SHOWN && <li class="faint">{t(`and ${more} more`, `e mais ${more}`)}</li>}
+    </ul>
+  )
+}

@@ -1,0 +1,70 @@
+/** The first screen: the last half minute of every server, and the story of one message. */
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { now } from '../live.ts'
+import { Composer, findPosition } from '../messages/composer.tsx'
+import { linkTo, route } from '../route.ts'
+import { type Choice, newestFinished, Story } from '../score/story.tsx'
+import { t } from '../words.ts'
+import { Strip } from './strip.tsx'
+
+/** How long a story stays before a newer one replaces it. */
+const READING_MS = 10_000
+const GREETING_CHANNEL = 'lobby'
+
+const choose = ({ log, position }: Choice): void => location.replace(linkTo('now', log, position))
+
+export function Now() {
+  const [, log, position] = route.value
+  const chosen = log && position ? { log, position: Number(position) } : null
+  const [newest, setNewest] = useState<Choice | null>(null)
+  const stage = useRef<HTMLDivElement>(null)
+  const isFollowing = chosen === null
+
+  useEffect(() => {
+    if (!isFollowing) return
+    let nextAt = 0
+    return now.subscribe((time) => {
+      // Replacing the story would take the focus away from somebody who uses the keyboard.
+      if (time < nextAt || (nextAt > 0 && stage.current?.querySelector(':focus-visible'))) return
+      const found = newestFinished()
+      if (found === null) return
+      nextAt = time + (found.log === 'publications' ? READING_MS : READING_MS / 5)
+      setNewest(found)
+    })
+  }, [isFollowing])
+
+  const shown = chosen ?? newest
+  const place = { channel: GREETING_CHANNEL }
+  const show = async (id: string): Promise<void> => {
+    const found = await findPosition(place, id)
+    if (found !== null && (route.peek()[0] || 'now') === 'now') choose({ log: 'publications', position: found })
+  }
+  return (
+    <>
+      <h1 class="unseen">{t('Now', 'Agora')}</h1>
+      <Strip shown={shown} onChoose={choose} />
+      <div ref={stage}>
+        {shown === null ? (
+          <div class="invitation">
+            <h2>{t('Say something, and watch it travel', 'Diga algo e veja a viagem')}</h2>
+            <p class="faint">
+              {t(
+                'The next message appears here as a score: from the client to the servers, onto their disks, and back.',
+                'A próxima mensagem aparece aqui como uma partitura: do cliente aos servidores, aos discos, e de volta.',
+              )}
+            </p>
+          </div>
+        ) : (
+          <Story {...shown} entrance onUse={() => choose(shown)}>
+            <button type="button" onClick={() => (isFollowing ? choose(shown) : location.replace(linkTo('now')))}>
+              {isFollowing ? t('Keep this one', 'Ficar nesta') : t('Follow the newest', 'Seguir a mais nova')}
+            </button>
+          </Story>
+        )}
+      </div>
+      <div class="say">
+        <Composer place={place} onSent={show} />
+      </div>
+    </>
+  )
+}

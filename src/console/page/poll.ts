@@ -1,0 +1,18 @@
+import { useEffect } from 'preact/hooks'
+
+/**
+ * Runs a task now, and again some time after each run has ended, until the component goes away or `inputs` change.
+ * @param task must not reject; it should discard its result once `signal` is aborted
+ */
+export function usePoll(pauseMs: number, task: (signal: AbortSignal) => Promise<void>, inputs: unknown[]): void {
+  useEffect(() => {
+    const ending = new AbortController()
+    const run = async (): Promise<void> => {
+      if (ending.signal.aborted) return
+      if (!document.hidden) await task(ending.signal)
+      setTimeout(run, pauseMs)
+    }
+    void run()
+    return () => ending.abort()
+  }, inputs)
+}

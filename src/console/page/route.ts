@@ -1,0 +1,18 @@
+/** The part of the address after `#`, such as `#messages/channel/choro`. So every screen can be linked to. */
+import { signal } from '@preact/signals'
+
+function read(): string[] {
+  try {
+    return location.hash.slice(1).split('/').map(decodeURIComponent)
+  } catch {
+    return []
+  }
+}
+
+/** The name of the view, and then whatever the view wants. */
+export const route = signal(read())
+addEventListener('hashchange', () => {
+  route.value = read()
+})
+
+export const linkTo = (...parts: (string | number)[]): string => `#${parts.map(encodeURIComponent).join('/')}`

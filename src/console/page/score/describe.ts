@@ -1,0 +1,98 @@
+/** The words for notes, arrows and steps. They are the score's labels, and its text for screen readers. */
+import { duration, number, processNamed, serversNamed, t } from '../words.ts'
+import type { Journey, Milestone, Step } from './journey.ts'
+import { type Arrow, isServer, type Note, ownTime } from './notes.ts'
+
+/** The colour of a message. */
+export type Voice = 'ask' | 'copy' | 'ack' | 'tell' | 'other'
+
+export function voiceOf(link: string): Voice {
+  if (link.includes('proxy')) return 'tell'
+  if (/client|broker/.test(link)) return 'ask'
+  if (/ (events|copied)$/.test(link)) return 'copy'
+  return link.endsWith(' ack') ? 'ack' : 'other'
+}
+
+function messageNamed(link: string): string {
+  const isRequest = /^client>|>(server|worker)$/.test(link)
+  const names: Record<Voice, string> = {
+    ask: isRequest ? t('request', 'pedido') : t('reply', 'resposta'),
+    copy: t('copy of the event', 'cópia do evento'),
+    ack: t('acknowledgement', 'confirmação'),
+    tell: t('publication', 'publicação'),
+    other: link.split(' ')[1] ?? link,
+  }
+  return names[voiceOf(link)]
+}
+
+export function describeArrow({ from, to }: Arrow, byClocks: boolean): string {
+  const ms = byClocks ? ownTime(to) - ownTime(from) : Math.max(0, to.at - from.at)
+  const time = duration(Math.abs(ms))
+  const took = ms < 0 ? t(`received ${time} before it was sent`, `chegou ${time} antes de sair`) : time
+  const clocks = `Lamport ${number(from.clock)} → ${number(to.clock)}`
+  return `${processNamed(from.process)} → ${processNamed(to.process)}: ${messageNamed(from.link)}, ${took}, ${clocks}`
+}
+
+export function describeNote(note: Note): string {
+  const who = processNamed(note.process)
+  const clock = `Lamport ${number(note.clock)}`
+  if (note.kind === 'sent') return `${who} ${t('sends', 'envia')}: ${messageNamed(note.link)}, ${clock}`
+  if (note.kind === 'received') return `${who} ${t('receives', 'recebe')}: ${messageNamed(note.link)}, ${clock}`
+  return `${who}: ${t('on disk', 'no disco')}, ${clock}`
+}
+
+/** The few words under a note. */
+export function labelOf(milestone: Milestone): string | undefined {
+  const labels: Partial<Record<Milestone, string>> = {
+    asked: t('asks', 'pede'),
+    taken: t('takes it', 'aceita'),
+    stored: t('on disk', 'no disco'),
+    safe: t('on disk', 'no disco'),
+    answered: t('answered', 'respondido'),
+    heard: t('hears it', 'ouve'),
+  }
+  return labels[milestone]
+}
+
+/** @param servers how many servers the cluster has */
+export function describeStep(
+  { milestone, note }: Step,
+  { written }: Journey,
+  position: number,
+  servers: number,
+): string {
+  const who = processNamed(note.process)
+  const isAtClient = 'link' in note && (note.kind === 'sent' ? /^client>/ : />client$/).test(note.link)
+  switch (milestone) {
+    case 'asked':
+      return isAtClient
+        ? t(`${who} sends the request`, `${who} envia o pedido`)
+        : t('the broker receives the request', 'o broker recebe o pedido')
+    case 'taken':
+      return t(`${who} takes it`, `${who} aceita`)
+    case 'copied':
+      return t(`${who} sends it to the other servers`, `${who} envia aos outros servidores`)
+    case 'stored':
+      return t(`${who} has it on disk`, `${who} gravou no disco`)
+    case 'safe':
+      return t(
+        `${who} has it on disk: that is a majority, so it can no longer be lost`,
+        `${who} gravou no disco: é a maioria, então já não se perde`,
+      )
+    case 'answered':
+      return isAtClient
+        ? t(`${who} has the answer`, `${who} recebe a resposta`)
+        : t(`${who} sends the answer`, `${who} envia a resposta`)
+    case 'heard':
+      return isAtClient
+        ? t('the subscribers hear it', 'os assinantes ouvem')
+        : t(`${who} sends it to the subscribers`, `${who} envia aos assinantes`)
+    case 'ordered': {
+      const n = number(position)
+      if (written.length >= servers)
+        return t(`it is position ${n} in every server’s files`, `é a posição ${n} nos arquivos de todos`)
+      const where = serversNamed(...written.filter(isServer).map((name) => Number(name.split('-')[1])))
+      return t(`it is position ${n} in the files of ${where}`, `é a posição ${n} nos arquivos: ${where}`)
+    }
+  }
+}

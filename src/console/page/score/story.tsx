@@ -1,0 +1,232 @@
+/** The story of one event: what it says, its score, and its timeline in words. */
+import { type ReadonlySignal, useSignal } from '@preact/signals'
+import type { ComponentChildren } from 'preact'
+import { useEffect, useMemo, useState } from 'preact/hooks'
+import type { PublicLine } from '../../../protocol/live.ts'
+import { request } from '../api.ts'
+import { bars, isServing, notes, now, status } from '../live.ts'
+import { capitalised, duration, number, processNamed, t } from '../words.ts'
+import { describeArrow, describeStep, labelOf } from './describe.ts'
+import { findJourney, type Journey, type Milestone, makerOf } from './journey.ts'
+import { arrowsOf, layOut } from './notes.ts'
+import { END, Player, type PlayerProps } from './player.tsx'
+import { Legend, Score, type ScoreProps } from './score.tsx'
+
+/** The traces of all processes reach the page within this time. */
+const SETTLE_MS = 500
+/** When a story is looked for again, in ms after it was chosen. A server that was away writes the event late. */
+const LOOKS_MS = [0, 500, 1000, 2000, 4000, 8000, 16_000, 32_000, 64_000]
+
+export type Choice = { log: string; position: number }
+
+export type StoryProps = Pick<ScoreProps, 'byClocks' | 'onPick' | 'picked'> &
+  Pick<PlayerProps, 'entrance' | 'onUse'> & {
+    position: number
+    /** The public file of the event; by default `publications`. */
+    log?: string
+    /** Further buttons beside the player. */
+    children?: ComponentChildren
+  }
+
+/** The newest event whose whole journey is likely to be in the traces. A publication is preferred. */
+export function newestFinished(): Choice | null {
+  const serving = status.peek()?.servers.filter(isServing) ?? []
+  const row = bars.get(`server-${serving[0]?.rank}`) ?? []
+  const tracedSince = Math.max(...serving.map(({ rank }) => notes.get(`server-${rank}`)?.[0]?.at ?? Infinity))
+  // Under load, the bars on both sides of a gap belong to events that were only partly traced.
+  const isGap = (index: number): boolean => 'until' in (row[index] ?? {})
+  const all = row.flatMap((bar, index) =>
+    'n' in bar && bar.at > tracedSince && bar.at < now.peek() - SETTLE_MS
+      ? { ...bar, isWhole: !isGap(index - 1) && !isGap(index + 1) }
+      : [],
+  )
+  const best = all.findLast(({ log, isWhole }) => isWhole && log === 'publications') ?? all.at(-1)
+  return best === undefined ? null : { log: best.log, position: best.n }
+}
+
+type Found = { line: PublicLine; journey: Journey | null; servers: string[] }
+
+/** The previous story stays until the next one is there, so the page does not flicker. */
+function useStory(log: string, position: number): Found | Error | null {
+  const [found, setFound] = useState<Found | Error | null>(null)
+  useEffect(() => {
+    let isWanted = true
+    let line: PublicLine | undefined
+    let mostNotes = -1
+    const look = async (): Promise<void> => {
+      line ??= await request<PublicLine>(`/line?log=${encodeURIComponent(log)}&n=${position}`)
+      const { view, servers = [] } = status.peek() ?? {}
+      const journey = findJourney(notes, line, view?.quorum ?? 0)
+      // Old notes are discarded, so a later look may find less.
+      if (!isWanted || (journey?.focus.size ?? 0) <= mostNotes) return
+      mostNotes = journey?.focus.size ?? 0
+      setFound({ line, journey, servers: servers.map(({ rank }) => `server-${rank}`) })
+    }
+    const fail = (error: Error): void => {
+      if (isWanted && line === undefined) setFound(error)
+    }
+    const timers = LOOKS_MS.map((ms) => setTimeout(() => look().catch(fail), ms))
+    return () => {
+      isWanted = false
+      for (const timer of timers) clearTimeout(timer)
+    }
+  }, [log, position])
+  return found
+}
+
+export function Story(props: StoryProps) {
+  const found = useStory(props.log ?? 'publications', props.position)
+  if (found === null) return <p class="faint">{t('Reading the files…', 'Lendo os arquivos…')}</p>
+  if (found instanceof Error)
+    return (
+      <div class="notice warn row">
+        {t('This event cannot be shown', 'Não é possível mostrar este evento')}: {found.message}. {props.children}
+      </div>
+    )
+  const { line, journey, servers } = found
+  if (journey === null) return <Untraced line={line}>{props.children}</Untraced>
+  return <Traced key={line.n} {...props} line={line} journey={journey} servers={servers} />
+}
+
+function Traced({ line, journey, servers, byClocks = false, ...props }: StoryProps & Found & { journey: Journey }) {
+  const played = useSignal(END)
+  const { steps } = journey
+  const places = useMemo(() => layOut(journey.notes, byClocks), [journey, byClocks])
+  const began = steps[0]!.note.at
+  const noteOf = (milestone: Milestone) => steps.find((step) => step.milestone === milestone)?.note
+  const [safe, answered] = [noteOf('safe'), noteOf('answered')]
+  const mark =
+    safe && !byClocks
+      ? {
+          note: safe,
+          before: t('could still be lost', 'ainda pode se perder'),
+          text: t('can no longer be lost', 'já não se perde'),
+        }
+      : undefined
+  const timeline = steps.map((step) => ({
+    place: places.get(step.note)!,
+    time: duration(step.note.at - began),
+    text: describeStep(step, journey, line.n, servers.length),
+  }))
+  return (
+    <article class="story" data-position={line.n}>
+      <div class="story-head">
+        <Title line={line}>
+          {safe && (
+            <>
+              {t('Safe after', 'Segura após')} <b>{duration(safe.at - began)}</b>.{' '}
+            </>
+          )}
+          {answered && (
+            <>
+              {t('Answered after', 'Respondida após')} <b>{duration(answered.at - began)}</b>.{' '}
+            </>
+          )}
+          {t('This is how.', 'Foi assim.')}
+        </Title>
+        <div class="row">
+          {props.children}
+          <Player
+            played={played}
+            stops={timeline.map(({ place }) => place).sort((a, b) => a - b)}
+            entrance={props.entrance}
+            onUse={props.onUse}
+          />
+        </div>
+      </div>
+      <Score
+        notes={journey.notes}
+        focus={journey.focus}
+        labels={new Map(steps.map(({ note, milestone }) => [note, labelOf(milestone)]))}
+        processes={servers}
+        mark={mark}
+        position={line.n}
+        byClocks={byClocks}
+        played={played}
+        onPick={props.onPick}
+        picked={props.picked}
+      />
+      <Legend />
+      <Timeline timeline={timeline} played={played} />
+      <details class="transcript" onToggle={props.onUse}>
+        <summary>{t('Every arrow, in words', 'Cada seta, em palavras')}</summary>
+        <ol>
+          {arrowsOf([...places.keys()].filter((note) => journey.focus.has(note))).map((arrow, index) => (
+            <li key={index}>{describeArrow(arrow, byClocks)}</li>
+          ))}
+        </ol>
+      </details>
+    </article>
+  )
+}
+
+type TimelineProps = { timeline: { place: number; time: string; text: string }[]; played: ReadonlySignal<number> }
+
+function Timeline({ timeline, played }: TimelineProps) {
+  const current = played.value === END ? undefined : timeline.findLast(({ place }) => place <= played.value)
+  return (
+    <ol class="timeline" aria-label={t('Timeline', 'Linha do tempo')}>
+      {timeline.map((step) => (
+        <li key={step.text} aria-current={step === current ? 'step' : undefined}>
+          <b>{step.time}</b> <span>{step.text}</span>
+        </li>
+      ))}
+    </ol>
+  )
+}
+
+/** Without a trace, the event's line still says who made it and where it stands. */
+function Untraced({ line, children }: { line: PublicLine; children: ComponentChildren }) {
+  const maker = capitalised(processNamed(makerOf(line)))
+  const [seq, clock, n] = [line.seq, line.clock, line.n].map((value) => number(value))
+  return (
+    <article class="story" data-position={line.n}>
+      <div class="story-head">
+        <Title line={line}>
+          {t('This is what its line in the files says.', 'É isto que a sua linha nos arquivos diz.')}
+        </Title>
+        <div class="row">{children}</div>
+      </div>
+      <ol class="facts">
+        <li>
+          {t('A client sent a request with the id', 'Um cliente enviou um pedido com o id')} <code>{line.id}</code>.
+        </li>
+        <li>
+          {t(
+            `${maker} took it, as its event number ${seq}, at Lamport time ${clock}.`,
+            `${maker} o aceitou, como seu evento número ${seq}, no tempo de Lamport ${clock}.`,
+          )}
+        </li>
+        <li>
+          {t(`It was replicated, and became position ${n} in`, `Foi replicado e ficou com a posição ${n} em`)}{' '}
+          <code>{line.log}.jsonl</code>.
+        </li>
+      </ol>
+      <p class="faint">
+        {t(
+          'There is no score for it. The cluster is traced only while this page is open, and under load only in part.',
+          'Não há partitura para ele. O cluster só é rastreado enquanto esta página está aberta, e sob carga só em parte.',
+        )}
+      </p>
+    </article>
+  )
+}
+
+function Title({ line, children }: { line: PublicLine; children: ComponentChildren }) {
+  const kinds: Record<string, string> = {
+    messages: t('A direct message', 'Uma mensagem direta'),
+    logins: t('A login', 'Um login'),
+    channels: t('A new channel', 'Um novo canal'),
+    plays: t('A track was played', 'Uma faixa foi tocada'),
+    playlists: t('A change to a playlist', 'Uma alteração numa playlist'),
+    skipped: t('A request that had no effect', 'Um pedido que não teve efeito'),
+  }
+  const isSaid = line.message !== undefined
+  return (
+    <div class="story-title">
+      <p class="faint">{isSaid ? `${line.user} ${t('in', 'em')} #${line.channel}` : `${line.log}.jsonl`}</p>
+      <h2>{isSaid ? `“${line.message}”` : (kinds[line.log] ?? t('An event', 'Um evento'))}</h2>
+      <p class="faint">{children}</p>
+    </div>
+  )
+}

@@ -1,0 +1,23 @@
+/** Choices that the browser remembers. */
+import { type Signal, signal } from '@preact/signals'
+
+/** A signal whose value survives a reload, where the browser allows it. */
+export function remembered(key: string, fallback: string): Signal<string> {
+  const setting = signal(fallback)
+  try {
+    setting.value = localStorage.getItem(key) ?? fallback
+    setting.subscribe((value) => (value === fallback ? localStorage.removeItem(key) : localStorage.setItem(key, value)))
+  } catch {
+    // Storage is switched off. The choice lasts until the page is closed.
+  }
+  return setting
+}
+
+/** `en` or `pt`. */
+export const language = remembered('language', navigator.language.startsWith('pt') ? 'pt' : 'en')
+/** `light` or `dark`. */
+export const theme = remembered('theme', matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light')
+/** The user as whom the page writes. */
+export const user = remembered('user', 'guest')
+
+export const prefersStillness = (): boolean => matchMedia('(prefers-reduced-motion: reduce)').matches

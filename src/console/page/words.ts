@@ -1,0 +1,46 @@
+/** Texts and numbers in the chosen language. Call these while rendering, so that a change of language takes effect. */
+import { language } from './settings.ts'
+
+/** Each text is written in both languages where it is used, so the compiler finds a missing translation. */
+export const t = <Text>(english: Text, portuguese: Text): Text => (language.value === 'pt' ? portuguese : english)
+
+export const locale = (): string => t('en', 'pt-BR')
+
+export const number = (value: number, digits = 0): string =>
+  value.toLocaleString(locale(), { minimumFractionDigits: digits, maximumFractionDigits: digits })
+
+/** A duration with its unit, and only as precise as people need it. */
+export function duration(ms: number): string {
+  const size = Math.abs(ms)
+  if (size >= 120_000) return `${number(ms / 60_000)} min`
+  if (size >= 2000) return `${number(ms / 1000, 1)} s`
+  return `${number(ms, size > 0 && size < 10 ? 1 : 0)} ms`
+}
+
+/** "1, 2 and 3" */
+export const list = (items: readonly (string | number)[]): string =>
+  new Intl.ListFormat(t('en-GB', 'pt-BR')).format(items.map(String))
+
+/** "server 2", or "servers 1 and 3" */
+export const serversNamed = (...ranks: number[]): string =>
+  `${ranks.length === 1 ? t('server', 'servidor') : t('servers', 'servidores')} ${list(ranks)}`
+
+/** The name of a process for people: `server-2` is "server 2". */
+export const processNamed = (process: string): string => process.replace(/^server-/, t('server ', 'servidor '))
+
+export const capitalised = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1)
+
+/** A server's state for people. */
+export function stateNamed(state: string): string {
+  const names: Record<string, string> = {
+    installed: t('running', 'ativo'),
+    following: t('running', 'ativo'),
+    frozen: t('waiting', 'esperando'),
+    learner: t('joining', 'entrando'),
+    'catching-up': t('catching up', 'atualizando'),
+    'cut-off': t('cut off', 'isolado'),
+    unreachable: t('silent', 'sem resposta'),
+    down: t('down', 'fora do ar'),
+  }
+  return names[state] ?? state
+}

@@ -1,0 +1,49 @@
+/**
+ * Compares the servers' public files by their checksums. The files grow all the time, so each one is compared up to the
+ * length that all servers have reached.
+ */
+import { z } from 'zod'
+import type { Comparison, Difference } from '../../protocol/live.ts'
+import { ask } from './servers.ts'
+
+const CHECKSUMS = z.object({
+  files: z.record(z.string(), z.object({ length: z.number(), checksum: z.number().nullable() })),
+})
+
+type Answer = z.infer<typeof CHECKSUMS> & { rank: number }
+type Lengths = Record<string, number>
+
+/** @param logs the names of all public files @throws if a server does not answer */
+export async function compareServers(
+  servers: readonly { rank: number; peer: string }[],
+  logs: readonly string[],
+): Promise<Comparison> {
+  const askAll = (lengthOf: (log: string) => number): Promise<Answer[]> => {
+    const bytes = Object.fromEntries(logs.map((log) => [log, lengthOf(log)]))
+    return Promise.all(
+      servers.map(async ({ rank, peer }) => ({ rank, ...CHECKSUMS.parse(await ask(peer, 'checksums', { bytes })) })),
+    )
+  }
+  const lengths = await askAll(() => 0)
+  const shared: Lengths = {}
+  for (const log of logs) shared[log] = Math.min(...lengths.map(({ files }) => files[log]?.length ?? 0))
+  return comparisonOf(shared, await askAll((log) => shared[log]!))
+}
+
+/** @param answers each server's checksums of the `shared` bytes */
+export function comparisonOf(shared: Lengths, answers: readonly Answer[]): Comparison {
+  const differences: Difference[] = []
+  for (const [log, bytes] of Object.entries(shared)) {
+    const groups = new Map<number, number[]>()
+    const damaged: number[] = []
+    for (const { rank, files } of answers) {
+      const file = files[log]
+      if (file === undefined || file.length < bytes) continue
+      if (file.checksum === null) damaged.push(rank)
+      else groups.set(file.checksum, [...(groups.get(file.checksum) ?? []), rank])
+    }
+    if (groups.size > 1 || damaged.length > 0) differences.push({ log, bytes, groups: [...groups.values()], damaged })
+  }
+  const bytes = Object.values(shared).reduce((sum, length) => sum + length, 0)
+  return { ranks: answers.map(({ rank }) => rank), bytes, differences }
+}

@@ -1,0 +1,90 @@
+/** The routes `GET /live` and `GET /line`, which feed the console's page. */
+import type { ServerResponse } from 'node:http'
+import type { FastifyInstance } from 'fastify'
+import type { PublicLine } from '../../protocol/live.ts'
+import { readPosition, startEventStream } from '../events-route.ts'
+import { HttpError } from '../http-error.ts'
+import { HTTP_LIMITS } from '../limits.ts'
+import { AskError, ask, readRoster } from './servers.ts'
+import { type Listener, type Watched, watch } from './watcher.ts'
+
+/** The cluster is watched only while a page is open, and once for all pages. */
+export function addLiveRoute(app: FastifyInstance, watched: Watched): void {
+  const pages = new Set<ServerResponse>()
+  let watching: AbortController | null = null
+  let lastStatus = ''
+  const sendAll = (event: string): void => {
+    // All pages share these bytes, so many slow pages take no more memory than one.
+    const bytes = Buffer.from(event)
+    for (const page of pages) {
+      if (page.writableLength > HTTP_LIMITS.unreadLiveBytes) page.destroy()
+      else page.write(bytes)
+    }
+  }
+  const listener: Listener = {
+    status(status) {
+      lastStatus = `event: status\ndata: ${JSON.stringify(status)}\n\n`
+      sendAll(lastStatus)
+    },
+    trace(process, batch) {
+      if (!batch.startsWith('{"records":[]'))
+        sendAll(`event: trace\ndata: {"process":${JSON.stringify(process)},"batch":${batch}}\n\n`)
+    },
+  }
+  app.get('/live', (_, reply) => {
+    if (pages.size >= HTTP_LIMITS.pages) throw new HttpError(503, `${pages.size} pages are open, try again later`)
+    const page = startEventStream(reply)
+    if (page.destroyed) return
+    pages.add(page)
+    page.write(`retry: 1000\n\n${lastStatus}`)
+    page.once('close', () => {
+      pages.delete(page)
+      if (pages.size > 0) return
+      watching?.abort()
+      watching = null
+      lastStatus = ''
+    })
+    if (watching !== null) return
+    watching = new AbortController()
+    void watch(watched, listener, watching.signal)
+  })
+  app.addHook('preClose', async () => {
+    for (const page of pages) page.destroy()
+  })
+}
+
+export function addLineRoute(app: FastifyInstance, { refUrl, logs }: Watched): void {
+  let peers: string[] = []
+  let reading = 0
+  const read = async (log: string, n: number): Promise<string> => {
+    const roster = await readRoster(refUrl).catch(() => null)
+    if (roster !== null) peers = roster.servers.flatMap(({ alive, peer }) => (alive && peer !== null ? peer : []))
+    // Every server has the same line, and some may be paused or behind. So the first answer counts.
+    return String((await Promise.any(peers.map((peer) => ask(peer, 'line', { log, n })))).line)
+  }
+  app.get('/line', async (request): Promise<PublicLine> => {
+    const { log, n } = request.query as Record<string, unknown>
+    if (typeof log !== 'string' || !logs.includes(log))
+      throw new HttpError(400, `log must be one of ${logs.join(', ')}`)
+    const position = readPosition(String(n), 'n')
+    if (reading >= HTTP_LIMITS.lines) throw new HttpError(503, 'too many lines are being read, try again later')
+    reading++
+    try {
+      return publicPartOf(log, await read(log, position))
+    } catch (error) {
+      if (!(error instanceof AggregateError)) throw error
+      if (error.errors.some((one) => one instanceof AskError && one.code === 'not_found'))
+        throw new HttpError(404, `${log}.jsonl has no line with position ${position}`)
+      throw new HttpError(503, 'no server answers')
+    } finally {
+      reading--
+    }
+  })
+}
+
+/** Leaves out the body, which may be private, unless the line is a publication. */
+function publicPartOf(log: string, line: string): PublicLine {
+  const { n, clock, origin, seq, id, user, channel, message } = JSON.parse(line) as Required<PublicLine>
+  const head = { log, n, clock, origin, seq, id }
+  return log === 'publications' ? { ...head, user, channel, message } : head
+}

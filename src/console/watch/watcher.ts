@@ -1,0 +1,111 @@
+/** Watches the cluster for all open pages together: it reads every process's trace, and asks for its status each second. */
+import { createInterface } from 'node:readline'
+import { z } from 'zod'
+import { createBell, endedBy } from '../../client/waiting.ts'
+import { readClockStatus } from '../../protocol/clock-status.ts'
+import type { Comparison, LiveServer, LiveStatus } from '../../protocol/live.ts'
+import { compareServers } from './comparison.ts'
+import { httpGet, type Process, type Processes } from './processes.ts'
+import { ask, type Roster, readRoster } from './servers.ts'
+
+const ROUND_MS = 900
+/** A server that takes longer to answer is shown as unreachable. */
+const ANSWER_MS = 1000
+const COMPARE_MS = 1500
+/** A trace has several lines per second. After this much silence, its connection is made anew. */
+const SILENT_TRACE_MS = 70_000
+
+const STATUS = z.object({ state: z.string(), position: z.number(), digest: z.string().nullish(), time: z.unknown() })
+
+/** What is needed to look at a cluster. `logs` has the names of all public files. */
+export type Watched = { processes: Processes; refUrl: string; logs: readonly string[] }
+
+export type Listener = {
+  status(status: LiveStatus): void
+  /** @param batch a `TraceBatch` as JSON. The console passes it on without parsing it, which matters under load. */
+  trace(process: string, batch: string): void
+}
+
+/** Watches until the signal is aborted. Never rejects. */
+export async function watch({ processes, refUrl, logs }: Watched, listener: Listener, signal: AbortSignal) {
+  const bell = createBell(signal)
+  const traced = new Set<string>()
+  let roster: Roster = { view: null, servers: [] }
+  let servers: LiveServer[] = []
+  let comparison: Comparison | null = null
+  let compareAt = 0
+
+  const follow = async ({ name, url }: Process): Promise<void> => {
+    traced.add(url)
+    const wasOpen = await readTrace(url, (batch) => listener.trace(name, batch), signal)
+    traced.delete(url)
+    // A trace ends when its process dies, and the pages should learn that at once.
+    if (wasOpen) bell.ring()
+  }
+  const compare = async (): Promise<void> => {
+    const answering = roster.servers.flatMap(({ rank, peer }, index) =>
+      peer === null || ['down', 'unreachable'].includes(servers[index]!.state) ? [] : [{ rank, peer }],
+    )
+    compareAt = Number.POSITIVE_INFINITY
+    comparison = answering.length === 0 ? null : await compareServers(answering, logs).catch(() => null)
+    compareAt = comparison === null ? 0 : performance.now() + COMPARE_MS
+  }
+
+  while (!signal.aborted) {
+    bell.hush()
+    const all = await processes.list()
+    const stateOf = (name: string) => all.find((process) => process.name === name)?.state
+    for (const process of all) if (mayAnswer(process.state) && !traced.has(process.url)) void follow(process)
+    // The servers go on without ref, so the last roster stays in use.
+    if (mayAnswer(stateOf('ref'))) roster = await readRoster(refUrl, ANSWER_MS).catch(() => roster)
+    servers = await Promise.all(
+      roster.servers.map((listed) => {
+        const before = servers.find(({ rank }) => rank === listed.rank)
+        return readServer(listed, stateOf(`server-${listed.rank}`), before)
+      }),
+    )
+    if (signal.aborted) return
+    if (performance.now() >= compareAt) void compare()
+    const shown = all.map(({ url: _, ...process }) => process)
+    listener.status({ at: Date.now(), view: roster.view, servers, processes: shown, comparison })
+    await bell.wait(ROUND_MS)
+  }
+}
+
+/** @param state undefined if the process's health port is not known */
+const mayAnswer = (state: Process['state'] | undefined): boolean => state !== 'down' && state !== 'silent'
+
+async function readServer(
+  { rank, alive, peer }: Roster['servers'][number],
+  health: Process['state'] | undefined,
+  before: LiveServer | undefined,
+): Promise<LiveServer> {
+  const isDown = health === undefined ? !alive : health === 'down'
+  if (!isDown && mayAnswer(health) && peer !== null) {
+    const { data } = STATUS.safeParse(await ask(peer, 'status', {}, ANSWER_MS).catch(() => null))
+    if (data !== undefined) return { ...data, rank, digest: data.digest ?? null, time: readClockStatus(data.time) }
+  }
+  return { position: null, digest: null, time: null, ...before, rank, state: isDown ? 'down' : 'unreachable' }
+}
+
+/** Reads a process's trace until it ends. @returns whether the process served one */
+async function readTrace(url: string, onBatch: (batch: string) => void, signal: AbortSignal): Promise<boolean> {
+  const reading = endedBy(signal)
+  const silence = setTimeout(() => reading.abort(), SILENT_TRACE_MS)
+  let wasOpen = false
+  try {
+    const response = await httpGet(`${url}/trace`, reading.signal)
+    wasOpen = response.statusCode === 200
+    if (!wasOpen) return false
+    for await (const batch of createInterface({ input: response })) {
+      silence.refresh()
+      onBatch(batch)
+    }
+  } catch {
+    // The process has died, or nobody watches any more.
+  } finally {
+    clearTimeout(silence)
+    reading.abort()
+  }
+  return wasOpen
+}
