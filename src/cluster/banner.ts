@@ -24,9 +24,9 @@ export function banner(config: Config, hasEnter: boolean): string {
   const offset = config.portOffset === 0 ? '' : `PORT_OFFSET=${config.portOffset} `
   const where = config.dataDir === `${process.cwd()}/data` ? '' : ` --data ${data}`
   const rows = [
+    ['console', `http://${host}:${config.httpPort}`, 'open it in a browser; API: docs/http.md'],
     ['requests', `tcp://${host}:${config.brokerPort}`, 'broker: REQ or DEALER, see docs/protocol.md'],
     ['events', `tcp://${host}:${config.proxyOutPort}`, 'proxy: SUB, topic = channel or user'],
-    ['http', `http://${host}:${config.httpPort}`, 'JSON-RPC and events, see docs/http.md'],
   ]
   const commands = [
     ['try', `${offset}npx compasso`, 'a prompt for all commands'],

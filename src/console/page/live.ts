@@ -15,8 +15,8 @@ const RETRY_MS = 1000
 /** A page that is hidden for this long disconnects, so that the cluster stops tracing. */
 const HIDDEN_MS = 60_000
 
-/** A server wrote position `n`; or, with `until`, it was too busy to trace everything. */
-export type Bar = { at: number; log: string; n: number } | { at: number; until: number }
+/** A server wrote positions up to `last`, among them `n` in `log`; or, with `until`, it was too busy to trace everything. */
+export type Bar = { at: number; log: string; n: number; last: number } | { at: number; until: number }
 
 export const connection = signal<'connecting' | 'open' | 'lost'>('connecting')
 export const status = signal<LiveStatus | null>(null)
@@ -53,10 +53,11 @@ function takeTrace({ process, batch: { records, skewMs } }: LiveTrace): void {
   if (!process.startsWith('server-')) return
   const row = (bars.get(process) ?? []).filter(({ at }) => at > records[0]!.at - STRIP_MS)
   for (const record of records) {
-    const last = row.at(-1)
+    const bar = row.at(-1)
     if (record.kind === 'counted') row.push({ at: record.at, until: record.until })
-    else if (record.kind === 'ordered' && (last === undefined || record.at - last.at >= BAR_GAP_MS))
-      row.push({ at: record.at, log: record.log, n: record.first })
+    if (record.kind !== 'ordered') continue
+    if (bar !== undefined && 'n' in bar && record.at - bar.at < BAR_GAP_MS) bar.last = Math.max(bar.last, record.last)
+    else row.push({ at: record.at, log: record.log, n: record.first, last: record.last })
   }
   bars.set(process, row)
 }

@@ -4,14 +4,18 @@ import { readFileSync } from 'node:fs'
 import type { Cluster } from './cluster.ts'
 
 /** The largest resident memory that a process has ever had, MiB. */
-export function peakOf(pid: number): number {
+export const peakOf = (pid: number): number => memoryOf(pid, 'VmHWM')
+/** Its resident memory now, MiB. */
+export const residentOf = (pid: number): number => memoryOf(pid, 'VmRSS')
+
+function memoryOf(pid: number, field: string): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8')
-  const peak = /VmHWM:\s+(\d+) kB/.exec(status)
-  assert.ok(peak !== null, `process ${pid} has no VmHWM`)
-  return Math.round(Number(peak[1]) / 1024)
+  const found = new RegExp(`${field}:\\s+(\\d+) kB`).exec(status)
+  assert.ok(found !== null, `process ${pid} has no ${field}`)
+  return Math.round(Number(found[1]) / 1024)
 }
 
-/** The same for every process of a cluster. */
+/** The peak of every process of a cluster. */
 export function peaksOf(cluster: Cluster, servers = 3): Record<string, number> {
   const names = ['ref', 'broker', 'proxy', ...Array.from({ length: servers }, (_, i) => `server-${i + 1}`)]
   return Object.fromEntries(names.map((name) => [name, peakOf(cluster.pid(name)!)]))

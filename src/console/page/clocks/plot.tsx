@@ -1,11 +1,12 @@
 /** The corrected offset of each server's clock over the last minute, with its error bound as a band. */
+import type { LiveStatus } from '../../../protocol/live.ts'
 import { isAnswering, statuses } from '../live.ts'
 import { useWidth } from '../width.ts'
 import { duration, t } from '../words.ts'
 
 const SPAN_MS = 60_000
 const HEIGHT = 210
-const LEFT = 68
+const LEFT = 78
 const MIDDLE = 96
 /** The distance from zero to the top of the scale, pixels. */
 const REACH = 84
@@ -19,18 +20,27 @@ function roundUp(value: number): number {
   return power * ([1, 2, 5].find((factor) => factor * power >= value) ?? 10)
 }
 
+type Curve = { rank: number; readings: { at: number; offset: number; error: number }[] }
+
+/** A server's curve ends where its offset is not known, and a new one begins afterwards. */
+function curvesOf(history: readonly LiveStatus[]): Curve[] {
+  const curves: Curve[] = []
+  for (const [index, { at, servers }] of history.entries())
+    for (const { rank, time } of servers.filter(isAnswering)) {
+      if (time?.errorMs == null) continue
+      const reading = { at, offset: time.offsetMs, error: time.errorMs }
+      const open = curves.find((curve) => curve.rank === rank && curve.readings.at(-1)!.at === history[index - 1]?.at)
+      if (open === undefined) curves.push({ rank, readings: [reading] })
+      else open.readings.push(reading)
+    }
+  return curves
+}
+
 export function OffsetPlot() {
   const [box, width] = useWidth<HTMLElement>()
   const end = statuses.value.at(-1)?.at ?? 0
-  const readings = statuses.value
-    .filter(({ at }) => at >= end - SPAN_MS)
-    .flatMap(({ at, servers }) =>
-      servers
-        .filter(isAnswering)
-        .flatMap(({ rank, time }) =>
-          time?.errorMs == null ? [] : { at, rank, offset: time.offsetMs, error: time.errorMs },
-        ),
-    )
+  const curves = curvesOf(statuses.value.filter(({ at }) => at >= end - SPAN_MS))
+  const readings = curves.flatMap((curve) => curve.readings)
   const top = roundUp(Math.max(1, ...readings.map(({ offset, error }) => Math.abs(offset) + error)))
   const xOf = (at: number): number => width - 5 - ((end - at) / SPAN_MS) * (width - 5 - LEFT)
   const yOf = (offset: number): number => MIDDLE - (offset / top) * REACH
@@ -58,11 +68,10 @@ export function OffsetPlot() {
         <text x={width} y={HEIGHT - 8} text-anchor="end">
           {t('now', 'agora')}
         </text>
-        {[...new Set(readings.map(({ rank }) => rank))].map((rank) => {
-          const own = readings.filter((reading) => reading.rank === rank)
+        {curves.map(({ rank, readings: own }, index) => {
           const edge = (side: number) => own.map(({ at, offset, error }) => `${xOf(at)},${yOf(offset + side * error)}`)
           return (
-            <g key={rank} class={colourOf(rank)}>
+            <g key={index} class={colourOf(rank)}>
               <polygon points={[...edge(1), ...edge(-1).reverse()].join(' ')} />
               <polyline points={edge(0).join(' ')} />
               <circle cx={xOf(own.at(-1)!.at)} cy={yOf(own.at(-1)!.offset)} r="3.5" />

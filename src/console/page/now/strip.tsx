@@ -76,7 +76,7 @@ function Bars({ server, shown, onChoose }: StripProps & { server: LiveServer }) 
   const events = row.filter((bar) => 'n' in bar)
   const busy = row.filter((bar) => 'until' in bar)
   const position = shown?.position ?? 0
-  const current = events.findLast(({ n }) => n <= position)
+  const current = position >= (events[0]?.n ?? 0) && events.find(({ last }) => last >= position)
   const choose = (bar: (typeof events)[number] | undefined): void => bar && onChoose({ log: bar.log, position: bar.n })
 
   const onClick = ({ clientX }: MouseEvent): void => {
@@ -119,9 +119,7 @@ function Bars({ server, shown, onChoose }: StripProps & { server: LiveServer }) 
         })}
         <path class="busy" d={busy.map(({ at, until }) => `M${xOf(at)} ${MIDDLE}H${xOf(until)}`).join('')} />
         <path class="events" d={events.map(({ at }) => `M${xOf(at)} ${MIDDLE - 7}v14`).join('')} />
-        {current && position <= (server.position ?? 0) && (
-          <path class="current" d={`M${xOf(current.at)} ${MIDDLE - 12}v24`} />
-        )}
+        {current && <path class="current" d={`M${xOf(current.at)} ${MIDDLE - 12}v24`} />}
       </svg>
     </div>
   )

@@ -58,17 +58,18 @@ export function findJourney(traces: Traces, line: PublicLine, quorum: number): J
 
   const disks: Note[] = []
   const written: Note[] = []
-  for (const notes of servers.values()) {
-    const stored = notes.findIndex((note) => note.kind === 'stored' && (note.seqs[line.origin] ?? 0) >= line.seq)
-    if (stored !== -1) {
-      disks.push(notes[stored]!)
-      const ack = notes.slice(stored).find(isSent('server>server ack'))
-      add([ack, ...receiversOf(ack)])
-    }
-    const ordered = notes.find(
+  const holders = new Set([...focus].map(({ process }) => process))
+  for (const [name, notes] of servers) {
+    const ordered = notes.findIndex(
       (note) => note.kind === 'ordered' && note.log === line.log && note.first <= line.n && line.n <= note.last,
     )
-    if (ordered !== undefined) written.push(ordered)
+    if (ordered !== -1) written.push(notes[ordered]!)
+    const stored = notes.findIndex((note) => note.kind === 'stored' && (note.seqs[line.origin] ?? 0) >= line.seq)
+    // A server that was away copies the finished line. What it stores afterwards is a later event.
+    if (stored === -1 || (ordered === -1 ? !holders.has(name) : stored > ordered)) continue
+    disks.push(notes[stored]!)
+    const ack = notes.slice(stored).find(isSent('server>server ack'))
+    add([ack, ...receiversOf(ack)])
   }
   for (const [index, note] of disks.sort(byTime).entries()) mark(index === quorum - 1 ? 'safe' : 'stored', note)
   add(written)
@@ -84,6 +85,15 @@ export function findJourney(traces: Traces, line: PublicLine, quorum: number): J
 
   steps.sort((a, b) => byTime(a.note, b.note))
   return { notes: withBystanders(traces, focus), focus, steps, written: written.map(({ process }) => process).sort() }
+}
+
+/** Only the messages that lead to the answer and to the subscribers. By wrong clocks, the whole journey is a tangle. */
+export function mainMessagesOf({ notes, focus }: Journey, line: PublicLine): Note[] {
+  const arrows = arrowsOf([...focus]).filter(
+    ({ to }) => to.link !== 'server>server ack' || to.process === makerOf(line),
+  )
+  const ends = new Set<Note>(arrows.flatMap(({ from, to }) => [from, to]))
+  return notes.filter((note) => ends.has(note))
 }
 
 const byTime = (a: Note, b: Note): number => a.at - b.at

@@ -30,7 +30,7 @@ export type ScoreProps = {
 
 type Point = { x: number; y: number }
 
-const TOP = 44
+const TOP = 50
 const LINE_GAP = 38
 const SERVER_GAP = 52
 const BOTTOM = 34
@@ -181,6 +181,7 @@ function Curtain({ played, xOf, height, children }: CurtainProps) {
 
 /** The approximate width of a letter in a label, pixels. */
 const LETTER = 6.6
+const LABEL_DROP = 23
 
 function Mark({
   mark,
@@ -289,7 +290,11 @@ function Labels({ notes, pointOf, textOf }: Placed & { textOf(note: Note): strin
     if (text === undefined) return null
     const { x, y } = pointOf(note)
     const half = (text.length * LETTER) / 2
-    const row = [y + 20, y - 17].find((height) => x - half >= (taken.get(height) ?? Number.NEGATIVE_INFINITY))
+    // Arrows reach the clients from below, so their labels are better placed above.
+    const [above, below] = [y + LABEL_DROP - LINE_GAP, y + LABEL_DROP]
+    const row = (isServer(note.process) ? [below, above] : [above, below]).find(
+      (height) => x - half >= (taken.get(height) ?? Number.NEGATIVE_INFINITY),
+    )
     if (row === undefined) return null
     taken.set(row, x + half + 4)
     return (

@@ -7,7 +7,7 @@ import { request } from '../api.ts'
 import { bars, isServing, notes, now, status } from '../live.ts'
 import { capitalised, duration, number, processNamed, t } from '../words.ts'
 import { describeArrow, describeStep, labelOf } from './describe.ts'
-import { findJourney, type Journey, type Milestone, makerOf } from './journey.ts'
+import { findJourney, type Journey, type Milestone, mainMessagesOf, makerOf } from './journey.ts'
 import { arrowsOf, layOut } from './notes.ts'
 import { END, Player, type PlayerProps } from './player.tsx'
 import { Legend, Score, type ScoreProps } from './score.tsx'
@@ -91,7 +91,8 @@ export function Story(props: StoryProps) {
 function Traced({ line, journey, servers, byClocks = false, ...props }: StoryProps & Found & { journey: Journey }) {
   const played = useSignal(END)
   const { steps } = journey
-  const places = useMemo(() => layOut(journey.notes, byClocks), [journey, byClocks])
+  const drawn = useMemo(() => (byClocks ? mainMessagesOf(journey, line) : journey.notes), [journey, byClocks])
+  const places = useMemo(() => layOut(drawn, byClocks), [drawn])
   const began = steps[0]!.note.at
   const noteOf = (milestone: Milestone) => steps.find((step) => step.milestone === milestone)?.note
   const [safe, answered] = [noteOf('safe'), noteOf('answered')]
@@ -104,7 +105,7 @@ function Traced({ line, journey, servers, byClocks = false, ...props }: StoryPro
         }
       : undefined
   const timeline = steps.map((step) => ({
-    place: places.get(step.note)!,
+    place: places.get(step.note) ?? END,
     time: duration(step.note.at - began),
     text: describeStep(step, journey, line.n, servers.length),
   }))
@@ -128,14 +129,14 @@ function Traced({ line, journey, servers, byClocks = false, ...props }: StoryPro
           {props.children}
           <Player
             played={played}
-            stops={timeline.map(({ place }) => place).sort((a, b) => a - b)}
+            stops={byClocks ? [...places.values()] : timeline.map(({ place }) => place).sort((a, b) => a - b)}
             entrance={props.entrance}
             onUse={props.onUse}
           />
         </div>
       </div>
       <Score
-        notes={journey.notes}
+        notes={drawn}
         focus={journey.focus}
         labels={new Map(steps.map(({ note, milestone }) => [note, labelOf(milestone)]))}
         processes={servers}
@@ -147,7 +148,7 @@ function Traced({ line, journey, servers, byClocks = false, ...props }: StoryPro
         picked={props.picked}
       />
       <Legend />
-      <Timeline timeline={timeline} played={played} />
+      {!byClocks && <Timeline timeline={timeline} played={played} />}
       <details class="transcript" onToggle={props.onUse}>
         <summary>{t('Every arrow, in words', 'Cada seta, em palavras')}</summary>
         <ol>

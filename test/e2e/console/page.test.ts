@@ -1,0 +1,185 @@
+/** The views Now, Messages and Clocks, and their feeds, in a real browser against a real cluster. */
+import assert from 'node:assert/strict'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { get } from 'node:http'
+import { join } from 'node:path'
+import { after, before, test } from 'node:test'
+import type { Browser, Page } from 'playwright-core'
+import { type Client, connect } from '../../../src/client/client.ts'
+import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, startBrowser } from '../support/browser.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
+import { compasso } from '../support/command.ts'
+import { useLab } from '../support/lab.ts'
+
+const skip = hasNoBrowser()
+let cluster: Cluster
+let browser: Browser
+let client: Client
+
+before(async () => {
+  if (skip !== false) return
+  cluster = await startCluster({ env: { CLOCK_SKEW_MS: '1:+900,2:-700' } })
+  await cluster.ready
+  browser = await startBrowser()
+  client = connect({ broker: cluster.config.brokerUrls })
+})
+after(async () => {
+  await browser?.close()
+  await client?.close()
+  await cluster?.stop()
+})
+
+const SAME = 'All servers hold the same bytes'
+const shows = (page: Page, selector: string, text: string | RegExp) =>
+  page.locator(selector, { hasText: text }).first().waitFor()
+const lineWith = (file: string, message: string) =>
+  waitFor(
+    () => linesOf(cluster.publicFiles(), 'server-1', file).find((line) => line.message === message),
+    `"${message}" in ${file}`,
+  )
+
+/** Waits until the page has the trace of every process on a message's way. */
+async function traced(page: Page): Promise<void> {
+  await shows(page, '.verdict', SAME)
+  const names = JSON.stringify(['console', 'broker', 'server-1', 'server-2', 'server-3'])
+  await waitFor(
+    () => page.evaluate(`import('/page/live.js').then(({ notes }) => ${names}.every((name) => notes.has(name)))`),
+    'all traces',
+  )
+}
+
+async function say(page: Page, message: string): Promise<void> {
+  await page.fill('.composer > input', message)
+  await page.press('.composer > input', 'Enter')
+}
+
+test('what somebody says becomes the story, and the keyboard steps through it', { skip }, async (t) => {
+  const page = await openConsole(t, browser, cluster, '')
+  await shows(page, 'h2', 'Say something, and watch it travel')
+  await traced(page)
+  await say(page, 'Good <b>evening</b>')
+  const { n, origin } = await lineWith('publications.jsonl', 'Good <b>evening</b>')
+  await page.waitForURL(`**/#now/publications/${n}`)
+  await shows(page, '.story h2', '“Good <b>evening</b>”')
+  const maker = String(origin).replace(/-(\d+)@.*/, ' $1')
+  for (const step of [
+    'console sends the request',
+    `${maker} takes it`,
+    'that is a majority',
+    'the answer',
+    `position ${n} in`,
+  ])
+    await shows(page, '.timeline li', step)
+  assert.equal(await page.locator('.backwards').count(), 0)
+  await assertAccessible(page)
+
+  for (const [button, step] of [
+    ['forward', 'sends the request'],
+    ['forward', 'takes it'],
+    ['back', 'sends the request'],
+  ]) {
+    await page.getByRole('button', { name: `Step ${button}` }).press('Enter')
+    await shows(page, '.timeline [aria-current]', step!)
+  }
+  await page.emulateMedia({ reducedMotion: 'no-preference' })
+  await page.getByRole('button', { name: 'Play slowly' }).press('Enter')
+  await page.locator('.timeline [aria-current]', { hasText: 'sends the request' }).waitFor({ state: 'detached' })
+
+  await client.call('publish', { user: 'rui', channel: 'lobby', message: 'A later one' })
+  await waitFor(async () => {
+    await page.getByRole('slider').first().press('ArrowRight')
+    return !page.url().endsWith(`/${n}`)
+  }, 'the arrow key to choose a later bar')
+  await page.getByRole('button', { name: 'Follow the newest' }).click()
+  await shows(page, '.story h2', 'A later one')
+
+  await page.getByRole('button', { name: 'Português' }).click()
+  await shows(page, '.timeline li', 'é a maioria')
+  assert.doesNotMatch(await page.innerText('body'), /\b(the|server|events|on disk)\b/)
+})
+
+test('Messages pages through a channel, searches it, shows new messages, and says where one came from', {
+  skip,
+}, async (t) => {
+  await client.call('channel', { channel: 'choro' })
+  const publish = (message: string) => client.call('publish', { user: 'rui', channel: 'choro', message })
+  await publish('Águas de Março')
+  await lineWith('publications.jsonl', 'Águas de Março')
+  await Promise.all(Array.from({ length: 60 }, (_, index) => publish(`filler ${index}`)))
+  const page = await openConsole(t, browser, cluster, 'messages/channel/choro')
+  await shows(page, '.conversation li', 'filler')
+  await publish('Just now')
+  await shows(page, '.conversation li', 'Just now')
+  assert.equal(await page.locator('.conversation li').count(), 50)
+  await page.getByRole('button', { name: 'Older' }).click()
+  await shows(page, '.conversation li', 'Águas de Março')
+  assert.equal(await page.locator('.conversation li').count(), 12)
+  await assertAccessible(page)
+  await page.getByLabel('Search the history').fill('aguas de marco')
+  await waitFor(async () => (await page.locator('.conversation li').count()) === 1, 'one match')
+  await page.getByRole('link', { name: 'how did it get here?' }).click()
+  await shows(page, '.story h2', 'Águas de Março')
+  await shows(page, '.story', String((await lineWith('publications.jsonl', 'Águas de Março')).id))
+})
+
+test('a direct message can be sent from the page, and no feed has its text', { skip }, async (t) => {
+  await client.call('login', { user: 'rui' })
+  let live = ''
+  const reading = get(`${consoleUrl(cluster)}/live`, (response) =>
+    response.on('data', (chunk) => {
+      live += chunk
+    }),
+  ).on('error', () => {})
+  t.after(() => reading.destroy())
+  const page = await openConsole(t, browser, cluster, 'messages/user/rui')
+  await traced(page)
+  await say(page, 'a secret')
+  await shows(page, '.conversation li', 'a secret')
+  const { n, id, clock, origin, seq } = await lineWith('messages.jsonl', 'a secret')
+  await waitFor(() => live.includes(String(id)) && live.includes('"log":"messages"'), 'the message in the trace')
+  assert.doesNotMatch(live, /secret/)
+  const line = (query: string) => fetch(`${consoleUrl(cluster)}/line?${query}`)
+  assert.deepEqual(await (await line(`log=messages&n=${n}`)).json(), { log: 'messages', n, id, clock, origin, seq })
+  assert.equal((await line('log=messages&n=99999')).status, 404)
+  for (const wrong of ['log=../server&n=1', 'log=messages', 'log=messages&n=-1'])
+    assert.equal((await line(wrong)).status, 400, wrong)
+})
+
+test('Clocks has the offsets of `compasso clocks`, and by wrong clocks arrows run backwards', { skip }, async (t) => {
+  const page = await openConsole(t, browser, cluster, 'clocks')
+  await traced(page)
+  await client.call('publish', { user: 'rui', channel: 'choro', message: 'In time' })
+  await shows(page, '.timeline li', 'majority')
+  assert.equal(await page.locator('.backwards').count(), 0)
+  await page.getByLabel('Draw by the machines’ own clocks').check()
+  await page.locator('.backwards', { hasText: 'before it was sent' }).first().waitFor({ state: 'attached' })
+  await assertAccessible(page)
+  // Each round measures the offsets anew, so the two readings agree only within their errors.
+  await waitFor(async () => {
+    const { out } = await compasso(['clocks', '--json'], { PORT_OFFSET: String(cluster.portOffset) })
+    const processes: { time?: { rawOffsetMs: number; errorMs: number } }[] = JSON.parse(out).processes
+    const told = processes.flatMap(({ time }) => time ?? [])
+    const cells = await page.locator('.offsets td:nth-child(2)').allInnerTexts()
+    const shown = cells.map((text) => Number(text.replace('−', '-').replace(',', '')))
+    return (
+      told.length === 3 &&
+      told.every(({ rawOffsetMs, errorMs }, index) => Math.abs(rawOffsetMs - shown[index]!) <= errorMs + 2)
+    )
+  }, 'the same offsets on the page and on the command line')
+})
+
+test('the page says when a server is down, when a file is damaged, and when all is well again', { skip }, async (t) => {
+  const page = await openConsole(t, browser, cluster, 'now')
+  await shows(page, '.verdict', SAME)
+  await useLab(cluster, '/faults', { kind: 'kill', servers: [2], seconds: 60 })
+  await shows(page, '.verdict', 'Server 2 is down')
+  await useLab(cluster, '/heal')
+  await shows(page, '.verdict', SAME)
+
+  const path = join(cluster.dataDir, 'server-3', 'channels.jsonl')
+  const bytes = readFileSync(path)
+  writeFileSync(path, bytes.toString().replace('choro', 'chora'), { flag: 'r+' })
+  await shows(page, '[role=alert]', 'channels.jsonl is damaged on server 3')
+  writeFileSync(path, bytes, { flag: 'r+' })
+  await shows(page, '.verdict', SAME)
+})

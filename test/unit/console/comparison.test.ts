@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict'
+import { closeSync, openSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { comparisonOf } from '../../../src/console/watch/comparison.ts'
+import { BLOCK_BYTES, BlockSums } from '../../../src/platform/files/sums.ts'
+import { temporaryFolder } from '../../e2e/support/temporary.ts'
+
+test('one different byte anywhere in the shared part is found, and a longer file is no difference', async (t) => {
+  const path = join(temporaryFolder(t), 'chat.jsonl')
+  const answerOf = async (rank: number, bytes: Buffer, shared: number) => {
+    writeFileSync(path, bytes)
+    const sums = new BlockSums()
+    sums.update(bytes)
+    const descriptor = openSync(path, 'r')
+    const checksum = await sums.readable('chat', descriptor).checksum!(shared)
+    closeSync(descriptor)
+    return { rank, files: { chat: { length: bytes.length, checksum } } }
+  }
+  const long = Buffer.alloc(4 * BLOCK_BYTES, 'choro\n')
+  for (const shared of [10, 2 * BLOCK_BYTES, 2 * BLOCK_BYTES + 10])
+    for (const at of [0, shared - 1, shared]) {
+      const changed = Buffer.from(long).fill('!', at, at + 1)
+      const answers = [
+        await answerOf(1, long, shared),
+        await answerOf(2, changed, shared),
+        await answerOf(3, long.subarray(0, shared), shared),
+      ]
+      const expected = at < shared ? [{ log: 'chat', bytes: shared, groups: [[1, 3], [2]], damaged: [] }] : []
+      assert.deepEqual(comparisonOf({ chat: shared }, answers).differences, expected, `byte ${at} of ${shared}`)
+    }
+})
