@@ -23,6 +23,8 @@ export const LIMITS = {
   playlistTracks: 200,
   /** Longest `about` of a profile, UTF-16 code units. */
   aboutLength: 500,
+  /** Longest `note` of a play, a playlist or a track in it, UTF-16 code units. */
+  noteLength: 1024,
   /** Largest body of a plug-in's event, bytes of JSON. */
   pluginEventBytes: 128 * 1024,
 } as const

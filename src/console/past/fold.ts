@@ -85,7 +85,7 @@ function listPlaylists({ playlists }: State): Listing<PastPlaylist> {
     newest: newest.map(({ user, name, list }) => ({
       user,
       name,
-      tracks: [...list.tracks].map((id) => describeTrack(id).title ?? id),
+      tracks: [...list.tracks.keys()].map((id) => describeTrack(id).title ?? id),
     })),
   }
 }

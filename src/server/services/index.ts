@@ -6,6 +6,7 @@ import { channels } from './chat/channels.ts'
 import { history } from './chat/history.ts'
 import { login } from './chat/login.ts'
 import { message } from './chat/message.ts'
+import { publications } from './chat/publications.ts'
 import { publish } from './chat/publish.ts'
 import { type ChatState, createChat } from './chat/state.ts'
 import { users } from './chat/users.ts'
@@ -37,6 +38,7 @@ export const SERVICES = [
   publish,
   message,
   history,
+  publications,
   sum,
   mean,
   search,
@@ -114,7 +116,7 @@ const logsOf = (services: readonly Service<State>[]): string[] =>
  * changes its meaning. Servers with different versions are never in the same view, so the cluster can then not be
  * upgraded one server at a time.
  */
-export const RULES = 1
+export const RULES = 2
 
 const describeWriter = ({ name, log }: { name: string; log: string }): string => `${name} (${log}.jsonl)`
 

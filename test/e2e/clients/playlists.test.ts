@@ -145,7 +145,7 @@ test('ten clients change playlists while servers are killed, and every answer is
     for (const name of LISTS) {
       const wanted = playlists.get(user)?.get(name)
       const said = await Promise.all(clients.map((client) => tracksOf(client, user, name)))
-      for (const tracks of said) assert.deepEqual(tracks, wanted === undefined ? null : [...wanted.tracks])
+      for (const tracks of said) assert.deepEqual(tracks, wanted === undefined ? null : [...wanted.tracks.keys()])
     }
 })
 

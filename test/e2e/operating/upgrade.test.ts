@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
+import { isMap } from '../../../src/protocol/envelope.ts'
 import { prepareChat, retrying, startWriter } from '../support/clients.ts'
 import { linesOf, startCluster } from '../support/cluster.ts'
 import { publicFilesIn } from '../support/files.ts'
@@ -44,9 +45,13 @@ for (const name of oldData())
 
 /** A later build may add fields to an answer, but must not change any. */
 function assertSame(now: Answered, { service, reply }: Answered): void {
-  if (typeof reply === 'string' || typeof now.reply === 'string') return assert.deepEqual(now.reply, reply, service)
-  const { reply: all } = now
-  assert.deepEqual(Object.fromEntries(Object.keys(reply).map((key) => [key, all[key]])), reply, service)
+  assert.deepEqual(withoutNewFields(now.reply, reply), reply, service)
+}
+
+function withoutNewFields(now: unknown, then: unknown): unknown {
+  if (Array.isArray(now) && Array.isArray(then)) return now.map((item, index) => withoutNewFields(item, then[index]))
+  if (!isMap(now) || !isMap(then)) return now
+  return Object.fromEntries(Object.keys(then).map((key) => [key, withoutNewFields(now[key], then[key])]))
 }
 
 /** The order in docs/operating.md. */

@@ -51,7 +51,7 @@ test('bash completes commands, subcommands, options, services and shells', () =>
   assert.deepEqual(inBash(path, 'npx', 'other', 'hist'), [])
   assert.deepEqual(inBash(path, 'compasso', 'tail', 'choro', '--f'), ['--from'])
   assert.deepEqual(inBash(path, 'compasso', 'logs', 'export', '--f'), ['--format'])
-  assert.deepEqual(inBash(path, 'compasso', 'call', 'pub'), ['publish'])
+  assert.deepEqual(inBash(path, 'compasso', 'call', 'pub'), ['publish', 'publications'])
   assert.deepEqual(inBash(path, 'compasso', 'completion', ''), ['bash', 'zsh', 'fish'])
 })
 

@@ -90,7 +90,7 @@ test('what a user can keep is bounded, and the largest answers fit into a frame'
     assert.equal(code(ask(state, 'playlist.create', { user: 'ana', name: `list ${i}` })), 'ok')
   assert.match(String(ask(state, 'playlist.create', ana)), /^too_large: "ana" has 50 playlists, which is the maximum/)
   const list = state.playlists.get('ana')!.get('list 0')!
-  for (let i = 0; i < LIMITS.playlistTracks; i++) list.tracks.add(`${i}`)
+  for (let i = 0; i < LIMITS.playlistTracks; i++) list.tracks.set(`${i}`, null)
   assert.match(
     String(ask(state, 'playlist.add', { user: 'ana', name: 'list 0', track: first })),
     /^too_large: playlist "list 0" of "ana" has 200 tracks, which is the maximum/,
@@ -187,7 +187,7 @@ test('any operations leave what an obviously right twin has', () => {
       for (const user of ['ana', '__proto__']) {
         const lists = [...(state.playlists.get(user) ?? [])].map(([name, { tracks }]) => ({
           name,
-          tracks: [...tracks],
+          tracks: [...tracks.keys()],
         }))
         assert.deepEqual(lists, twin.of(user))
       }

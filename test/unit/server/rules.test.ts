@@ -24,12 +24,12 @@ test('the rules are those of their version', () => {
     effects: digest(effects()),
   }
   const known = {
-    version: 1,
+    version: 2,
     idLength: 64,
     pluginEventBytes: 131_072,
     window: 1_000_000,
-    requests: '9bd76cecfd3b9dd8',
-    effects: '98bc468c30cd2e4b',
+    requests: '3c79c894480d703c',
+    effects: 'f772882c574f9d51',
   }
   assert.deepEqual(
     rules,

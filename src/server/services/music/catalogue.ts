@@ -1,5 +1,5 @@
 /**
- * The catalogue of fictional tracks and artists. Files and playlists contain the tracks' ids, so tracks may be added
+ * The catalogue of tracks, nearly all fictional. Files and playlists contain the tracks' ids, so tracks may be added
  * but not removed.
  */
 import { wordsOf } from '../words.ts'
@@ -112,6 +112,12 @@ const ROWS: Readonly<Record<Genre, readonly Row[]>> = {
     ['Segunda-Feira 6h40', 'Capim Elétrico', 1989, 198],
     ['Static Bloom', 'Glass Orchard', 1994, 271],
     ['Northbound, Eventually', 'Glass Orchard', 1997, 302],
+    // Clients of the older streaming platform expect these five.
+    ['Bohemian Rhapsody', 'Queen', 1975, 355],
+    ['Imagine', 'John Lennon', 1971, 183],
+    ['Hotel California', 'Eagles', 1976, 391],
+    ['Smells Like Teen Spirit', 'Nirvana', 1991, 301],
+    ['Billie Jean', 'Michael Jackson', 1982, 294],
   ],
   samba: [
     ['Último Bonde da Penha', 'Clementino da Vila', 1938, 161],
@@ -131,6 +137,9 @@ export const CATALOGUE: readonly Track[] = GENRES.flatMap((genre) =>
 )
 
 export const TRACKS: ReadonlyMap<string, Track> = new Map(CATALOGUE.map((track) => [track.id, track]))
+
+/** How the id of a track from outside the catalogue begins. Such tracks can be played and listed, but are not counted. */
+export const EXTERNAL = 'external:'
 
 /** Finds a track by its id. If this version does not have the track, the result has only the id. */
 export const describeTrack = (id: string): { id: string } & Partial<Track> => TRACKS.get(id) ?? { id }

@@ -1,19 +1,20 @@
 import { z } from 'zod'
 import { writeService } from '../../../protocol/service.ts'
-import { track, user } from './fields.ts'
+import { EXTERNAL } from './catalogue.ts'
+import { note, noted, track, user } from './fields.ts'
 import type { MusicState } from './state.ts'
 
 /** Records that a user plays a track. Clients need not wait for the answer, which is always the same. */
 export const play = writeService({
   name: 'play',
   summary: 'Records that a user plays a track, and counts it.',
-  schema: z.object({ user, track }),
+  schema: z.object({ user, track, note }),
   ack: 'durable',
   log: 'plays',
-  prepare: ({ user, track }, _: MusicState) => ({ body: { user, track } }),
+  prepare: ({ user, track, note }, _: MusicState) => ({ body: { user, track, ...noted(note) } }),
   apply({ body: { track } }, { plays }) {
     if (typeof track !== 'string') return 'bad_request'
-    plays.set(track, (plays.get(track) ?? 0) + 1)
+    if (!track.startsWith(EXTERNAL)) plays.set(track, (plays.get(track) ?? 0) + 1)
     return null
   },
   success: { status: 'OK' },

@@ -1,5 +1,5 @@
 import { writeService } from '../../../protocol/service.ts'
-import { inPlaylist } from './fields.ts'
+import { inPlaylist, note, noted } from './fields.ts'
 import { applyPlaylist, describePlaylist, preparePlaylist } from './playlists.ts'
 import type { MusicState } from './state.ts'
 
@@ -7,11 +7,11 @@ import type { MusicState } from './state.ts'
 export const addToPlaylist = writeService({
   name: 'playlist.add',
   summary: 'Adds a track to the end of a playlist that does not contain it yet.',
-  schema: inPlaylist,
+  schema: inPlaylist.extend({ note }),
   ack: 'ordered',
   log: 'playlists',
-  prepare: ({ user, name, track }, state: MusicState) =>
-    preparePlaylist({ operation: 'add', user, name, track }, state),
+  prepare: ({ user, name, track, note }, state: MusicState) =>
+    preparePlaylist({ operation: 'add', user, name, track, ...noted(note) }, state),
   apply: applyPlaylist,
   describe: (code, request) => describePlaylist(code, { operation: 'add', ...request }),
   success: { status: 'sucesso' },

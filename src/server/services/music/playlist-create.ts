@@ -1,5 +1,5 @@
 import { writeService } from '../../../protocol/service.ts'
-import { ofPlaylist } from './fields.ts'
+import { note, noted, ofPlaylist } from './fields.ts'
 import { applyPlaylist, describePlaylist, preparePlaylist } from './playlists.ts'
 import type { MusicState } from './state.ts'
 
@@ -7,10 +7,11 @@ import type { MusicState } from './state.ts'
 export const createPlaylist = writeService({
   name: 'playlist.create',
   summary: 'Creates an empty playlist for a user.',
-  schema: ofPlaylist,
+  schema: ofPlaylist.extend({ note }),
   ack: 'ordered',
   log: 'playlists',
-  prepare: ({ user, name }, state: MusicState) => preparePlaylist({ operation: 'create', user, name }, state),
+  prepare: ({ user, name, note }, state: MusicState) =>
+    preparePlaylist({ operation: 'create', user, name, ...noted(note) }, state),
   apply: applyPlaylist,
   describe: (code, request) => describePlaylist(code, { operation: 'create', ...request }),
   success: { status: 'sucesso' },

@@ -1,7 +1,7 @@
 import { refuse } from '../../../protocol/errors.ts'
 import { readService } from '../../../protocol/service.ts'
 import { describeTrack } from './catalogue.ts'
-import { ofPlaylist } from './fields.ts'
+import { noted, ofPlaylist } from './fields.ts'
 import { describePlaylist } from './playlists.ts'
 import type { MusicState } from './state.ts'
 
@@ -14,6 +14,7 @@ export const getPlaylist = readService({
     const list = state.playlists.get(user)?.get(name)
     if (list === undefined)
       return { refusal: refuse('not_found', describePlaylist('not_found', { operation: 'delete', user, name })) }
-    return { data: { user, name, created: list.created, tracks: [...list.tracks].map(describeTrack) } }
+    const tracks = [...list.tracks].map(([id, note]) => ({ ...describeTrack(id), ...noted(note) }))
+    return { data: { user, name, created: list.created, tracks, ...noted(list.note) } }
   },
 })

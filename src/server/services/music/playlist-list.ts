@@ -12,7 +12,12 @@ export const listPlaylists = readService({
   schema: ofUser,
   read({ user }, state: MusicState) {
     const lists = state.playlists.get(user) ?? new Map<string, Playlist>()
-    const playlists = sorted(lists).map(([name, { created, tracks }]) => ({ name, created, tracks: tracks.size }))
+    const playlists = sorted(lists).map(([name, { number, created, tracks }]) => ({
+      name,
+      number,
+      created,
+      tracks: tracks.size,
+    }))
     return { data: { playlists } }
   },
 })

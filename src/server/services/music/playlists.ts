@@ -6,9 +6,10 @@
 import { type ErrorCode, quote, refuse } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { AppliedEvent, Prepared } from '../../../protocol/service.ts'
+import { noted } from './fields.ts'
 import type { MusicState, Playlist } from './state.ts'
 
-type Named = { user: string; name: string }
+type Named = { user: string; name: string; note?: unknown }
 export type PlaylistBody =
   | ({ operation: 'create' } & Named)
   | ({ operation: 'delete' } & Named)
@@ -50,14 +51,18 @@ export function applyPlaylist({ body, time }: AppliedEvent<PlaylistBody>, state:
   if (code !== null) return code
   const lists: Map<string, Playlist> = state.playlists.get(body.user) ?? new Map()
   const tracks = lists.get(body.name)?.tracks
-  if (body.operation === 'create') lists.set(body.name, { created: time, tracks: new Set() })
+  if (body.operation === 'create')
+    lists.set(body.name, { number: nextNumber(lists), created: time, tracks: new Map(), ...noted(body.note) })
   else if (body.operation === 'delete') lists.delete(body.name)
-  else if (body.operation === 'add') tracks?.add(body.track)
+  else if (body.operation === 'add') tracks?.set(body.track, noted(body.note).note ?? null)
   else tracks?.delete(body.track)
   if (lists.size > 0) state.playlists.set(body.user, lists)
   else state.playlists.delete(body.user)
   return null
 }
+
+const nextNumber = (lists: ReadonlyMap<string, Playlist>): number =>
+  1 + Math.max(0, ...[...lists.values()].map(({ number }) => number))
 
 /** Describes a refusal in words, from the request alone. */
 export function describePlaylist(code: ErrorCode, body: PlaylistBody): string {

@@ -6,10 +6,13 @@
 import { Names, Texts } from '../names.ts'
 
 export type Playlist = {
+  /** One more than the highest number that the user's playlists had when this one was created. */
+  number: number
+  note?: string
   /** Time of creation, ms. */
   created: number
-  /** The tracks' ids, each once, in the order in which they were added. */
-  tracks: Set<string>
+  /** Track's id → its note, in the order in which the tracks were added. */
+  tracks: Map<string, string | null>
 }
 
 export type Profile = { about: string | null; city: string | null; genre: string | null; updated: number }
