@@ -1,7 +1,9 @@
 # Start the cluster: docker compose up --build
 # Add servers while it runs: docker compose up -d --scale server=5 --no-recreate
+# With RabbitMQ, for its clients (docs/rabbitmq.md): docker compose --profile rabbitmq up --build
 # Variables, from the environment or .env: REPLICAS, BOTS, BOT_RATE, DATA_DIR, SERVICES_DIR, CLOCK_SKEW_MS, CLOCK_DRIFT_PPM,
-# HTTP_CORS_ORIGIN, LOG_LEVEL, LOG_FORMAT, and the ports on this machine: BROKER_HOST_PORT, PROXY_OUT_HOST_PORT, HTTP_HOST_PORT.
+# HTTP_CORS_ORIGIN, LOG_LEVEL, LOG_FORMAT, and the ports on this machine: BROKER_HOST_PORT, PROXY_OUT_HOST_PORT, HTTP_HOST_PORT,
+# AMQP_HOST_PORT, RABBITMQ_PAGE_HOST_PORT.
 #
 # Only the ports for clients are open to this machine. Anything that reaches the other ports is trusted like a server. Tools that need
 # those ports run inside: docker compose exec ref compasso status
@@ -111,8 +113,11 @@ services:
     volumes: [*plugins]
     environment:
       <<: *environment
-      HEALTH_ADDRESSES: ref:9100,broker:9100,proxy:9100,console:9100,server:9100,client_auto:9100
+      HEALTH_ADDRESSES: ref:9100,broker:9100,proxy:9100,gateways:9100,server:9100,client_auto:9100
       HTTP_CORS_ORIGIN: ${HTTP_CORS_ORIGIN:-}
+    # One name for console and amqp, so that the console never looks up a name that does not exist.
+    networks: &gateways
+      default: { aliases: [gateways] }
     depends_on: [broker, proxy]
     ports: ['127.0.0.1:${HTTP_HOST_PORT:-8080}:8080']
 
@@ -126,3 +131,38 @@ services:
       proxy: { condition: service_started }
     deploy:
       replicas: ${BOTS:-2}
+
+  amqp:
+    <<: *process
+    profiles: [rabbitmq]
+    command: [amqp]
+    volumes: [*plugins]
+    environment:
+      <<: *environment
+      AMQP_URL: amqp://guest:guest@rabbitmq:5672
+    networks: *gateways
+    depends_on:
+      broker: { condition: service_started }
+      rabbitmq: { condition: service_healthy }
+
+  rabbitmq:
+    image: rabbitmq:4.2-management
+    profiles: [rabbitmq]
+    restart: unless-stopped
+    # RabbitMQ keeps its data under the name of its host.
+    hostname: rabbitmq
+    # As root, an early health check could create an Erlang cookie that the server cannot read.
+    user: rabbitmq
+    volumes: ['rabbitmq:/var/lib/rabbitmq']
+    ports:
+      - '127.0.0.1:${AMQP_HOST_PORT:-5672}:5672'
+      - '127.0.0.1:${RABBITMQ_PAGE_HOST_PORT:-15672}:15672'
+    healthcheck:
+      test: [CMD, rabbitmq-diagnostics, -q, check_port_listener, '5672']
+      interval: 10s
+      timeout: 20s
+      retries: 3
+      start_period: 120s
+
+volumes:
+  rabbitmq:

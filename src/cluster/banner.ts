@@ -1,6 +1,6 @@
 /** The text that `npm start` prints when the cluster is ready: addresses, the data directory, and commands to try. */
 import { relative } from 'node:path'
-import type { Config } from '../platform/process/config.ts'
+import { type Config, withoutPassword } from '../platform/process/config.ts'
 import { table } from '../platform/process/table.ts'
 import { type ProcessPlan, reachable } from './plan.ts'
 
@@ -27,6 +27,7 @@ export function banner(config: Config, hasEnter: boolean): string {
     ['console', `http://${host}:${config.httpPort}`, 'open it in a browser; API: docs/http.md'],
     ['requests', `tcp://${host}:${config.brokerPort}`, 'broker: REQ or DEALER, see docs/protocol.md'],
     ['events', `tcp://${host}:${config.proxyOutPort}`, 'proxy: SUB, topic = channel or user'],
+    ...(config.amqpUrl === null ? [] : [['amqp', withoutPassword(config.amqpUrl), 'RabbitMQ, see docs/rabbitmq.md']]),
   ]
   const commands = [
     ['try', `${offset}npx compasso`, 'a prompt for all commands'],

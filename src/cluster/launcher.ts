@@ -22,6 +22,7 @@ import { awaitReadiness } from './readiness.ts'
 const STOP_LIMIT_MS: Readonly<Record<ProcessPlan['role'], number>> = {
   client: 1500,
   console: 1500,
+  amqp: 1500,
   server: 5300,
   broker: 1200,
   proxy: 1200,

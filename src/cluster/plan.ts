@@ -4,7 +4,7 @@ import { portsOfRole, type Role } from '../platform/process/open-ports.ts'
 import { PORTS } from '../protocol/ports.ts'
 
 export type ProcessPlan = {
-  /** ref, broker, proxy, console, server-1 …, bot-1 … */
+  /** ref, broker, proxy, console, amqp, server-1 …, bot-1 … */
   name: string
   /** Also the name of the folder with the process's main program. */
   role: Role
@@ -14,13 +14,13 @@ export type ProcessPlan = {
 
 /** The order in which the groups stop, so that no process loses another one that it still needs. */
 export const STOP_ORDER: readonly (readonly ProcessPlan['role'][])[] = [
-  ['client', 'console'],
+  ['client', 'console', 'amqp'],
   ['server'],
   ['broker', 'proxy'],
   ['ref'],
 ]
 
-// Health ports are counted from the first: ref +0, broker +1, proxy +2, console +3, servers from +11, bots from +31 (higher
+// Health ports are counted from the first: ref +0, broker +1, proxy +2, console +3, amqp +4, servers from +11, bots from +31 (higher
 // with more than 20 servers).
 const FIRST_SERVER = 11
 const SERVERS_LEFT_ROOM = 20
@@ -56,6 +56,7 @@ export function planCluster(config: Config, env: Environment): ProcessPlan[] {
     plan('broker', 'broker', 1),
     plan('proxy', 'proxy', 2),
     plan('console', 'console', 3),
+    ...(config.amqpUrl === null ? [] : [plan('amqp', 'amqp', 4)]),
     ...Array.from({ length: config.replicas }, (_, index) => server(index)),
     ...Array.from({ length: config.bots }, (_, index) => plan(`bot-${index + 1}`, 'client', firstBot + index)),
   ]

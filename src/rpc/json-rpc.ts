@@ -70,7 +70,8 @@ export function readMessage(body: Uint8Array, hasRoom = (_: number): boolean => 
   return { entries: message.map((one, index) => readEntry(one, index, isWhole)), batch: true }
 }
 
-const refused = (error: RpcError): Message => ({ entries: [{ wrong: error, id: null }], batch: false })
+/** A message that is answered with one error. */
+export const refused = (error: RpcError): Message => ({ entries: [{ wrong: error, id: null }], batch: false })
 
 const HALF_ESCAPED = /\\u[dD][89a-fA-F]/
 

@@ -24,6 +24,10 @@ const MAY: Readonly<Record<string, { folders: readonly string[]; packages: 'any'
     folders: ['src/platform', 'src/core', 'src/protocol', 'src/client', 'src/rpc', 'src/server/services'],
     packages: 'any',
   },
+  'src/amqp': {
+    folders: ['src/platform', 'src/protocol', 'src/client', 'src/rpc', 'src/server/services'],
+    packages: 'any',
+  },
   'src/cluster': { folders: ['src/platform', 'src/core', 'src/protocol', 'src/client'], packages: 'any' },
   // The services (pure, no I/O) tell the command line their fields and what they take, before anything is sent.
   'src/cli': {

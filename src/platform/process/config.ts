@@ -32,6 +32,8 @@ export type Config = {
   httpPort: number
   /** The only foreign origin whose pages may use the HTTP gateway. */
   httpCorsOrigin: string | null
+  /** The RabbitMQ server whose queues the door answers; null if there is no door. */
+  amqpUrl: string | null
   brokerUrls: string[]
   brokerBackUrls: string[]
   proxyInUrls: string[]
@@ -77,7 +79,7 @@ export function loadConfig(env: Environment = readEnvironment()): Config {
       return [name, read(given[name])]
     } catch (error) {
       if (!(error instanceof WrongValue)) throw error
-      throw new ConfigError(`${name} must be ${error.message}, got ${quote(given[name])}`)
+      throw new ConfigError(`${name} must be ${error.message}, got ${quote(withoutPassword(given[name] ?? ''))}`)
     }
   })
   return assemble(Object.fromEntries(values) as Given)
@@ -140,6 +142,15 @@ const addresses = variable((text) => {
   return all
 }, [])
 
+const AMQP_FORM = /^amqps?:\/\/([^/?#@]*@)?([\w.-]+|\[[\da-f:]+\])(:\d+)?([/?][^@]*)?$/
+const amqpUrl = variable((text) => {
+  demand(AMQP_FORM.test(text) && URL.canParse(text), 'amqp://user:password@host:port/vhost, or the same with amqps')
+  return text
+}, null)
+
+/** Hides the password of a URL, even of a malformed one, so that the URL can be shown. */
+export const withoutPassword = (url: string): string => url.replace(/^((?:\w+:\/\/)?[^:]*:).*@/s, '$1***@')
+
 // The form that browsers send: lower case, no path.
 const ORIGIN_FORM = /^https?:\/\/[a-z0-9.-]+(:\d{1,5})?$/
 const ROUTES_FORM = /^[^=,\s]{1,64}=\d{1,5}(,[^=,\s]{1,64}=\d{1,5})*$/
@@ -176,6 +187,7 @@ const VARIABLES = {
   HEALTH_ADDRESSES: addresses,
   HTTP_PORT: port(PORTS.http),
   HTTP_CORS_ORIGIN: text(ORIGIN_FORM, 'one origin, as http://host or https://host:port'),
+  AMQP_URL: amqpUrl,
   BROKER_URL: urls,
   BROKER_BACK_URL: urls,
   PROXY_IN_URL: urls,
@@ -226,6 +238,7 @@ function assemble(given: Given): Config {
     healthAddresses: given.HEALTH_ADDRESSES,
     httpPort: at('HTTP_PORT'),
     httpCorsOrigin: given.HTTP_CORS_ORIGIN ?? null,
+    amqpUrl: given.AMQP_URL,
     brokerUrls: given.BROKER_URL ?? [local(brokerPort)],
     brokerBackUrls: given.BROKER_BACK_URL ?? [local(brokerBackPort)],
     proxyInUrls: given.PROXY_IN_URL ?? [local(proxyInPort)],

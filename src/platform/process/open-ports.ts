@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs'
 import type { Config } from './config.ts'
 import type { Logger } from './logger.ts'
 
-export type Role = 'ref' | 'broker' | 'proxy' | 'server' | 'client' | 'console'
+export type Role = 'ref' | 'broker' | 'proxy' | 'server' | 'client' | 'console' | 'amqp'
 type Port = { port: number; owner: string }
 
 /** The ports of a role, except the one for `/healthz`. Port 0 means any free port. */
@@ -32,6 +32,7 @@ export function portsOfRole(role: Role, config: Config): Port[] {
         { port: config.peerPort, owner: 'server, for others' },
         { port: config.peerPubPort, owner: 'server, for others' },
       ]
+    case 'amqp':
     case 'client':
       return []
   }

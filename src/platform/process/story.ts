@@ -85,6 +85,8 @@ export class Story {
         return ['most clocks are more than 10 s apart, so none is corrected']
       case 'the cluster does not answer':
         return this.#isStalled ? [] : ['no server answers']
+      case 'connected to RabbitMQ':
+        return [`connected to RabbitMQ ${record.version} at ${record.url}`]
       // The bots go on trying by themselves.
       case 'no answer yet, trying again':
         return []

@@ -45,5 +45,5 @@ test('no two processes share a port, however many there are', () => {
 })
 
 test('every role is stopped at some point', () => {
-  assert.deepEqual(new Set(STOP_ORDER.flat()), new Set(plan({}).map(({ role }) => role)))
+  assert.deepEqual(new Set(STOP_ORDER.flat()), new Set(plan({ AMQP_URL: 'amqp://localhost' }).map(({ role }) => role)))
 })

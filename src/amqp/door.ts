@@ -1,0 +1,120 @@
+/** Keeps a connection to RabbitMQ, and on it a consumer for each queue and the copying of events. Each is retried by itself. */
+import { type ChannelModel, connect } from 'amqplib'
+import type { Client } from '../client/client.ts'
+import { endedBy, pause } from '../client/waiting.ts'
+import { withoutPassword } from '../platform/process/config.ts'
+import type { Logger } from '../platform/process/logger.ts'
+import { createComplaints } from '../platform/sockets/complaints.ts'
+import type { Methods } from '../rpc/methods.ts'
+import { reasonOf, whileOpen } from './channels.ts'
+import { consume } from './consumer.ts'
+import { declareQueue, demandsDurable } from './declare.ts'
+import { createDialectHandlers } from './dialects/handlers.ts'
+import { copyEvents, EVENTS_EXCHANGE } from './events.ts'
+import { createSendReply } from './replies.ts'
+import { createRpcHandler, RPC_QUEUE } from './rpc-handler.ts'
+
+export type DoorOptions = {
+  url: string
+  client: Client
+  methods: Methods
+  logger: Logger
+  stopping: AbortSignal
+  /** Called with what is wrong with a part of the door, or with null when the part works. */
+  setProblem(part: string, problem: string | null): void
+}
+
+const CONNECTION = { noDelay: true, timeout: 10_000, clientProperties: { connection_name: 'compasso' } }
+/** RabbitMQ gives the requests of a frozen door to another one after two or three of these intervals. */
+const HEARTBEAT_SECONDS = 10
+const LONGEST_PAUSE_MS = 5000
+/**
+ * The pause for a part that has just worked, and for a closed port: after a restart of RabbitMQ, requests vanish
+ * until their queues exist again.
+ */
+const SHORT_PAUSE_MS = 250
+
+/** Runs until `stopping`, and until the requests in progress are answered. */
+export function runDoor(options: DoorOptions): Promise<void> {
+  const { client, methods, logger, stopping, setProblem } = options
+  const complain = createComplaints(logger)
+  const handlers = createDialectHandlers(client, complain).set(RPC_QUEUE, createRpcHandler(client, methods))
+  const sendReply = createSendReply()
+  const url = withoutPassword(options.url)
+  // The old programs declare their queues as not durable, and fail if they exist as durable ones.
+  let allDurable = false
+
+  const serve = (connection: ChannelModel, ended: AbortSignal): Promise<unknown> => {
+    const consumers = [...handlers].map(([queue, handler]) =>
+      keepRunning(options, `the queue ${queue}`, ended, async (onReady) => {
+        await declareQueue(connection, queue, allDurable || queue === RPC_QUEUE, logger)
+        await consume(connection, { queue, handler, sendReply, complain, stopping, onReady })
+      }),
+    )
+    const events = keepRunning(options, `the exchange ${EVENTS_EXCHANGE}`, ended, (onReady) =>
+      copyEvents(connection, { client, complain, stopping, onReady }),
+    )
+    return Promise.all([...consumers, events])
+  }
+
+  const part = `RabbitMQ at ${url}`
+  return keepRunning(options, part, stopping, async (onReady) => {
+    const connection = await connect(withHeartbeat(options.url), CONNECTION)
+    logger.info({ url, version: connection.connection.serverProperties.version }, 'connected to RabbitMQ')
+    connection.on('blocked', (reason) => {
+      const problem = `RabbitMQ takes no messages, so replies wait: ${reason}`
+      logger.warn(problem)
+      setProblem(part, problem)
+    })
+    connection.on('unblocked', onReady)
+    try {
+      await whileOpen(connection, (closed) => {
+        const served = serve(connection, endedBy(stopping, closed).signal)
+        onReady()
+        return served
+      })
+    } catch (error) {
+      if (allDurable || !demandsDurable(error)) throw error
+      allDurable = true
+      logger.info('this RabbitMQ allows only durable queues; declaring them so')
+    }
+  })
+}
+
+/** Runs work again whenever it ends, with growing pauses, until the signal is aborted. A problem that stays is logged once. */
+async function keepRunning(
+  { logger, setProblem }: DoorOptions,
+  part: string,
+  ended: AbortSignal,
+  work: (onReady: () => void) => Promise<void>,
+): Promise<void> {
+  let pauseMs = SHORT_PAUSE_MS
+  let logged: string | null = null
+  const onReady = (): void => {
+    if (logged !== null) logger.info(`${part} works again`)
+    logged = null
+    pauseMs = SHORT_PAUSE_MS
+    setProblem(part, null)
+  }
+  setProblem(part, `waiting for ${part}`)
+  while (!ended.aborted) {
+    try {
+      await work(onReady)
+    } catch (error) {
+      if (ended.aborted) return
+      const problem = `cannot use ${part}, trying again: ${reasonOf(error)}`
+      if (problem !== logged) logger.warn(problem)
+      logged = problem
+      setProblem(part, problem)
+      if ((error as NodeJS.ErrnoException).code === 'ECONNREFUSED') pauseMs = SHORT_PAUSE_MS
+    }
+    await pause(pauseMs, ended)
+    pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)
+  }
+}
+
+function withHeartbeat(text: string): string {
+  const url = new URL(text)
+  if (!url.searchParams.has('heartbeat')) url.searchParams.set('heartbeat', String(HEARTBEAT_SECONDS))
+  return url.href
+}

@@ -1,0 +1,90 @@
+/**
+ * Copies the publications of all channels to a topic exchange, in order and without gaps. One door does it, and the others
+ * stand by. The position that it has reached is kept in RabbitMQ, so that any door can continue from there.
+ */
+import type { ChannelModel, ConfirmChannel } from 'amqplib'
+import type { Client } from '../client/client.ts'
+import { type Item, type Page, readPage } from '../client/pages.ts'
+import { endedBy, pause } from '../client/waiting.ts'
+import type { Complain } from '../platform/sockets/complaints.ts'
+import { LIMITS } from '../protocol/limits.ts'
+import { toJson } from '../rpc/to-json.ts'
+import { publish, withChannel } from './channels.ts'
+import { JSON_TYPE } from './request.ts'
+
+export const EVENTS_EXCHANGE = 'compasso.events'
+/** An empty queue. Its exclusive consumer is the door that copies. */
+const LOCK_QUEUE = 'compasso.events.lock'
+/** A queue that keeps only its newest message: the position up to which everything is copied. */
+const POSITION_QUEUE = 'compasso.events.position'
+/** A virtual host may have quorum queues as its default, which ignore that a consumer is exclusive. */
+const CLASSIC = { durable: true, arguments: { 'x-queue-type': 'classic' } }
+
+const STANDBY_MS = 1000
+/** The pause between two reads. It doubles while nothing is published. */
+const SOONEST_POLL_MS = 20
+const LATEST_POLL_MS = 250
+
+export type EventsOptions = { client: Client; complain: Complain; stopping: AbortSignal; onReady(): void }
+
+/** Copies or stands by until `stopping`. */
+export const copyEvents = (
+  connection: ChannelModel,
+  { client, complain, stopping, onReady }: EventsOptions,
+): Promise<void> =>
+  withChannel(connection, async (channel, closed) => {
+    const ended = endedBy(stopping, closed)
+    const { signal } = ended
+    const read = async (after: number | null): Promise<Page> => {
+      const limit = after === null ? 1 : LIMITS.historyItems
+      return readPage(await client.call('publications', { after, limit }, { deadlineMs: Infinity, signal }), after)
+    }
+    await channel.assertExchange(EVENTS_EXCHANGE, 'topic', { durable: true })
+    while ((await channel.assertQueue(LOCK_QUEUE, CLASSIC)).consumerCount > 0) {
+      onReady()
+      await pause(STANDBY_MS, signal)
+      signal.throwIfAborted()
+    }
+    const onMessage = (message: unknown): void => {
+      if (message === null) ended.abort(new Error(`the queue ${LOCK_QUEUE} was deleted`))
+    }
+    await channel.consume(LOCK_QUEUE, onMessage, { exclusive: true, noAck: true })
+
+    let newest = await read(null)
+    while (newest.stale) newest = await pause(LATEST_POLL_MS, signal).then(() => read(null))
+    // A saved position beyond the newest one belongs to a cluster whose data was deleted.
+    let position = Math.min((await loadPosition(channel)) ?? Infinity, newest.upTo)
+    await savePosition(channel, position)
+    onReady()
+
+    for (let pollMs = SOONEST_POLL_MS; ; ) {
+      const { items, upTo, more } = await read(position)
+      const confirmed = await Promise.all(items.map((item) => publishEvent(channel, item)))
+      closed.throwIfAborted()
+      // One full queue must not hold up the other subscribers.
+      if (confirmed.includes(false)) complain(`a queue that is bound to ${EVENTS_EXCHANGE} has refused events`)
+      position = upTo
+      if (items.length > 0) await savePosition(channel, position)
+      pollMs = items.length > 0 ? SOONEST_POLL_MS : Math.min(2 * pollMs, LATEST_POLL_MS)
+      if (!more) await pause(pollMs, signal)
+    }
+  })
+
+const publishEvent = (channel: ConfirmChannel, item: Item): Promise<boolean> =>
+  publish(channel, EVENTS_EXCHANGE, String(item.channel), toJson({ type: 'publication', ...item }), {
+    contentType: JSON_TYPE,
+    messageId: String(item.n),
+    persistent: true,
+  })
+
+async function loadPosition(channel: ConfirmChannel): Promise<number | null> {
+  await channel.assertQueue(POSITION_QUEUE, { ...CLASSIC, maxLength: 1 })
+  const message = await channel.get(POSITION_QUEUE)
+  if (message === false) return null
+  channel.reject(message, true)
+  const text = message.content.toString()
+  return /^\d+$/.test(text) ? Number(text) : null
+}
+
+const savePosition = (channel: ConfirmChannel, position: number): Promise<boolean> =>
+  publish(channel, '', POSITION_QUEUE, String(position), { persistent: true })

@@ -1,0 +1,38 @@
+/** The process of the door, which answers queues of a RabbitMQ server. */
+import { connect } from '../client/client.ts'
+import { isDoneWithin } from '../client/done-within.ts'
+import { watchCluster } from '../client/readiness.ts'
+import { loadServices } from '../platform/process/plugins.ts'
+import { runRole } from '../platform/process/role.ts'
+import { createMethods } from '../rpc/methods.ts'
+import { createApplication, NO_HOST } from '../server/services/index.ts'
+import { runDoor } from './door.ts'
+
+/** When the process stops, requests in progress get this long. RabbitMQ delivers the unfinished ones again. */
+const GRACE_MS = 1000
+
+runRole('amqp', async ({ config, logger, onStop, setHealth, setClock, fatal }) => {
+  const url = config.amqpUrl ?? fatal('AMQP_URL must be set, for example to amqp://guest:guest@127.0.0.1:5672')
+  const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
+  const client = connect({ broker: config.brokerUrls, log: logger })
+  setClock(() => client.clock)
+
+  const problems = new Map<string, string | null>()
+  const setProblem = (part: string, problem: string | null): void => {
+    problems.set(part, problem)
+    const why = [...problems.values()].find((one) => one !== null)
+    setHealth(why === undefined, { why })
+  }
+  const stopping = new AbortController()
+  const methods = createMethods(app.services)
+  const door = runDoor({ url, client, methods, logger, stopping: stopping.signal, setProblem })
+  setProblem('cluster', 'the cluster has not been asked yet')
+  void watchCluster(client, stopping.signal, (_, why) => setProblem('cluster', why ?? null))
+
+  // The client stays open: closing it would fail its calls, and their requests would be acknowledged as refused.
+  onStop(async () => {
+    stopping.abort()
+    setProblem('process', 'stopping')
+    await isDoneWithin(door, GRACE_MS)
+  })
+})
