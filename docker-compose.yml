@@ -49,6 +49,7 @@ x-environment: &environment
   REPLICAS: ${REPLICAS:-3}
   BOT_RATE: ${BOT_RATE:-1}
   DATA_DIR: /data
+  LOG_URL: ${LOG_URL:-}
   SERVICES_DIR: /services
   # For some servers, by rank: CLOCK_SKEW_MS=1:+3000,2:-2000 docker compose up
   CLOCK_SKEW_MS: ${CLOCK_SKEW_MS:-}

@@ -131,6 +131,11 @@ export type Report = {
   /** The members that keep it waiting, and the joining servers that it hears. */
   silent: Rank[]
   hears: Instance[]
+  /**
+   * Only with LOG_URL: the identity of the log, or an empty text until the server has read it. Such a server knows no
+   * views, and is `level` while it takes requests.
+   */
+  log?: string
 }
 
 /** The largest rank and the largest view number. Every origin's name contains both. */
@@ -241,7 +246,15 @@ export function readReport(data: Data): Report | null {
   if (newest === MOST_VIEW || !isViewNumber(recorded) || recorded > newest) return null
   if (!isCount(quorum) || quorum > MOST_RANK || !isCount(position)) return null
   if (!Array.isArray(silent) || !silent.every(isRank) || !Array.isArray(hears) || !hears.every(isInstance)) return null
-  const who = { cluster, rank, instance, origin, fresh, installed }
+  const who = {
+    cluster,
+    rank,
+    instance,
+    origin,
+    fresh,
+    installed,
+    ...(isCluster(data.log) && { log: data.log }),
+  }
   return { ...who, known, recorded, quorum, position, joining, level, silent, hears }
 }
 

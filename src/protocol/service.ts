@@ -231,3 +231,20 @@ export type Application<State = unknown> = {
   /** The state before the first event. Each start rebuilds the state from the public files. */
   create(): State
 }
+
+export function unknownService({ services }: Application, name: string): Refusal {
+  const names = [...services.keys()].sort().join(', ')
+  return refuse('unknown_service', `unknown service ${quote(name)}; there are ${names}`)
+}
+
+/** Says how this server's write services differ from those of the server with this rank. */
+export function describeWrites(app: Application, rank: number, writes: readonly string[]): string {
+  const lacks = writes.filter((one) => !app.writes.includes(one))
+  const extra = app.writes.filter((one) => !writes.includes(one))
+  const parts = [
+    ...(lacks.length > 0 ? [`missing ${lacks.join(', ')}`] : []),
+    ...(extra.length > 0 ? [`additional ${extra.join(', ')}`] : []),
+  ]
+  const why = `this server's write services differ from server-${rank}'s: ${parts.join('; ')}`
+  return `${why}; all servers need the same version and the same files in SERVICES_DIR`
+}

@@ -1,15 +1,18 @@
 /** Starts a server: creates its parts in the order in which they need each other, and connects them. */
 
 import { randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { createClock, merge } from '../core/lamport.ts'
 import { rawAt } from '../core/time/physical.ts'
 import { measure } from '../platform/metrics/measure.ts'
 import { describeHost } from '../platform/process/host.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import type { RoleContext } from '../platform/process/role.ts'
+import { StartError } from '../platform/process/start-error.ts'
 import { trace } from '../platform/process/trace.ts'
 import { createComplaints } from '../platform/sockets/complaints.ts'
 import { watchSpace } from '../platform/store/disk-full.ts'
+import { followerPath, savedPath } from '../platform/store/format.ts'
 import type { StoreOptions } from '../platform/store/store.ts'
 import type { Data } from '../protocol/envelope.ts'
 import type { Endpoint, Instance } from '../protocol/replica.ts'
@@ -17,7 +20,7 @@ import type { Application } from '../protocol/service.ts'
 import { startBuiltinEngine } from './builtin/start.ts'
 import { createWorkers } from './clients/intake.ts'
 import type { ServerContext } from './context.ts'
-import type { Engine } from './engine.ts'
+import type { Engine, ServerParts } from './engine.ts'
 import { listenForFaults } from './faults.ts'
 import { serverReadings } from './metrics.ts'
 import { createFileService } from './peers/file-service.ts'
@@ -29,6 +32,8 @@ import { findPlace } from './ref/rank.ts'
 import { createApplication } from './services/index.ts'
 import { answerTool, type Tools } from './status.ts'
 import { createTime } from './time.ts'
+
+const ONE_ENGINE = 'a cluster cannot change its engine, so correct LOG_URL, or start a new cluster in another DATA_DIR'
 
 export async function startServer({
   config,
@@ -63,6 +68,7 @@ export async function startServer({
     identity: instance,
     peer: 'ref',
     onAnswer(data) {
+      if (typeof data.unfit === 'string') fatal(`${data.unfit}; ${ONE_ENGINE}`)
       engine?.onRef(data)
       mending.take(data)
     },
@@ -135,7 +141,7 @@ export async function startServer({
     workers,
     keepClockIn,
   }
-  const running = await startBuiltinEngine(context, parts).catch(async (error) => {
+  const running = await startEngine(context, parts).catch(async (error) => {
     await lock.release()
     throw error
   })
@@ -148,4 +154,15 @@ export async function startServer({
     publisher.close()
     await peers.close()
   })
+}
+
+async function startEngine(context: ServerContext, parts: ServerParts): Promise<Engine> {
+  const { logAddress } = parts.config
+  const { directory } = parts.disk
+  if (existsSync(logAddress === null ? followerPath(directory) : savedPath(directory)))
+    throw new StartError(`${directory} was written ${logAddress === null ? 'with' : 'without'} LOG_URL; ${ONE_ENGINE}`)
+  if (logAddress === null) return startBuiltinEngine(context, parts)
+  // The log engine and its AMQP library are loaded only if they are used.
+  const { startLogEngine } = await import('./follower/start.ts')
+  return startLogEngine(context, parts, logAddress)
 }

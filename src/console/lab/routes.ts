@@ -16,8 +16,9 @@ const DAY_MS = 86_400_000
 /** With fewer servers, none may fail. */
 const LEAST_SERVERS = 3
 
-/** Only a console that the launcher has started can have a Lab. */
-export const hasLab = (config: Config): boolean => config.lab && process.connected === true
+/** Only a console that the launcher has started can have a Lab. Its faults and lessons need the built-in engine. */
+export const hasLab = (config: Config): boolean =>
+  config.lab && config.logAddress === null && process.connected === true
 
 export function addLabRoutes(app: FastifyInstance, config: Config, client: Client): void {
   if (!hasLab(config)) return

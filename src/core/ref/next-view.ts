@@ -193,7 +193,7 @@ function firstView(state: RefState, all: Registered[], now: number, nonce: strin
  * The cluster to which most of these servers' disks belong, or NO_CLUSTER if they belong to none. Null if two clusters
  * have equally many disks.
  */
-function commonCluster(servers: readonly Registered[]): Cluster | null {
+export function commonCluster(servers: readonly Registered[]): Cluster | null {
   const counts = new Map<Cluster, number>()
   for (const { heard } of servers) {
     const { cluster } = heard.report

@@ -6,6 +6,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { Endpoint, Instance, Rank, Report, View } from '../../protocol/replica.ts'
 import { DEAD_MS, hear } from './detector.ts'
+import { followsLog, keepFollowers, wrongEngine } from './followers.ts'
 import { nextView, quorumOf } from './next-view.ts'
 import { assignRank, forgetLeases, keepRank, mayBeSame, type RankRequest } from './ranks.ts'
 import {
@@ -78,7 +79,7 @@ export function refStep(state: RefState, time: number, nonce: string, input: Ref
   forgetDead(state, now)
   const answer = take(state, now, input, effects)
   replaceSilent(state, now, effects)
-  decide(state, now, nonce, effects)
+  if (!keepFollowers(state, now, nonce)) decide(state, now, nonce, effects)
   const after = persistedOf(state)
   const text = JSON.stringify(after)
   if (text !== state.saved) effects.unshift({ type: 'persist', state: after })
@@ -122,14 +123,17 @@ function take(state: RefState, now: number, input: RefInput, effects: RefEffect[
 /** Answers are made after the decision, so that a heartbeat is answered with the view that it caused. */
 function answerWith(state: RefState, input: RefInput, data: Data): RefEffect {
   const servers = [...state.servers.values()].map(({ name, endpoint, heard: { report } }) => {
-    const member = state.view?.members.some((one) => one.instance === report.instance) ?? false
+    const member =
+      state.view?.members.some((one) => one.instance === report.instance) ?? (followsLog(state) && report.level)
     return { name, rank: report.rank, instance: report.instance, endpoint, alive: true, member }
   })
   servers.sort((a, b) => a.rank - b.rank)
   if (input.type === 'list') return { type: 'reply', data: { list: servers } }
   const { cluster, view, ranks } = state
-  if (input.type === 'heartbeat') return { type: 'reply', data: { cluster, view, servers, ...data } }
-  if (input.type === 'status') return { type: 'reply', data: { cluster, view, total: ranks.length, ranks, servers } }
+  const engine = followsLog(state) && { engine: 'log', log: state.log }
+  if (input.type === 'heartbeat') return { type: 'reply', data: { ...engine, cluster, view, servers, ...data } }
+  if (input.type === 'status')
+    return { type: 'reply', data: { ...engine, cluster, view, total: ranks.length, ranks, servers } }
   return { type: 'reply', data }
 }
 
@@ -145,6 +149,8 @@ function takeHeartbeat(
     effects.push({ type: 'log', level: 'warn', text: 'refused a server of another cluster', fields })
     return {}
   }
+  const unfit = wrongEngine(state, report)
+  if (unfit !== null) return { unfit }
   if (state.view !== null && newest !== null && newest.number > state.view.number + MOST_AHEAD)
     return refuse('bad_request', `there is no view ${newest.number}: the newest is ${state.view.number}`)
   // Heartbeats that a server sent before it left may arrive afterwards.
@@ -296,6 +302,11 @@ function forget(state: RefState, now: number, rank: Rank, effects: RefEffect[]):
     (server) => server.heard.report.rank === rank && now - server.heard.at < DEAD_MS,
   )
   if (live) return refuse('bad_request', `the server with rank ${rank} is running; stop it first`)
+  if (followsLog(state)) {
+    if (state.ranks.length === 1) return refuse('bad_request', 'the last rank of a cluster cannot be forgotten')
+    removeRank(state, rank)
+    return { ranks: state.ranks }
+  }
   const members = state.view?.members ?? []
   const there = members.filter((member) => countsAt(state, member.instance))
   if (
@@ -304,13 +315,17 @@ function forget(state: RefState, now: number, rank: Rank, effects: RefEffect[]):
     members.some((member) => member.rank === rank)
   )
     return refuse('unavailable', 'not all members have installed the newest view, or it has no quorum; try again')
-  state.ranks = state.ranks.filter((one) => one !== rank)
-  state.installed.delete(rank)
-  for (const [name, its] of state.names) if (its === rank) state.names.delete(name)
+  removeRank(state, rank)
   state.view = { ...state.view!, number: state.view!.number + 1, quorum: quorumOf(state.ranks.length) }
   state.installedBy.clear()
   effects.push({ type: 'push', view: state.view, to: [...state.servers.keys()] })
   return { ranks: state.ranks }
+}
+
+function removeRank(state: RefState, rank: Rank): void {
+  state.ranks = state.ranks.filter((one) => one !== rank)
+  state.installed.delete(rank)
+  for (const [name, its] of state.names) if (its === rank) state.names.delete(name)
 }
 
 /** Whether a server is heard and its disk counts for a quorum. */

@@ -34,6 +34,8 @@ export type Persisted = {
    * restored.
    */
   installed: Record<string, number>
+  /** The identity of the log that the servers follow, if any. */
+  log?: string
 }
 
 export type RefState = {
@@ -43,6 +45,7 @@ export type RefState = {
   names: Map<string, Rank>
   view: View | null
   installed: Map<Rank, number>
+  log: string | null
   /** At most one process per rank. */
   servers: Map<Instance, Registered>
   /** Processes that claim the rank of a process that was heard a moment ago. */
@@ -79,6 +82,7 @@ export function createRefState(persisted: Persisted | null, configured: number, 
     names: new Map(Object.entries(persisted?.names ?? {})),
     view: persisted?.view ?? null,
     installed: new Map(Object.entries(persisted?.installed ?? {}).map(([rank, view]) => [Number(rank) as Rank, view])),
+    log: persisted?.log ?? null,
     servers: new Map(),
     rivals: new Map(),
     leases: new Map(),
@@ -105,6 +109,7 @@ export const persistedOf = (state: RefState): Persisted => ({
   names: Object.fromEntries([...state.names].sort(([a], [b]) => (a < b ? -1 : 1))),
   view: state.view,
   installed: Object.fromEntries([...state.installed].sort(([a], [b]) => a - b)),
+  ...(state.log !== null && { log: state.log }),
 })
 
 /**
@@ -122,7 +127,15 @@ export function readPersisted(value: unknown): Persisted {
   if (view !== null && !isView(view)) throw new Error('view must be a view or null')
   if (!isMap(installed) || !Object.values(installed).every(isCount))
     throw new Error('installed must map ranks to view numbers')
-  return { cluster, ranks, names: names as Record<string, Rank>, view, installed: installed as Record<string, number> }
+  const log = typeof value.log === 'string' && { log: value.log }
+  return {
+    ...log,
+    cluster,
+    ranks,
+    names: names as Record<string, Rank>,
+    view,
+    installed: installed as Record<string, number>,
+  }
 }
 
 const isRank = (value: unknown): value is Rank => Number.isSafeInteger(value) && (value as number) >= 1

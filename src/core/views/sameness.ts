@@ -9,6 +9,7 @@
  * view without them.
  */
 import { type CopiedMessage, type FlushMessage, type HelloMessage, readOrigin } from '../../protocol/replica.ts'
+import { describeWrites } from '../../protocol/service.ts'
 import { type Replica, say } from '../state.ts'
 
 export const isSame = (r: Replica, { writes }: CopiedMessage | HelloMessage | FlushMessage): boolean =>
@@ -59,12 +60,5 @@ function chooseRight(r: Replica, flushes: readonly FlushMessage[]): FlushMessage
 }
 
 function stop(r: Replica, rank: number, writes: readonly string[]): void {
-  const lacks = writes.filter((one) => !r.app.writes.includes(one))
-  const extra = r.app.writes.filter((one) => !writes.includes(one))
-  const parts = [
-    ...(lacks.length > 0 ? [`missing ${lacks.join(', ')}`] : []),
-    ...(extra.length > 0 ? [`additional ${extra.join(', ')}`] : []),
-  ]
-  const why = `this server's write services differ from server-${rank}'s: ${parts.join('; ')}`
-  r.effects.push({ type: 'stop', why: `${why}; all servers need the same version and the same files in SERVICES_DIR` })
+  r.effects.push({ type: 'stop', why: describeWrites(r.app, rank, writes) })
 }

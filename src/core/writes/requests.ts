@@ -1,7 +1,6 @@
 /** Requests: each is checked, and then answered or made into an event. */
 import type { Data } from '../../protocol/envelope.ts'
-import { quote, refuse } from '../../protocol/errors.ts'
-import { checkRequest } from '../../protocol/service.ts'
+import { checkRequest, unknownService } from '../../protocol/service.ts'
 import { mergeClient, mergeTrusted } from '../lamport.ts'
 import { type Replica, type Waiter, type WriteItem, waitForState } from '../state.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
@@ -18,11 +17,7 @@ const QUORUM_SILENCE_MS = 1000
 export function takeRequest(r: Replica, request: ClientRequest): void {
   r.clock = mergeClient(mergeTrusted(r.clock, request.stamp), request.clock)
   const service = r.app.services.get(request.service)
-  if (service === undefined) {
-    const names = [...r.app.services.keys()].sort().join(', ')
-    const refusal = refuse('unknown_service', `unknown service ${quote(request.service)}; there are ${names}`)
-    return reply(r, request.token, { refusal })
-  }
+  if (service === undefined) return reply(r, request.token, { refusal: unknownService(r.app, request.service) })
   const checked = checkRequest(service.schema, request.data)
   if ('refusal' in checked) return reply(r, request.token, checked)
   if (service.ack === 'stateless') return reply(r, request.token, service.answer(checked.request, r.app.host))

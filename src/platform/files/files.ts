@@ -8,8 +8,10 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { quote } from '../../protocol/errors.ts'
 import { isLogName } from '../../protocol/names.ts'
+import type { Query } from '../../protocol/service.ts'
 import { isFull, type WriterOptions } from '../journal/writer.ts'
 import type { Readable } from './lines.ts'
+import { type Page, queryLines } from './query.ts'
 import { BlockSums, type FileState } from './sums.ts'
 
 type PublicFile = {
@@ -73,6 +75,24 @@ export class PublicFiles {
       const { descriptor, sums } = this.#files.get(log)!
       return sums.readable(log, descriptor)
     })
+  }
+
+  /**
+   * Reads a page of a public file.
+   * @param upTo the last position that the page may contain
+   * @returns the page and the position up to which it is complete. While the disk is full, the file may lack lines;
+   * then `stale` is true and the position is null.
+   * @throws {DamageError} if the file is damaged there
+   */
+  async query(query: Query, upTo: number): Promise<Page & { position: number | null; stale: boolean }> {
+    const stale = this.isBehind(query.log)
+    const page = await queryLines(this.find(query.log), query, upTo)
+    return { ...page, position: stale ? null : upTo, stale }
+  }
+
+  /** A public file at its current length; null if it does not exist. */
+  find(log: string): Readable | null {
+    return this.readable().find((file) => file.log === log) ?? null
   }
 
   /** The state of every file for a checkpoint, and the function that makes the files durable up to there. */

@@ -9,6 +9,7 @@ import { resolve } from 'node:path'
 import { parse } from 'dotenv'
 import { quote } from '../../protocol/errors.ts'
 import { PORTS } from '../../protocol/ports.ts'
+import { type LogAddress, readLogUrl } from './log-url.ts'
 import { type PerRank, perRank } from './per-rank.ts'
 import { demand, matching, type Variable, variable, WrongValue } from './variable.ts'
 
@@ -43,6 +44,8 @@ export type Config = {
   brokerRoutes: Map<string, number>
   redispatchMs: number
   requestTimeoutMs: number
+  /** The log that the servers follow; null for the built-in engine. */
+  logAddress: LogAddress | null
   replicas: number
   bots: number
   /** Messages per second of each bot. */
@@ -196,6 +199,7 @@ const VARIABLES = {
   BROKER_ROUTES: routes,
   REDISPATCH_MS: whole(10, 600_000, 500),
   REQUEST_TIMEOUT_MS: whole(10, 600_000, 5000),
+  LOG_URL: variable(readLogUrl, null),
   REPLICAS: whole(1, 99, 3),
   BOTS: whole(0, 99, 2),
   BOT_RATE: rate,
@@ -252,6 +256,7 @@ function assemble(given: Given): Config {
     ),
     redispatchMs: given.REDISPATCH_MS,
     requestTimeoutMs: given.REQUEST_TIMEOUT_MS,
+    logAddress: given.LOG_URL,
     replicas: given.REPLICAS,
     bots: given.BOTS,
     botRate: given.BOT_RATE,

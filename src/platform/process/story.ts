@@ -70,6 +70,8 @@ export class Story {
       case 'a majority again':
         this.#isStalled = false
         return ['there is a majority again: writes go on']
+      case 'following the log':
+        return [`server ${record.rank} follows the log at ${record.log}`]
       case 'said':
         return this.#isNew(record.id) ? [tellMessage(record)] : []
       case 'said more':

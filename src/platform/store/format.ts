@@ -58,6 +58,10 @@ const SAVED = z.strictObject({
 
 export const savedPath = (directory: string): string => join(directory, 'server.json')
 
+/** A directory of the log engine has this file instead. */
+export const FOLLOWER_FILE = 'log.json'
+export const followerPath = (directory: string): string => join(directory, FOLLOWER_FILE)
+
 /**
  * This file exists if damage was found while the server ran. The next start then checks everything before it uses
  * anything.

@@ -108,7 +108,7 @@ async function recoverFrom(directory: string, { saved, journal, files }: Loaded,
 }
 
 /** Adds the ids of a file's last lines to the window. */
-async function remember(file: Readable, window: Window, position: number): Promise<void> {
+export async function remember(file: Readable, window: Window, position: number): Promise<void> {
   let at = await offsetAfter(file, position - window.capacity)
   while (at < file.length) {
     const chunk = await file.read(at, at + CHUNK_BYTES)

@@ -66,7 +66,7 @@ export async function setAside(options: MendOptions, loaded: Loaded): Promise<bo
  * Repairs at least one public file, as soon as another server can supply its bytes. Then the directory must be loaded
  * again.
  */
-export async function repairFiles(options: MendOptions, loaded: Loaded, giver: Giver): Promise<void> {
+export async function repairFiles(options: MendOptions, loaded: Pick<Loaded, 'damages'>, giver: Giver): Promise<void> {
   const { directory, logger } = options
   const files = loaded.damages.filter((damage) => damage.of === 'file')
   for (const { text } of files)

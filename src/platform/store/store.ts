@@ -13,7 +13,6 @@ import { type CopiedLines, copyLines, type Hint } from '../files/copy.ts'
 import { DamageError } from '../files/damage.ts'
 import type { PublicFiles } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
-import { type Page, queryLines } from '../files/query.ts'
 import type { Journal } from '../journal/journal.ts'
 import { isFull, type WriterOptions } from '../journal/writer.ts'
 import type { Logger } from '../process/logger.ts'
@@ -95,22 +94,12 @@ export class Store {
     return { to: copied.to, files: copied.files }
   }
 
-  /**
-   * Reads a page of a public file.
-   * @param upTo the last position that the page may contain
-   * @returns the page and the position up to which it is complete. While the disk is full, the file may lack lines;
-   * then `stale` is true and the position is null.
-   * @throws {DamageError} if the file is damaged there
-   */
-  async query(query: Query, upTo: number): Promise<Page & { position: number | null; stale: boolean }> {
-    const stale = this.#files.isBehind(query.log)
-    const page = await queryLines(this.readable(query.log), query, upTo)
-    return { ...page, position: stale ? null : upTo, stale }
+  query(query: Query, upTo: number): ReturnType<PublicFiles['query']> {
+    return this.#files.query(query, upTo)
   }
 
-  /** A public file at its current length; null if it does not exist. */
   readable(log: string): Readable | null {
-    return this.#files.readable().find((file) => file.log === log) ?? null
+    return this.#files.find(log)
   }
 
   /**

@@ -28,10 +28,7 @@ export function createMending(context: ServerContext, ref: PeerLink): Mending {
   const { instance } = context
   let lent: { patient: Patient; standing: Standing } | null = null
   let servers: Server[] = []
-  const giver = createGiver(
-    () => servers,
-    ({ peer }) => connectLink(context, { url: peer, identity: `${instance}-files`, peer: 'server' }),
-  )
+  const giver = createGiver(context, () => servers)
   const beat = (patient: Patient, standing: Standing): void => {
     const { rank, name, endpoint } = patient
     const { cluster, position, known, recorded, quorum, fresh } = standing
@@ -101,7 +98,7 @@ function statusOfPatient(instance: Instance, lent: { patient: Patient; standing:
   }
 }
 
-function readServers(listed: readonly unknown[], own: Instance): Server[] {
+export function readServers(listed: readonly unknown[], own: Instance): Server[] {
   const others = listed.filter(isMap).filter((one) => isEndpoint(one.endpoint) && one.instance !== own)
   return others.map(({ instance, name, endpoint }) => ({
     instance: instance as Instance,
@@ -110,19 +107,22 @@ function readServers(listed: readonly unknown[], own: Instance): Server[] {
   }))
 }
 
-type Server = { instance: Instance; name: string; endpoint: Endpoint }
+export type Server = { instance: Instance; name: string; endpoint: Endpoint }
+
+export const connectForFiles = (context: ServerContext, { peer }: Endpoint): PeerLink =>
+  connectLink(context, { url: peer, identity: `${context.instance}-files`, peer: 'server' })
 
 /**
  * Gets bytes of public files from the other servers. It asks one after the other, and stays with the one that answers.
  */
-function createGiver(servers: () => Server[], connect: (endpoint: Endpoint) => PeerLink): Giver & { close(): void } {
+export function createGiver(context: ServerContext, servers: () => Server[]): Giver & { close(): void } {
   const links = new Map<Instance, PeerLink>()
   const turns = new Map<string, number>()
   let name = ''
   const linkTo = ({ instance, endpoint }: Server): PeerLink => {
     let link = links.get(instance)
     if (link === undefined) {
-      link = connect(endpoint)
+      link = connectForFiles(context, endpoint)
       links.set(instance, link)
     }
     return link

@@ -12,7 +12,8 @@ import { CallError, type Client, connect, type Data } from '../../../src/client/
 import { type ParsedLine, parseLine, REFUSALS } from '../../../src/core/records/lines.ts'
 import { createApplication, type State } from '../../../src/server/services/index.ts'
 import { CATALOGUE } from '../../../src/server/services/music/catalogue.ts'
-import { areEqual, type Cluster, type PublicFiles, startCluster, waitFor } from '../support/cluster.ts'
+import { areEqual, type Cluster, type PublicFiles, waitFor } from '../support/cluster.ts'
+import { onEachEngine } from '../support/engines.ts'
 import { random } from '../support/garbage.ts'
 
 const CLIENTS = 10
@@ -117,36 +118,40 @@ async function killInTurn(cluster: Cluster, workers: readonly Worker[]): Promise
   await Promise.all(workers.map((worker) => worker.more(5)))
 }
 
-test('ten clients change playlists while servers are killed, and every answer is true', async (t) => {
-  const cluster = await startCluster()
-  t.after(() => cluster.stop())
-  await cluster.ready
-  const clients = Array.from({ length: CLIENTS }, () => connect({ broker: cluster.config.brokerUrls }))
-  t.after(() => Promise.all(clients.map((client) => client.close(0))))
-  const workers = clients.map((client, index) => startWorker(client, `c${index + 1}`, index + 1))
-  await killInTurn(cluster, workers)
-  await Promise.all(workers.map((worker) => worker.stop()))
-  await waitFor(() => areEqual(cluster.publicFiles()), 'equal files')
+let cluster: Cluster
+function prepare(started: Cluster): void {
+  cluster = started
+}
 
-  const operations = workers.flatMap((worker) => worker.operations)
-  const lines = linesOf(cluster.publicFiles(), 'server-1')
-  const wrong: string[] = []
-  checkOperations(operations, lines, new Set(), (what) => wrong.push(what))
-  assert.deepEqual(wrong, [])
-  const count = (result: string): number => operations.filter((one) => one.result === result).length
-  t.diagnostic(
-    `${count('ok')} done, ${count('refused')} refused, ${count('unknown')} not known, ${lines.size} positions`,
-  )
-  assert.ok(count('ok') > 50 && count('refused') > 50, 'there was something to check')
+onEachEngine(prepare, () => {
+  test('ten clients change playlists while servers are killed, and every answer is true', async (t) => {
+    const clients = Array.from({ length: CLIENTS }, () => connect({ broker: cluster.config.brokerUrls }))
+    t.after(() => Promise.all(clients.map((client) => client.close(0))))
+    const workers = clients.map((client, index) => startWorker(client, `c${index + 1}`, index + 1))
+    await killInTurn(cluster, workers)
+    await Promise.all(workers.map((worker) => worker.stop()))
+    await waitFor(() => areEqual(cluster.publicFiles()), 'equal files')
 
-  // Asked by ten clients, so that every server gets its turn.
-  const playlists = replay(lines)
-  for (const user of USERS)
-    for (const name of LISTS) {
-      const wanted = playlists.get(user)?.get(name)
-      const said = await Promise.all(clients.map((client) => tracksOf(client, user, name)))
-      for (const tracks of said) assert.deepEqual(tracks, wanted === undefined ? null : [...wanted.tracks.keys()])
-    }
+    const operations = workers.flatMap((worker) => worker.operations)
+    const lines = linesOf(cluster.publicFiles(), 'server-1')
+    const wrong: string[] = []
+    checkOperations(operations, lines, new Set(), (what) => wrong.push(what))
+    assert.deepEqual(wrong, [])
+    const count = (result: string): number => operations.filter((one) => one.result === result).length
+    t.diagnostic(
+      `${count('ok')} done, ${count('refused')} refused, ${count('unknown')} not known, ${lines.size} positions`,
+    )
+    assert.ok(count('ok') > 50 && count('refused') > 50, 'there was something to check')
+
+    // Asked by ten clients, so that every server gets its turn.
+    const playlists = replay(lines)
+    for (const user of USERS)
+      for (const name of LISTS) {
+        const wanted = playlists.get(user)?.get(name)
+        const said = await Promise.all(clients.map((client) => tracksOf(client, user, name)))
+        for (const tracks of said) assert.deepEqual(tracks, wanted === undefined ? null : [...wanted.tracks.keys()])
+      }
+  })
 })
 
 async function tracksOf(client: Client, user: string, name: string): Promise<string[] | null> {

@@ -103,12 +103,12 @@ export function assertHistory(operations: readonly Operation[], senders: Senders
 /**
  * Checks what must hold for the files of every server, whatever clients sent:
  * - positions 1, 2, 3 … over all files;
- * - one total order by clock, rank and incarnation;
+ * - one total order by clock, rank and incarnation, unless a log has decided the order;
  * - each origin's `seq` without a gap;
  * - each id takes effect at most once (docs/replication.md, R10): an event is a duplicate exactly if an event with its id
  *   came before, a refusal exactly if an event or a refusal did.
  */
-export function assertOrder(files: PublicFiles, server: string): void {
+export function assertOrder(files: PublicFiles, server: string, isByClock = true): void {
   const seqs = new Map<string, number>()
   const lines = orderedLines(files, server)
   const [events, refusals] = [new Set<string>(), new Set<string>()]
@@ -117,7 +117,7 @@ export function assertOrder(files: PublicFiles, server: string): void {
     assert.equal(line.n, index + 1, `${place}: positions have a gap or repeat`)
     assert.equal(line.seq, (seqs.get(line.origin) ?? 0) + 1, `${place}: seq of ${line.origin} has a gap or repeats`)
     seqs.set(line.origin, line.seq)
-    assert.ok(index === 0 || precedes(lines[index - 1]!, line), `${place}: not in total order`)
+    assert.ok(!isByClock || index === 0 || precedes(lines[index - 1]!, line), `${place}: not in total order`)
     const isRepeat = line.skipped === 'duplicate'
     const isRefusal = line.log === 'refusals'
     const cameBefore = events.has(line.id) || (isRefusal && refusals.has(line.id))
@@ -137,7 +137,7 @@ function precedes(a: Line, b: Line): boolean {
  * @returns how long this took, ms
  */
 export async function assertSettled(
-  cluster: Pick<Cluster, 'publicFiles' | 'log'>,
+  cluster: Pick<Cluster, 'publicFiles' | 'log'> & Partial<Pick<Cluster, 'config'>>,
   operations: readonly Operation[],
   users: readonly string[] | 'everybody',
   servers = 3,
@@ -155,7 +155,7 @@ export async function assertSettled(
     () => `equal files with everything that was answered OK: ${describe(files, operations, senders)}`,
   )
   assertHistory(operations, senders, files)
-  for (const server of Object.keys(files)) assertOrder(files, server)
+  for (const server of Object.keys(files)) assertOrder(files, server, !cluster.config?.logAddress)
   return Date.now() - from
 }
 

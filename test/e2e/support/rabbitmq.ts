@@ -1,19 +1,19 @@
 /** Starts private RabbitMQ nodes, with their own ports, folders and Erlang port mapper (epmd). */
-import { type ChildProcess, execFile, spawn } from 'node:child_process'
+import { type ChildProcess, execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { once } from 'node:events'
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { connect } from 'amqplib'
+import { endProcess, hasEnded, startProcess } from './child.ts'
 import { freePorts } from './ports.ts'
 import { waitFor } from './wait.ts'
 
 /** Debian's scripts in /usr/sbin change to the user rabbitmq; these do not. Set RABBITMQ_BIN to test another version. */
-const BIN = process.env.RABBITMQ_BIN ?? '/usr/lib/rabbitmq/bin'
+export const BIN = process.env.RABBITMQ_BIN ?? '/usr/lib/rabbitmq/bin'
 /** Idle Erlang schedulers spin by default, which takes the processor from everything else. */
-const NO_BUSY_WAITING = '+sbwt none +sbwtdcpu none +sbwtdio none'
+export const NO_BUSY_WAITING = '+sbwt none +sbwtdcpu none +sbwtdio none'
 const START_LIMIT_MS = 180_000
 
 export type RabbitNode = {
@@ -21,6 +21,7 @@ export type RabbitNode = {
   name: string
   port: number
   url: string
+  pid(): number
   /** Starts the node on its data, and waits until it accepts a login. After all nodes were killed, start all at once. */
   start(): Promise<void>
   /** Sends a signal, SIGKILL by default, and waits until the node has ended. */
@@ -87,11 +88,11 @@ export async function startRabbit({ nodes: count = 1, config = [], dataDir }: Ra
     // With this the script becomes the Erlang process instead of its parent, so that signals reach the node.
     RUNNING_UNDER_SYSTEMD: 'true',
   }
-  const epmd = startProcess('epmd', env)
+  const epmd = startProcess(['epmd'], env)
   const nodes = names.map((name, index) => createNode(name, ports[index]!, ports[count + index]!, env))
   const stop = async (): Promise<void> => {
     await Promise.all(nodes.map((node) => node.kill()))
-    await end(epmd, 'SIGKILL')
+    await endProcess(epmd)
     rmSync(folder, { recursive: true, force: true })
   }
   try {
@@ -119,8 +120,9 @@ function createNode(name: string, port: number, erlangPort: number, shared: Node
     name,
     port,
     url,
+    pid: () => child!.pid!,
     async start() {
-      const started = startProcess(join(BIN, 'rabbitmq-server'), env)
+      const started = startProcess([join(BIN, 'rabbitmq-server')], env)
       child = started
       let output = ''
       for (const stream of [started.stdout!, started.stderr!])
@@ -133,22 +135,10 @@ function createNode(name: string, port: number, erlangPort: number, shared: Node
       }
       await waitFor(isUp, () => `${name} to accept a login; it printed\n${output}`, START_LIMIT_MS)
     },
-    kill: (signal = 'SIGKILL') => end(child, signal),
+    kill: (signal = 'SIGKILL') => endProcess(child, signal),
     signal: (signal) => void child?.kill(signal),
     control: async (...args) => (await promisify(execFile)(join(BIN, 'rabbitmqctl'), ['-q', ...args], { env })).stdout,
   }
-}
-
-/** Starts a process that the kernel kills when the test's process ends, however that happens. */
-const startProcess = (program: string, env: NodeJS.ProcessEnv): ChildProcess =>
-  spawn('setpriv', ['--pdeathsig', 'KILL', program], { env, cwd: env.HOME, stdio: ['ignore', 'pipe', 'pipe'] })
-
-const hasEnded = (child: ChildProcess): boolean => child.exitCode !== null || child.signalCode !== null
-
-async function end(child: ChildProcess | null, signal: NodeJS.Signals): Promise<void> {
-  if (child === null || hasEnded(child)) return
-  child.kill(signal)
-  await once(child, 'exit')
 }
 
 const succeeds = (work: Promise<unknown>): Promise<boolean> =>

@@ -76,8 +76,11 @@ const CLOCK_OFF_MS = 1000
 
 async function checkServers({ refUrl }: Config): Promise<Finding[]> {
   const { ref, rows } = await readStatus(refUrl)
-  const members = ref.view?.members.length ?? 0
-  const counted = `${members} of ${ref.total} servers are members, ${ref.view?.quorum ?? 'a majority'} needed`
+  const followsLog = ref.engine === 'log'
+  const members = ref.view?.members.length ?? rows.filter(({ member }) => member).length
+  const counted = followsLog
+    ? `${members} of ${ref.total} servers follow the log`
+    : `${members} of ${ref.total} servers are members, ${ref.view?.quorum ?? 'a majority'} needed`
   const findings = [
     members === ref.total
       ? fine('servers', counted)
@@ -87,7 +90,11 @@ async function checkServers({ refUrl }: Config): Promise<Finding[]> {
           'see npx compasso status; if a server is gone for good, remove it: npx compasso forget RANK',
         ),
   ]
-  if (ref.view === null || ref.view === undefined)
+  if (followsLog && members === 0)
+    findings.push(
+      wrong('servers', 'no server reaches the log', 'check LOG_URL, and that most nodes of the log are running'),
+    )
+  if (!followsLog && (ref.view === null || ref.view === undefined))
     findings.push(
       wrong(
         'servers',
@@ -97,7 +104,7 @@ async function checkServers({ refUrl }: Config): Promise<Finding[]> {
     )
   for (const row of rows) {
     const state = stateOf(row)
-    if (state !== 'installed')
+    if (state !== 'installed' && state !== 'following')
       findings.push(warning(`server ${row.rank}`, `is ${state}`, 'npx compasso status --help explains the states'))
     const time = readClockStatus(row.status?.time)
     if (time?.errorMs === null || time === null || Math.abs(time.rawOffsetMs) < CLOCK_OFF_MS) continue

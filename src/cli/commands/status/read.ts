@@ -14,6 +14,8 @@ const REF = z.looseObject({
   view: z
     .looseObject({ number: z.number(), quorum: z.number(), members: z.array(z.looseObject({ rank: z.number() })) })
     .nullish(),
+  /** `log` if the servers follow a log. Then there are no views. */
+  engine: z.string().optional(),
   total: z.number(),
   /** The ranks of all servers that count for the quorum, whether they are running or not. */
   ranks: z.array(z.number()).default([]),

@@ -13,6 +13,9 @@ States:
   installed    is a member, takes requests and orders events
   frozen       changes to a new view
   learner      copies files, to become a member
+  following    with LOG_URL: follows the log and takes requests
+  catching-up  with LOG_URL: reads or copies what it has missed
+  cut-off      with LOG_URL: does not reach the log
   loading      reads its files after a start
   repairing    replaces damaged files
   unreachable  is known to ref, but does not answer this command
@@ -81,8 +84,9 @@ function describeStatus(refUrl: string, ref: RefStatus, rows: readonly Row[]): s
   return [summary(refUrl, ref), ...tableOf(HEAD, cells)]
 }
 
-function summary(refUrl: string, { view, total }: RefStatus): string {
+function summary(refUrl: string, { view, total, engine, servers }: RefStatus): string {
   const of = `of ${total} servers`
+  if (engine === 'log') return `ref ${refUrl}: ${servers.filter(({ member }) => member).length} ${of} follow the log`
   if (view === null || view === undefined) return `ref ${refUrl}: no view yet, a majority ${of} must be running first`
   const members = view.members.map(({ rank }) => rank).sort((a, b) => a - b)
   return `ref ${refUrl}: view ${view.number}, members ${members.join(', ')} ${of}, quorum ${view.quorum}`

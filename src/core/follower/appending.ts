@@ -1,0 +1,54 @@
+/**
+ * What a follower appends: a probe until it has read the whole log, then a join, then one batch after the other. It
+ * repeats each record until that comes back. Events that are made in the meantime form the next batch.
+ */
+import type { Runs } from '../../protocol/replica.ts'
+import { tick } from '../lamport.ts'
+import { addRun } from '../records/journal.ts'
+import { hasSameWrites } from './fold.ts'
+import { type Content, makeRecord } from './record.ts'
+import { type Follower, LONG_AGO } from './state.ts'
+
+const AGAIN_MS = 1000
+/** An idle member appends an empty batch this often, to notice that it is cut off and to report its checkpoint, ms. */
+const IDLE_MS = 5000
+/** A server with other write services joins only if no member has been heard for this long (L7), ms. */
+const ABANDONED_MS = 2 * IDLE_MS + AGAIN_MS
+/** A batch ends with the event that makes it this large. etcd accepts 1.5 MiB. */
+const BATCH_BYTES = 256 * 1024
+
+export function appendIfDue(f: Follower): void {
+  if (f.origin !== null && f.batch === null) {
+    const isWanted = f.queue.length > 0 || f.deferred.length > 0 || f.connection === null
+    if (isWanted || f.now - f.appendedAt >= IDLE_MS) makeBatch(f)
+  }
+  if (f.connection === null || f.now - f.appendedAt < AGAIN_MS) return
+  if (!f.connection.isChecked || !mayJoin(f)) append(f, { type: 'probe' })
+  else if (f.origin === null) append(f, { type: 'join', after: f.ledger.joins, writes: f.app.writes })
+  else if (f.batch !== null) {
+    const logs: Runs = []
+    for (const { log } of f.batch.events) addRun(logs, log)
+    append(f, { type: 'batch', number: f.batches, logs }, f.batch.events.map(({ line }) => line).join(''))
+  }
+}
+
+const mayJoin = (f: Follower): boolean =>
+  f.levelAt !== null && (f.ledger.joins === 0 || hasSameWrites(f) || f.now - f.levelAt >= ABANDONED_MS)
+
+function makeBatch(f: Follower): void {
+  let count = 0
+  let bytes = 0
+  while (count < f.queue.length && bytes < BATCH_BYTES) bytes += f.queue[count++]!.bytes
+  f.queuedBytes -= bytes
+  f.batch = { events: f.queue.splice(0, count), madeAt: f.now }
+  f.batches++
+  f.appendedAt = LONG_AGO
+}
+
+function append(f: Follower, content: Content, lines = ''): void {
+  f.clock = tick(f.clock)
+  f.appendedAt = f.now
+  const { cluster, rank, session, clock, saved } = f
+  const record = makeRecord({ cluster, rank, session, attempt: ++f.attempts, clock, saved }, content, lines)
+  f.effects.push({ type: 'append', record, clock, hasEvents: lines !== '' })
+}

@@ -1,0 +1,158 @@
+/** The fold: what a record of this cluster does to ledger, state, id window and public files (L1, L2, L3). */
+import { isUtf8 } from 'node:buffer'
+import type { ErrorCode } from '../../protocol/errors.ts'
+import { makeOrigin } from '../../protocol/replica.ts'
+import { describeWrites } from '../../protocol/service.ts'
+import { mixDigest } from '../hash.ts'
+import { merge } from '../lamport.ts'
+import {
+  addLine,
+  codeOfRefusal,
+  createLineWriter,
+  DUPLICATE,
+  parseLine,
+  REFUSALS,
+  readHead,
+  SKIPPED,
+} from '../records/lines.ts'
+import { advance, findId, NO_OUTCOME, outcomeOfFirst } from '../writes/window.ts'
+import { requireNothingHeld, writeLines } from './held.ts'
+import type { LogRecord } from './record.ts'
+import { resumeDeferred, settle } from './requests.ts'
+import { end, type Follower, LONG_AGO, type Member } from './state.ts'
+
+type Join = Extract<LogRecord, { type: 'join' }>
+type Batch = Extract<LogRecord, { type: 'batch' }>
+/** An event, and where its line is in its batch. */
+type Event = { id: string; clock: number; seq: number; log: string; text: string; start: number; end: number }
+
+const NEWLINE = 0x0a
+
+export const areSame = (a: readonly string[], b: readonly string[]): boolean =>
+  a.length === b.length && a.every((one, index) => one === b[index])
+
+export const hasSameWrites = (f: Follower): boolean => areSame(f.app.writes, f.ledger.writes)
+
+const stopDifferent = (f: Follower, rank: number): void => end(f, 'stop', describeWrites(f.app, rank, f.ledger.writes))
+
+export function foldRecord(f: Follower, record: LogRecord): void {
+  f.clock = merge(f.clock, record.clock)
+  if (f.levelAt !== null && record.session !== f.session)
+    f.effects.push({
+      type: 'received',
+      session: record.session,
+      carried: record.clock,
+      clock: f.clock,
+      hasEvents: record.lines.length > 0,
+    })
+  switch (record.type) {
+    case 'newer':
+      return end(f, 'stop', `server ${record.rank} has a newer version, whose records this one cannot read; upgrade it`)
+    case 'join':
+      return foldJoin(f, record)
+    case 'batch':
+      return foldBatch(f, record)
+    case 'probe':
+      if (record.session !== f.session || f.levelAt !== null) return
+      f.levelAt = f.now
+      f.appendedAt = LONG_AGO
+      return requireNothingHeld(f)
+  }
+}
+
+function foldJoin(f: Follower, { rank, session, after, writes, saved }: Join): void {
+  const { ledger } = f
+  if (after !== ledger.joins) return
+  if (!areSame(writes, ledger.writes)) ledger.members = {}
+  ledger.writes = writes
+  const origin = makeOrigin(rank, ++ledger.joins)
+  ledger.members[rank] = { session, origin, batches: 0, events: 0, saved }
+  if (f.levelAt === null) return
+  if (session === f.session) f.origin = origin
+  else if (!hasSameWrites(f)) stopDifferent(f, rank)
+  // This server's own join has lost the race, so it makes another one.
+  else if (f.origin === null) f.appendedAt = LONG_AGO
+  else if (rank === f.rank)
+    end(f, 'stop', `another server has joined the log with rank ${rank}; all servers need the same REF_URL`)
+}
+
+function foldBatch(f: Follower, batch: Batch): void {
+  const member = f.ledger.members[batch.rank]
+  if (member?.session !== batch.session || batch.number !== member.batches + 1) return
+  if (!hasSameWrites(f)) {
+    if (f.levelAt !== null) return stopDifferent(f, batch.rank)
+    if (batch.logs.length > 0)
+      return end(f, 'behind', 'the next events were made by another version or with other services')
+  }
+  const isOwn = batch.session === f.session
+  const events = readEvents(batch, member)
+  if (events === null) {
+    if (isOwn) return end(f, 'stop', 'this server has made an event that no server can read; its batch has no effect')
+    return void f.effects.push({
+      type: 'complain',
+      text: 'ignored an invalid batch in the log',
+      fields: { from: batch.rank },
+    })
+  }
+  member.batches++
+  member.events += events.length
+  member.saved = batch.saved
+  for (let index = 0; index < events.length; index++) {
+    const hasEffect = foldEvent(f, batch, events[index]!)
+    const own = isOwn && hasEffect ? f.batch?.events[index] : undefined
+    if (own?.service.publication !== undefined) f.effects.push({ type: 'notify', event: own, origin: member.origin })
+  }
+  writeLines(f)
+  if (!isOwn) return
+  f.batch = null
+  resumeDeferred(f)
+}
+
+/** @returns null unless all lines are valid and are the member's next events */
+function readEvents({ logs, lines }: Batch, member: Member): Event[] | null {
+  if (!isUtf8(lines)) return null
+  const events: Event[] = []
+  let start = 0
+  for (const [log, count] of logs) {
+    for (let left = count; left > 0; left--) {
+      const end = lines.indexOf(NEWLINE, start) + 1
+      if (end === 0 || log === SKIPPED) return null
+      const seq = member.events + events.length + 1
+      const text = lines.toString('utf8', start, end - 1)
+      const head = readHead(text, member.origin, seq)
+      if (head === null) return null
+      events.push({ id: head.id, clock: head.clock, seq, log, text, start, end })
+      start = end
+    }
+  }
+  return start === lines.length ? events : null
+}
+
+/** Gives an event the next position. @returns whether it has an effect */
+function foldEvent(f: Follower, { rank, lines }: Batch, event: Event): boolean {
+  const { id, log } = event
+  const known = findId(f.window, id)
+  const isFirst = known === NO_OUTCOME
+  const code = isFirst ? apply(f, event) : null
+  const outcome = isFirst ? outcomeOfFirst(log, code) : known
+  const reason = isFirst ? code : DUPLICATE
+  advance(f.window, ++f.position, isFirst ? outcome : NO_OUTCOME)
+  mixDigest(f.digest, f.window.scratch, event.clock, rank, event.seq, reason !== null)
+  const file = reason === null ? log : SKIPPED
+  if (!f.writers.has(file)) f.writers.set(file, createLineWriter())
+  addLine(
+    f.writers.get(file)!,
+    f.position,
+    lines,
+    event.start,
+    event.end,
+    reason === null ? undefined : { log, reason },
+  )
+  settle(f, id, outcome)
+  return reason === null
+}
+
+function apply(f: Follower, { log, text }: Event): ErrorCode | null {
+  if (log === REFUSALS) return codeOfRefusal(parseLine(text, log)!)
+  return f.app.folds.get(log)?.apply?.(parseLine(text, log)!, f.state) ?? null
+}

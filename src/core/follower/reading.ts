@@ -1,0 +1,74 @@
+/** Reading the log: whether an entry continues what this server has folded (L1, L5, L7). */
+import { crc32 } from 'node:zlib'
+import { foldRecord } from './fold.ts'
+import { type LogRecord, readRecord } from './record.ts'
+import { type Entry, end, type Follower, LONG_AGO, stopForgotten } from './state.ts'
+
+/** A connection is given up if an entry is expected and none comes for this long, ms. The log may just be slow, so the time grows. */
+const SILENCE_MS = 3000
+const LONGEST_SILENCE_MS = 9000
+
+export function takeEntry(f: Follower, entry: Entry): void {
+  const { connection } = f
+  if (connection === null || f.hasEnded) return
+  connection.heardAt = f.now
+  const record = readRecord(entry.bytes)
+  const { offset, sum } = f.ledger.last
+  if (connection.isChecked && entry.offset === offset + 1) return takeNext(f, entry, record)
+  if (entry.offset > offset) {
+    if (isForeign(f, record)) return stopForeign(f, record!)
+    return end(f, 'behind', `the log goes on at entry ${entry.offset}, and this server has only ${offset} entries`)
+  }
+  if (connection.isChecked) return reconnect(f)
+  if (entry.offset < offset) {
+    // A node that lags may begin with earlier entries. But a record that was appended just now marks the log's end.
+    if (record?.session === f.session && record.attempt > connection.attempts)
+      stopForgotten(f, `it ends at entry ${entry.offset}, and this server has read ${offset}`)
+  } else if (crc32(entry.bytes) === sum) {
+    connection.isChecked = true
+    f.appendedAt = LONG_AGO
+  } else if (isForeign(f, record)) stopForeign(f, record!)
+  else stopForgotten(f, `its entry ${offset} differs from the one that this server has read`)
+}
+
+function takeNext(f: Follower, { offset, cursor, bytes }: Entry, record: LogRecord | null): void {
+  const { ledger } = f
+  f.silences = 0
+  if (offset === 1) {
+    if (record === null) return end(f, 'stop', `another program uses the log; ${OWN_LOG}`)
+    if (isForeign(f, record)) return stopForeign(f, record)
+    ledger.identity = record.session
+  }
+  if (record === null || isForeign(f, record)) {
+    const text = 'ignored an entry of the log that another cluster or program has appended'
+    f.effects.push({ type: 'complain', text, fields: { offset, cluster: record?.cluster } })
+  } else {
+    foldRecord(f, record)
+    if (f.hasEnded) return
+    if (ledger.bytes - (ledger.milestones.at(-1)?.bytes ?? 0) >= f.options.keptBytes)
+      ledger.milestones = [...ledger.milestones.slice(-1), { offset, cursor, bytes: ledger.bytes }]
+  }
+  ledger.last = { offset, cursor, sum: crc32(bytes) }
+  ledger.bytes += bytes.length
+}
+
+const OWN_LOG = 'set LOG_URL to a log of its own: another etcd, or another virtual host of RabbitMQ'
+
+const isForeign = (f: Follower, record: LogRecord | null): boolean => record !== null && record.cluster !== f.cluster
+
+const stopForeign = (f: Follower, { cluster }: LogRecord): void =>
+  end(f, 'stop', `the log belongs to cluster ${cluster}, but this server belongs to cluster ${f.cluster}; ${OWN_LOG}`)
+
+/** Gives up a connection on which nothing comes back. Its node may be cut off from the other nodes. */
+export function watchSilence(f: Follower): void {
+  if (f.connection === null || (f.origin !== null && f.batch === null)) return
+  const since = Math.max(f.connection.heardAt, f.batch?.madeAt ?? LONG_AGO)
+  if (f.now - since < Math.min(SILENCE_MS * (f.silences + 1), LONGEST_SILENCE_MS)) return
+  f.silences++
+  reconnect(f)
+}
+
+function reconnect(f: Follower): void {
+  f.connection = null
+  f.effects.push({ type: 'reconnect' })
+}

@@ -1,0 +1,64 @@
+/** The records of the log: one line of JSON, and in a batch the lines of its events after it. */
+import { type Data, isMap } from '../../protocol/envelope.ts'
+import {
+  type Cluster,
+  isCluster,
+  isCount,
+  isInstance,
+  isRank,
+  isRuns,
+  type Rank,
+  type Runs,
+} from '../../protocol/replica.ts'
+
+export const RECORD_FORMAT = 1
+
+export type Sender = {
+  cluster: Cluster
+  rank: Rank
+  /** The random name of one follower, from loading its directory to its end. */
+  session: string
+  /** Counts the session's appends, so that no two have the same bytes (L5). */
+  attempt: number
+  clock: number
+  /** The offset of the sender's last fsynced checkpoint (L6). */
+  saved: number
+}
+
+export type Content =
+  /** Has no effect. When it comes back, its sender has read everything that was in the log before. */
+  | { type: 'probe' }
+  /** Asks for a new origin. `after` is the number of joins that the sender has seen. */
+  | { type: 'join'; after: number; writes: readonly string[] }
+  /** Events, or none. `number` counts the batches of a session from 1. */
+  | { type: 'batch'; number: number; logs: Runs }
+
+export type LogRecord = Sender & (Content | { type: 'newer' }) & { lines: Buffer }
+
+export const makeRecord = (sender: Sender, content: Content, lines: string): Buffer =>
+  Buffer.from(`${JSON.stringify({ compasso: RECORD_FORMAT, ...sender, ...content })}\n${lines}`)
+
+/** @returns null if the bytes are not a record; the type `newer` if a newer version wrote it */
+export function readRecord(bytes: Buffer): LogRecord | null {
+  const end = bytes.indexOf('\n') + 1
+  let head: unknown
+  try {
+    head = JSON.parse(bytes.toString('utf8', 0, end))
+  } catch {
+    return null
+  }
+  if (!isMap(head) || !isCount(head.compasso) || !isSender(head)) return null
+  if (head.compasso > RECORD_FORMAT) head.type = 'newer'
+  else if (!isContent(head)) return null
+  head.lines = bytes.subarray(end)
+  return head as LogRecord
+}
+
+const isSender = ({ cluster, rank, session, attempt, clock, saved }: Data): boolean =>
+  isCluster(cluster) && isRank(rank) && isInstance(session) && [attempt, clock, saved].every(isCount)
+
+function isContent({ type, after, writes, number, logs }: Data): boolean {
+  if (type === 'join') return isCount(after) && Array.isArray(writes) && writes.every((one) => typeof one === 'string')
+  if (type === 'batch') return isCount(number) && Array.isArray(logs) && (logs.length === 0 || isRuns(logs))
+  return type === 'probe'
+}

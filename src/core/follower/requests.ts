@@ -1,0 +1,102 @@
+/** Requests: each is checked, and then answered, deferred or made into an event. */
+import type { Data } from '../../protocol/envelope.ts'
+import { isRetriable, type Refusal } from '../../protocol/errors.ts'
+import { checkRequest, unknownService } from '../../protocol/service.ts'
+import { mergeClient, mergeTrusted, tick } from '../lamport.ts'
+import { makeLine, REFUSALS } from '../records/lines.ts'
+import type { ClientRequest, Outcome } from '../types.ts'
+import { outcomeOf, UNAVAILABLE } from '../writes/answers.ts'
+import { codeOf, findId, NO_OUTCOME } from '../writes/window.ts'
+import { type Deferred, type Follower, stateOf, type Write } from './state.ts'
+
+const NO_LOG = UNAVAILABLE('the log does not answer in time; its cluster may have no quorum')
+
+function reply(f: Follower, token: unknown, outcome: Outcome): void {
+  f.effects.push({ type: 'reply', token, outcome, position: f.position })
+}
+
+export function takeRequest(f: Follower, { token, id, data, service: name, stamp, clock }: ClientRequest): void {
+  f.clock = mergeClient(mergeTrusted(f.clock, stamp), clock)
+  const service = f.app.services.get(name)
+  if (service === undefined) return reply(f, token, { refusal: unknownService(f.app, name) })
+  const checked = checkRequest(service.schema, data)
+  if ('refusal' in checked) return reply(f, token, checked)
+  const { request } = checked
+  if (service.ack === 'stateless') return reply(f, token, service.answer(request, f.app.host))
+  if (stateOf(f) !== 'following') return reply(f, token, NO_LOG)
+  const deadline = f.now + f.options.requestTimeoutMs
+  if (service.ack === 'read') defer(f, { token, id, service, request, deadline })
+  else takeWrite(f, { token, id, service, request, deadline }, false)
+}
+
+/** L4. The batch that is on its way does not count: it may be in the log already. */
+function defer(f: Follower, asked: Omit<Deferred, 'batch'>): void {
+  f.deferred.push({ batch: f.batches + 1, ...asked })
+}
+
+/** @param isFresh whether the state has everything that was acknowledged before the request arrived */
+function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
+  const { token, id, service, request } = write
+  const waiter = f.waiters.get(id)
+  if (waiter !== undefined) return void waiter.tokens.push(token)
+  const known = findId(f.window, id)
+  if (known !== NO_OUTCOME) return reply(f, token, outcomeOf(known, service, request))
+  if (f.queuedBytes >= f.options.queueBytes) return reply(f, token, UNAVAILABLE('too many events wait for the log'))
+  const prepared = service.prepare(request, f.state)
+  if ('body' in prepared) return addEvent(f, write, service.log, prepared.body, null)
+  if (!isFresh) return defer(f, write)
+  const { refusal } = prepared
+  if (isRetriable(refusal.code)) return reply(f, token, prepared)
+  addEvent(f, write, REFUSALS, { service: service.name, code: refusal.code }, refusal)
+}
+
+function addEvent(f: Follower, write: Write, log: string, body: Data, refusal: Refusal | null): void {
+  f.clock = tick(f.clock)
+  const { clock, time } = f
+  const { id, service } = write
+  const seq = ++f.events
+  const line = makeLine({ clock, origin: f.origin!, seq, id, time }, body)
+  const bytes = Buffer.byteLength(line)
+  f.queue.push({ service, body, id, seq, time, clock, log, line, bytes })
+  f.queuedBytes += bytes
+  f.waiters.set(id, { write, tokens: [write.token], refusal })
+}
+
+/** L3. Answers the clients that wait for an id, whichever server's event has decided it. */
+export function settle(f: Follower, id: string, outcome: number): void {
+  const waiter = f.waiters.get(id)
+  if (waiter === undefined) return
+  f.waiters.delete(id)
+  const { write, tokens, refusal } = waiter
+  const isOwnRefusal = refusal !== null && refusal.code === codeOf(outcome)
+  const answer = isOwnRefusal ? { refusal } : outcomeOf(outcome, write.service, write.request)
+  for (const token of tokens) reply(f, token, answer)
+}
+
+/** Goes on with the requests that waited for the batch that has just come back. */
+export function resumeDeferred(f: Follower): void {
+  for (const asked of takeDeferred(f, ({ batch }) => batch <= f.batches)) {
+    const { service, token, request } = asked
+    if (service.ack === 'read') {
+      const result = service.read(request, f.state)
+      reply(f, token, 'query' in result ? { query: result.query, stale: false } : result)
+    } else takeWrite(f, { ...asked, service }, true)
+  }
+}
+
+/** Answers requests that cannot wait any longer. Their events may still take effect; a retry with the same id tells. */
+export function expireRequests(f: Follower): void {
+  const limit = stateOf(f) === 'following' ? f.now : Number.POSITIVE_INFINITY
+  for (const { token } of takeDeferred(f, ({ deadline }) => deadline <= limit)) reply(f, token, NO_LOG)
+  for (const [id, { write, tokens }] of f.waiters) {
+    if (write.deadline > limit) break
+    f.waiters.delete(id)
+    for (const token of tokens) reply(f, token, NO_LOG)
+  }
+}
+
+/** Removes the oldest deferred requests, as long as they are due. */
+function takeDeferred(f: Follower, isDue: (asked: Deferred) => boolean): Deferred[] {
+  const first = f.deferred.findIndex((asked) => !isDue(asked))
+  return f.deferred.splice(0, first === -1 ? f.deferred.length : first)
+}

@@ -1,0 +1,152 @@
+/** The state of a follower, what goes into it, and what it asks for. */
+import type { Data } from '../../protocol/envelope.ts'
+import type { Refusal } from '../../protocol/errors.ts'
+import type { Cluster, Origin, Position, Rank } from '../../protocol/replica.ts'
+import type { Application, ReadService, WriteService } from '../../protocol/service.ts'
+import type { Digest } from '../hash.ts'
+import type { LineWriter } from '../records/lines.ts'
+import type { Effect, Input, Notice } from '../types.ts'
+import type { Window } from '../writes/window.ts'
+
+/** A place in the log. Offsets count entries from 1. The cursor is the log's own name for the place. */
+export type Place = { offset: number; cursor: number }
+export type Entry = Place & { bytes: Buffer }
+
+/** The session that has a rank, how many of its batches and events were folded, and the offset of its checkpoint. */
+export type Member = { session: string; origin: Origin; batches: number; events: number; saved: number }
+
+/** What the fold knows about the log itself. */
+export type Ledger = {
+  /** The session that appended the first entry; empty before that. It tells this log from any other (L8). */
+  identity: string
+  /** The last folded entry, with its CRC-32. */
+  last: Place & { sum: number }
+  /** The size of all entries so far. */
+  bytes: number
+  joins: number
+  members: Record<number, Member>
+  /** The members' write services. */
+  writes: readonly string[]
+  /** Up to two places, `keptBytes` apart. The log is trimmed at the older of two. */
+  milestones: (Place & { bytes: number })[]
+}
+
+/** With the public files, this is all that a server needs to read on. It is valid for every server of the cluster. */
+export type FollowerCheckpoint = { cluster: Cluster; position: Position; digest: string; clock: number; ledger: Ledger }
+
+export type FollowerInput =
+  | Extract<Input, { type: 'requests' | 'drain' | 'tick' }>
+  /** There is a new connection. It begins at the last folded entry if the log has that one. */
+  | { type: 'connected' }
+  | { type: 'disconnected' }
+  | { type: 'entry'; entry: Entry }
+  | { type: 'checkpointed'; offset: number }
+
+export type FollowerEffect =
+  | Extract<Effect, { type: 'notify' | 'stop' | 'complain' }>
+  /** A query may read up to `position`. Later lines of this step are not in the files yet. */
+  | (Extract<Effect, { type: 'reply' }> & { position: Position })
+  /** For the trace: a record of another server has carried a clock, and this server's clock is now `clock`. */
+  | { type: 'received'; session: string; carried: number; clock: number; hasEvents: boolean }
+  | { type: 'append'; record: Buffer; clock: number; hasEvents: boolean }
+  | { type: 'reconnect' }
+  /** The log may discard the entries before this place. */
+  | { type: 'trim'; cursor: number }
+  /** The next lines of a public file. The file has their first `held` bytes already. */
+  | (Extract<Effect, { type: 'write' }> & { held: number })
+  /** Fsync the public files, then save this, and answer `checkpointed`. There is one at a time. */
+  | { type: 'checkpoint'; checkpoint: FollowerCheckpoint }
+  /** This follower has ended. Another one can start from a later checkpoint of another server. */
+  | { type: 'behind'; why: string }
+
+export type FollowerOptions = {
+  requestTimeoutMs: number
+  /** How many servers must have an entry in their checkpoints before it is trimmed. */
+  quorum: number
+  /** The log keeps at least this much, so that a server can restart without copying. */
+  keptBytes: number
+  /** With this many bytes of events waiting for the log, writes are refused. */
+  queueBytes: number
+}
+
+type Asked<Service> = { token: unknown; id: string; service: Service; request: Data; deadline: number }
+export type Write = Asked<WriteService<unknown>>
+/** A request that is answered when the batch with this number is back (L4). */
+export type Deferred = Asked<ReadService<unknown> | WriteService<unknown>> & { batch: number }
+/** The clients that wait for the outcome of an id. */
+export type Waiter = { write: Write; tokens: unknown[]; refusal: Refusal | null }
+export type OwnEvent = Notice & { log: string; line: string; bytes: number }
+
+export type Follower = {
+  readonly app: Application
+  readonly cluster: Cluster
+  readonly rank: Rank
+  readonly session: string
+  readonly options: FollowerOptions
+
+  // The result of the fold (L1).
+  readonly state: unknown
+  readonly window: Window
+  readonly digest: Digest
+  readonly ledger: Ledger
+  position: Position
+  readonly writers: Map<string, LineWriter>
+  /** For each public file, the lines that it had at the start and that the fold has not reached yet. */
+  readonly held: Map<string, Buffer>
+
+  /** `isChecked` once the last folded entry was read again. Attempts above `attempts` were made on this connection. */
+  connection: { isChecked: boolean; attempts: number; heardAt: number } | null
+  /** How many connections in a row were given up because nothing came. */
+  silences: number
+  attempts: number
+  appendedAt: number
+  /** When the first own probe came back. */
+  levelAt: number | null
+  /** Null until this server has joined. */
+  origin: Origin | null
+  /** The batch that is on its way, and when it was made. There is one at a time. */
+  batch: { events: OwnEvent[]; madeAt: number } | null
+  /** How many batches and events this session has made. */
+  batches: number
+  events: number
+  readonly queue: OwnEvent[]
+  queuedBytes: number
+  readonly waiters: Map<string, Waiter>
+  deferred: Deferred[]
+
+  /** The last checkpoint that was begun, and the offset of the last one that is on disk. */
+  checkpoint: { at: number; position: Position; offset: number; bytes: number }
+  saved: number
+  trimmed: number
+
+  /** After `stop` or `behind`, nothing is folded or appended. */
+  hasEnded: boolean
+  /** The Lamport clock, the monotonic time of this step, and the time for new events. */
+  clock: number
+  now: number
+  time: number
+  effects: FollowerEffect[]
+}
+
+/** The value of `appendedAt` that makes the next append due. */
+export const LONG_AGO = Number.NEGATIVE_INFINITY
+
+export function end(f: Follower, type: 'stop' | 'behind', why: string): void {
+  f.hasEnded = true
+  f.effects.push({ type, why })
+}
+
+export function stopForgotten(f: Follower, evidence: string): void {
+  const remedy = 'check LOG_URL, or see "A log that has forgotten" in docs/engines.md'
+  end(f, 'stop', `the log has forgotten events, or it is not the log that this cluster used: ${evidence}; ${remedy}`)
+}
+
+/** A server whose batch has been away for this long, and for longer than a request may wait, is cut off, ms. */
+const CUT_OFF_MS = 5000
+
+export function stateOf(f: Follower): 'catching-up' | 'following' | 'cut-off' {
+  if (f.hasEnded) return 'catching-up'
+  if (f.origin === null) return f.connection === null ? 'cut-off' : 'catching-up'
+  const limit = Math.max(CUT_OFF_MS, f.options.requestTimeoutMs)
+  return f.batch !== null && f.now - f.batch.madeAt >= limit ? 'cut-off' : 'following'
+}

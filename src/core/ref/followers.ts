@@ -1,0 +1,43 @@
+/** A cluster whose servers follow a log has no views. ref only gives it an identity, and remembers its log and its ranks. */
+import { NO_CLUSTER, type Report } from '../../protocol/replica.ts'
+import { commonCluster, GRACE_MS } from './next-view.ts'
+import type { RefState } from './state.ts'
+
+/** On the built-in engine, a cluster gets its identity together with its first view. */
+export const followsLog = ({ cluster, view }: RefState): boolean => cluster !== NO_CLUSTER && view === null
+
+/** Why a server cannot belong to this cluster, or null. */
+export function wrongEngine(state: RefState, report: Report): string | null {
+  if (report.log !== undefined && state.view !== null)
+    return 'this server has LOG_URL, but its cluster uses the built-in engine'
+  return report.log === undefined && followsLog(state)
+    ? 'this server has no LOG_URL, but its cluster follows a log'
+    : null
+}
+
+/**
+ * @param nonce random text, for the identity of a new cluster
+ * @returns whether the cluster follows a log, or is about to
+ */
+export function keepFollowers(state: RefState, now: number, nonce: string): boolean {
+  if (state.view !== null) return false
+  const followers = [...state.servers.values()].filter(({ heard }) => heard.report.log !== undefined)
+  if (!followsLog(state)) {
+    if (2 * followers.length <= state.servers.size) return false
+    // If ref has lost its state, a server that knows the identity may still report.
+    state.stalledSince ??= now
+    const isNew = followers.length >= state.ranks.length || now - state.stalledSince >= GRACE_MS
+    const known = commonCluster(followers)
+    if (known === null || (known === NO_CLUSTER && !isNew)) return true
+    state.cluster = known || nonce
+  }
+  for (const { cluster, rank, level, log } of followers.map(({ heard }) => heard.report)) {
+    if (cluster !== state.cluster) continue
+    if (log) state.log ??= log
+    if (!level) continue
+    if (!state.ranks.includes(rank)) state.ranks = [...state.ranks, rank].sort((a, b) => a - b)
+    // This rank has a disk, so it is not given to a new server.
+    state.installed.set(rank, 0)
+  }
+  return true
+}

@@ -1,0 +1,101 @@
+/** Keeps a connection to one node of a log, and moves on to the next node whenever it fails. */
+import type { Entry, FollowerInput } from '../../core/follower/state.ts'
+import type { LogAddress } from '../process/log-url.ts'
+import type { Logger } from '../process/logger.ts'
+import { StartError } from '../process/start-error.ts'
+import { openEtcd } from './etcd.ts'
+import type { Log, OpenLog } from './log.ts'
+import { openStream } from './stream.ts'
+
+const OPEN: Record<LogAddress['kind'], OpenLog> = { etcd: openEtcd, amqp: openStream }
+const OPEN_LIMIT_MS = 4000
+const AGAIN_MS = 250
+/** The same problem of the same node is logged again after this time. */
+const REMIND_MS = 30_000
+const SILENT = 'it does not answer; it may be cut off, or its cluster may have no quorum'
+
+export type ConnectionOptions = {
+  address: LogAddress
+  /** The index of the first node to try. */
+  first: number
+  logger: Logger
+  /** The cursor at which a new connection begins. */
+  from(): number
+  post(input: FollowerInput): void
+  fatal(message: string): void
+}
+
+export type Connection = Required<Log> & {
+  /** Gives up the current node, because it is silent. */
+  reconnect(): void
+  close(): void
+}
+
+export function connectLog({ address, first, logger, from, post, fatal }: ConnectionOptions): Connection {
+  const toldAt = new Map<string, number>()
+  let turn = first
+  let log: Log | null = null
+  let attempt = new AbortController()
+  let timer = setTimeout(open)
+  const currentNode = () => address.nodes[turn % address.nodes.length]!
+
+  function open(): void {
+    attempt = new AbortController()
+    const { signal } = attempt
+    /** The entries that arrive before the follower knows of this connection. */
+    const early: Entry[] = []
+    const onEntry = (entry: Entry): void => {
+      if (signal.aborted) return
+      if (log === null) early.push(entry)
+      else post({ type: 'entry', entry })
+    }
+    const onFailure = (error: Error): void => {
+      if (!signal.aborted) fail(error)
+    }
+    timer = setTimeout(() => fail(new Error(SILENT)), OPEN_LIMIT_MS)
+    OPEN[address.kind]({ address, node: currentNode(), from: from(), onEntry, onFailure, signal }).then((opened) => {
+      if (signal.aborted) return
+      clearTimeout(timer)
+      log = opened
+      post({ type: 'connected' })
+      for (const entry of early.splice(0)) onEntry(entry)
+    }, onFailure)
+  }
+
+  function close(): void {
+    clearTimeout(timer)
+    attempt.abort()
+    log = null
+    post({ type: 'disconnected' })
+  }
+
+  function fail(error: NodeJS.ErrnoException): void {
+    close()
+    const { host, port } = currentNode()
+    const problem = `the log at ${host}:${port} (LOG_URL) cannot be used: ${error.message || error.code}`
+    if (error instanceof StartError) return fatal(problem)
+    const now = performance.now()
+    for (const [told, at] of toldAt) if (now - at >= REMIND_MS) toldAt.delete(told)
+    if (!toldAt.has(problem)) {
+      toldAt.set(problem, now)
+      logger.warn(`${problem}; trying ${address.nodes.length > 1 ? 'the next node' : 'again'}`)
+    }
+    turn++
+    timer = setTimeout(open, AGAIN_MS)
+  }
+
+  return {
+    append(record) {
+      try {
+        log?.append(record)
+      } catch (error) {
+        fail(error as Error)
+      }
+    },
+    trim: (cursor) => log?.trim?.(cursor),
+    reconnect() {
+      if (log !== null) fail(new Error(SILENT))
+    },
+    close,
+  }
+}

@@ -1,0 +1,59 @@
+/** The log on RabbitMQ: a stream, over AMQP 0-9-1. An entry's cursor is RabbitMQ's offset, which counts from 0. */
+import { type ConsumeMessage, connect } from 'amqplib'
+import { StartError } from '../process/start-error.ts'
+import { LOG_NAME, type Log, type OpenLog, type Reading } from './log.ts'
+
+/** How many entries RabbitMQ sends ahead. */
+const PREFETCH = 64
+
+export const openStream: OpenLog = (reading) =>
+  open(reading).catch((error: Error) => {
+    if (/ACCESS.REFUSED/.test(error.message))
+      throw new StartError(`it refuses the user ${reading.address.username}; check password and permissions`)
+    if (/PRECONDITION.FAILED - inequivalent/.test(error.message))
+      throw new StartError(`its queue ${LOG_NAME} is not a plain stream; choose another virtual host`)
+    // A node that is starting answers like this too.
+    if (error.message.includes('Expected ConnectionOpenOk'))
+      throw new Error(`it does not open the virtual host ${reading.address.vhost} for this user`)
+    throw error
+  })
+
+async function open({ address, node, from, onEntry, onFailure, signal }: Reading): Promise<Log> {
+  const { username, password, vhost } = address
+  const socketOptions = { noDelay: true, signal }
+  const connection = await connect(
+    { hostname: node.host, port: node.port, username, password, vhost: encodeURIComponent(vhost) },
+    socketOptions,
+  )
+  connection.on('error', onFailure).on('close', () => onFailure(new Error('it has closed the connection')))
+  // RabbitMQ passes unconfirmed messages on to a stream's new leader.
+  const channel = await connection.createConfirmChannel()
+  // Until the channel is set up, its errors reject the call that has caused them.
+  channel.on('error', () => {})
+  await channel.assertQueue(LOG_NAME, { durable: true, arguments: { 'x-queue-type': 'stream' } })
+  await channel.prefetch(PREFETCH)
+
+  const consume = (start: number | 'last'): Promise<unknown> => {
+    let isWanted: boolean | undefined
+    const take = (message: ConsumeMessage | null): void => {
+      if (signal.aborted || isWanted === false) return
+      if (message === null) return onFailure(new Error('it has cancelled the reading of the stream'))
+      const cursor = Number(message.properties.headers?.['x-stream-offset'])
+      isWanted ??= start !== 'last' || cursor <= from
+      if (isWanted) {
+        channel.ack(message)
+        onEntry({ offset: cursor + 1, cursor, bytes: message.content })
+      } else
+        channel
+          .cancel(message.fields.consumerTag)
+          .then(() => consume(from))
+          .catch(onFailure)
+    }
+    return channel.consume(LOG_NAME, take, { arguments: { 'x-stream-offset': start } })
+  }
+  // A reader that asks for an offset beyond the end gets nothing, so it would not notice that entries are gone. Reading
+  // therefore begins at the end, and goes back to `from` if that is earlier.
+  await consume('last')
+  channel.on('error', onFailure)
+  return { append: (record) => void channel.sendToQueue(LOG_NAME, record, { persistent: true }) }
+}

@@ -1,0 +1,148 @@
+/** A follower's directory: the public files and `log.json`, the checkpoint. The log takes the place of the journal. */
+import { readFile, truncate } from 'node:fs/promises'
+import { z } from 'zod'
+import type { Found } from '../../core/follower/follower.ts'
+import { wholeLines } from '../../core/follower/held.ts'
+import type { FollowerCheckpoint } from '../../core/follower/state.ts'
+import { createWindow } from '../../core/writes/window.ts'
+import { replaceFile, retryWhenFull, syncPath } from '../../platform/files/atomic.ts'
+import { type CheckedFile, closeFiles } from '../../platform/files/check.ts'
+import { readChecked, showChecked } from '../../platform/files/checked-json.ts'
+import { PublicFiles, publicPath } from '../../platform/files/files.ts'
+import { type Readable, readRange } from '../../platform/files/lines.ts'
+import { StartError, unusable } from '../../platform/process/start-error.ts'
+import { readState } from '../../platform/store/fold.ts'
+import { FOLLOWER_FILE, followerPath } from '../../platform/store/format.ts'
+import { remember } from '../../platform/store/load.ts'
+import type { StoreOptions } from '../../platform/store/store.ts'
+import { isLogName } from '../../protocol/names.ts'
+import { isCluster, isOrigin, type Origin } from '../../protocol/replica.ts'
+
+const FORMAT = 1
+
+const count = z.int().min(0)
+const place = { offset: count, cursor: count }
+const member = z.object({
+  session: z.string(),
+  origin: z.custom<Origin>(isOrigin),
+  batches: count,
+  events: count,
+  saved: count,
+})
+const SAVED = z.object({
+  checkpoint: z.object({
+    cluster: z.string().refine(isCluster),
+    position: count,
+    digest: z.string().regex(/^[0-9a-f]{16}$/),
+    clock: count,
+    ledger: z.object({
+      identity: z.string(),
+      last: z.object({ ...place, sum: count }),
+      bytes: count,
+      joins: count,
+      members: z.record(z.string(), member),
+      writes: z.array(z.string()),
+      milestones: z.array(z.object({ ...place, bytes: count })),
+    }),
+  }),
+  files: z.record(z.string().refine(isLogName), z.object({ bytes: count, sums: z.string() })),
+})
+
+/** The content of `log.json`. */
+export type Saved = { checkpoint: FollowerCheckpoint; files: ReturnType<PublicFiles['mark']>['files'] }
+
+const showSaved = (saved: Saved): string => showChecked({ format: FORMAT, ...saved })
+
+/** @throws an error that says what is wrong */
+export function readSaved(text: string): Saved {
+  const value = readChecked(text) as { format?: unknown }
+  if (value.format !== FORMAT) throw new Error(`it has format ${value.format}, and this version knows format ${FORMAT}`)
+  const result = SAVED.safeParse(value)
+  if (!result.success) throw new Error(`${result.error.issues[0]!.path.join('.')} is invalid`)
+  return result.data
+}
+
+/** @returns null for a new directory */
+export async function loadSaved(directory: string): Promise<Saved | null> {
+  const path = followerPath(directory)
+  try {
+    return readSaved(await readFile(path, 'utf8'))
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    if (code === 'ENOENT') return null
+    if (code !== undefined) throw unusable(path, error)
+    throw new StartError(`${path} cannot be used: ${message}. If other servers have the data, move the directory away`)
+  }
+}
+
+export const save = ({ directory, onFull }: StoreOptions, saved: Saved): Promise<void> =>
+  retryWhenFull(() => replaceFile(followerPath(directory), showSaved(saved)), onFull)
+
+export type Directory = {
+  readonly files: PublicFiles
+  /** Appends lines, of which the file has the first `held` bytes already. */
+  write(log: string, lines: Uint8Array, held: number): void
+  /** Makes the lines that were written so far durable, and then the checkpoint. */
+  checkpoint(checkpoint: FollowerCheckpoint): Promise<void>
+  /** A public file, or `log.json` for a server that copies. */
+  readable(log: string): Readable | null
+}
+
+/** Rebuilds the state at the checkpoint from files that match it, and opens them for writing. */
+export async function openDirectory(
+  disk: StoreOptions,
+  saved: Saved,
+  checked: ReadonlyMap<string, CheckedFile>,
+): Promise<{ directory: Directory; found: Found }> {
+  const { app, logger } = disk
+  const files = new PublicFiles(disk)
+  const held = new Map<string, Buffer>()
+  for (const [log, { handle, bytes, sums }] of checked) {
+    const tail = await readRange(handle.fd, bytes, (await handle.stat()).size)
+    const lines = wholeLines(log, tail)
+    if (lines.length > 0) held.set(log, lines)
+    if (lines.length < tail.length) {
+      logger.warn(`${log}.jsonl is cut at byte ${bytes + lines.length}: the bytes after it are not a whole line`)
+      await truncate(publicPath(disk.directory, log), bytes + lines.length)
+    }
+    files.open(log, sums)
+  }
+  await closeFiles(checked)
+  // Copied bytes may not be durable yet, and the follower is about to report this checkpoint as saved.
+  await files.mark().sync()
+  await syncPath(disk.directory)
+  const window = createWindow()
+  for (const file of files.readable()) await remember(file, window, saved.checkpoint.position)
+  const state = await readState(
+    app,
+    files.readable().filter(({ log }) => app.folds.has(log)),
+  )
+
+  let last = saved
+  let saving = Promise.resolve()
+  const directory: Directory = {
+    files,
+    write(log, lines, held) {
+      if (held > 0) checked.get(log)!.sums.update(lines.subarray(0, held))
+      if (held < lines.length) files.append(log, lines.subarray(held))
+    },
+    checkpoint(checkpoint) {
+      const marked = files.mark()
+      const next = { checkpoint, files: marked.files }
+      saving = saving.then(async () => {
+        await marked.sync()
+        // The name of a new file must be durable before a checkpoint lists it.
+        if (Object.keys(next.files).some((log) => !Object.hasOwn(last.files, log))) await syncPath(disk.directory)
+        await save(disk, next)
+        last = next
+      })
+      return saving
+    },
+    readable(log) {
+      if (log !== FOLLOWER_FILE) return files.find(log)
+      const bytes = Buffer.from(showSaved(last))
+      return { log, length: bytes.length, read: async (start, end) => bytes.subarray(start, end) }
+    },
+  }
+  return { directory, found: { checkpoint: saved.checkpoint, state, window, held } }
+}

@@ -1,0 +1,80 @@
+/** A follower's heartbeats. ref names the cluster and lists its servers, but no request depends on it. */
+import { everySecond } from '../../platform/process/every-second.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { type Cluster, isCluster, NO_CLUSTER, type Report } from '../../protocol/replica.ts'
+import type { ServerContext } from '../context.ts'
+import type { ServerParts } from '../engine.ts'
+import { readServers, type Server } from '../ref/mending.ts'
+import { otherCluster } from '../ref/rank.ts'
+
+const LEAVE_LIMIT_MS = 500
+const OTHER_LOG =
+  'LOG_URL leads to another log than the one that this cluster follows; all servers need the same LOG_URL, and its nodes must form one cluster'
+const NO_VIEWS = {
+  fresh: true,
+  installed: null,
+  known: null,
+  recorded: 0,
+  quorum: 0,
+  joining: false,
+  origin: null,
+  silent: [],
+  hears: [],
+}
+
+export type Registration = {
+  /** Resolves when ref has accepted this server and knows the cluster. */
+  readonly cluster: Promise<Cluster>
+  others(): Server[]
+  /** Whether ref has confirmed that this server reads the cluster's log (L8). */
+  isConfirmed(): boolean
+  /** Sends a heartbeat now. */
+  report(): void
+  /** Handles the data of an answer from ref. */
+  take(data: Data): void
+  leave(): Promise<void>
+}
+
+/** @param known the cluster that the directory belongs to, if any */
+export function register(
+  { name, instance }: ServerContext,
+  { rank, ref, endpoint, disk, config, fatal }: ServerParts,
+  known: Cluster,
+  progress: () => Pick<Report, 'position' | 'level' | 'log'>,
+): Registration {
+  let cluster = known
+  let isConfirmed = false
+  let others: Server[] = []
+  let onNamed: (cluster: Cluster) => void
+  const report = (): void => {
+    const own: Report = { ...NO_VIEWS, ...progress(), cluster, rank, instance }
+    ref.tell('heartbeat', { user: name, ...own, endpoint })
+  }
+  const stopBeating = everySecond(report)
+  report()
+  return {
+    cluster: new Promise((resolve) => {
+      onNamed = resolve
+    }),
+    others: () => others,
+    isConfirmed: () => isConfirmed,
+    report,
+    take(data) {
+      const wrong = otherCluster(disk.directory, cluster, config.refUrl, data.cluster)
+      if (wrong !== null) fatal(wrong)
+      const { log } = progress()
+      if (log && typeof data.log === 'string') {
+        if (log !== data.log) fatal(OTHER_LOG)
+        isConfirmed = true
+      }
+      if (Array.isArray(data.servers)) others = readServers(data.servers, instance)
+      if (!isCluster(data.cluster) || data.cluster === NO_CLUSTER) return
+      cluster = data.cluster
+      onNamed(cluster)
+    },
+    async leave() {
+      stopBeating()
+      await ref.ask('leave', { user: name, instance }, LEAVE_LIMIT_MS)
+    },
+  }
+}

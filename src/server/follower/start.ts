@@ -1,0 +1,138 @@
+/** Starts the log engine, whose servers follow a log on etcd or RabbitMQ. src/core/follower has its rules. */
+import { checkpointOf, firstCheckpoint } from '../../core/follower/follower.ts'
+import { stateOf } from '../../core/follower/state.ts'
+import { showDigest } from '../../core/hash.ts'
+import { measure } from '../../platform/metrics/measure.ts'
+import { everySecond } from '../../platform/process/every-second.ts'
+import type { LogAddress } from '../../platform/process/log-url.ts'
+import { NO_CLUSTER } from '../../protocol/replica.ts'
+import type { ServerContext } from '../context.ts'
+import type { Engine, ServerParts } from '../engine.ts'
+import { createReadiness } from '../readiness.ts'
+import { createMark } from '../ref/rank.ts'
+import { completeFiles, findCheckpoint } from './copy.ts'
+import { loadSaved, openDirectory, type Saved, save } from './directory.ts'
+import { register } from './registration.ts'
+import { type Session, startSession } from './session.ts'
+
+export async function startLogEngine(context: ServerContext, parts: ServerParts, address: LogAddress): Promise<Engine> {
+  const { name, instance, logger, clock } = context
+  const { app, rank, disk, workers } = parts
+  const before = await loadSaved(disk.directory)
+  /** Null while the directory is being loaded or copied. */
+  let session: Session | null = null
+  let isStopping = false
+
+  const state = (): string => {
+    const own = session === null ? 'loading' : stateOf(session.follower)
+    return own === 'following' && !registration.isConfirmed() ? 'catching-up' : own
+  }
+  const isFollowing = (): boolean => state() === 'following'
+  const position = (): number => session?.follower.position ?? 0
+  const detail = () => ({
+    rank,
+    origin: session?.follower.origin ?? null,
+    state: state(),
+    view: null,
+    position: position(),
+    clock: clock.now,
+  })
+  const readiness = createReadiness(parts, { takesRequests: isFollowing, isActive: isFollowing, state, detail })
+  const registration = register(context, parts, before?.checkpoint.cluster ?? NO_CLUSTER, () => ({
+    position: position(),
+    level: isFollowing(),
+    log: session?.follower.ledger.identity ?? '',
+  }))
+
+  let wasFollowing = false
+  const look = (): void => {
+    if (isFollowing() !== wasFollowing && !isStopping) {
+      wasFollowing = !wasFollowing
+      registration.report()
+      if (wasFollowing) logger.info({ rank, log: address.shown, position: position() }, 'following the log')
+      else logger.warn('this server has lost the log, and takes no requests until it follows it again')
+    }
+    readiness.look(performance.now())
+  }
+  let toldPosition = 0
+  const stopTelling = everySecond(() => {
+    const events = position() - toldPosition
+    toldPosition = position()
+    if (events > 0) logger.info({ events, position: toldPosition }, 'replicated')
+  })
+
+  // If one of the next three functions fails, its error ends the process.
+  const begin = async (): Promise<void> => {
+    const cluster = await registration.cluster
+    const saved = before ?? { checkpoint: firstCheckpoint(cluster), files: {} }
+    if (before === null) await save(disk, saved)
+    createMark(disk.directory, name)(cluster)
+    await follow(saved)
+  }
+  const follow = async (saved: Saved): Promise<void> => {
+    const checked = await completeFiles(context, disk, registration.others, saved)
+    const { directory, found } = await openDirectory(disk, saved, checked)
+    if (isStopping) return
+    const { position, ledger } = saved.checkpoint
+    toldPosition = position
+    logger.info({ rank, instance, position, offset: ledger.last.offset }, `${disk.directory} is loaded`)
+    session = startSession(context, parts, {
+      address,
+      directory,
+      found,
+      stepDone: look,
+      onBehind: (why) => void copy(session!, why),
+    })
+  }
+  const copy = async (ended: Session, why: string): Promise<void> => {
+    logger.warn(`${why}; copying the files from another server`)
+    const saved = await findCheckpoint(context, app, registration.others, checkpointOf(ended.follower))
+    await ended.close()
+    if (isStopping) return
+    session = null
+    await save(disk, saved)
+    await follow(saved)
+  }
+  measure(() => {
+    const follower = session?.follower
+    if (follower === undefined) return {}
+    return {
+      queue_length: { log_bytes: follower.queuedBytes },
+      queue_limit: { log_bytes: follower.options.queueBytes },
+    }
+  })
+  look()
+  void begin()
+
+  return {
+    status() {
+      const follower = session?.follower
+      return {
+        ...detail(),
+        name,
+        instance,
+        cluster: follower?.cluster ?? NO_CLUSTER,
+        log: { url: address.shown, offset: follower?.ledger.last.offset ?? 0 },
+        digest: follower === undefined ? null : showDigest(follower.digest),
+        unordered: (follower?.queue.length ?? 0) + (follower?.batch?.events.length ?? 0),
+        waiting: follower?.waiters.size ?? 0,
+        time: null,
+        memory: process.memoryUsage().rss,
+      }
+    },
+    readable: (log) => session?.readable(log) ?? null,
+    onRequests: (requests) => session?.onRequests(requests),
+    onRef: registration.take,
+    onDisk: (full) => session?.onDisk(full),
+    async stop() {
+      isStopping = true
+      stopTelling()
+      workers.drain()
+      await session?.drain()
+      await workers.disconnect()
+      await registration.leave()
+      await session?.close()
+      logger.info({ position: position() }, 'stopped')
+    },
+  }
+}

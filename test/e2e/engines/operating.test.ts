@@ -1,0 +1,131 @@
+/** The life of a cluster on a log, and the mistakes of its operator. The tests use etcd, which starts quickly. */
+import assert from 'node:assert/strict'
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, type TestContext, test } from 'node:test'
+import { connect, type Data } from '../../../src/client/client.ts'
+import { areEqual, type Cluster, startCluster, waitFor } from '../support/cluster.ts'
+import { askEtcd, type Etcd, startEtcd } from '../support/etcd.ts'
+import { isMissing } from '../support/hostile/tools.ts'
+
+const skip = isMissing('etcd')
+const folders = mkdtempSync(join(tmpdir(), 'compasso-log-'))
+after(() => rmSync(folders, { recursive: true, force: true }))
+const newFolder = (): string => mkdtempSync(join(folders, 'data-'))
+
+async function etcdFor(t: TestContext, nodes = 1): Promise<Etcd> {
+  const etcd = await startEtcd(nodes)
+  t.after(etcd.stop)
+  return etcd
+}
+
+async function start(t: TestContext, url: string, servers: number, earlier?: Cluster): Promise<Cluster> {
+  const place =
+    earlier === undefined ? { dataDir: newFolder() } : { dataDir: earlier.dataDir, portOffset: earlier.portOffset }
+  const cluster = await startCluster({ servers, env: { LOG_URL: url }, ...place })
+  // A launcher whose cluster could not start has ended with an error already.
+  t.after(() => cluster.stop({ keepData: true }).catch(() => {}))
+  return cluster
+}
+
+/** Sends requests one after the other. Each has its index as its id, so that the same call again is a retry. */
+async function send(cluster: Cluster, service: string, requests: readonly Data[]): Promise<void> {
+  await cluster.ready
+  const client = connect({ broker: cluster.config.brokerUrls })
+  try {
+    for (const [index, data] of requests.entries())
+      await client.call(service, data, { id: `${service}-${index}`, deadlineMs: 60_000 })
+  } finally {
+    await client.close(0)
+  }
+}
+
+const says = (cluster: Cluster, line: RegExp): Promise<unknown> =>
+  waitFor(
+    () => line.test(cluster.log()),
+    () => `${line} in\n${cluster.log().slice(-5000)}`,
+    60_000,
+  )
+
+test('etcd is compacted; then a server restarts from its checkpoint, an empty one copies, a damaged one repairs', {
+  skip,
+}, async (t) => {
+  const { url, nodes } = await etcdFor(t)
+  const first = await start(t, url, 3)
+  await send(first, 'channel', [{ channel: 'large' }])
+  // The longest line that a publication can have: each character takes six bytes. Together they have 39 MB.
+  await send(first, 'publish', Array(100).fill({ user: 'ana', channel: 'large', message: '\u0001'.repeat(65_536) }))
+  const has = async (revision: number) =>
+    (await askEtcd(`127.0.0.1:${nodes[0]!.port}`, 'kv/range', { key: 'AA==', revision })) !== null
+  await waitFor(async () => !(await has(20)) && (await has(100)), 'the older part of the log to be compacted')
+  await first.stop({ keepData: true })
+  const path = join(first.dataDir, 'server-2', 'publications.jsonl')
+  writeFileSync(path, readFileSync(path).fill('#', 1000, 1001))
+  for (const lost of ['server-3', 'ref']) rmSync(join(first.dataDir, lost), { recursive: true })
+
+  const second = await start(t, url, 3, first)
+  // Every server gets this retry. One that had forgotten the id would answer already_exists.
+  for (let retry = 0; retry < 6; retry++) await send(second, 'channel', [{ channel: 'large' }])
+  await send(second, 'login', [{ user: 'ana' }])
+  await waitFor(() => areEqual(second.publicFiles()), 'equal files')
+  const whoSaid = (text: string): unknown[] =>
+    second
+      .records()
+      .filter(({ msg }) => String(msg).includes(text))
+      .map(({ process }) => process)
+  assert.deepEqual(whoSaid('copying the files'), ['server-3'])
+  assert.deepEqual(whoSaid('was repaired'), ['server-2'])
+})
+
+test('a second cluster, a change of engine and a log that has forgotten are refused, and the files stay', {
+  skip,
+}, async (t) => {
+  const { url, nodes } = await etcdFor(t)
+  const node = nodes[0]!
+  const cluster = await start(t, url, 1)
+  await send(cluster, 'login', [{ user: 'ana' }])
+  await assert.rejects(
+    (await start(t, url, 1)).ready,
+    /the log belongs to cluster \w+, but this server belongs to cluster/,
+  )
+
+  const backup = newFolder()
+  await node.kill()
+  await says(cluster, /the log at 127.0.0.1:\d+ \(LOG_URL\) cannot be used: connect ECONNREFUSED/)
+  cpSync(node.dataDir, backup, { recursive: true })
+  node.start()
+  await send(cluster, 'channel', [{ channel: 'after-the-backup' }])
+  await node.kill()
+  rmSync(node.dataDir, { recursive: true })
+  cpSync(backup, node.dataDir, { recursive: true })
+  node.start()
+  await says(cluster, /the log has forgotten events/)
+  await cluster.stop({ keepData: true })
+  const files = cluster.publicFiles()
+  assert.match(String(files['server-1']!['channels.jsonl']), /after-the-backup/)
+
+  await assert.rejects((await start(t, url, 1, cluster)).ready, /the log has forgotten events/)
+  await assert.rejects(
+    (await start(t, '', 1, cluster)).ready,
+    /was written with LOG_URL; a cluster cannot change its engine/,
+  )
+  assert.deepEqual(cluster.publicFiles(), files)
+})
+
+test('servers do not follow two logs, if the nodes in LOG_URL are not one cluster', { skip }, async (t) => {
+  const [one, other] = [await etcdFor(t), await etcdFor(t)]
+  const cluster = await start(t, `${one.url},127.0.0.1:${other.nodes[0]!.port}`, 2)
+  await assert.rejects(cluster.ready, /LOG_URL leads to another log than the one that this cluster follows/)
+})
+
+test('while the log has no quorum, the server says so and is not ready', { skip }, async (t) => {
+  const { url, nodes } = await etcdFor(t, 2)
+  const cluster = await start(t, url, 1)
+  await cluster.ready
+  await nodes[1]!.kill()
+  await says(cluster, /cannot be used: it has no leader, so its cluster may have no quorum/)
+  await waitFor(async () => !(await cluster.isReady('server-1')), 'the server not to be ready')
+  nodes[1]!.start()
+  await send(cluster, 'login', [{ user: 'ana' }])
+})

@@ -1,0 +1,88 @@
+/** What clients and tools can rely on, whichever engine runs. clients/history and clients/playlists run on each engine too. */
+import assert from 'node:assert/strict'
+import { after, test } from 'node:test'
+import { type Client, connect, type Data } from '../../../src/client/client.ts'
+import { retrying } from '../support/clients.ts'
+import { type Cluster, linesOf, startCluster } from '../support/cluster.ts'
+import { compasso } from '../support/command.ts'
+import { onEachEngine } from '../support/engines.ts'
+import { assertSettled } from '../support/history.ts'
+import { temporaryFolder } from '../support/temporary.ts'
+
+const PATIENCE = { deadlineMs: 60_000 }
+
+let cluster: Cluster
+/** The broker gives the messages of these clients to the servers in turn. */
+let clients: Client[] = []
+const names = (prefix: string, length: number): string[] => Array.from({ length }, (_, index) => `${prefix}-${index}`)
+
+function prepare(started: Cluster): void {
+  cluster = started
+  clients = [1, 2, 3].map(() => connect({ broker: cluster.config.brokerUrls }))
+}
+
+onEachEngine(prepare, (engine) => {
+  after(() => Promise.all(clients.map((client) => client.close(0))))
+
+  test('of three clients that ask for the same name at once, exactly one gets it', async () => {
+    for (const channel of names('contested', 50)) {
+      const answers = await Promise.all(clients.map((client) => retrying(client)('channel', { channel })))
+      assert.deepEqual(answers.map(({ code }) => code ?? 'yes').sort(), ['already_exists', 'already_exists', 'yes'])
+    }
+  })
+
+  test('a read sees what another client was told just before', async () => {
+    for (const user of names('user', 50)) {
+      await clients[0]!.call('login', { user }, PATIENCE)
+      const { users, stale } = await clients[1]!.call('users', {}, PATIENCE)
+      // Only the built-in engine may answer from an older state, if a server is slow, and then it says so.
+      assert.ok(users.includes(user) || (stale && engine.name === 'built-in'), user)
+    }
+  })
+
+  test('a request that three servers get at once takes effect once', async () => {
+    await clients[0]!.call('channel', { channel: 'copies' }, PATIENCE)
+    const ids = names('copy', 50)
+    for (const id of ids)
+      await Promise.all(
+        clients.map((client) =>
+          client.call('publish', { user: 'ana', channel: 'copies', message: id }, { id, ...PATIENCE }),
+        ),
+      )
+    await clients[0]!.call('login', { user: 'last' }, PATIENCE)
+    await assertSettled(cluster, [], [])
+    const files = cluster.publicFiles()
+    assert.deepEqual(
+      linesOf(files, 'server-1', 'publications.jsonl').map(({ id }) => id),
+      ids,
+    )
+    const isCopy = ({ id }: Data): boolean => ids.includes(String(id))
+    assert.ok(linesOf(files, 'server-1', 'skipped.jsonl').some(isCopy), 'several servers made an event of one request')
+  })
+
+  // The tests in commands/ do this for the built-in engine.
+  if (engine.name !== 'built-in')
+    test('the cluster keeps every rule of the protocol, and the command line understands it', async () => {
+      const run = async (...args: string[]): Promise<string> => {
+        const { code, out, errors } = await compasso(args, {
+          PORT_OFFSET: String(cluster.portOffset),
+          DATA_DIR: cluster.dataDir,
+        })
+        assert.equal(code, 0, out + errors)
+        return out
+      }
+      await run('conformance', cluster.config.brokerUrls[0]!, '--force', '--proxy', cluster.config.proxyOutUrls[0]!)
+      await assertSettled(cluster, [], [])
+      assert.match(await run('status'), /3 of 3 servers follow the log.*following/s)
+      assert.match(await run('verify'), /all files are identical/)
+      assert.match(await run('doctor'), /3 of 3 servers follow the log/)
+    })
+
+  if (engine.name === 'rabbitmq')
+    test('a wrong password ends the start with one line, which does not show it', async (t) => {
+      const LOG_URL = cluster.config.logAddress!.shown.replace('//', '//guest:secret@')
+      const other = await startCluster({ servers: 1, env: { LOG_URL }, dataDir: temporaryFolder(t) })
+      await assert.rejects(other.ready, /\(LOG_URL\) cannot be used: it refuses the user guest/).finally(other.killAll)
+      assert.doesNotMatch(other.log(), /secret/)
+    })
+})

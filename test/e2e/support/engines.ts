@@ -1,0 +1,53 @@
+/** The list of engines, for tests and benchmarks that run on each of them. */
+import { after, before, suite } from 'node:test'
+import { type Cluster, startCluster } from './cluster.ts'
+import { startEtcd } from './etcd.ts'
+import { isMissing } from './hostile/tools.ts'
+import { rabbitIsMissing, startRabbit } from './rabbitmq.ts'
+
+/** A running log. `url` is the value for LOG_URL. */
+export type TestLog = { url: string; nodes: { pid(): number }[]; stop(): Promise<void> }
+export type TestEngine = {
+  name: 'built-in' | 'etcd' | 'rabbitmq'
+  isMissing(): string | false
+  startLog(nodes: number): Promise<TestLog>
+}
+
+export const ENGINES: readonly TestEngine[] = [
+  { name: 'built-in', isMissing: () => false, startLog: async () => ({ url: '', nodes: [], stop: async () => {} }) },
+  { name: 'etcd', isMissing: () => isMissing('etcd'), startLog: startEtcd },
+  {
+    name: 'rabbitmq',
+    isMissing: rabbitIsMissing,
+    async startLog(nodes) {
+      const rabbit = await startRabbit({ nodes })
+      return { ...rabbit, url: `amqp://${rabbit.nodes.map(({ port }) => `127.0.0.1:${port}`).join()}` }
+    },
+  },
+]
+
+/**
+ * Defines the same tests once for each engine. The tests of an engine share one cluster.
+ * @param prepare receives that cluster when it is ready, before the tests run
+ */
+export function onEachEngine(prepare: (cluster: Cluster) => unknown, define: (engine: TestEngine) => void): void {
+  for (const engine of ENGINES)
+    suite(`on the engine ${engine.name}`, { skip: engine.isMissing() }, () => {
+      let log: TestLog | undefined
+      let cluster: Cluster | undefined
+      before(async () => {
+        log = await engine.startLog(1)
+        cluster = await startCluster({ env: { LOG_URL: log.url } })
+        await cluster.ready
+        await prepare(cluster)
+      })
+      define(engine)
+      after(async () => {
+        try {
+          await cluster?.stop()
+        } finally {
+          await log?.stop()
+        }
+      })
+    })
+}
