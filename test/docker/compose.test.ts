@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { compasso } from '../e2e/support/command.ts'
+import { hasNoBrowser, startBrowser } from '../e2e/support/browser.ts'
 import { readEvents } from '../e2e/support/events.ts'
 import { areEqual, assertPrefixes, linesOf, type PublicFiles, publicFilesIn } from '../e2e/support/files.ts'
 import { freeOffset } from '../e2e/support/ports.ts'
@@ -140,6 +141,17 @@ test('the HTTP gateway answers on this machine, and streams what is said in a ch
   const events = readEvents(`${base}/events?channel=${result.channels[0]}&from=0`)
   await waitFor(() => events.received.length >= 2, 'events over HTTP', MINUTE_MS)
   events.close()
+})
+
+test('the console finds all containers, and shows a message of a bot', { skip: hasNoBrowser() }, async (t) => {
+  const browser = await startBrowser()
+  t.after(() => browser.close())
+  const page = await browser.newPage({ locale: 'en' })
+  page.setDefaultTimeout(2 * MINUTE_MS)
+  await page.goto(`http://127.0.0.1:${env.HTTP_HOST_PORT}`)
+  for (const text of ['All servers hold the same bytes', 'sends the request', 'that is a majority'])
+    await page.getByText(text).waitFor()
+  assert.equal(await page.evaluate("getComputedStyle(document.querySelector('.strip')).display"), 'grid')
 })
 
 test('a server that is killed comes back and has everything', async () => {
