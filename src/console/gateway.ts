@@ -6,10 +6,10 @@ import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import Fastify, { type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Client } from '../client/client.ts'
+import { type GuardOptions, refusalOf } from '../platform/process/http-guard.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import { addEventsRoute } from './events-route.ts'
 import { frontPage } from './front-page.ts'
-import { type GuardOptions, refusalOf } from './guard.ts'
 import { endsConnection, errorBody, HttpError } from './http-error.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import { pageFiles } from './page-files.ts'
@@ -121,7 +121,7 @@ function createApp(logger: Logger): FastifyInstance {
   return app
 }
 
-/** Checks whether a request is allowed (see guard.ts), before anything else in it is processed. */
+/** Checks whether a request is allowed (see http-guard.ts), before anything else in it is processed. */
 function addGuard(app: FastifyInstance, guard: GuardOptions): void {
   app.addHook('onRequest', async (request, reply) => {
     reply.headers({

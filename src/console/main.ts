@@ -22,6 +22,7 @@ import { addOperatorRoutes } from './operate/routes.ts'
 import { addPastRoute } from './past/route.ts'
 import { findProcesses } from './watch/processes.ts'
 import { addLineRoute, addLiveRoute } from './watch/routes.ts'
+import { keepRoster } from './watch/servers.ts'
 
 /** When the process stops, calls in flight get GRACE_MS, and their answers LEAVE_MS. The launcher waits for 1.5 s in total. */
 const GRACE_MS = 1000
@@ -38,7 +39,8 @@ runRole('console', async ({ config, logger, onStop, setHealth, setClock }) => {
   let ready = false
   let why: string | undefined = 'the cluster has not been asked yet'
   const processes = findProcesses(config.healthAddresses)
-  const watched = { processes, refUrl: config.refUrl, logs: [...app.logs, SKIPPED] }
+  const roster = keepRoster(config.refUrl)
+  const watched = { processes, roster, logs: [...app.logs, SKIPPED] }
   const gateway = createGateway({
     client,
     logger,
@@ -48,7 +50,7 @@ runRole('console', async ({ config, logger, onStop, setHealth, setClock }) => {
       (http) => addLiveRoute(http, watched),
       (http) => addLineRoute(http, watched),
       (http) => addOperatorRoutes(http, processes),
-      (http) => addPastRoute(http, app, config.refUrl),
+      (http) => addPastRoute(http, app, roster),
       (app) => addLabRoutes(app, config, client),
     ],
     guard: { corsOrigin: config.httpCorsOrigin, ownName: config.advertiseHost },
@@ -73,6 +75,7 @@ runRole('console', async ({ config, logger, onStop, setHealth, setClock }) => {
     if (nowReady !== ready) {
       // A process can be reported as down only if it has been seen once.
       void processes.list()
+      void roster.refresh()
       if (nowReady) logger.info('the cluster answers')
       else logger.warn({ why: reason }, 'the cluster does not answer')
     }

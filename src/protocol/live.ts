@@ -14,7 +14,7 @@ export type LiveProcess = {
 
 export type LiveServer = {
   rank: number
-  /** As in `compasso status`: `installed`, `frozen`, `learner`, `unreachable` or `down`. */
+  /** As in `compasso status`; or `cut-off` if it hears no quorum, or `full` if its disk is. */
   state: string
   /** These three are from its last answer; null if it has never answered. */
   position: number | null

@@ -24,6 +24,7 @@ import type { Engine, ServerParts } from './engine.ts'
 import { listenForFaults } from './faults.ts'
 import { serverReadings } from './metrics.ts'
 import { createFileService } from './peers/file-service.ts'
+import { createInspection } from './peers/inspection.ts'
 import { createPeers } from './peers/peers.ts'
 import { createPublisher } from './peers/publisher.ts'
 import { connectLink } from './ref/asking.ts'
@@ -76,6 +77,7 @@ export async function startServer({
   const mending = createMending(context, ref)
   const { rank, directory, lock } = await findPlace(config, ref, logger)
   onStop(() => lock.release())
+  setHealth(false, { rank, state: 'loading' })
   time.begin(config, rank)
   trace.ownClock = (monotonic) => rawAt(time.clock, monotonic)
   const space = watchSpace(
@@ -95,12 +97,13 @@ export async function startServer({
   const publisher = await createPublisher(context, listenUrl(config.peerPubPort), config.proxyInUrls)
   let tools: Tools = mending.tools
   measure(() => serverReadings(tools, app.logs))
-  const file = createFileService((log) => tools.readable(log), complain)
+  const readable = (log: string) => tools.readable(log)
+  const files = { file: createFileService(readable, complain), ...createInspection(readable, complain) }
   const peers = await createPeers(context, {
     url: listenUrl(config.peerPort),
     onMessage: (message) => engine?.onMessage?.(message),
     onTimekeeping: (envelope) => engine?.onTimekeeping?.(envelope),
-    onRequest: (body) => answerTool(context, body, tools, file),
+    onRequest: (body) => answerTool(context, body, tools, files),
   })
   const endpoint: Endpoint = { peer: advertised(peers.endpoint), pub: advertised(publisher.endpoint) }
 

@@ -7,7 +7,6 @@ import { decode, encode } from '../protocol/codec.ts'
 import { type Data, errorReply, type Request, readBody, replyEnvelope } from '../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../protocol/errors.ts'
 import type { ServerContext } from './context.ts'
-import { checksums, line } from './peers/inspection.ts'
 import type { ClusterTime } from './time.ts'
 
 /** The part of a server that answers: the engine, or a stand-in while the server is still loading. */
@@ -18,13 +17,14 @@ export type Tools = {
 }
 
 export type FileService = (data: Data) => Promise<Data | Refusal>
+type FileServices = Record<'file' | 'line' | 'checksums', FileService>
 
 /** Answers a request. Never rejects. */
 export async function answerTool(
   context: ServerContext,
   body: Buffer,
   tools: Tools,
-  file: FileService,
+  files: FileServices,
 ): Promise<Uint8Array> {
   const { clock, time, messages } = context
   let value: unknown
@@ -39,7 +39,7 @@ export async function answerTool(
   messages?.received('tool>server', body, carried, clock.now)
   const replies = []
   for (const request of requests) {
-    const answered = request.wrong ?? (await answer(request, tools, batch ? null : file, time))
+    const answered = request.wrong ?? (await answer(request, tools, batch ? null : files, time))
     replies.push(replyEnvelope(request.service, request.id, stamped(answered, context)))
   }
   const reply = encode(batch ? replies : replies[0])
@@ -53,19 +53,16 @@ function stamped(answered: Data | Refusal, context: ServerContext): Data {
   return 'code' in answered ? errorReply(answered as Refusal, timestamp, clock) : { ...answered, timestamp, clock }
 }
 
-/** Finds the answer to one request. @param file null in a batch, whose reply must fit into one frame */
+/** Finds the answer to one request. @param files null in a batch, whose reply must fit into one frame */
 function answer(
   { service, data }: Request,
   tools: Tools,
-  file: FileService | null,
+  files: FileServices | null,
   time: ClusterTime,
 ): Data | Refusal | Promise<Data | Refusal> {
   if (service === 'status') return tools.status()
-  if (service === 'file' || service === 'line' || service === 'checksums') {
-    if (file === null) return refuse('bad_request', `${service} must not be in a batch`)
-    if (service === 'file') return file(data)
-    return service === 'line' ? line(tools, data) : checksums(tools, data)
-  }
+  if (service === 'file' || service === 'line' || service === 'checksums')
+    return files?.[service](data) ?? refuse('bad_request', `${service} must not be in a batch`)
   // The services `clock` and `election` of the course's protocol, for servers in other languages.
   if (service === 'clock') return { time: time.now() }
   if (service === 'election') return { election: 'OK' }

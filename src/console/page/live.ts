@@ -11,6 +11,8 @@ export const STRIP_MS = 30_000
 /** Bars that are closer together cannot be told apart. */
 const BAR_GAP_MS = 20
 const BEAT_MS = 250
+/** A console that hangs leaves its connections open, so the page counts this much silence as a loss. */
+const SILENT_MS = 10_000
 const RETRY_MS = 1000
 /** A page that is hidden for this long disconnects, so that the cluster stops tracing. */
 const HIDDEN_MS = 60_000
@@ -79,6 +81,7 @@ export function startLive(): void {
     now.value = Date.now() + aheadMs
     if (!document.hidden) seenAt = Date.now()
     if (Date.now() - seenAt > HIDDEN_MS) return disconnect('connecting')
+    if (connection.peek() === 'open' && now.peek() - status.peek()!.at > SILENT_MS) connection.value = 'lost'
     if (source !== null || Date.now() < retryAt) return
     source = new EventSource('/live')
     source.addEventListener('status', ({ data }) => takeStatus(JSON.parse(data)))

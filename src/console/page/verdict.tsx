@@ -8,7 +8,8 @@ type Judgement = [mood: 'good' | 'warn' | 'bad' | 'faint', text: string]
 function judge({ servers, view, comparison, processes }: LiveStatus): Judgement {
   if (comparison?.differences.length) return ['bad', t('The files differ', 'Os arquivos diferem')]
   if (servers.length === 0) return ['warn', t('No server is known yet', 'Ainda não há servidores')]
-  if (servers.filter(isAnswering).length < (view?.quorum ?? 1))
+  const able = servers.filter((server) => isAnswering(server) && server.state !== 'cut-off' && server.state !== 'full')
+  if (able.length < (view?.quorum ?? 1))
     return ['bad', t('No majority: writes wait', 'Sem maioria: as escritas esperam')]
   const troubled = servers.find((server) => !isAnswering(server)) ?? servers.find((server) => !isServing(server))
   if (troubled !== undefined) {
@@ -16,8 +17,10 @@ function judge({ servers, view, comparison, processes }: LiveStatus): Judgement 
     const verb = ranks.length === 1 ? t('is', 'está') : t('are', 'estão')
     return ['warn', `${capitalised(serversNamed(...ranks))} ${verb} ${stateNamed(troubled.state)}`]
   }
-  const down = processes.filter(({ role, state }) => state === 'down' && role !== 'client' && role !== 'server')
-  if (down.length > 0) return ['warn', `${t('Down', 'Fora do ar')}: ${list(down.map(({ name }) => name))}`]
+  const down = processes.filter(
+    ({ role, state }) => (state === 'down' || state === 'silent') && role !== 'client' && role !== 'server',
+  )
+  if (down.length > 0) return ['warn', `${t('No answer', 'Sem resposta')}: ${list(down.map(({ name }) => name))}`]
   if (comparison?.ranks.length !== servers.length)
     return ['faint', t('Comparing the files…', 'Comparando os arquivos…')]
   if (servers.length === 1) return ['good', t('The only server is running', 'O único servidor está ativo')]

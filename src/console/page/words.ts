@@ -39,6 +39,9 @@ export function stateNamed(state: string): string {
     learner: t('joining', 'entrando'),
     'catching-up': t('catching up', 'atualizando'),
     'cut-off': t('cut off', 'isolado'),
+    loading: t('loading', 'carregando'),
+    repairing: t('repairing', 'em reparo'),
+    full: t('out of space', 'sem espaço'),
     unreachable: t('silent', 'sem resposta'),
     down: t('down', 'fora do ar'),
   }

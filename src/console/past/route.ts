@@ -8,7 +8,7 @@ import type { Application } from '../../protocol/service.ts'
 import type { State } from '../../server/services/index.ts'
 import { HttpError } from '../http-error.ts'
 import { readQuery } from '../query.ts'
-import { AskError, ask, openRemoteFile, readRoster } from '../watch/servers.ts'
+import { AskError, ask, type KeptRoster, openRemoteFile } from '../watch/servers.ts'
 import { createStateAt, type StateAt } from './fold.ts'
 import { lastLines } from './lines.ts'
 
@@ -28,7 +28,7 @@ const QUERY = z.strictObject({
 
 type Source = { server: string; peer: string; last: number; cluster: unknown }
 
-export function addPastRoute(http: FastifyInstance, app: Application<State>, refUrl: string): void {
+export function addPastRoute(http: FastifyInstance, app: Application<State>, roster: KeptRoster): void {
   let kept: { cluster: unknown; stateAt: StateAt } | null = null
   const forget = setTimeout(() => {
     kept = null
@@ -49,7 +49,7 @@ export function addPastRoute(http: FastifyInstance, app: Application<State>, ref
   }
 
   const read = async (wanted: number | undefined): Promise<Past> => {
-    const sources = await findSources(refUrl)
+    const sources = await findSources(roster)
     const last = sources[0]?.last
     if (last !== undefined && wanted !== undefined && wanted > last)
       throw new HttpError(404, `there is no position ${wanted} yet; the newest is ${last}`)
@@ -79,10 +79,8 @@ export function addPastRoute(http: FastifyInstance, app: Application<State>, ref
 }
 
 /** The servers that answer, the furthest first. */
-async function findSources(refUrl: string): Promise<Source[]> {
-  const { servers } = await readRoster(refUrl).catch(() => {
-    throw new HttpError(503, 'the files cannot be read now: ref does not say where the servers are')
-  })
+async function findSources(roster: KeptRoster): Promise<Source[]> {
+  const { servers } = await roster.refresh()
   const asked = servers.map(async ({ rank, alive, peer }): Promise<Source[]> => {
     if (!alive || peer === null) return []
     const status = await ask(peer, 'status', {}, STATUS_MS).catch(() => null)

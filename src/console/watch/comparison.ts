@@ -14,7 +14,7 @@ type Answer = z.infer<typeof CHECKSUMS> & { rank: number }
 type Lengths = Record<string, number>
 
 /** @param logs the names of all public files @throws if a server does not answer */
-export async function compareServers(
+export async function compareChecksums(
   servers: readonly { rank: number; peer: string }[],
   logs: readonly string[],
 ): Promise<Comparison> {

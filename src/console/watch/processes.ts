@@ -17,8 +17,8 @@ export type Processes = {
   list(): Promise<Process[]>
 }
 
-/** How long `list` waits for a process. An answer that comes later counts for the next list. */
-const PATIENCE_MS = 700
+/** How long `list` waits for a process. It does not wait again while that request is still open. */
+const PATIENCE_MS = 1500
 const LIMIT_MS = 5000
 
 const HEALTH = z.object({

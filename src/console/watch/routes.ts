@@ -5,7 +5,7 @@ import type { PublicLine } from '../../protocol/live.ts'
 import { readPosition, startEventStream } from '../events-route.ts'
 import { HttpError } from '../http-error.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { AskError, ask, readRoster } from './servers.ts'
+import { AskError, ask } from './servers.ts'
 import { type Listener, type Watched, watch } from './watcher.ts'
 
 /** The cluster is watched only while a page is open, and once for all pages. */
@@ -53,12 +53,10 @@ export function addLiveRoute(app: FastifyInstance, watched: Watched): void {
   })
 }
 
-export function addLineRoute(app: FastifyInstance, { refUrl, logs }: Watched): void {
-  let peers: string[] = []
+export function addLineRoute(app: FastifyInstance, { roster, logs }: Watched): void {
   let reading = 0
   const read = async (log: string, n: number): Promise<string> => {
-    const roster = await readRoster(refUrl).catch(() => null)
-    if (roster !== null) peers = roster.servers.flatMap(({ alive, peer }) => (alive && peer !== null ? peer : []))
+    const peers = (await roster.refresh()).servers.flatMap(({ alive, peer }) => (alive && peer !== null ? peer : []))
     // Every server has the same line, and some may be paused or behind. So the first answer counts.
     return String((await Promise.any(peers.map((peer) => ask(peer, 'line', { log, n })))).line)
   }
@@ -73,9 +71,9 @@ export function addLineRoute(app: FastifyInstance, { refUrl, logs }: Watched): v
       return publicPartOf(log, await read(log, position))
     } catch (error) {
       if (!(error instanceof AggregateError)) throw error
-      if (error.errors.some((one) => one instanceof AskError && one.code === 'not_found'))
+      if (error.errors.length > 0 && error.errors.every((one) => one instanceof AskError && one.code === 'not_found'))
         throw new HttpError(404, `${log}.jsonl has no line with position ${position}`)
-      throw new HttpError(503, 'no server answers')
+      throw new HttpError(503, 'no server can read that line now')
     } finally {
       reading--
     }

@@ -6,6 +6,7 @@ import { decode, encode } from '../../protocol/codec.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 
 const LIMIT_MS = 3000
+const ROSTER_MS = 1500
 const EMPTY = Buffer.alloc(0)
 
 /** A request to ref or to a server failed. `code` is that of the refusal, or `timeout`. */
@@ -63,6 +64,20 @@ export async function readRoster(refUrl: string, limitMs = LIMIT_MS): Promise<Ro
     return { rank, alive: listed?.alive ?? false, peer: listed?.endpoint?.peer ?? null }
   }
   return { view: view ?? null, servers: [...new Set([...ranks, ...running])].sort((a, b) => a - b).map(describe) }
+}
+
+/** The servers go on without ref. So while ref does not answer, the last roster stays in use. */
+export type KeptRoster = { last: Roster; refresh(): Promise<Roster> }
+
+export function keepRoster(refUrl: string): KeptRoster {
+  const kept: KeptRoster = {
+    last: { view: null, servers: [] },
+    async refresh() {
+      kept.last = await readRoster(refUrl, ROSTER_MS).catch(() => kept.last)
+      return kept.last
+    },
+  }
+  return kept
 }
 
 const PIECE = z.object({ length: z.number(), bytes: z.instanceof(Uint8Array) })

@@ -4,21 +4,28 @@ import { z } from 'zod'
 import { createBell, endedBy } from '../../client/waiting.ts'
 import { readClockStatus } from '../../protocol/clock-status.ts'
 import type { Comparison, LiveServer, LiveStatus } from '../../protocol/live.ts'
-import { compareServers } from './comparison.ts'
+import { compareChecksums } from './comparison.ts'
 import { httpGet, type Process, type Processes } from './processes.ts'
-import { ask, type Roster, readRoster } from './servers.ts'
+import { ask, type KeptRoster, type Roster } from './servers.ts'
 
 const ROUND_MS = 900
 /** A server that takes longer to answer is shown as unreachable. */
-const ANSWER_MS = 1000
+const ANSWER_MS = 1500
 const COMPARE_MS = 1500
 /** A trace has several lines per second. After this much silence, its connection is made anew. */
 const SILENT_TRACE_MS = 70_000
 
-const STATUS = z.object({ state: z.string(), position: z.number(), digest: z.string().nullish(), time: z.unknown() })
+const STATUS = z.object({
+  state: z.string(),
+  position: z.number(),
+  digest: z.string().nullish(),
+  time: z.unknown(),
+  hearsQuorum: z.boolean().optional(),
+  diskFull: z.boolean().optional(),
+})
 
 /** What is needed to look at a cluster. `logs` has the names of all public files. */
-export type Watched = { processes: Processes; refUrl: string; logs: readonly string[] }
+export type Watched = { processes: Processes; roster: KeptRoster; logs: readonly string[] }
 
 export type Listener = {
   status(status: LiveStatus): void
@@ -27,10 +34,9 @@ export type Listener = {
 }
 
 /** Watches until the signal is aborted. Never rejects. */
-export async function watch({ processes, refUrl, logs }: Watched, listener: Listener, signal: AbortSignal) {
+export async function watch({ processes, roster, logs }: Watched, listener: Listener, signal: AbortSignal) {
   const bell = createBell(signal)
   const traced = new Set<string>()
-  let roster: Roster = { view: null, servers: [] }
   let servers: LiveServer[] = []
   let comparison: Comparison | null = null
   let compareAt = 0
@@ -42,12 +48,12 @@ export async function watch({ processes, refUrl, logs }: Watched, listener: List
     // A trace ends when its process dies, and the pages should learn that at once.
     if (wasOpen) bell.ring()
   }
-  const compare = async (): Promise<void> => {
-    const answering = roster.servers.flatMap(({ rank, peer }, index) =>
+  const compare = async (listed: Roster['servers']): Promise<void> => {
+    const answering = listed.flatMap(({ rank, peer }, index) =>
       peer === null || ['down', 'unreachable'].includes(servers[index]!.state) ? [] : [{ rank, peer }],
     )
     compareAt = Number.POSITIVE_INFINITY
-    comparison = answering.length === 0 ? null : await compareServers(answering, logs).catch(() => null)
+    comparison = answering.length === 0 ? null : await compareChecksums(answering, logs).catch(() => null)
     compareAt = comparison === null ? 0 : performance.now() + COMPARE_MS
   }
 
@@ -56,18 +62,17 @@ export async function watch({ processes, refUrl, logs }: Watched, listener: List
     const all = await processes.list()
     const stateOf = (name: string) => all.find((process) => process.name === name)?.state
     for (const process of all) if (mayAnswer(process.state) && !traced.has(process.url)) void follow(process)
-    // The servers go on without ref, so the last roster stays in use.
-    if (mayAnswer(stateOf('ref'))) roster = await readRoster(refUrl, ANSWER_MS).catch(() => roster)
+    const known = mayAnswer(stateOf('ref')) ? await roster.refresh() : roster.last
     servers = await Promise.all(
-      roster.servers.map((listed) => {
+      known.servers.map((listed) => {
         const before = servers.find(({ rank }) => rank === listed.rank)
         return readServer(listed, stateOf(`server-${listed.rank}`), before)
       }),
     )
     if (signal.aborted) return
-    if (performance.now() >= compareAt) void compare()
+    if (performance.now() >= compareAt) void compare(known.servers)
     const shown = all.map(({ url: _, ...process }) => process)
-    listener.status({ at: Date.now(), view: roster.view, servers, processes: shown, comparison })
+    listener.status({ at: Date.now(), view: known.view, servers, processes: shown, comparison })
     await bell.wait(ROUND_MS)
   }
 }
@@ -83,9 +88,22 @@ async function readServer(
   const isDown = health === undefined ? !alive : health === 'down'
   if (!isDown && mayAnswer(health) && peer !== null) {
     const { data } = STATUS.safeParse(await ask(peer, 'status', {}, ANSWER_MS).catch(() => null))
-    if (data !== undefined) return { ...data, rank, digest: data.digest ?? null, time: readClockStatus(data.time) }
+    if (data !== undefined)
+      return {
+        rank,
+        state: liveStateOf(data),
+        position: data.position,
+        digest: data.digest ?? null,
+        time: readClockStatus(data.time),
+      }
   }
   return { position: null, digest: null, time: null, ...before, rank, state: isDown ? 'down' : 'unreachable' }
+}
+
+/** A server that is cut off never learns that the others have left it out, so it still calls itself `installed`. */
+function liveStateOf({ state, hearsQuorum, diskFull }: z.infer<typeof STATUS>): string {
+  if (diskFull === true) return 'full'
+  return state === 'installed' && hearsQuorum === false ? 'cut-off' : state
 }
 
 /** Reads a process's trace until it ends. @returns whether the process served one */

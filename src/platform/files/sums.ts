@@ -15,6 +15,8 @@ export class BlockSums {
   /** The checksum of the last block while it is not full. */
   #last = 0
   #length = 0
+  /** Where `checksum` last failed. It reads that block again each time, so the damage is not forgotten as the file grows. */
+  #damagedAt: number | null = null
 
   /** Takes over the checksums of a checkpoint. */
   static stated({ bytes, sums }: { bytes: number; sums: string }): BlockSums {
@@ -74,7 +76,12 @@ export class BlockSums {
     const checksum = async (end: number): Promise<number> => {
       if (end === 0 || length === 0) return 0
       const earlier = Math.floor((Math.min(end, length) - 1) / BLOCK_BYTES)
-      return crc32(await read(earlier * BLOCK_BYTES, end), crc32(this.#sums.subarray(0, earlier)))
+      if (this.#damagedAt !== null) await read(this.#damagedAt, this.#damagedAt + 1)
+      const tail = await read(earlier * BLOCK_BYTES, end).catch((error) => {
+        this.#damagedAt = earlier * BLOCK_BYTES
+        throw error
+      })
+      return crc32(tail, crc32(this.#sums.subarray(0, earlier)))
     }
     return { log, length, read, checksum }
   }

@@ -8,8 +8,14 @@
 import { createServer, type Server, type ServerResponse } from 'node:http'
 import { processReadings, type Readings, readMetrics } from '../metrics/measure.ts'
 import { toPrometheus } from '../metrics/prometheus.ts'
+import { isOwnHost } from './http-guard.ts'
 import { recentLog } from './recent-log.ts'
 import { trace } from './trace.ts'
+
+/** These paths say what users do. Web pages must not read them by DNS rebinding, so they need an address as Host. */
+const PRIVATE = ['/trace', '/logs']
+/** Readers of the trace stay connected, and must leave connections for the health check. */
+const MOST_TRACE_READERS = 16
 
 export type Health = { set(ready: boolean, detail?: Record<string, unknown>): void }
 
@@ -39,18 +45,27 @@ export async function startHealth(
     ready: Number(ready),
     lamport_time: clock(),
   })
-  const routes = new Map<string, (response: ServerResponse) => void>([
+  const routes = new Map<string, (response: ServerResponse) => Promise<void> | void>([
     ['/healthz', (response) => sendJson(response, ready ? 200 : 503, { role, ready, ...detail, clock: clock() })],
     ['/trace', sendTrace],
     ['/logs', (response) => sendJson(response, 200, recentLog.read())],
-    ['/metrics', (response) => void sendMetrics(response, readings())],
+    ['/metrics', (response) => sendMetrics(response, readings())],
     ['/metrics.json', (response) => sendJson(response, 200, readings())],
   ])
-  const server = createServer((request, response) => {
+  const server = createServer(async (request, response) => {
     response.setHeader('cache-control', 'no-store').setHeader('x-content-type-options', 'nosniff')
-    const route = routes.get(request.url?.split('?')[0] ?? '')
-    if (route !== undefined && (request.method === 'GET' || request.method === 'HEAD')) route(response)
-    else sendJson(response, 404, { error: `this port answers only GET ${[...routes.keys()].join(', ')}` })
+    const path = request.url?.split('?')[0] ?? ''
+    const route = routes.get(path)
+    if (route === undefined || (request.method !== 'GET' && request.method !== 'HEAD'))
+      return sendJson(response, 404, { error: `this port answers only GET ${[...routes.keys()].join(', ')}` })
+    if (PRIVATE.includes(path) && !isOwnHost(request.headers.host ?? host, host))
+      return sendJson(response, 403, { error: `ask for ${path} with an IP address or a host name without dots` })
+    try {
+      await route(response)
+    } catch (error) {
+      if (response.headersSent) response.destroy()
+      else sendJson(response, 500, { error: (error as Error).message })
+    }
   })
   limit(server)
   await new Promise<void>((resolve, reject) => {
@@ -84,12 +99,14 @@ async function sendMetrics(response: ServerResponse, readings: Readings): Promis
 }
 
 function sendTrace(response: ServerResponse): void {
+  if (trace.readers >= MOST_TRACE_READERS)
+    return sendJson(response, 503, { error: `the trace already has ${MOST_TRACE_READERS} readers` })
   response.writeHead(200, { 'content-type': 'application/x-ndjson' })
   if (response.req.method === 'HEAD') response.end()
   else trace.addReader(response)
 }
 
-// A health check is one small request, so connections that stay open longer are closed.
+// All requests are small, so a connection that is idle or sends slowly is closed.
 function limit(server: Server): void {
   server.requestTimeout = 5000
   server.headersTimeout = 5000

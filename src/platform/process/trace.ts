@@ -34,6 +34,10 @@ export class Trace {
     this.#monotonic = monotonic
   }
 
+  get readers(): number {
+    return this.#readers.size
+  }
+
   /** Writes batches to a stream, one per line, until the stream closes. */
   addReader(reader: Writable): void {
     if (!this.isRead) this.#timer = setInterval(() => this.flush(), FLUSH_MS).unref()

@@ -32,6 +32,8 @@ export function statusOf(replica: Replica, name: string, time: ClockStatus | nul
     digest: showDigest(replica.digest),
     unordered,
     waiting: replica.requests.writes.size,
+    hearsQuorum: replica.origin !== null && hearsQuorum(replica),
+    diskFull: replica.requests.diskFull,
     clock: replica.clock,
     time,
     memory: process.memoryUsage().rss,

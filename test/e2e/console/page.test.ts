@@ -22,6 +22,7 @@ before(async () => {
   await cluster.ready
   browser = await startBrowser()
   client = connect({ broker: cluster.config.brokerUrls })
+  await client.call('channel', { channel: 'choro' })
 })
 after(async () => {
   await browser?.close()
@@ -101,7 +102,6 @@ test('what somebody says becomes the story, and the keyboard steps through it', 
 test('Messages pages through a channel, searches it, shows new messages, and says where one came from', {
   skip,
 }, async (t) => {
-  await client.call('channel', { channel: 'choro' })
   const publish = (message: string) => client.call('publish', { user: 'rui', channel: 'choro', message })
   await publish('Águas de Março')
   await lineWith('publications.jsonl', 'Águas de Março')
@@ -168,11 +168,16 @@ test('Clocks has the offsets of `compasso clocks`, and by wrong clocks arrows ru
   }, 'the same offsets on the page and on the command line')
 })
 
-test('the page says when a server is down, when a file is damaged, and when all is well again', { skip }, async (t) => {
+test('the page says when a server is down or cut off, when a file is damaged, and when all is well again', {
+  skip,
+}, async (t) => {
   const page = await openConsole(t, browser, cluster, 'now')
   await shows(page, '.verdict', SAME)
   await useLab(cluster, '/faults', { kind: 'kill', servers: [2], seconds: 60 })
   await shows(page, '.verdict', 'Server 2 is down')
+  await useLab(cluster, '/faults', { kind: 'cut', servers: [1], seconds: 60 })
+  await shows(page, '.strip-row[data-rank="1"]', 'cut off')
+  await shows(page, '.verdict', 'No majority')
   await useLab(cluster, '/heal')
   await shows(page, '.verdict', SAME)
 

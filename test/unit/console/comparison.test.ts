@@ -30,3 +30,15 @@ test('one different byte anywhere in the shared part is found, and a longer file
       assert.deepEqual(comparisonOf({ chat: shared }, answers).differences, expected, `byte ${at} of ${shared}`)
     }
 })
+
+test('damage is still reported after the file has grown beyond the damaged block', async (t) => {
+  const path = join(temporaryFolder(t), 'chat.jsonl')
+  const bytes = Buffer.alloc(3 * BLOCK_BYTES, 'choro\n')
+  const sums = new BlockSums()
+  sums.update(bytes)
+  writeFileSync(path, bytes.fill('!', 0, 1))
+  const descriptor = openSync(path, 'r')
+  t.after(() => closeSync(descriptor))
+  for (const end of [100, bytes.length])
+    await assert.rejects(sums.readable('chat', descriptor).checksum!(end), /differ/)
+})

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { get } from 'node:http'
 import { Writable } from 'node:stream'
 import { test } from 'node:test'
+import { startHealth } from '../../../src/platform/process/health.ts'
 import { Trace } from '../../../src/platform/process/trace.ts'
 import { type Happening, MOST_RECORDS_PER_SECOND, type TraceRecord } from '../../../src/protocol/trace.ts'
 
@@ -60,4 +62,22 @@ test('a reader that does not read is disconnected', () => {
     trace.flush()
   }
   assert.ok(stuck.destroyed)
+})
+
+test('the trace is closed to foreign host names, and its readers cannot lock out the health check', async (t) => {
+  const health = await startHealth('broker', '127.0.0.1', 0, () => 0)
+  t.after(() => health.close())
+  health.set(true)
+  const statusOf = async (path: string, host = 'localhost'): Promise<number> => {
+    const [response] = await once(
+      get({ host: '127.0.0.1', port: health.port, path, headers: { host }, agent: false }),
+      'response',
+    )
+    return response.resume().statusCode
+  }
+  assert.equal(await statusOf('/trace', 'evil.example'), 403)
+  const statuses = new Set<number>()
+  for (let reader = 0; reader < 70; reader++) statuses.add(await statusOf('/trace'))
+  assert.deepEqual([...statuses], [200, 503])
+  assert.equal(await statusOf('/healthz', 'broker.example'), 200)
 })

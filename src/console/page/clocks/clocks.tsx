@@ -4,12 +4,10 @@ import type { LiveServer } from '../../../protocol/live.ts'
 import { isAnswering, now, status } from '../live.ts'
 import { Composer } from '../messages/composer.tsx'
 import { linkTo } from '../route.ts'
+import { arrowsOf, type Note, ownTime } from '../score/notes.ts'
 import { type Choice, newestFinished, Story } from '../score/story.tsx'
 import { duration, number, processNamed, serversNamed, stateNamed, t } from '../words.ts'
 import { colourOf, OffsetPlot } from './plot.tsx'
-
-/** Clocks that are closer together than this send no arrow backwards. */
-const APART_MS = 5
 
 export function Clocks() {
   return (
@@ -124,12 +122,11 @@ function TwoWays() {
         <input type="checkbox" checked={byClocks} onChange={(event) => setByClocks(event.currentTarget.checked)} />
         {t('Draw by the machines’ own clocks', 'Desenhar pelos relógios das máquinas')}
       </label>
-      <Explanation byClocks={byClocks} />
       {shown === null ? (
         <Composer place={{ channel: 'lobby' }} />
       ) : (
-        <Story {...shown} byClocks={byClocks}>
-          <button type="button" onClick={() => setShown(newestFinished())}>
+        <Story {...shown} byClocks={byClocks} explain={(notes) => <Explanation notes={notes} byClocks={byClocks} />}>
+          <button type="button" onClick={() => setShown(newestFinished() ?? shown)}>
             {t('Show the newest', 'Mostrar a mais nova')}
           </button>
         </Story>
@@ -138,7 +135,7 @@ function TwoWays() {
   )
 }
 
-function Explanation({ byClocks }: { byClocks: boolean }) {
+function Explanation({ notes, byClocks }: { notes: readonly Note[]; byClocks: boolean }) {
   if (!byClocks)
     return (
       <p class="lead">
@@ -148,14 +145,14 @@ function Explanation({ byClocks }: { byClocks: boolean }) {
         )}
       </p>
     )
-  const offsets = status.value?.servers.flatMap(({ time }) => time?.rawOffsetMs ?? []) ?? []
-  const apart = Math.max(...offsets) - Math.min(...offsets)
-  if (apart > APART_MS)
+  const skews = notes.map(({ skewMs }) => skewMs)
+  const apart = Math.max(...skews) - Math.min(...skews)
+  if (arrowsOf(notes).some(({ from, to }) => ownTime(to) < ownTime(from)))
     return (
       <p class="lead">
         {t(
-          `The machines’ clocks are ${duration(apart)} apart, so the dashed arrows run backwards: they arrive before they were sent. The numbers are Lamport times. They never fall along an arrow, and that is why they order the events.`,
-          `Os relógios das máquinas diferem em ${duration(apart)}, por isso as setas tracejadas andam para trás: chegam antes de sair. Os números são tempos de Lamport. Nunca diminuem ao longo de uma seta, e por isso são eles que ordenam os eventos.`,
+          `The machines’ clocks were ${duration(apart)} apart, so the dashed arrows run backwards: they arrive before they were sent. The numbers are Lamport times. They never fall along an arrow, and that is why they order the events.`,
+          `Os relógios das máquinas diferiam em ${duration(apart)}, por isso as setas tracejadas andam para trás: chegam antes de sair. Os números são tempos de Lamport. Nunca diminuem ao longo de uma seta, e por isso são eles que ordenam os eventos.`,
         )}
       </p>
     )

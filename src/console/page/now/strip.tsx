@@ -40,10 +40,7 @@ export function Strip(props: StripProps) {
       <p class="strip-axis">
         <span>{t('30 s ago', 'há 30 s')}</span>
         <span>
-          {t(
-            'Each bar is an event. Click one to see its story.',
-            'Cada barra é um evento. Clique para ver a história.',
-          )}
+          {t('The bars are events. Click one to see its story.', 'As barras são eventos. Clique para ver a história.')}
         </span>
         <span>{t('now', 'agora')}</span>
       </p>
@@ -53,7 +50,7 @@ export function Strip(props: StripProps) {
 
 type Absence = { from: number; to: number | null; state: string }
 
-/** The times from when a server stopped answering until it served again. */
+/** The times from when a server stopped answering or was cut off until it served again. */
 function absencesOf(history: readonly LiveStatus[], rank: number): Absence[] {
   const absences: Absence[] = []
   for (const { at, servers } of history) {
@@ -61,7 +58,8 @@ function absencesOf(history: readonly LiveStatus[], rank: number): Absence[] {
     if (server === undefined) continue
     const last = absences.at(-1)
     if (last?.to === null) last.to = isServing(server) ? at : null
-    else if (!isAnswering(server)) absences.push({ from: at, to: null, state: server.state })
+    else if (!isAnswering(server) || server.state === 'cut-off')
+      absences.push({ from: at, to: null, state: server.state })
   }
   return absences
 }

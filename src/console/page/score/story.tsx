@@ -8,7 +8,7 @@ import { bars, isServing, notes, now, status } from '../live.ts'
 import { capitalised, duration, number, processNamed, t } from '../words.ts'
 import { describeArrow, describeStep, labelOf } from './describe.ts'
 import { findJourney, type Journey, type Milestone, mainMessagesOf, makerOf } from './journey.ts'
-import { arrowsOf, layOut } from './notes.ts'
+import { arrowsOf, layOut, type Note } from './notes.ts'
 import { END, Player, type PlayerProps } from './player.tsx'
 import { Legend, Score, type ScoreProps } from './score.tsx'
 
@@ -24,6 +24,8 @@ export type StoryProps = Pick<ScoreProps, 'byClocks' | 'onPick' | 'picked'> &
     position: number
     /** The public file of the event; by default `publications`. */
     log?: string
+    /** A text above the score, about the notes that it shows. */
+    explain?(notes: readonly Note[]): ComponentChildren
     /** Further buttons beside the player. */
     children?: ComponentChildren
   }
@@ -135,6 +137,7 @@ function Traced({ line, journey, servers, byClocks = false, ...props }: StoryPro
           />
         </div>
       </div>
+      {props.explain?.(drawn)}
       <Score
         notes={drawn}
         focus={journey.focus}

@@ -1,5 +1,5 @@
 /**
- * Decides which requests are allowed. The gateway is meant for programs on this machine, but any web page in a browser on this
+ * Decides which HTTP requests are allowed. The gateway is meant for programs on this machine, but any web page in a browser on this
  * machine can send requests to it as well. Such requests are recognised and refused:
  * - A page of another site posts a form, or sends a request without reading the answer. Its Origin is not the gateway's, or the
  *   browser marks the request as cross-site.
@@ -8,7 +8,7 @@
  * Other programs send neither Origin nor Sec-Fetch-Site, and use an address or a local name as Host.
  */
 import { isIP } from 'node:net'
-import { quote } from '../protocol/errors.ts'
+import { quote } from '../../protocol/errors.ts'
 
 export type Asked = {
   host: string | undefined
@@ -40,7 +40,7 @@ export function refusalOf({ host, origin, site, mode }: Asked, { corsOrigin, own
 }
 
 /** Allows addresses and names without dots: no public domain looks like that, so DNS rebinding cannot use them. */
-function isOwnHost(host: string, ownName: string): boolean {
+export function isOwnHost(host: string, ownName: string): boolean {
   const name = /^(?:\[([^\]]*)\]|([^:]*))(?::\d*)?$/.exec(host.toLowerCase())
   if (name === null) return false
   const bare = (name[1] ?? name[2]!).replace(/\.$/, '')

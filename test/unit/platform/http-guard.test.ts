@@ -1,7 +1,7 @@
 /** Who may ask the gateway: programs of this machine and its own pages, not whatever page a browser shows. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Asked, refusalOf } from '../../../src/console/guard.ts'
+import { type Asked, refusalOf } from '../../../src/platform/process/http-guard.ts'
 
 const nothing: Asked = { host: 'localhost:8080', origin: undefined, site: undefined, mode: undefined }
 const options = { corsOrigin: 'https://app.example.org', ownName: 'music.example.org' }
