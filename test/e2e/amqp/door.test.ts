@@ -113,7 +113,7 @@ describe('the door', { skip: rabbitIsMissing() || pikaIsMissing() }, () => {
     for (const queue of ['usuarios_queue', 'usuarios_async_queue']) {
       for (const id of upTo(50)) send(queue, playOf(queue, id))
       const played = async () => idsIn(await ask('gateway_queue', historyOf(queue)))
-      await waitFor(async () => (await played()).length >= 50, 'all plays')
+      await waitFor(async () => (await played()).length >= 50, 'all plays', LIMIT_MS)
       assert.deepEqual(await played(), upTo(50))
     }
   })
@@ -159,7 +159,7 @@ describe('the door', { skip: rabbitIsMissing() || pikaIsMissing() }, () => {
 
   test('two doors carry out a repeated request once, and tell requests with the same correlation_id apart', async (t) => {
     const second = await startDoor(t, rabbit.url)
-    await waitFor(second.isReady, 'the second door')
+    await waitFor(second.isReady, 'the second door', LIMIT_MS)
     const { ask, channel } = await openSender(t, rabbit.url)
     assert.equal((await channel.checkQueue('gateway_queue')).consumerCount, 2)
     const repeat = (body: string, id: string) => Promise.all(upTo(6).map(() => ask('gateway_queue', body, id)))
@@ -175,7 +175,7 @@ describe('the door', { skip: rabbitIsMissing() || pikaIsMissing() }, () => {
 
   test('publishes the events of channels once with two doors, and misses none while no door runs', async (t) => {
     const second = await startDoor(t, rabbit.url)
-    await waitFor(second.isReady, 'the second door')
+    await waitFor(second.isReady, 'the second door', LIMIT_MS)
     const { channel, inbox, received } = await openSender(t, rabbit.url)
     await channel.bindQueue(inbox, 'compasso.events', 'samba.*')
     const client = connect({ broker: cluster.config.brokerUrls })
@@ -229,7 +229,7 @@ describe('the door', { skip: rabbitIsMissing() || pikaIsMissing() }, () => {
       [`guest:guest@127.0.0.1:${port}/nowhere`, /virtual host does not exist|vhost nowhere not found/],
     ] as const
     const doors = await Promise.all(cases.map(([address]) => startDoor(t, `amqp://${address}`)))
-    await waitFor(() => doors.every(({ warnings }) => warnings.length > 0), 'the warnings')
+    await waitFor(() => doors.every(({ warnings }) => warnings.length > 0), 'the warnings', LIMIT_MS)
     for (const [index, { warnings, isReady, stop }] of doors.entries()) {
       assert.equal(await isReady(), false)
       assert.equal(await stop(), 0)
