@@ -69,6 +69,10 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
   ],
 }
 
+/** The names of all commands, a row for each heading. */
+export const commandOverview = (): string[][] =>
+  Object.entries(COMMANDS).map(([title, entries]) => [title, entries.flatMap(({ names }) => names).join(' ')])
+
 /**
  * Creates the program. Errors of the command line are thrown, not printed.
  * @param typed the first word that was typed. If it is a command, only that command is loaded, otherwise all are

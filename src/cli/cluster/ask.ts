@@ -1,7 +1,5 @@
-/** Sends a single request to a process of the cluster, without retries. */
+/** Sends a single request to a process of the cluster. */
 import { createClock } from '../../core/lamport.ts'
-import { createSocket } from '../../platform/sockets/sockets.ts'
-import { decode, encode } from '../../protocol/codec.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { EXIT, Failure } from './failure.ts'
 
@@ -17,20 +15,27 @@ export class AskError extends Failure {}
  * @throws {AskError} if no reply comes within 2 s, or its status is `erro`
  */
 export async function ask(url: string, service: string, data: Data = {}): Promise<Data> {
-  const socket = createSocket('dealer')
-  socket.sendTimeout = LIMIT_MS
-  socket.receiveTimeout = LIMIT_MS
+  const { dial } = await import('../../platform/zmtp/zmtp.ts')
+  const { decode, encode } = await import('../../protocol/codec.ts')
+  const request = encode({ service, data: { ...data, timestamp: Date.now(), clock: ownClock.tick() } })
   try {
-    socket.connect(url)
-    await socket.send(['', encode({ service, data: { ...data, timestamp: Date.now(), clock: ownClock.tick() } })])
-    const frames = await socket.receive()
-    return readReply(url, decode(frames.at(-1)!))
+    const reply = await new Promise<Buffer | undefined>((resolve) => {
+      const finish = (frames: Buffer[] = []): void => {
+        clearTimeout(timer)
+        line.close()
+        resolve(frames.at(-1))
+      }
+      const line = dial(url, {
+        heartbeats: false,
+        onOpen: () => line.send([Buffer.alloc(0), request]),
+        onMessage: finish,
+      })
+      const timer = setTimeout(finish, LIMIT_MS)
+    })
+    if (reply === undefined) throw new AskError(`no answer from ${url} within 2 s`, EXIT.unreachable)
+    return readReply(url, decode(reply))
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EAGAIN')
-      throw new AskError(`no answer from ${url} within 2 s`, EXIT.unreachable)
     throw error instanceof AskError ? error : new AskError(`${url}: ${(error as Error).message}`)
-  } finally {
-    socket.close()
   }
 }
 

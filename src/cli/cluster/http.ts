@@ -3,7 +3,7 @@ import { get, type IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import type { Config } from '../../platform/process/config.ts'
 
-const LIMIT_MS = 1500
+const LIMIT_MS = 3000
 
 /** @throws an `AbortError` if no answer comes in time, a `SyntaxError` if it is not JSON, or the connection's error */
 export async function getJson(url: string): Promise<unknown> {

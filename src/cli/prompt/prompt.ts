@@ -7,8 +7,9 @@ import { version } from '../../platform/process/version.ts'
 import { EXIT } from '../cluster/failure.ts'
 import { defaultUser, interrupt } from '../cluster/session.ts'
 import { complete } from '../complete.ts'
-import { createProgram } from '../program.ts'
+import { commandOverview, createProgram } from '../program.ts'
 import { runCommand } from '../run.ts'
+import { fitTable } from '../terminal/fit.ts'
 import { handOver } from '../terminal/hand-over.ts'
 import { openLines } from '../terminal/lines.ts'
 import { print } from '../terminal/output.ts'
@@ -59,6 +60,9 @@ export async function openPrompt(): Promise<void> {
 const withoutProgram = (line: string): string => line.replace(/^\s*(npx\s+)?compasso(\s+|$)/, '')
 
 async function run(words: readonly string[]): Promise<void> {
+  // The whole help is taller than a small terminal.
+  if (words.join(' ') === 'help')
+    return print([...fitTable(commandOverview()), 'help COMMAND explains one of them.'].join('\n'))
   if (QUICK.has(words[0]!) && !isWatching(words)) return runCommand(words)
   const user = words[0] === 'menu' ? ['--user', defaultUser()] : []
   await handOver(process.execPath, [MAIN, words[0]!, ...user, ...words.slice(1)])

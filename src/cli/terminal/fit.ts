@@ -1,26 +1,9 @@
-/** Fits text and tables into the width of the terminal. Lines are broken between words, and nothing is cut off. */
+/** Fits help and tables into the width of the terminal. Lines are broken between words, and nothing is cut off. */
+
 import { showCell, table } from '../../platform/process/table.ts'
+import { terminalWidth, wrap, wrapAt } from '../../platform/process/wrap.ts'
 
 type Cell = string | number
-
-/** Output to a pipe or a file has no limit, so that programs get one line for each row. */
-export const terminalWidth = (): number => process.stdout.columns || Number.POSITIVE_INFINITY
-
-/** Breaks a text at spaces. A word that is longer than the width stays whole. */
-function wrap(text: string, width: number): string[] {
-  if (text.length <= width) return [text]
-  const lines: string[] = []
-  for (const word of text.split(' ')) {
-    const last = lines.at(-1)
-    if (last === undefined || last.length + 1 + word.length > width) lines.push(word)
-    else lines[lines.length - 1] = `${last} ${word}`
-  }
-  return lines
-}
-
-/** Breaks a text that begins at a column, and indents the further lines to that column. */
-export const wrapAt = (column: number, text: string, width = terminalWidth()): string =>
-  wrap(text, width - column).join(`\n${' '.repeat(column)}`)
 
 /** Two spaces mark a line of a help text as an example, or as a term with its explanation. */
 const LAID_OUT = /^(.* {2})(\S.*)$/

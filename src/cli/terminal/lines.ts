@@ -17,8 +17,13 @@ export function openLines(options: Partial<ReadLineOptions> = {}): Lines {
   editor.on('close', () => {
     isOpen = false
   })
-  // After Ctrl-Z and fg, the editor stays paused until it is asked again.
-  editor.on('SIGCONT', () => editor.prompt(true))
+  // By itself, the editor would stop only this process. npx would go on waiting, and the shell would never get the terminal.
+  editor.on('SIGTSTP', () => {
+    process.stdin.setRawMode(false)
+    process.kill(0, 'SIGTSTP')
+    process.stdin.setRawMode(true)
+    editor.prompt(true)
+  })
   return {
     editor,
     async read(prompt) {

@@ -4,6 +4,7 @@
  */
 
 import { escapeControls } from '../../platform/process/pretty.ts'
+import { wrapAt } from '../../platform/process/wrap.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { fitTable } from './fit.ts'
 
@@ -37,5 +38,9 @@ export const printTable = (head: readonly string[], rows: Rows): void => print(t
 
 /** Prints a line to standard error: what the command is doing, or what went wrong. */
 export function say(text: string): void {
-  process.stderr.write(`compasso: ${escapeControls(text)}\n`)
+  const line = `compasso: ${escapeControls(text)}`
+  const width = process.stderr.columns || Number.POSITIVE_INFINITY
+  // If the terminal is too narrow, the advice begins on a line of its own.
+  const parts = line.length > width ? line.split(' — ') : [line]
+  process.stderr.write(`${parts.map((part) => wrapAt(2, part, width)).join('\n  ')}\n`)
 }

@@ -2,8 +2,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { escapeControls } from '../../platform/process/pretty.ts'
+import { wrapAt } from '../../platform/process/wrap.ts'
 import { Failure } from '../cluster/failure.ts'
-import { wrapAt } from './fit.ts'
 import { print, printJsonLine } from './output.ts'
 import { openScreen } from './screen.ts'
 

@@ -4,10 +4,12 @@
  */
 
 import { createRequire } from 'node:module'
+import { stripVTControlCharacters } from 'node:util'
 import type { PrettyOptions } from 'pino-pretty'
 import { escapeJson, escapeUnit } from '../../protocol/escape.ts'
 import { isColorSupported } from './colours.ts'
 import { type LogRecord, Story } from './story.ts'
+import { wrapAt } from './wrap.ts'
 
 type Colors = { gray(text: string): string; red(text: string): string; reset(text: string): string }
 
@@ -94,6 +96,8 @@ export function createTeller(colors: boolean = isColorSupported): PrettyLine {
     const time = new Date(Number(record.time)).toLocaleTimeString('en-GB')
     const name = who === undefined ? '' : `${who.padEnd(WHO_WIDTH)}  `
     const mark = Number(record.level) >= 40 ? yellow('WARN ') : ''
-    return lines.map((line) => `${time}  ${name}${mark}${escapeControls(line)}\n`).join('')
+    const head = `${time}  ${name}${mark}`
+    const column = stripVTControlCharacters(head).length
+    return lines.map((line) => `${head}${wrapAt(column, escapeControls(line))}\n`).join('')
   }
 }

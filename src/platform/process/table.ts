@@ -15,4 +15,10 @@ export function table(rows: readonly (readonly (string | number)[])[], gap = 2):
   )
 }
 
-export const showCell = (cell: string | number): string => (typeof cell === 'number' ? cell.toLocaleString('en') : cell)
+export function showCell(cell: string | number): string {
+  if (typeof cell === 'string') return cell
+  return Number.isInteger(cell) ? withCommas(String(cell)) : cell.toLocaleString('en')
+}
+
+/** Groups the digits before the point. The first call of `toLocaleString` would take a tenth of a command's time. */
+export const withCommas = (number: string): string => number.replace(/(?<!\.\d*)\B(?=(\d{3})+\b)/g, ',')

@@ -428,3 +428,12 @@ test('without a majority, publish says so while it waits, and then how to try ag
   }, 'the message')
   assert.deepEqual(messages, ['once'])
 })
+
+test('everyday commands load none of the modules that are slow to load', async () => {
+  for (const line of ['--help', 'status', 'channels']) {
+    const { errors } = await compasso(words(line), { ...env, NODE_DEBUG: 'esm,module' })
+    assert.ok(errors.includes('node_modules/commander/'), 'Node says what it loads')
+    const slow = /node_modules\/(zod\/v4|zeromq|pino|fastify|amqplib)|server\/services/.exec(errors)
+    assert.equal(slow?.[0], undefined, line)
+  }
+})

@@ -117,10 +117,15 @@ test('the prompt completes names, survives errors and Ctrl-C, and remembers its 
   await terminal.asks(PROMPT)
   terminal.press('C-d')
   await ends(terminal, 0)
-  await start(terminal, '')
+  // Under npx too, another process stands between the shell and the prompt.
+  await terminal.run(`sh -c 'node "$PROGRAM"; exit'`)
   await terminal.asks(PROMPT)
   terminal.press('Up')
   await terminal.asks(/call sum 40 2$/)
+  terminal.press('C-z')
+  await terminal.answer(/^\$$/, 'fg')
+  await terminal.answer(/call sum 40 2$/, '0')
+  await terminal.shows('result: 60')
 })
 
 test('a table that is wider than the terminal breaks its cells between words', { skip }, async (t) => {

@@ -7,6 +7,8 @@ import { createStream, type Stream } from '../../../src/client/stream.ts'
 
 type Line = Record<string, unknown> & { msg: string }
 
+const OF_CONFORMANCE = 'cf545f493d-1-samba'
+
 /** A cluster of one process: channels, users, and what was published, straight to its subscribers. */
 function fakeCluster(fail: (service: string, count: number) => CallError | null) {
   const channels: string[] = []
@@ -17,7 +19,7 @@ function fakeCluster(fail: (service: string, count: number) => CallError | null)
     login: (data) => ({ status: 'sucesso', size: users.push(String(data.user)) }),
     users: () => ({ users }),
     channel: (data) => ({ status: 'sucesso', size: channels.push(String(data.channel)) }),
-    channels: () => ({ channels: [...channels], users: [...channels] }),
+    channels: () => ({ channels: [...channels, OF_CONFORMANCE], users: [...channels, OF_CONFORMANCE] }),
     publish(data) {
       streams.get(String(data.channel))?.push({ type: 'publication', ...data, timestamp: Date.now() }, 100)
       return { status: 'OK' }
@@ -80,6 +82,7 @@ test('a bot does what the course says', async () => {
   assert.equal(calls[0]!.service, 'login')
   assert.equal(ready, 1)
   assert.equal(channels.length, 5)
+  assert.ok(calls.every(({ data }) => data.channel !== OF_CONFORMANCE))
   assert.ok(streams.has('ana-0001'), 'it hears its direct messages')
   assert.equal(streams.size, 4, 'itself and three channels')
   for (const { service, data } of calls) {

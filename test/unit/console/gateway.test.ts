@@ -111,6 +111,11 @@ test('a body has at most 1 MiB, announced or not', async () => {
   assert.match(text, /^HTTP\/1.1 413 /)
 })
 
+test("answers and errors end with a line end, so that a shell's prompt begins on its own line", async () => {
+  for (const headers of [JSON_TYPE, { 'content-type': 'text/plain' }])
+    assert.match(await (await post('{}', headers)).text(), /\}\n$/)
+})
+
 test('an empty body is a parse error', async () => {
   const response = await post('')
   assert.equal(response.status, 200)

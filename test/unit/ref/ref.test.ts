@@ -21,7 +21,8 @@ after(() => rmSync(directory, { recursive: true, force: true }))
 type Reply = { service: string; id?: string; data: Record<string, unknown> }
 
 function createTestRef(persisted: Persisted | null = null) {
-  const logger = createLogger({ logLevel: 'error', logFormat: 'json' }, 'test', { write: () => {} })
+  const logged: string[] = []
+  const logger = createLogger({ logLevel: 'info', logFormat: 'json' }, 'test', { write: (line) => logged.push(line) })
   const sent: Buffer[][] = []
   const events: string[] = []
   const ref = new Ref({
@@ -47,7 +48,7 @@ function createTestRef(persisted: Persisted | null = null) {
     assert.ok(own, `${service} was not answered`)
     return decode(own.at(-1)!) as Reply
   }
-  return { ref, ask, sent, events }
+  return { ref, ask, sent, events, logged }
 }
 
 const report = (rank: number, instance: string) => ({
@@ -264,4 +265,17 @@ test('a heartbeat is refused for a view that has no number, a rank that has no o
     assert.equal(codeOf({ endpoint: { peer, pub } }), 'bad_request', peer)
   for (const peer of ['tcp://server-1:5560', 'tcp://a_b.c:1', 'tcp://[::1]:65535'])
     assert.equal(codeOf({ endpoint: { peer, pub } }), undefined, peer)
+})
+
+test('once a minute, the log says whose heartbeats arrive', () => {
+  const { ref, ask, logged } = createTestRef()
+  for (let now = 0; now < 130_000; now += 500) {
+    for (const rank of now < 70_000 ? [1, 2, 3] : [1, 3]) ask('heartbeat', report(rank, `instance-${rank}`), now)
+    ref.tick(now)
+  }
+  const told = logged.map((line) => JSON.parse(line)).filter(({ msg }) => msg === 'heartbeats')
+  assert.deepEqual(
+    told.map(({ heard, silent }) => `${heard} / ${silent}`),
+    ['1,2,3 / ', '1,3 / 2'],
+  )
 })

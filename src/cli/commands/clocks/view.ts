@@ -2,8 +2,8 @@
 
 import { type Color, plot } from 'simple-ascii-chart'
 import { escapeControls } from '../../../platform/process/pretty.ts'
-import { table } from '../../../platform/process/table.ts'
-import { terminalWidth } from '../../terminal/fit.ts'
+import { table, withCommas } from '../../../platform/process/table.ts'
+import { terminalWidth } from '../../../platform/process/wrap.ts'
 import type { Room } from '../../terminal/watch.ts'
 import type { Clocks, ProcessClocks } from './read.ts'
 
@@ -30,7 +30,7 @@ function distance({ apartBeforeMs, apartMs }: Clocks): string {
 }
 
 function row({ name, clock, state, time }: ProcessClocks): string[] {
-  const about = [escapeControls(name), clock === null ? '-' : clock.toLocaleString('en')]
+  const about = [escapeControls(name), clock === null ? '-' : show(clock, 0)]
   if (time === undefined) return [...about, '', '', '', '', '', '', clock === null ? 'no answer' : '']
   if (time === null) return [...about, '-', '-', '-', '-', '-', '-', state ?? '']
   const { rawOffsetMs, offsetMs, errorMs, driftPpm, round, coordinator, term, slewing } = time
@@ -42,8 +42,7 @@ function row({ name, clock, state, time }: ProcessClocks): string[] {
   return [...about, ...offsets, drift, String(round), leader, remark]
 }
 
-const show = (value: number, digits = 3): string =>
-  value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits })
+const show = (value: number, digits = 3): string => withCommas(value.toFixed(digits))
 const signed = (value: number, digits = 3): string => `${value < 0 ? '-' : '+'}${show(Math.abs(value), digits)}`
 
 /** One curve of the plot: a server's corrected offsets in ms, with the seconds since the first reading. */

@@ -1,7 +1,7 @@
 /** Shows the verdicts: one line for each rule as soon as it was tested, or one JSON document at the end. */
 
 import { isColorSupported } from '../../../platform/process/colours.ts'
-import { wrapAt } from '../../terminal/fit.ts'
+import { wrapAt } from '../../../platform/process/wrap.ts'
 import type { Rule } from './rule.ts'
 import type { Target, Verdict } from './run.ts'
 

@@ -3,8 +3,8 @@
 import type { Command } from 'commander'
 import { isColorSupported } from '../../../platform/process/colours.ts'
 import { escapeControls } from '../../../platform/process/pretty.ts'
+import { wrapAt } from '../../../platform/process/wrap.ts'
 import { EXIT } from '../../cluster/failure.ts'
-import { wrapAt } from '../../terminal/fit.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { type Finding, type State, wrong } from './finding.ts'
 

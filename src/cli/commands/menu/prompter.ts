@@ -1,7 +1,8 @@
 /** Asks the user questions. The answers are lines of standard input, so that a script can give them too. */
+
 import type { Key } from 'node:readline'
+import { wrapAt } from '../../../platform/process/wrap.ts'
 import { EXIT } from '../../cluster/failure.ts'
-import { wrapAt } from '../../terminal/fit.ts'
 import { openLines } from '../../terminal/lines.ts'
 import { print } from '../../terminal/output.ts'
 import { leave } from '../../terminal/signals.ts'

@@ -1,19 +1,19 @@
 /** Reads the state of the cluster: ref reports which servers there are, and each server reports its own state. */
-import { z } from 'zod'
+// The current interface of zod has a hundred files. Loading them would be a third of this command's time.
+import { z } from 'zod/v3'
 import { AskError, ask } from '../../cluster/ask.ts'
 import { requireThere } from '../../cluster/probe.ts'
 
 // The objects are loose, so that --json also prints fields that are not listed here.
-const viewNumber = z.union([z.number(), z.looseObject({ number: z.number() }).transform(({ number }) => number)])
-const LISTED = z.looseObject({
+const loose = <Shape extends z.ZodRawShape>(shape: Shape) => z.object(shape).passthrough()
+const viewNumber = z.union([z.number(), loose({ number: z.number() }).transform(({ number }) => number)])
+const LISTED = loose({
   name: z.string(),
   rank: z.number(),
-  endpoint: z.looseObject({ peer: z.string() }).nullish(),
+  endpoint: loose({ peer: z.string() }).nullish(),
 })
-const REF = z.looseObject({
-  view: z
-    .looseObject({ number: z.number(), quorum: z.number(), members: z.array(z.looseObject({ rank: z.number() })) })
-    .nullish(),
+const REF = loose({
+  view: loose({ number: z.number(), quorum: z.number(), members: z.array(loose({ rank: z.number() })) }).nullish(),
   /** `log` if the servers follow a log. Then there are no views. */
   engine: z.string().optional(),
   total: z.number(),
@@ -21,7 +21,7 @@ const REF = z.looseObject({
   ranks: z.array(z.number()).default([]),
   servers: z.array(LISTED.extend({ alive: z.boolean(), member: z.boolean() })),
 })
-const SERVER = z.looseObject({
+const SERVER = loose({
   origin: z.string().nullish(),
   view: viewNumber.nullish(),
   state: z.string(),
@@ -63,7 +63,7 @@ async function askServer({ alive, endpoint }: Listed): Promise<ServerStatus | nu
   }
 }
 
-function parse<T>(schema: z.ZodType<T>, url: string, data: unknown): T {
+function parse<T>(schema: z.ZodType<T, z.ZodTypeDef, unknown>, url: string, data: unknown): T {
   const result = schema.safeParse(data)
   if (result.success) return result.data
   const issue = result.error.issues[0]!

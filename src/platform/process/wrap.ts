@@ -1,0 +1,21 @@
+/** Breaks text between words, to fit the terminal. */
+import { isatty } from 'node:tty'
+
+/** Output to a pipe or a file has no limit, so that programs get one line for each row. */
+export const terminalWidth = (): number => (isatty(1) && process.stdout.columns) || Number.POSITIVE_INFINITY
+
+/** Breaks a text at spaces. A word that is longer than the width stays whole. */
+export function wrap(text: string, width: number): string[] {
+  if (text.length <= width) return [text]
+  const lines: string[] = []
+  for (const word of text.split(' ')) {
+    const last = lines.at(-1)
+    if (last === undefined || last.length + 1 + word.length > width) lines.push(word)
+    else lines[lines.length - 1] = `${last} ${word}`
+  }
+  return lines
+}
+
+/** Breaks a text that begins at a column, and indents the further lines to that column. */
+export const wrapAt = (column: number, text: string, width = terminalWidth()): string =>
+  wrap(text, width - column).join(`\n${' '.repeat(column)}`)
