@@ -168,10 +168,7 @@ function sendPageFile(request: FastifyRequest, reply: FastifyReply): unknown {
 function sendError(reply: FastifyReply, status: number, message: string): FastifyReply {
   if (endsConnection(status)) reply.header('connection', 'close')
   if (status === 503) reply.header('retry-after', '1')
-  return reply
-    .code(status)
-    .type('application/json; charset=utf-8')
-    .send(`${errorBody(message)}\n`)
+  return reply.code(status).type('application/json; charset=utf-8').send(errorBody(message))
 }
 
 /** Answers requests that are not valid HTTP or arrive too slowly. Fastify has no response object for them, only the socket. */

@@ -44,7 +44,7 @@ export async function withClient<T>(use: (client: Client) => Promise<T>, options
 /** A client for which a person waits: it says why an answer takes long, and can be interrupted. */
 function attended(client: Client, signal: AbortSignal): Client {
   const call = (service: string, data: Data, options?: CallOptions): Promise<Data> => {
-    const timer = setTimeout(say, PATIENCE_MS, 'no answer yet: waiting for a majority of the servers')
+    const timer = setTimeout(say, PATIENCE_MS, 'no answer yet: the servers are busy, or wait for a majority')
     return client.call(service, data, { signal, ...options }).finally(() => clearTimeout(timer))
   }
   return Object.assign(Object.create(client), { call })

@@ -7,8 +7,9 @@ import { Failure } from '../cluster/failure.ts'
 import { print, printJsonLine } from './output.ts'
 import { openScreen } from './screen.ts'
 
-/** Whether a command line has the option `--watch`. */
-export const isWatching = (words: readonly string[]): boolean => words.some((word) => /^(-w|--watch)/.test(word))
+/** Whether a command line is one of those with `--watch`. Other commands may have such a word in their text. */
+export const isWatching = ([command, ...words]: readonly string[]): boolean =>
+  (command === 'status' || command === 'clocks') && words.some((word) => /^(-w|--watch)/.test(word))
 
 export type Room = { columns: number; rows: number }
 

@@ -102,7 +102,7 @@ test('the prompt completes names, survives errors and Ctrl-C, and remembers its 
   await terminal.asks(/^eva@compasso>$/)
   await completes('pub', /> publish$/)
   await completes('ch', /> publish choro$/)
-  terminal.type("it's late")
+  terminal.type("it's late -- -wow")
   await terminal.answer(PROMPT, 'call summ 1 2')
   await terminal.shows('did you mean sum?')
   await terminal.answer(PROMPT, 'tail choro --from 0')
