@@ -2,8 +2,8 @@
  * `npm run sim -- --seeds 1000` runs seeds on all cores. `--from S` begins at seed S, `--hours H` stops after that time,
  * `--profile P` sets the weather, and `--first` stops at the first failure.
  *
- * `--seed S` replays one seed and prints what led to its failure, if it fails. `--trace FILE` writes all of its events for
- * ShiViz.
+ * `--seed S` replays one seed and prints what led to its failure, if it fails. `--trace FILE` writes all of its events: for
+ * the console's Lab if the name ends in `.json`, otherwise for ShiViz.
  */
 import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
@@ -62,18 +62,25 @@ function positive(text: string): number {
 }
 
 function replay(seed: number, profile: string | undefined, file: string | undefined): number {
-  if (file !== undefined) {
-    const { shiviz } = runSeed(seed, { profile, trace: true })
-    writeFileSync(file, `${shiviz.join('\n')}\n`)
-    console.log(
-      `wrote ${shiviz.length} events to ${file}; open it in ShiViz with this parser expression: ${SHIVIZ_PARSER}`,
-    )
-  }
+  if (file !== undefined) writeTrace(seed, profile, file)
   const result = runOne(seed, { profile })
   for (const line of result.trace.slice(-TRACE_LINES)) console.log(line)
   console.log(describeWeather(seed, profile))
   console.log(describe(result))
   return result.failures.length > 0 ? 1 : 0
+}
+
+function writeTrace(seed: number, profile: string | undefined, file: string): void {
+  const { shiviz, recording } = runSeed(seed, { profile, trace: true })
+  if (file.endsWith('.json')) {
+    writeFileSync(file, JSON.stringify(recording))
+    console.log(`wrote ${recording.records.length} records to ${file}; drop it on the console's Lab to see the run`)
+  } else {
+    writeFileSync(file, `${shiviz.join('\n')}\n`)
+    console.log(
+      `wrote ${shiviz.length} events to ${file}; open it in ShiViz with this parser expression: ${SHIVIZ_PARSER}`,
+    )
+  }
 }
 
 /** The seed's weather, as JSON. */
@@ -99,6 +106,7 @@ async function many(plan: Parameters<typeof runSeeds>[0]): Promise<number> {
     console.log(
       `${describe(result)}\n  to replay it: npm run sim -- --seed ${result.seed} --profile '${result.profile}'`,
     )
+    console.log("  to see it: add --trace run.json, and drop that file on the console's Lab")
   })
   const seconds = (performance.now() - begun) / 1000
   for (const [kind, times] of [...faults].sort()) console.log(`  ${kind.padEnd(34)} ${times}`)

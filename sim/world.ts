@@ -1,5 +1,6 @@
 /** What all parts of a simulation share: time, randomness, the trace, and a count of the faults that happened. */
 import type { Random } from './random.ts'
+import type { Recorder } from './recorder.ts'
 import type { Schedule } from './schedule.ts'
 import { createTrace, type Trace } from './trace.ts'
 import type { Weather } from './weather/weather.ts'
@@ -23,6 +24,8 @@ export type World = {
   underway: number
   faults: Map<string, number>
   trace: Trace
+  /** Null unless the whole trace is kept. */
+  recorder: Recorder | null
 }
 
 /** @param full keep the whole trace with vector clocks, not only the last lines */
@@ -39,11 +42,15 @@ export function createWorld(schedule: Schedule, random: Random, weather: Weather
     underway: 0,
     faults: new Map(),
     trace,
+    recorder: null,
   }
 }
 
 /** Adds a line to the trace, for people who investigate a failure. */
-export const note = (world: World, who: string, text: string): void => world.trace.note(who, text)
+export function note(world: World, who: string, text: string): void {
+  world.trace.note(who, text)
+  world.recorder?.note(who, text)
+}
 
 export function countFault(world: World, kind: string): void {
   world.faults.set(kind, (world.faults.get(kind) ?? 0) + 1)

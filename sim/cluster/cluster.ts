@@ -1,17 +1,19 @@
 /** Runs one seed: a whole cluster with its faults, then a calm period in which it must become whole. */
+import type { Recording } from '../../src/protocol/recording.ts'
 import type { Rank } from '../../src/protocol/replica.ts'
 import { createCheck } from '../checks/check.ts'
 import { countCopies } from '../checks/copies.ts'
 import { checkOperations } from '../checks/operations.ts'
 import { checkWhole, describe, isWhole } from '../checks/whole.ts'
 import { createRandom } from '../random.ts'
+import { createRecorder } from '../recorder.ts'
 import { createSchedule } from '../schedule.ts'
 import { checkLatency } from '../weather/alone.ts'
 import { crowd } from '../weather/crowd.ts'
 import { calm, unleash } from '../weather/faults.ts'
 import { MOODY_SERVICES } from '../weather/moods.ts'
 import { scale } from '../weather/scale.ts'
-import { drawWeather, type Weather } from '../weather/weather.ts'
+import { drawWeather, nameOf, type Weather } from '../weather/weather.ts'
 import { createWorld, note, type World } from '../world.ts'
 import { createBroker } from './broker.ts'
 import { createClients } from './clients.ts'
@@ -38,6 +40,8 @@ export type Outcome = {
   trace: readonly string[]
   /** The whole trace for ShiViz; empty unless `trace` was set. */
   shiviz: readonly string[]
+  /** The run for the console's Lab; empty unless `trace` was set. */
+  recording: Recording
   faults: ReadonlyMap<string, number>
   positions: number
   acknowledged: number
@@ -62,6 +66,11 @@ export function runSeed(seed: number, options: RunOptions = {}): Outcome {
   const world = createWorld(createSchedule(), random, weather, options.trace ?? false)
   const cluster = createCluster(world, seed)
   const { check, clients } = cluster
+  const isDead = (who: string): boolean =>
+    cluster.servers.some(({ name, replica, repairing }) => name === who && replica === null && !repairing)
+  const recorder = createRecorder(() => world.schedule.now, isDead)
+  if (options.trace) world.recorder = recorder
+  const { records, moments } = recorder
   let wholeAfterMs = -1
   try {
     wholeAfterMs = play(cluster)
@@ -74,6 +83,7 @@ export function runSeed(seed: number, options: RunOptions = {}): Outcome {
     failures: check.failures,
     trace: world.trace.lines,
     shiviz: world.trace.full,
+    recording: { format: 'compasso-simulation-1', seed, profile: nameOf(weather), records, moments },
     faults: world.faults,
     positions: check.lines.size,
     virtualMs: world.schedule.now,

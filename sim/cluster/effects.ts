@@ -48,6 +48,7 @@ export function carryOut(cluster: Cluster, server: SimServer, effect: Effect): v
       return commit(cluster, server, effect)
     case 'write': {
       const file = publicFile(server.disk, effect.log)
+      cluster.world.recorder?.ordered(server.name, effect.log, effect.lines)
       cluster.check.written(server.rank, effect.log, file.length, effect.lines)
       return append(file, effect.lines)
     }
@@ -87,7 +88,7 @@ function deliver(
       `${from.name} sends a message that is not valid: ${JSON.stringify({ ...message, lines: undefined })}`,
     )
   const { world } = cluster
-  carry(world, from.name, to.name, channel, () => feed(cluster, to, { type: 'message', message }))
+  carry(world, from.name, to.name, channel, () => feed(cluster, to, { type: 'message', message }), message.type)
   if (message.type !== 'ack' || world.weather.strangers === 0 || !world.random.chance(world.weather.strangers)) return
   countFault(world, 'ack of another cluster')
   carry(world, from.name, to.name, channel, () => feed(cluster, to, { type: 'message', message: strangeAck(message) }))
@@ -124,6 +125,7 @@ function commit(cluster: Cluster, server: SimServer, { token, records }: Extract
   const written = writeGroup(server.disk, records)
   afterFsync(cluster, server, () => {
     syncGroup(server.disk, written)
+    cluster.world.recorder?.stored(server.name)
     sealLater(cluster, server, written)
     feed(cluster, server, { type: 'committed', token })
   })

@@ -139,12 +139,13 @@ function send(
   const from = { cluster: server.replica!.cluster, rank: server.rank, instance, clock: 0 }
   const other = [...running.values()].find((one) => one.instance === to)
   if (other === undefined) return
-  carry(own, server.name, other.server.name, 'direct', () => {
+  const arrive = (): void => {
     // The receiver may have died while the message was on its way.
     if (running.get(other.server) !== other) return
     const input: TimekeepingInput = { type: 'message', from, message }
     if (other.server.pausedUntil > world.schedule.now) return void other.inbox.push(input)
     look(context, other)
     step(context, other, input)
-  })
+  }
+  carry(own, server.name, other.server.name, 'direct', arrive, message.type)
 }

@@ -10,11 +10,20 @@ export type Channel = 'topic' | 'direct' | 'request'
 /**
  * Carries a message, unless the weather loses it. Requests and replies are not repeated here, because the clients' retries do
  * that.
+ * @param type the kind of a message between servers, for the recorder
  */
-export function carry(world: World, from: string, to: string, channel: Channel, deliver: () => void): void {
+export function carry(
+  world: World,
+  from: string,
+  to: string,
+  channel: Channel,
+  deliver: () => void,
+  type?: string,
+): void {
   const { random, weather } = world
   const link = linkOf(world, from, to)
   const clock = world.trace.sent(from)
+  const recordArrival = world.recorder?.sent(from, to, type)
   const arriveAfter = (delay: number): void => {
     const number = ++link.sent
     if (channel === 'request') world.underway++
@@ -23,6 +32,7 @@ export function carry(world: World, from: string, to: string, channel: Channel, 
       if (number < link.arrived) countFault(world, 'message overtaken')
       else link.arrived = number
       world.trace.received(to, clock)
+      recordArrival?.()
       deliver()
     })
   }

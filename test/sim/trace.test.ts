@@ -1,4 +1,4 @@
-/** Checks the trace that `npm run sim -- --seed S --trace FILE` writes against the rules of ShiViz. */
+/** Checks the traces that `npm run sim -- --seed S --trace FILE` writes, for ShiViz and for the Lab. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runSeed } from '../../sim/cluster/cluster.ts'
@@ -22,4 +22,19 @@ test('every event parses, the clock of its host counts 1, 2, 3 …, and it refer
     counts.set(host, (counts.get(host) ?? 0) + 1)
   }
   assert.ok(counts.size >= 4 && foreign > 0)
+})
+
+test('recording does not change a run, and every arrival has its departure', () => {
+  const options = { profile: 'crashes', rage: 5000 }
+  const plain = runSeed(3, options)
+  const recorded = runSeed(3, { ...options, trace: true })
+  assert.deepEqual({ ...recorded, shiviz: [], recording: plain.recording }, plain)
+  const { records, moments } = recorded.recording
+  const departures = new Map<string, number>()
+  for (const record of records) {
+    if (record.kind === 'sent') departures.set(record.message, record.clock)
+    if (record.kind === 'received') assert.equal(record.carried, departures.get(record.message))
+  }
+  assert.ok(records.some((record) => record.kind === 'ordered' && record.last === plain.positions))
+  assert.ok(moments.length > 0 && !moments.some(({ isBroken }) => isBroken))
 })
