@@ -106,7 +106,11 @@ function createCluster(world: World, seed: number): Whole {
     check: createCheck((text) => note(world, 'check', text)),
     ref: createRef(world, weather.servers, get),
     broker: createBroker(world, get, (identity, body) => {
-      world.schedule.after(world.random.between(1, world.weather.delay), () => clients.receive(identity, body))
+      const recordArrival = world.recorder?.sent('broker', identity, undefined)
+      world.schedule.after(world.random.between(1, world.weather.delay), () => {
+        recordArrival?.()
+        clients.receive(identity, body)
+      })
     }),
     proxy: createProxy(world),
     times: createTimes(world, seed, get),

@@ -17,8 +17,7 @@ const DAY_MS = 86_400_000
 const LEAST_SERVERS = 3
 
 /** Only a console that the launcher has started can have a Lab. Its faults and lessons need the built-in engine. */
-export const hasLab = (config: Config): boolean =>
-  config.lab && config.logAddress === null && process.connected === true
+const hasLab = (config: Config): boolean => config.lab && config.logAddress === null && process.connected === true
 
 export function addLabRoutes(app: FastifyInstance, config: Config, client: Client): void {
   if (!hasLab(config)) return

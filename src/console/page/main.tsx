@@ -2,6 +2,9 @@
 import { effect } from '@preact/signals'
 import { render } from 'preact'
 import { Clocks } from './clocks/clocks.tsx'
+import { Countdown } from './lab/faults.tsx'
+import { Lab } from './lab/lab.tsx'
+import { acceptDroppedFiles } from './lab/recording.ts'
 import { startLive } from './live.ts'
 import { Messages } from './messages/messages.tsx'
 import { Now } from './now/now.tsx'
@@ -14,6 +17,7 @@ const VIEWS = [
   { name: 'now', title: () => t('Now', 'Agora'), View: Now },
   { name: 'messages', title: () => t('Messages', 'Mensagens'), View: Messages },
   { name: 'clocks', title: () => t('Clocks', 'Relógios'), View: Clocks },
+  { name: 'lab', title: () => t('Lab', 'Laboratório'), View: Lab },
 ]
 
 const currentView = () => VIEWS.find(({ name }) => name === route.value[0]) ?? VIEWS[0]!
@@ -40,6 +44,7 @@ function Page() {
         <Differences />
         <current.View />
       </main>
+      <Countdown />
     </>
   )
 }
@@ -76,4 +81,5 @@ effect(() => {
   document.title = `${currentView().title()} · Compasso`
 })
 startLive()
+acceptDroppedFiles()
 render(<Page />, document.body)

@@ -6,6 +6,8 @@ import { type Lesson, OTHER, sayThrough, stampOf, whoIsFirst } from './lesson.ts
 
 const MINUTE_MS = 60_000
 const HOUR_MS = 60 * MINUTE_MS
+/** A trace states the clock's error when it is sent, so the clock has to stay wrong for this long after a message. */
+const TRACE_MS = 600
 /** The server whose clock is set wrong. */
 const LIAR = 2
 
@@ -26,6 +28,7 @@ export const heardBeforeSaid: Lesson = async (lab, predict) => {
   const answer = await sayThrough(lab, (server) => server !== LIAR, 'bento', 'Samba!')
   const stamp = (line: Line) => ({ ...stampOf(line), machineTime: line.time + clocks[line.server - 1]!.rawOffsetMs })
   lab.observe({ type: 'stamps', stamps: [stamp(question), stamp(answer)] })
+  await lab.wait(TRACE_MS)
   lab.observe({ type: 'score', n: question.n, byClocks: true })
 
   await predict(['bento', 'ana', 'differs'])

@@ -9,6 +9,11 @@ const NOTICE_MS = 1200
 const TRYING_MS = 3000
 
 export const whatOkMeans: Lesson = async (lab, predict) => {
+  // The score is that of an earlier message, because a killed server takes the end of its trace with it.
+  const greeting = await lab.say('bento', 'Olá!')
+  lab.observe({ type: 'said', ...greeting })
+  lab.observe({ type: 'score', n: (await lab.lineOf(greeting)).n, byClocks: false })
+
   await predict(['lost', 'waits', 'safe'])
   const heard = await lab.listen()
   const said = await lab.say('ana', 'Bravo!')
@@ -18,7 +23,6 @@ export const whatOkMeans: Lesson = async (lab, predict) => {
   lab.observe({ type: 'said', ...said })
   await lab.break('kill', [server])
   const survivors = (await lab.showFiles([said], [server])).filter((copy) => copy.server !== server)
-  lab.observe({ type: 'score', n: (await lab.lineOf(said)).n, byClocks: false })
   await lab.heal()
   lab.observe({ type: 'healed' })
   if (allHave(survivors, 1)) return 'safe'

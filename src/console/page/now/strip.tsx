@@ -1,5 +1,6 @@
 /** The last half minute in real time: when each server was there, and a bar for each position that it wrote. */
 import type { LiveServer, LiveStatus } from '../../../protocol/live.ts'
+import { BreakButton } from '../lab/faults.tsx'
 import { bars, isAnswering, isServing, now, STRIP_MS, status, statuses } from '../live.ts'
 import type { Choice } from '../score/story.tsx'
 import { prefersStillness } from '../settings.ts'
@@ -34,7 +35,9 @@ export function Strip(props: StripProps) {
           ) : (
             <span class={`strip-state ${isAnswering(server) ? 'warn' : 'bad'}`}>{stateNamed(server.state)}</span>
           )}
-          <span class="strip-action" />
+          <div class="strip-action">
+            <BreakButton server={server.rank} />
+          </div>
         </div>
       ))}
       <p class="strip-axis">

@@ -1,0 +1,83 @@
+/** Free play: the servers' last half minute above the buttons that break them. Without a Lab, the commands to type. */
+import { Strip } from '../now/strip.tsx'
+import { linkTo } from '../route.ts'
+import { t } from '../words.ts'
+import { FaultPanel, faultTexts } from './faults.tsx'
+
+const LiveStrip = () => (
+  <Strip shown={null} onChoose={({ log, position }) => location.assign(linkTo('now', log, position))} />
+)
+
+export function Workbench({ servers }: { servers: number[] }) {
+  return (
+    <>
+      <LiveStrip />
+      <FaultPanel servers={servers} />
+    </>
+  )
+}
+
+export function Breaking({ servers }: { servers: number[] }) {
+  return (
+    <>
+      <h1>{t('Break something', 'Quebre alguma coisa')}</h1>
+      <p class="lead">
+        {t(
+          'These are the real servers. Break one, and watch the others go on. Every fault heals by itself. New to all this?',
+          'Estes são os servidores de verdade. Quebre um e veja os outros continuarem. Toda falha se conserta sozinha. É a sua primeira vez?',
+        )}{' '}
+        <a href={linkTo('lab', 1)}>{t('Begin with lesson 1.', 'Comece pela lição 1.')}</a>
+      </p>
+      <Workbench servers={servers} />
+    </>
+  )
+}
+
+const SERVER = 'compasso-server-2'
+
+export function Commands() {
+  const { pause, kill, cut, clock } = faultTexts()
+  const commands = [
+    [pause, `docker pause ${SERVER}`, `docker unpause ${SERVER}`],
+    [kill, `docker kill ${SERVER}`, `docker start ${SERVER}`],
+    [
+      cut,
+      `docker network disconnect compasso_default ${SERVER}`,
+      `docker network connect --alias server compasso_default ${SERVER}`,
+    ],
+    [clock, 'CLOCK_SKEW_MS=2:+5000 docker compose up -d', 'docker compose up -d'],
+  ] as const
+  return (
+    <>
+      <h1>{t('Break it from a terminal', 'Quebre pelo terminal')}</h1>
+      <p class="lead">
+        {t(
+          <>
+            This page cannot break this cluster. The buttons, the lessons and the challenge need <code>npm start</code>{' '}
+            with the built-in engine, on loopback, and without <code>LAB=0</code>. Under Docker, type these commands.
+            Their faults do not heal by themselves.
+          </>,
+          <>
+            Esta página não pode quebrar este cluster. Os botões, as lições e o desafio exigem <code>npm start</code>{' '}
+            com o motor embutido, em loopback e sem <code>LAB=0</code>. No Docker, digite estes comandos. Essas falhas
+            não se consertam sozinhas.
+          </>,
+        )}
+      </p>
+      <LiveStrip />
+      <dl class="commands">
+        {commands.map(([{ action }, breaks, heals]) => (
+          <div key={action}>
+            <dt>{action}</dt>
+            <dd>
+              <code>{breaks}</code>
+            </dd>
+            <dd class="faint">
+              {t('To heal it', 'Para consertar')}: <code>{heals}</code>
+            </dd>
+          </div>
+        ))}
+      </dl>
+    </>
+  )
+}

@@ -1,0 +1,55 @@
+/** Opens a file that the simulator wrote, when it is chosen or dropped anywhere on the page. */
+import { signal } from '@preact/signals'
+import type { Recording } from '../../../protocol/recording.ts'
+import { linkTo } from '../route.ts'
+
+const FORMAT: Recording['format'] = 'compasso-simulation-1'
+
+/** `recording` is null if the file is something else. */
+export const opened = signal<{ file: File; recording: Recording | null } | null>(null)
+
+export async function openRecording(file: File | undefined): Promise<void> {
+  if (file === undefined) return
+  const value = await file
+    .text()
+    .then(JSON.parse)
+    .catch(() => null)
+  opened.value = { file, recording: isRecording(value) ? value : null }
+  location.assign(linkTo('lab', 'simulator'))
+}
+
+export function acceptDroppedFiles(): void {
+  for (const type of ['dragover', 'drop'] as const)
+    addEventListener(type, (event) => {
+      if (!event.dataTransfer?.types.includes('Files')) return
+      event.preventDefault()
+      if (type === 'drop') void openRecording(event.dataTransfer.files[0])
+    })
+}
+
+type Fields = Record<string, 'string' | 'number'>
+
+const FIELDS_OF_KIND = new Map<string, Fields>([
+  ['sent', { link: 'string', message: 'string' }],
+  ['received', { link: 'string', message: 'string', carried: 'number' }],
+  ['stored', {}],
+  ['ordered', { last: 'number' }],
+])
+
+const has = (value: unknown, fields: Fields | undefined): boolean =>
+  fields !== undefined && Object.entries(fields).every(([name, type]) => typeof Object(value)[name] === type)
+
+function isRecording(value: unknown): value is Recording {
+  const { format, records, moments } = Object(value)
+  return (
+    format === FORMAT &&
+    has(value, { seed: 'number', profile: 'string' }) &&
+    Array.isArray(records) &&
+    records.length > 0 &&
+    records.every(
+      (one) => has(one, { process: 'string', at: 'number', clock: 'number' }) && has(one, FIELDS_OF_KIND.get(one.kind)),
+    ) &&
+    Array.isArray(moments) &&
+    moments.every((one) => has(one, { process: 'string', at: 'number', after: 'number', text: 'string' }))
+  )
+}

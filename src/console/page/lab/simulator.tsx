@@ -1,0 +1,177 @@
+/** Plays a run of the simulator. A run has tens of thousands of notes, so the score shows one passage at a time. */
+import { useSignal } from '@preact/signals'
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
+import type { Moment, Recording } from '../../../protocol/recording.ts'
+import { describeArrow } from '../score/describe.ts'
+import { arrowsOf, isServer, layOut, type Note } from '../score/notes.ts'
+import { END, Player } from '../score/player.tsx'
+import { Legend, Score } from '../score/score.tsx'
+import { number, processNamed, t } from '../words.ts'
+import { opened, openRecording } from './recording.ts'
+
+/** A passage has this many notes up to the chosen place, and after it. */
+const NOTES_BEFORE = 120
+const NOTES_AFTER = 40
+const MOMENTS_AROUND = 5
+const MARK_LETTERS = 40
+const COMMAND = 'npm run sim -- --seed 7 --trace run.json'
+
+export function Simulator() {
+  const { file, recording } = opened.value ?? {}
+  return (
+    <>
+      <h1>{t('Play a simulated run', 'Toque uma simulação')}</h1>
+      <p class="lead">
+        {t(
+          'The simulator puts a whole cluster through crashes and lost messages, in virtual time. Record a run with',
+          'O simulador submete um cluster inteiro a quedas e mensagens perdidas, em tempo virtual. Grave uma execução com',
+        )}{' '}
+        <code class="command">{COMMAND}</code>
+      </p>
+      <label class={`drop ${recording ? '' : 'empty'}`}>
+        <input
+          type="file"
+          class="unseen"
+          accept=".json"
+          onChange={({ currentTarget }) => {
+            void openRecording(currentTarget.files?.[0])
+            // Otherwise a newer file of the same name could not be chosen.
+            currentTarget.value = ''
+          }}
+        />
+        {t('Drop the file here, or click to choose it', 'Solte o arquivo aqui, ou clique para escolhê-lo')}
+      </label>
+      {recording === null && (
+        <p class="notice bad" role="alert">
+          {file?.name}{' '}
+          {t(
+            'is not a run of the simulator. The name after --trace must end in .json.',
+            'não é uma execução do simulador. O nome após --trace deve terminar em .json.',
+          )}
+        </p>
+      )}
+      {recording && <Run key={recording} {...recording} />}
+    </>
+  )
+}
+
+const timeOf = (at: number): string => `${number(at / 1000, 3)} s`
+
+function Run({ seed, profile, records, moments }: Recording) {
+  const broken = moments.find(({ isBroken }) => isBroken)
+  /** A moment, or just a place between two records. */
+  const [place, setPlace] = useState<Moment | { after: number }>(
+    () => broken ?? { after: records.findIndex(({ kind }) => kind === 'ordered') + 1 },
+  )
+  const moment = 'text' in place ? place : undefined
+  const after = Math.min(records.length, Math.max(1, place.after))
+  const servers = useMemo(() => [...new Set(records.map(({ process }) => process))].filter(isServer), [records])
+  const nearest = moment ? moments.indexOf(moment) : moments.findLastIndex((one) => one.after <= after)
+  const time = timeOf(moment?.at ?? records[after - 1]!.at)
+  return (
+    <>
+      <div class={`grade ${broken ? 'bad' : 'good'}`} role="status">
+        <h2>
+          {t('Seed', 'Semente')} {seed} ({profile}):{' '}
+          {broken
+            ? t('a promise was broken', 'uma promessa foi quebrada')
+            : t('every promise was kept', 'todas as promessas foram cumpridas')}
+        </h2>
+        {broken && (
+          <p class="row">
+            <span lang="en">{broken.text.split('\n')[0]}</span>
+            <button type="button" onClick={() => setPlace(broken)}>
+              {t('Go to', 'Ir para')} {timeOf(broken.at)}
+            </button>
+          </p>
+        )}
+      </div>
+      <label class="run-time">
+        {t('Time', 'Tempo')}
+        <input
+          type="range"
+          min={0}
+          max={records.length + NOTES_AFTER}
+          step={NOTES_AFTER}
+          value={after}
+          aria-valuetext={time}
+          onInput={({ currentTarget }) => setPlace({ after: currentTarget.valueAsNumber })}
+        />
+        <b class="number">{time}</b>
+      </label>
+      <Passage key={after} records={records} after={after} moment={moment} servers={servers} />
+      <h2 class="moments-title">{t('What happened around this time', 'O que aconteceu por volta deste momento')}</h2>
+      <ol class="moments">
+        {moments.slice(Math.max(0, nearest - MOMENTS_AROUND), nearest + MOMENTS_AROUND + 1).map((one) => (
+          <li key={one}>
+            <button type="button" aria-current={one === moment} onClick={() => setPlace(one)}>
+              <span class="number faint">{timeOf(one.at)}</span> <b>{processNamed(one.process)}</b>{' '}
+              <span lang="en" class={one.isBroken ? 'bad' : ''}>
+                {one === moment ? one.text : withoutFields(one.text)}
+              </span>
+            </button>
+          </li>
+        ))}
+      </ol>
+    </>
+  )
+}
+
+type PassageProps = Pick<Recording, 'records'> & { after: number; moment: Moment | undefined; servers: string[] }
+
+function Passage({ records, after, moment, servers }: PassageProps) {
+  const played = useSignal(END)
+  const box = useRef<HTMLDivElement>(null)
+  const first = Math.max(0, after - NOTES_BEFORE)
+  const notes = useMemo(
+    () => records.slice(first, after + NOTES_AFTER).map((record): Note => ({ ...record, skewMs: 0 })),
+    [records, after],
+  )
+  const note = notes[after - 1 - first]!
+  useLayoutEffect(() => {
+    const sheet = box.current!.querySelector('.sheet')!
+    sheet.scrollTo(layOut(notes).get(note)! - sheet.clientWidth * 0.6, 0)
+  }, [notes, moment])
+  return (
+    <div ref={box} class={moment?.isBroken ? 'broken-promise' : ''}>
+      <Player played={played} stops={[...layOut(notes).values()]} />
+      <Score
+        notes={notes}
+        processes={servers}
+        played={played}
+        focus={moment?.isBroken ? causesOf(note, notes) : undefined}
+        mark={{ note, text: moment ? markOf(moment) : timeOf(note.at) }}
+      />
+      <Legend />
+      <details class="transcript">
+        <summary>{t('Every arrow, in words', 'Cada seta, em palavras')}</summary>
+        <ol>
+          {arrowsOf(notes).map((arrow) => (
+            <li key={arrow.to}>{describeArrow(arrow, false)}</li>
+          ))}
+        </ol>
+      </details>
+    </div>
+  )
+}
+
+/** A log line ends with its fields, as JSON. */
+const withoutFields = (text: string): string => text.split(' {')[0]!
+
+const markOf = ({ isBroken, process, text }: Moment): string =>
+  isBroken
+    ? t('promise broken', 'promessa quebrada')
+    : `${processNamed(process)}: ${withoutFields(text).slice(0, MARK_LETTERS)}`
+
+/** The notes that can have led to `last`: earlier ones of its process, the senders of what that received, and so on. */
+function causesOf(last: Note, notes: readonly Note[]): Set<Note> {
+  const senders = new Map<Note, Note>(arrowsOf(notes).map(({ from, to }) => [to, from]))
+  const causes = new Set([last])
+  const reached = new Set<string>()
+  for (const note of notes.toReversed()) {
+    if (!causes.has(note) && !reached.has(note.process)) continue
+    reached.add(note.process)
+    causes.add(note).add(senders.get(note) ?? note)
+  }
+  return causes
+}

@@ -1,0 +1,146 @@
+/** The Lab in a real browser: faults, every lesson played rightly and wrongly, and the challenge. */
+import assert from 'node:assert/strict'
+import { open } from 'node:fs/promises'
+import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
+import { after, before, describe, test } from 'node:test'
+import type { Browser, Page } from 'playwright-core'
+import type { ChallengeState } from '../../../src/protocol/lab.ts'
+import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../support/browser.ts'
+import { areEqual, type Cluster, startCluster, waitFor } from '../support/cluster.ts'
+import { useLab } from '../support/lab.ts'
+
+const press = (page: Page, name: string | RegExp) => page.getByRole('button', { name }).press('Enter')
+
+describe('the Lab', { skip: hasNoBrowser() }, () => {
+  let cluster: Cluster
+  let browser: Browser
+  before(async () => {
+    cluster = await startCluster()
+    browser = await startBrowser()
+    await cluster.ready
+  })
+  after(async () => {
+    await browser?.close()
+    await cluster.stop()
+  })
+
+  test('a server is killed from its row, and several are broken and healed at once', async (t) => {
+    const page = await openConsole(t, browser, cluster, 'now')
+    const stateOf = (rank: number, look: string) => page.locator(`[data-rank="${rank}"] .strip-state.${look}`)
+    await press(page, 'Break server 2')
+    await assertAccessible(page)
+    await press(page, /^Kill/)
+    await page.locator('.countdown').getByText('Server 2: killed').waitFor()
+    await stateOf(2, 'bad').waitFor()
+
+    await page.getByRole('link', { name: 'Lab', exact: true }).click()
+    await page.getByRole('checkbox', { name: 'server 1' }).check()
+    await page.getByRole('radio', { name: '60 s' }).check()
+    await press(page, /^Pause/)
+    for (const rank of [1, 3]) await stateOf(rank, 'bad').waitFor()
+    await assertAccessible(page)
+    await page.setViewportSize({ width: 390, height: 600 })
+    await page.evaluate('scrollTo(0, 0)')
+    assert.ok((await page.locator('.countdown').boundingBox())!.y < 550, 'the countdown is below the window')
+
+    await press(page, 'Heal everything')
+    await page.locator('.countdown').waitFor({ state: 'detached' })
+    for (const rank of [1, 2, 3]) await stateOf(rank, 'good').waitFor()
+    assert.equal(cluster.starts('server-2'), 2)
+  })
+
+  /** Applies the rule of lesson 1 to what the page shows. */
+  async function lowerStamp(page: Page): Promise<string> {
+    const slips = (await page.locator('.stamped').allTextContents()).map((text) => {
+      const [, user, server, stamp] = /(\w+), through server (\d).*stamp (\d+)/.exec(text.replace(/,(?=\d)/g, ''))!
+      return { user: user!.toLowerCase(), server: Number(server), stamp: Number(stamp) }
+    })
+    return slips.sort((a, b) => a.stamp - b.stamp || a.server - b.server)[0]!.user
+  }
+
+  /** The launcher's log gives the hidden fault away. */
+  async function hiddenFault(_: Page, since: number): Promise<string> {
+    const find = () =>
+      cluster
+        .records()
+        .slice(since)
+        .find(({ msg }) => msg === 'fault begins')
+    const { fault, server } = await waitFor(find, 'the hidden fault in the log')
+    return `${fault} ${server}`
+  }
+
+  const ANSWERS = [lowerStamp, 'ana', 'safe', 'refused', 'once', 'one', 'position', 'majority', 'stay', hiddenFault]
+  /** Together these lessons show every kind of element. */
+  const LOOKED_AT = [2, 8, 10]
+
+  for (const [index, answer] of ANSWERS.entries()) {
+    const lesson = index + 1
+    test(`lesson ${lesson} is passed only with the right prediction`, async (t) => {
+      const page = await openConsole(t, browser, cluster, `lab/${lesson}`)
+      for (const isRight of [false, true]) {
+        const since = cluster.records().length
+        await (isRight ? press(page, 'Try again') : page.locator('.lesson button').click())
+        await page.getByRole('button', { name: 'Find out' }).waitFor()
+        assert.equal(await page.locator('.file-copy, .grade').count(), 0, 'the result is shown before the prediction')
+        const right = typeof answer === 'string' ? answer : await answer(page, since)
+        const { choices } = (await useLab(cluster)).lesson!
+        const choice = isRight ? right : choices.find((one) => one !== right)!
+        for (const part of choice.split(' ')) await page.locator(`input[value="${part}"]`).press('Space')
+        if (isRight && lesson === 1) await assertAccessible(page)
+        await press(page, 'Find out')
+
+        const grade = await page.locator('.grade h2').textContent()
+        const state = await useLab(cluster)
+        assert.equal(state.lesson!.outcome, right, JSON.stringify(state))
+        assert.equal(grade, isRight ? 'You were right' : 'It went differently')
+        assert.equal(await page.locator('nav .passed[aria-current="true"]').count(), Number(isRight))
+        assert.deepEqual(state.faults, [])
+      }
+      if (lesson === 2) {
+        await page.locator('.flight[role]:not(.backwards)').first().press('Enter')
+        await page.getByText('That one runs forwards').waitFor()
+        await page.locator('.flight[role].backwards').first().press('Enter')
+        await page.getByText('Found it').waitFor()
+      }
+      if (LOOKED_AT.includes(lesson)) await assertAccessible(page)
+    })
+  }
+
+  const moreAcknowledged = async (): Promise<void> => {
+    const count = async () => (await useLab(cluster)).challenge!.acknowledged
+    const before = await count()
+    await waitFor(async () => (await count()) > before + 20, 'more messages with an OK')
+  }
+
+  test('the promise holds against a kill, in Portuguese', async (t) => {
+    const page = await openConsole(t, browser, cluster, 'lab/challenge', { locale: 'pt-BR' })
+    await press(page, 'Começar os três minutos')
+    await press(page, /^Matar/)
+    await page.locator('.countdown').waitFor()
+    await moreAcknowledged()
+    await assertAccessible(page)
+    await press(page, 'Conferir os arquivos agora')
+    assert.equal(await page.locator('.grade h2').textContent(), 'A promessa se mantém')
+    await waitFor(() => areEqual(cluster.publicFiles()), 'equal files')
+  })
+
+  // This test damages a file, so it comes last.
+  test('a player who takes a message out of a file wins, and gets a report', async (t) => {
+    const publications = () => cluster.publicFiles()['server-1']!['publications.jsonl']!
+    const { length } = publications()
+    const page = await openConsole(t, browser, cluster, 'lab/challenge')
+    await press(page, 'Start the three minutes')
+    await page.getByRole('button', { name: /^Kill/ }).waitFor()
+    await moreAcknowledged()
+    await waitFor(() => publications().includes('lab-', length), 'a message in the file')
+    const file = await open(join(cluster.dataDir, 'server-1', 'publications.jsonl'), 'r+')
+    await file.write('X', publications().indexOf('lab-', length))
+    await file.close()
+    await press(page, 'Check the files now')
+    assert.equal(await page.locator('.grade h2').textContent(), 'You broke the promise')
+    const [download] = await Promise.all([page.waitForEvent('download'), press(page, 'Save report')])
+    const report = (await json(await download.createReadStream())) as { challenge: ChallengeState }
+    assert.match(report.challenge.verdict!.different.join(), /publications.jsonl/)
+  })
+})
