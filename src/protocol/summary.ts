@@ -57,8 +57,8 @@ export type Summary = {
   /** The name of the server that coordinates the clocks. */
   coordinator: string | null
   requests: number
-  /** Requests that were answered with an error. */
-  refusals: number
+  /** Requests that the cluster could not carry out. Wrong requests do not count. */
+  failures: number
   events: number
   /** At the broker, so it includes the time in all queues. */
   latency: Latency | null
@@ -70,4 +70,11 @@ export type Summary = {
 
 export type LogLevel = 'info' | 'warn' | 'error'
 
-export type LogLine = { time: number; process: string; level: LogLevel; text: string; fields: Record<string, unknown> }
+export type LogLine = {
+  time: number
+  process: string
+  role: string
+  level: LogLevel
+  text: string
+  fields: Record<string, unknown>
+}

@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
-import { compasso } from '../e2e/support/command.ts'
 import { hasNoBrowser, startBrowser } from '../e2e/support/browser.ts'
+import { compasso } from '../e2e/support/command.ts'
 import { readEvents } from '../e2e/support/events.ts'
 import { areEqual, assertPrefixes, linesOf, type PublicFiles, publicFilesIn } from '../e2e/support/files.ts'
 import { freeOffset } from '../e2e/support/ports.ts'
@@ -128,6 +128,15 @@ test('only the ports of clients are open, to this machine', async () => {
   }
   assert.deepEqual(open, ['127.0.0.1 5555/tcp', '127.0.0.1 5558/tcp', '127.0.0.1 8080/tcp'])
   assert.doesNotMatch(await compose('logs', '--no-color'), /BIND_HOST/, 'and nobody warns of ports that are not')
+})
+
+test('top, the metrics and the past of all containers reach this machine through the console', async () => {
+  const base = `http://127.0.0.1:${env.HTTP_HOST_PORT}`
+  const top = async (): Promise<string> => (await compasso(['top', '--once', '--url', base])).out
+  await waitFor(async () => (await top()).match(/^server-\d +\d/gm)?.length === 3, 'three servers in top', MINUTE_MS)
+  const expected = { '/metrics': 'compasso_position{process="server-3"', '/past?position=1': '"log":"logins"' }
+  for (const [path, text] of Object.entries(expected))
+    await waitFor(async () => (await (await fetch(base + path)).text()).includes(text), `${text} in ${path}`)
 })
 
 test('the HTTP gateway answers on this machine, and streams what is said in a channel', async () => {

@@ -6,9 +6,9 @@ import type { Config } from '../../platform/process/config.ts'
 const LIMIT_MS = 3000
 
 /** @throws an `AbortError` if no answer comes in time, a `SyntaxError` if it is not JSON, or the connection's error */
-export async function getJson(url: string): Promise<unknown> {
+export async function getJson(url: string, limitMs = LIMIT_MS): Promise<unknown> {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    get(url, { agent: false, signal: AbortSignal.timeout(LIMIT_MS) }, resolve).on('error', reject)
+    get(url, { agent: false, signal: AbortSignal.timeout(limitMs) }, resolve).on('error', reject)
   })
   return JSON.parse(await text(response))
 }

@@ -4,15 +4,17 @@ import type { Readings } from '../../platform/metrics/measure.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { httpGet, type Process, type Processes } from '../watch/processes.ts'
 
-const LIMIT_MS = 2000
+const LIMIT_MS = 4000
+/** A silent process is asked too, but briefly: it may only be slow, and under overload its figures matter most. */
+const SILENT_LIMIT_MS = 1500
 
 /** The readings of a process that did not answer have only `up`. */
 export type Measured = Pick<Process, 'name' | 'role' | 'state'> & { readings: Readings }
 
 /** @returns the process's answer, or null if it gives none */
 export async function readFrom({ url, state }: Process, path: string): Promise<unknown> {
-  if (state === 'down' || state === 'silent') return null
-  return httpGet(`${url}${path}`, AbortSignal.timeout(LIMIT_MS))
+  if (state === 'down') return null
+  return httpGet(`${url}${path}`, AbortSignal.timeout(state === 'silent' ? SILENT_LIMIT_MS : LIMIT_MS))
     .then(json)
     .catch(() => null)
 }

@@ -35,7 +35,7 @@ export function addOperatorRoutes(app: FastifyInstance, processes: Processes): v
   app.get('/logs', async (request) => {
     const { process, level, text } = readQuery(LOG_QUERY, request.query)
     const lines = (await gatherLines())
-      .filter((line) => process === undefined || line.process === process)
+      .filter((line) => (process === undefined ? line.role !== 'client' : line.process === process))
       .filter((line) => LEVELS.indexOf(line.level) >= LEVELS.indexOf(level))
       .filter((line) => `${line.text} ${JSON.stringify(line.fields)}`.toLowerCase().includes(text.toLowerCase()))
     return { lines: lines.sort((a, b) => a.time - b.time).slice(-MOST_LINES) }
@@ -60,6 +60,7 @@ async function readLines(process: Process): Promise<LogLine[]> {
   return RECORDS.parse(await readFrom(process, '/logs')).map(({ level, time, msg, pid: _, role: __, ...fields }) => ({
     time,
     process: process.name,
+    role: process.role,
     // pino's levels are 30, 40, 50, and 60 for fatal errors.
     level: LEVELS[level / 10 - 3] ?? 'error',
     text: msg,

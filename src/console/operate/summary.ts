@@ -46,10 +46,7 @@ export function summarise(samples: readonly Sample[], at: number): Summary {
     view: view === undefined ? null : { number: view, members, quorum },
     coordinator: coordinator === undefined ? null : `server-${coordinator}`,
     requests: total(requestsOf),
-    refusals: total(
-      (readings) =>
-        sumOf(Object.values(readings.refusals_total ?? {})) + (readings.broker_messages_total?.refused ?? 0),
-    ),
+    failures: total(failuresOf),
     events: Math.max(0, ...ordering.map((server) => rateOf(server, ({ position }) => position) ?? 0)),
     latency: latencyOf(others, 'broker_request_seconds'),
     services: services
@@ -82,6 +79,12 @@ function changeOf(process: Measured, samples: readonly Sample[]): Change {
 type Counter = (readings: Readings) => number | undefined
 
 const requestsOf: Counter = (readings) => sumOf(Object.values(readings.requests_total ?? {}))
+
+/** The error codes for which the cluster is to blame, not the request. */
+const FAILURES = ['unavailable', 'timeout', 'expelled', 'internal']
+
+const failuresOf: Counter = (readings) =>
+  sumOf(FAILURES.map((code) => readings.refusals_total?.[code] ?? 0)) + (readings.broker_messages_total?.refused ?? 0)
 
 const rateOf = ({ readings, before, seconds }: Change, read: Counter): number | null =>
   seconds === 0 ? null : ((read(readings) ?? 0) - (read(before) ?? 0)) / seconds

@@ -1,7 +1,9 @@
 /** The console's page: the header, and the view that the address names. */
+
 import { effect } from '@preact/signals'
 import { render } from 'preact'
 import { Clocks } from './clocks/clocks.tsx'
+import { History } from './history/history.tsx'
 import { Countdown } from './lab/faults.tsx'
 import { Lab } from './lab/lab.tsx'
 import { acceptDroppedFiles } from './lab/recording.ts'
@@ -9,6 +11,7 @@ import { startLive } from './live.ts'
 import { Messages } from './messages/messages.tsx'
 import { Now } from './now/now.tsx'
 import { linkTo, route } from './route.ts'
+import { Servers } from './servers/servers.tsx'
 import { language, theme } from './settings.ts'
 import { Differences, Verdict } from './verdict.tsx'
 import { locale, t } from './words.ts'
@@ -16,7 +19,9 @@ import { locale, t } from './words.ts'
 const VIEWS = [
   { name: 'now', title: () => t('Now', 'Agora'), View: Now },
   { name: 'messages', title: () => t('Messages', 'Mensagens'), View: Messages },
+  { name: 'servers', title: () => t('Servers', 'Servidores'), View: Servers },
   { name: 'clocks', title: () => t('Clocks', 'Relógios'), View: Clocks },
+  { name: 'history', title: () => t('History', 'Histórico'), View: History },
   { name: 'lab', title: () => t('Lab', 'Laboratório'), View: Lab },
 ]
 

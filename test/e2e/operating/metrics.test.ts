@@ -58,11 +58,12 @@ test('logs and the past tell of a direct message, but not its text', async () =>
   const dst = await waitFor(async () => (await client.call('users', {})).users[0], 'the bot to log in')
   await waitFor(async () => {
     await client.call('message', { src: 'rita', dst, message: 'a secret' })
-    return (await getJson<{ lines: LogLine[] }>('/logs?text=RECEIVED+a+direct')).lines.some(
+    return (await getJson<{ lines: LogLine[] }>(`/logs?process=${dst}&text=RECEIVED+a+direct`)).lines.some(
       ({ fields }) => fields.user === 'rita',
     )
   }, 'the bot to receive a message')
-  assert.deepEqual(await getJson('/logs?text=a+secret'), { lines: [] })
+  for (const filter of ['', `&process=${dst}`])
+    assert.deepEqual(await getJson(`/logs?text=a+secret${filter}`), { lines: [] })
   const { items } = await client.call('history', { user: dst })
   const past = await waitFor(async () => {
     const response = await get(`/past?position=${items.findLast(({ src }) => src === 'rita')!.n}`)

@@ -29,6 +29,11 @@ test('rates are per second, and a restart does not make them negative', () => {
   assert.deepEqual(services, [{ name: 'publish', requests: 10 }])
 })
 
+test('wrong requests are no failures of the cluster', () => {
+  const samples = [sample(1, {}), sample(2, { refusals_total: { unknown_channel: 50, unavailable: 3 } })]
+  assert.equal(summarise(samples, 0).failures, 3)
+})
+
 test('a server that catches up adds no events to the rate of the cluster', () => {
   const samples = [sample(1, { position: 900 }, { position: 0 }), sample(2, { position: 910 }, { position: 910 })]
   assert.equal(summarise(samples, 0).events, 10)

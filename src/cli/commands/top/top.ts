@@ -1,9 +1,11 @@
 /** `compasso top`: shows what the cluster is doing now. It asks only the console, whose port Docker publishes too. */
+
 import type { Command } from 'commander'
 import { loadConfig } from '../../../platform/process/config.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import type { Summary } from '../../../protocol/summary.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
+import { gatewayUrl, getJson } from '../../cluster/http.ts'
 import { readInterval } from '../../cluster/numbers.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
@@ -11,7 +13,7 @@ import { describeSummary } from './view.ts'
 
 type Options = { interval: number; once?: true; json?: true; url?: string }
 
-const LIMIT_MS = 10_000
+const LIMIT_MS = 20_000
 
 const HELP = `
 Rates and times cover the last five seconds at most.
@@ -32,11 +34,11 @@ export function addTop(program: Command): void {
     .description('Show live rates, latencies, connections, and who is behind.')
     .option('-i, --interval <seconds>', 'the time between refreshes', readInterval, 1)
     .option('--once', 'print once and end')
-    .option('--url <url>', 'the console (default: HTTP_PORT on this machine)')
+    .option('--url <url>', "the console (default: on the broker's host)")
     .option('--json', 'print JSON, one line per refresh')
     .addHelpText('after', HELP)
-    .action(async ({ interval, once, json, url = localConsole() }: Options) => {
-      if (!/^https?:\/\//.test(url) || !URL.canParse(url))
+    .action(async ({ interval, once, json, url = gatewayUrl(loadConfig()) }: Options) => {
+      if (!/^http:\/\//.test(url) || !URL.canParse(url))
         throw new Failure(`--url must be like http://host:port, got ${url}`, EXIT.usage)
       // Without a console the command fails. If the console goes away later, the command waits for it.
       let first: Summary | null = await readSummary(url)
@@ -53,20 +55,15 @@ export function addTop(program: Command): void {
     })
 }
 
-function localConsole(): string {
-  const { bindHost, httpPort } = loadConfig()
-  return `http://${bindHost === '0.0.0.0' ? '127.0.0.1' : bindHost}:${httpPort}`
-}
-
 async function readSummary(url: string): Promise<Summary> {
-  const response = await fetch(new URL('/summary', url), { signal: AbortSignal.timeout(LIMIT_MS) }).catch(() => {
+  const answer = await getJson(new URL('/summary', url).href, LIMIT_MS).catch((error: unknown) => {
+    if (error instanceof SyntaxError) return null
     throw new Failure(
       `no console answers at ${url} — is the cluster running? Start it with npm start, or use --url`,
       EXIT.unreachable,
     )
   })
-  const answer: unknown = await response.json().catch(() => null)
   if (isMap(answer) && Array.isArray(answer.servers) && Array.isArray(answer.others)) return answer as Summary
   const why = isMap(answer) && typeof answer.error === 'string' ? answer.error : 'another program may use this port'
-  throw new Failure(`${url} sent no summary (HTTP ${response.status}) — ${why}`)
+  throw new Failure(`${url} sent no summary — ${why}`)
 }

@@ -21,7 +21,7 @@ const TROUBLES: Readonly<Record<Trouble, string>> = {
 }
 
 export function describeSummary(summary: Summary): string[] {
-  const { view, coordinator, requests, refusals, events, latency, services, servers } = summary
+  const { view, coordinator, requests, failures, events, latency, services, servers } = summary
   const others = summary.others.filter(({ role }) => role !== 'client')
   const troubles = [...servers, ...others].flatMap(({ name, trouble }) =>
     trouble === null ? [] : [`! ${name} ${TROUBLES[trouble]}`],
@@ -34,7 +34,7 @@ export function describeSummary(summary: Summary): string[] {
       : [
           `view ${view.number}, members ${view.members}, quorum ${view.quorum}, coordinator ${coordinator ?? 'unknown'}`,
         ]),
-    `${figure(requests)} requests/s, ${figure(refusals)} refused/s, ${figure(events)} events/s`,
+    `${figure(requests)} requests/s, ${figure(failures)} failed/s, ${figure(events)} events/s`,
     latency === null
       ? 'no request was answered'
       : `answered within ${figure(latency.p50)} ms (p50), ${figure(latency.p99)} ms (p99)`,

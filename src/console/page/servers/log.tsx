@@ -1,0 +1,92 @@
+/** The newest log lines of the processes, newest first. */
+import { useState } from 'preact/hooks'
+import type { LogLine } from '../../../protocol/summary.ts'
+import { request } from '../api.ts'
+import { usePoll } from '../poll.ts'
+import { processNamed, t } from '../words.ts'
+
+const POLL_MS = 2000
+
+export function Log({ processes }: { processes: string[] }) {
+  const [filter, setFilter] = useState({ process: '', level: 'info', text: '' })
+  const [isPaused, setPaused] = useState(false)
+  const [lines, setLines] = useState<LogLine[] | null>(null)
+  usePoll(
+    POLL_MS,
+    async (signal) => {
+      if (isPaused) return
+      const query = new URLSearchParams(Object.entries(filter).filter(([, value]) => value !== ''))
+      // If the console is away, the view as a whole says so.
+      const answer = await request<{ lines: LogLine[] }>(`/logs?${query}`).catch(() => null)
+      if (answer !== null && !signal.aborted) setLines(answer.lines.reverse())
+    },
+    [filter, isPaused],
+  )
+  const field = (name: keyof typeof filter) => ({
+    value: filter[name],
+    onInput({ currentTarget: { value } }: { currentTarget: { value: string } }) {
+      setFilter((before) => ({ ...before, [name]: value }))
+      setPaused(false)
+    },
+  })
+  return (
+    <>
+      <h2>{t('What the processes say', 'O que os processos dizem')}</h2>
+      <div class="row">
+        <select aria-label={t('Process', 'Processo')} {...field('process')}>
+          <option value="">{t('all but the bots', 'todos menos os bots')}</option>
+          {processes.map((name) => (
+            <option key={name} value={name}>
+              {processNamed(name)}
+            </option>
+          ))}
+        </select>
+        <select aria-label={t('Level', 'Nível')} {...field('level')}>
+          <option value="info">{t('everything', 'tudo')}</option>
+          <option value="warn">{t('warnings, errors', 'avisos, erros')}</option>
+          <option value="error">{t('errors', 'erros')}</option>
+        </select>
+        <input
+          type="search"
+          maxLength={200}
+          aria-label={t('Search the log', 'Buscar no log')}
+          placeholder={t('Search', 'Buscar')}
+          {...field('text')}
+        />
+        <button type="button" onClick={() => setPaused(!isPaused)}>
+          {isPaused ? t('Follow', 'Acompanhar') : t('Pause', 'Pausar')}
+        </button>
+      </div>
+      <section
+        class="log-lines"
+        tabIndex={0}
+        aria-label={t('Log lines, newest first', 'Linhas do log, das mais novas às mais antigas')}
+      >
+        {lines?.length === 0 && (
+          <p class="faint">{t('No recent line matches.', 'Nenhuma linha recente corresponde.')}</p>
+        )}
+        <ol lang="en">
+          {lines?.map((line, index) => (
+            <Line key={index} line={line} />
+          ))}
+        </ol>
+      </section>
+    </>
+  )
+}
+
+const TIME = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' })
+
+function Line({ line: { time, process, level, text, fields } }: { line: LogLine }) {
+  const details = Object.entries(fields).map(([name, value]) => `${name}=${JSON.stringify(value)}`)
+  return (
+    <li>
+      <time class="faint">{TIME.format(time)}</time>
+      <b>{process}</b>
+      <span>
+        {level !== 'info' && <b class={level === 'warn' ? 'warn' : 'bad'}>{level.toUpperCase()} </b>}
+        {text} <code class="faint">{details.join(' ')}</code>
+      </span>
+    </li>
+  )
+}

@@ -1,0 +1,81 @@
+/** The words and units of the view Servers. A value that is not known is a dash. */
+import type { Latency, Trouble } from '../../../protocol/summary.ts'
+import { duration, number, t } from '../words.ts'
+
+const orDash =
+  <T>(show: (value: T) => string) =>
+  (value: T | null): string =>
+    value === null ? '–' : show(value)
+
+const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
+
+export const whole = orDash<number>(number)
+export const figure = orDash((value: number) => number(value, value > 0 && value < 9.95 ? 1 : 0))
+export const percent = orDash((share: number) => `${number(share * 100)} %`)
+export const latencies = orDash(({ p50, p99 }: Latency) => `${duration(p50)} · ${duration(p99)}`)
+
+export const bytes = orDash((count: number) => {
+  const unit = Math.max(
+    0,
+    UNITS.findLastIndex((_, power) => count >= 1024 ** power),
+  )
+  return `${figure(count / 1024 ** unit)} ${UNITS[unit]}`
+})
+
+export const age = orDash((seconds: number) => {
+  if (seconds < 120) return `${number(seconds)} s`
+  return seconds < 7200 ? `${number(seconds / 60)} min` : `${number(seconds / 3600)} h`
+})
+
+/** Completes a sentence that begins with the name of a process. */
+export function troubleNamed(trouble: Trouble): string {
+  return {
+    down: t('is down', 'está fora do ar'),
+    silent: t('does not answer', 'não responde'),
+    waiting: t('waits for the rest of the cluster', 'espera pelo resto do cluster'),
+    loading: t('is reading its files', 'está lendo seus arquivos'),
+    repairing: t('is replacing damaged files', 'está substituindo arquivos danificados'),
+    disk_full: t('refuses writes: its disk is full', 'recusa escritas: o disco está cheio'),
+    no_majority: t('refuses writes: it hears no majority', 'recusa escritas: não ouve a maioria'),
+    cut_off: t('refuses writes: it cannot reach the log', 'recusa escritas: não alcança o log'),
+    copying: t('is catching up with the others', 'está alcançando os outros'),
+    changing_view: t('is changing to a new view', 'está mudando para uma nova visão'),
+    slow_disk: t('is behind: its disk is slow', 'está atrasado: o disco está lento'),
+    busy: t('is behind: it uses a whole core', 'está atrasado: usa um núcleo inteiro'),
+    late: t('is behind: it waits for messages', 'está atrasado: espera por mensagens'),
+  }[trouble]
+}
+
+export function toneOf(trouble: Trouble | null): string {
+  if (trouble === null) return 'good'
+  return ['down', 'silent', 'disk_full', 'no_majority', 'cut_off'].includes(trouble) ? 'bad' : 'warn'
+}
+
+/** What the processes of a role are for. */
+export function taskOf(role: string): string {
+  const tasks: Record<string, string> = {
+    ref: t('knows who is there', 'sabe quem está aí'),
+    broker: t('shares out requests', 'distribui os pedidos'),
+    proxy: t('tells the listeners', 'avisa os ouvintes'),
+    console: t('serves this page', 'serve esta página'),
+    amqp: t('talks to RabbitMQ', 'fala com o RabbitMQ'),
+  }
+  return tasks[role] ?? ''
+}
+
+/** The name of a queue, or of a kind of connection. */
+export function labelNamed(label: string): string {
+  const names: Record<string, string> = {
+    requests: t('open requests', 'pedidos abertos'),
+    request_bytes: t('their size', 'tamanho deles'),
+    unsent: t('without a server', 'sem servidor'),
+    unordered: t('events to order', 'eventos a ordenar'),
+    kept_bytes: t('kept for others', 'guardado para outros'),
+    clients: t('connected clients', 'clientes conectados'),
+    workers: t('connected servers', 'servidores conectados'),
+    publishers: t('publishers', 'publicadores'),
+    subscribers: t('subscribers', 'assinantes'),
+    streams: t('event streams', 'fluxos de eventos'),
+  }
+  return names[label] ?? label
+}

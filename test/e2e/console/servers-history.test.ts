@@ -1,0 +1,109 @@
+/** The views Servers and History, in a real browser against a real cluster. */
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import type { Browser, Page } from 'playwright-core'
+import { type Client, connect } from '../../../src/client/client.ts'
+import { CATALOGUE } from '../../../src/server/services/music/catalogue.ts'
+import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../support/browser.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
+import { useLab } from '../support/lab.ts'
+
+const skip = hasNoBrowser()
+const TRACK = CATALOGUE[0]!
+let cluster: Cluster
+let browser: Browser
+let client: Client
+
+before(async () => {
+  if (skip !== false) return
+  cluster = await startCluster()
+  await cluster.ready
+  client = connect({ broker: cluster.config.brokerUrls })
+  const playlist = { user: 'rita', name: 'evening' }
+  await client.call('login', { user: 'rita' })
+  await client.call('channel', { channel: 'choro' })
+  await client.call('playlist.create', playlist)
+  await client.call('publish', { user: 'rita', channel: 'choro', message: `<b>${'la'.repeat(100)}</b>` })
+  await client.call('playlist.add', { ...playlist, track: TRACK.id })
+  await client.call('playlist.delete', playlist)
+  await client.call('message', { src: 'gal', dst: 'rita', message: 'a secret' })
+  await client.call('login', { user: 'gal' })
+  browser = await startBrowser()
+})
+after(async () => {
+  await browser?.close()
+  await client?.close()
+  await cluster?.stop()
+})
+
+async function shows(page: Page, selector: string, text: string | RegExp): Promise<void> {
+  try {
+    await page.locator(selector, { hasText: text }).first().waitFor()
+  } catch {
+    assert.fail(`${selector} does not show ${text}; the page says\n${await page.locator('main').innerText()}`)
+  }
+}
+
+const linesIn = (log: string) => linesOf(cluster.publicFiles(), 'server-1', `${log}.jsonl`)
+
+test('History shows at every position what the files say, and is used with the keyboard', { skip }, async (t) => {
+  const last = Number((await waitFor(() => linesIn('logins')[1], 'the last event')).n)
+  const page = await openConsole(t, browser, cluster, `history/${last}`)
+  await shows(page, '.past-lines', 'gal writes privately to rita')
+  assert.doesNotMatch(await page.content(), /a secret/)
+  await assertAccessible(page)
+  const listed = (name: string, selector = 'li') =>
+    page.getByRole('region', { name }).locator(selector).allTextContents()
+  for (let position = last; position > 0; position--) {
+    await shows(page, '.past-moment', `After event ${position}:`)
+    const until = (log: string) => linesIn(log).filter(({ n }) => Number(n) <= position)
+    assert.deepEqual(
+      await listed('Users'),
+      until('logins').map(({ user }) => user),
+    )
+    assert.deepEqual(
+      await listed('Channels'),
+      until('channels').map(({ channel }) => `#${channel}`),
+    )
+    assert.deepEqual(await listed('Playlists', 'li p'), [[], ['empty'], [TRACK.title], []][until('playlists').length])
+    const said = until('publications').filter(({ n }) => Number(n) > position - 12)
+    assert.deepEqual(
+      await page.locator('.past-lines q').allTextContents(),
+      said.map(({ message }) => message),
+    )
+    await page.getByRole('slider').press('ArrowLeft')
+  }
+  await shows(page, '.past-moment', 'Before the first event')
+  await page.getByRole('button', { name: 'Português' }).click()
+  await page.getByRole('spinbutton').fill(String(last))
+  await page.keyboard.press('Enter')
+  await shows(page, '.past-lines', 'gal entra')
+  await waitFor(() => page.url().endsWith(`#history/${last}`), 'the address to name the position')
+})
+
+test('Servers shows rates and bounds, says who is in trouble and why, and filters the log', { skip }, async (t) => {
+  const page = await openConsole(t, browser, cluster, 'servers')
+  await shows(page, '.process-card', /broker.*connected servers[1-3].*open requests\d+ of 20,000/)
+  await waitFor(async () => {
+    await client.call('mean', { values: [1] })
+    return (await page.locator('.trend', { hasText: /mean \d/ }).count()) > 0
+  }, 'the rate of a service')
+
+  await useLab(cluster, '/faults', { kind: 'disk', servers: [3], seconds: 60 })
+  await shows(page, '.process-card', /server 3.*refuses writes: its disk is full/)
+  await page.getByLabel('Level').selectOption('error')
+  await page.getByLabel('Process', { exact: true }).selectOption('server-3')
+  await waitFor(async () => {
+    const lines = await page.locator('.log-lines li').allTextContents()
+    return lines.length > 0 && lines.every((line) => line.includes('server-3ERROR'))
+  }, 'only the errors of server 3')
+
+  await useLab(cluster, '/faults', { kind: 'kill', servers: [2], seconds: 60 })
+  await shows(page, '.process-card', /server 2\s+is down/)
+  await shows(page, 'h1', /server 2|No majority/i)
+  await page.getByRole('button', { name: 'Português' }).click()
+  await shows(page, '.process-card', /servidor 2\s+está fora do ar/)
+  await assertAccessible(page)
+  await page.getByRole('searchbox').fill('nothing like this')
+  await shows(page, '.log-lines', 'Nenhuma linha')
+})
