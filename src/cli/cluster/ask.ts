@@ -15,24 +15,12 @@ export class AskError extends Failure {}
  * @throws {AskError} if no reply comes within 2 s, or its status is `erro`
  */
 export async function ask(url: string, service: string, data: Data = {}): Promise<Data> {
-  const { dial } = await import('../../platform/zmtp/zmtp.ts')
+  const { exchange } = await import('../../platform/zmtp/exchange.ts')
   const { decode, encode } = await import('../../protocol/codec.ts')
   const request = encode({ service, data: { ...data, timestamp: Date.now(), clock: ownClock.tick() } })
   try {
-    const reply = await new Promise<Buffer | undefined>((resolve) => {
-      const finish = (frames: Buffer[] = []): void => {
-        clearTimeout(timer)
-        line.close()
-        resolve(frames.at(-1))
-      }
-      const line = dial(url, {
-        heartbeats: false,
-        onOpen: () => line.send([Buffer.alloc(0), request]),
-        onMessage: finish,
-      })
-      const timer = setTimeout(finish, LIMIT_MS)
-    })
-    if (reply === undefined) throw new AskError(`no answer from ${url} within 2 s`, EXIT.unreachable)
+    const reply = await exchange(url, request, LIMIT_MS)
+    if (reply === null) throw new AskError(`no answer from ${url} within 2 s`, EXIT.unreachable)
     return readReply(url, decode(reply))
   } catch (error) {
     throw error instanceof AskError ? error : new AskError(`${url}: ${(error as Error).message}`)

@@ -1,13 +1,12 @@
 /** Asks ref which servers there are, and the servers for their status and their files. */
 import { z } from 'zod'
 import type { Readable } from '../../platform/files/lines.ts'
-import { dial } from '../../platform/zmtp/zmtp.ts'
+import { exchange } from '../../platform/zmtp/exchange.ts'
 import { decode, encode } from '../../protocol/codec.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 
 const LIMIT_MS = 3000
 const ROSTER_MS = 1500
-const EMPTY = Buffer.alloc(0)
 
 /** A request to ref or to a server failed. `code` is that of the refusal, or `timeout`. */
 export class AskError extends Error {
@@ -21,20 +20,8 @@ export class AskError extends Error {
 
 /** Sends one request to ref, or to a server's peer port. @throws {AskError} */
 export async function ask(url: string, service: string, data: Data = {}, limitMs = LIMIT_MS): Promise<Data> {
-  const body = await new Promise<Buffer | undefined>((resolve) => {
-    const finish = (reply?: Buffer): void => {
-      clearTimeout(timer)
-      line.close()
-      resolve(reply)
-    }
-    const line = dial(url, {
-      heartbeats: false,
-      onOpen: () => line.send([EMPTY, encode({ service, data: { ...data, timestamp: Date.now() } })]),
-      onMessage: (frames) => finish(Buffer.from(frames.at(-1)!)),
-    })
-    const timer = setTimeout(finish, limitMs)
-  })
-  if (body === undefined) throw new AskError('timeout', `no answer from ${url} within ${limitMs} ms`)
+  const body = await exchange(url, encode({ service, data: { ...data, timestamp: Date.now() } }), limitMs)
+  if (body === null) throw new AskError('timeout', `no answer from ${url} within ${limitMs} ms`)
   const reply = decode(body)
   if (!isMap(reply) || !isMap(reply.data)) throw new AskError('internal', `${url} sent a reply that is not an envelope`)
   if (reply.data.status === 'erro') throw new AskError(String(reply.data.code), String(reply.data.description))

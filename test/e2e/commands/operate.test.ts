@@ -64,6 +64,7 @@ test('verify agrees with sha256sum and cmp, and its exit code shows whether the 
   const path = join(data, 'server-2', 'publications.jsonl')
   const bytes = readFileSync(path)
   const equal = await compasso(['verify', '--data', data])
+  assert.doesNotMatch(equal.out, /.{81}/, 'every line fits 80 columns')
   assert.equal(equal.code, 0)
   assert.match(equal.out, /all files are identical/)
   assert.ok(equal.out.includes(createHash('sha256').update(bytes).digest('hex').slice(0, 8)))
