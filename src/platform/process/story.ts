@@ -149,7 +149,7 @@ function servers(ranks: readonly number[]): string {
 }
 
 function tellMessage({ user, channel, to, text }: LogRecord): string {
-  if (to !== undefined) return `${user} has written to ${to}`
+  if (to !== undefined) return `${user} has sent a direct message to ${to}`
   const line = `#${channel}  ${user}: ${text}`
   return line.length > CHAT_COLUMNS ? `${line.slice(0, CHAT_COLUMNS - 1)}…` : line
 }

@@ -44,7 +44,7 @@ test('a server that dies and returns is told in two lines, as docs/logs.md shows
     '19:54:50  cluster   starting 3 servers, 2 bots, and what connects them',
     '19:54:53  ref       servers 1, 2 and 3 are the cluster; writes need 2 of them',
     '19:54:54  server-1  #samba  ana: Good evening',
-    '19:54:55  server-3  rui has written to ana',
+    '19:54:55  server-3  rui has sent a direct message to ana',
     `19:54:56  server-3  #samba  rui: ${'x'.repeat(58)}…`,
     '19:54:59  ref       WARN server 2 is gone; servers 1 and 3 go on',
     '19:55:02  ref       server 2 is back after 3.2 s and has copied 19 events',
