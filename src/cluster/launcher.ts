@@ -8,6 +8,7 @@ import type { Config, Environment } from '../platform/process/config.ts'
 import type { DirectoryLock } from '../platform/process/lock.ts'
 import { createLogger, type Logger } from '../platform/process/logger.ts'
 import { warnIfOpen } from '../platform/process/open-ports.ts'
+import { onParentGone } from '../platform/process/parent.ts'
 import type { Readiness } from '../platform/process/role.ts'
 import { addresses, banner } from './banner.ts'
 import { prepare } from './checks.ts'
@@ -87,7 +88,8 @@ export async function runCluster(config: Config, env: Environment): Promise<stri
   // `npm start | head`: nobody reads the output any more.
   process.stdout.on('error', () => running.stopping.abort())
   // A program that has started the cluster with an IPC channel wants it to stop when the program ends, for whatever reason.
-  if (process.connected) process.on('disconnect', () => running.stopping.abort())
+  onParentGone(() => running.stopping.abort())
+  if (running.stopping.signal.aborted) return bringDown(running, lock)
 
   logger.info({ servers: config.replicas, bots: config.bots }, 'starting')
   for (const child of running.children) child.start()

@@ -10,6 +10,7 @@ import { startHealth } from './health.ts'
 import { createLogger, type Logger } from './logger.ts'
 import { createMessageLog, type MessageLog } from './message-log.ts'
 import { portsOfRole, type Role, warnIfOpen } from './open-ports.ts'
+import { onParentGone } from './parent.ts'
 import { StartError } from './start-error.ts'
 
 export type RoleContext = {
@@ -131,8 +132,8 @@ function stopOnRequest(stoppers: (() => Promise<void> | void)[], logger: Logger)
   }
   process.on('SIGTERM', () => stop('SIGTERM'))
   process.on('SIGINT', () => stop('SIGINT'))
-  // This process was started by the cluster's launcher. Without the launcher, nobody would ever stop it.
-  if (process.connected) process.on('disconnect', () => stop('the process that started this one is gone'))
+  // If the cluster's launcher has started this process, nobody else would ever stop it.
+  onParentGone(() => stop('the process that started this one is gone'))
 }
 
 async function unwind(stoppers: (() => Promise<void> | void)[], logger: Logger): Promise<boolean> {

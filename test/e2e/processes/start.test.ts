@@ -34,6 +34,13 @@ async function launch(args: string[], env: Record<string, string>): Promise<Ende
   return { code, out, errors: errors.split('\n').filter((line) => line !== '') }
 }
 
+test('the launcher starts nothing and ends if the process that started it is already gone', async (t) => {
+  const cluster = await startCluster({ servers: 1, preload: new URL('../support/orphan.js', import.meta.url).href })
+  t.after(() => cluster.stop())
+  await assert.rejects(cluster.ready, /ended before the cluster was ready \(code 0,/)
+  assert.equal(cluster.starts('ref'), 0)
+})
+
 test('while bots chat, each file is a prefix of the longest copy; after Ctrl-C all are equal', async (t) => {
   const cluster = await startCluster({ servers: 3, bots: 2 })
   t.after(() => cluster.stop())

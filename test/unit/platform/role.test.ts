@@ -51,6 +51,12 @@ test('it stops when the process that started it is gone', async () => {
   assert.equal(await started.closed, 0)
 })
 
+test('it stops if the process that started it was gone before it began', async () => {
+  const orphan = new URL('../../e2e/support/orphan.js', import.meta.url)
+  const started = run('process.exit(7)', { NODE_OPTIONS: `--import=${orphan}` }, true)
+  assert.equal(await started.closed, 0)
+})
+
 test('a stopper that fails is told and does not keep the others from stopping; exit 1', async () => {
   const started = run(`
     context.onStop(() => context.logger.info('first'))
