@@ -9,7 +9,7 @@ import { Refused } from './action.ts'
 import { dumps, loads } from './python.ts'
 import { ALBUMS } from './samples.ts'
 
-/** A song's id is its place in this list, from 1. */
+/** A song's id is its place in this list, from 1. Clients store the ids, so new tracks must come last here. */
 const NUMBERED = [...new Set([...ALBUMS.keys(), ...CATALOGUE.map(({ id }) => id)])]
 
 /** Describes a track. An external one has the id 0. */

@@ -123,6 +123,16 @@ test('profiles keep what is not set again', () => {
   )
 })
 
+test('the number of a deleted playlist is not used again', () => {
+  const state = app.create() as State
+  for (const user of ['ana', 'rui'])
+    for (const number of [1, 2, 3]) {
+      ask(state, 'playlist.create', { user, name: 'only' })
+      assert.equal((ask(state, 'playlist.list', { user }) as { playlists: Data[] }).playlists[0]!.number, number)
+      ask(state, 'playlist.delete', { user, name: 'only' })
+    }
+})
+
 test('plays are counted, and ties are broken by id', () => {
   const state = app.create() as State
   for (const track of [second, first, second, 'saideira', first])

@@ -51,18 +51,17 @@ export function applyPlaylist({ body, time }: AppliedEvent<PlaylistBody>, state:
   if (code !== null) return code
   const lists: Map<string, Playlist> = state.playlists.get(body.user) ?? new Map()
   const tracks = lists.get(body.name)?.tracks
-  if (body.operation === 'create')
-    lists.set(body.name, { number: nextNumber(lists), created: time, tracks: new Map(), ...noted(body.note) })
-  else if (body.operation === 'delete') lists.delete(body.name)
+  if (body.operation === 'create') {
+    const number = (state.playlistsCreated.get(user) ?? 0) + 1
+    state.playlistsCreated.set(user, number)
+    lists.set(body.name, { number, created: time, tracks: new Map(), ...noted(body.note) })
+  } else if (body.operation === 'delete') lists.delete(body.name)
   else if (body.operation === 'add') tracks?.set(body.track, noted(body.note).note ?? null)
   else tracks?.delete(body.track)
   if (lists.size > 0) state.playlists.set(body.user, lists)
   else state.playlists.delete(body.user)
   return null
 }
-
-const nextNumber = (lists: ReadonlyMap<string, Playlist>): number =>
-  1 + Math.max(0, ...[...lists.values()].map(({ number }) => number))
 
 /** Describes a refusal in words, from the request alone. */
 export function describePlaylist(code: ErrorCode, body: PlaylistBody): string {

@@ -6,7 +6,7 @@
 import { Names, Texts } from '../names.ts'
 
 export type Playlist = {
-  /** One more than the highest number that the user's playlists had when this one was created. */
+  /** Counts the user's playlists from 1. It is never used again, so a late request cannot reach another playlist. */
   number: number
   note?: string
   /** Time of creation, ms. */
@@ -20,12 +20,19 @@ export type Profile = { about: string | null; city: string | null; genre: string
 export type MusicState = {
   /** User → name → playlist. */
   playlists: Map<string, Map<string, Playlist>>
+  /** User → how many playlists the user has created, including deleted ones. */
+  playlistsCreated: Map<string, number>
   profiles: Profiles
   /** Track → how often it was played. */
   plays: Map<string, number>
 }
 
-export const createMusic = (): MusicState => ({ playlists: new Map(), profiles: new Profiles(), plays: new Map() })
+export const createMusic = (): MusicState => ({
+  playlists: new Map(),
+  playlistsCreated: new Map(),
+  profiles: new Profiles(),
+  plays: new Map(),
+})
 
 /** User → profile. */
 export class Profiles {
