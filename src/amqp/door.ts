@@ -38,7 +38,7 @@ const SHORT_PAUSE_MS = 250
 export function runDoor(options: DoorOptions): Promise<void> {
   const { client, methods, logger, stopping, setProblem } = options
   const complain = createComplaints(logger)
-  const handlers = createDialectHandlers(client, complain).set(RPC_QUEUE, createRpcHandler(client, methods))
+  const handlers = createDialectHandlers(client, complain).set(RPC_QUEUE, createRpcHandler(client, methods, complain))
   const sendReply = createSendReply()
   const url = withoutPassword(options.url)
   // The old programs declare their queues as not durable, and fail if they exist as durable ones.
@@ -52,7 +52,7 @@ export function runDoor(options: DoorOptions): Promise<void> {
       }),
     )
     const events = keepRunning(options, `the exchange ${EVENTS_EXCHANGE}`, ended, (onReady) =>
-      copyEvents(connection, { client, complain, stopping, onReady }),
+      copyEvents(connection, { client, logger, stopping, onReady }),
     )
     return Promise.all([...consumers, events])
   }

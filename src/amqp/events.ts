@@ -1,12 +1,13 @@
 /**
- * Copies the publications of all channels to a topic exchange, in order and without gaps. One door does it, and the others
+ * Copies the publications of all channels to a topic exchange, in order and at least once. One door does it, and the others
  * stand by. The position that it has reached is kept in RabbitMQ, so that any door can continue from there.
+ * A queue that refuses an event misses it.
  */
 import type { ChannelModel, ConfirmChannel } from 'amqplib'
 import type { Client } from '../client/client.ts'
 import { type Item, type Page, readPage } from '../client/pages.ts'
 import { endedBy, pause } from '../client/waiting.ts'
-import type { Complain } from '../platform/sockets/complaints.ts'
+import type { Logger } from '../platform/process/logger.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { toJson } from '../rpc/to-json.ts'
 import { publish, withChannel } from './channels.ts'
@@ -25,12 +26,12 @@ const STANDBY_MS = 1000
 const SOONEST_POLL_MS = 20
 const LATEST_POLL_MS = 250
 
-export type EventsOptions = { client: Client; complain: Complain; stopping: AbortSignal; onReady(): void }
+export type EventsOptions = { client: Client; logger: Logger; stopping: AbortSignal; onReady(): void }
 
 /** Copies or stands by until `stopping`. */
 export const copyEvents = (
   connection: ChannelModel,
-  { client, complain, stopping, onReady }: EventsOptions,
+  { client, logger, stopping, onReady }: EventsOptions,
 ): Promise<void> =>
   withChannel(connection, async (channel, closed) => {
     const ended = endedBy(stopping, closed)
@@ -61,8 +62,13 @@ export const copyEvents = (
       const { items, upTo, more } = await read(position)
       const confirmed = await Promise.all(items.map((item) => publishEvent(channel, item)))
       closed.throwIfAborted()
-      // One full queue must not hold up the other subscribers.
-      if (confirmed.includes(false)) complain(`a queue that is bound to ${EVENTS_EXCHANGE} has refused events`)
+      // RabbitMQ does not say which queue is full or down. A retry would go to all subscribers, and hold them up.
+      const refused = items.filter((_, index) => !confirmed[index]).map(({ n }) => n)
+      if (refused.length > 0)
+        logger.warn(
+          { first: refused[0], last: refused.at(-1) },
+          `a queue that is bound to ${EVENTS_EXCHANGE} has refused events`,
+        )
       position = upTo
       if (items.length > 0) await savePosition(channel, position)
       pollMs = items.length > 0 ? SOONEST_POLL_MS : Math.min(2 * pollMs, LATEST_POLL_MS)
@@ -73,7 +79,8 @@ export const copyEvents = (
 const publishEvent = (channel: ConfirmChannel, item: Item): Promise<boolean> =>
   publish(channel, EVENTS_EXCHANGE, String(item.channel), toJson({ type: 'publication', ...item }), {
     contentType: JSON_TYPE,
-    messageId: String(item.n),
+    // Positions alone would repeat in a cluster that starts again without its data.
+    messageId: `${item.n}@${item.timestamp}`,
     persistent: true,
   })
 

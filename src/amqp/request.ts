@@ -18,6 +18,9 @@ export type Handler = (request: Request) => Promise<Reply | null>
 
 export const JSON_TYPE = 'application/json'
 
+/** How many characters of a text from a request go into a log line. */
+export const MOST_LOGGED = 200
+
 /** The length of a UUID. */
 const READABLE_LENGTH = 36
 const DIGEST_LENGTH = 20

@@ -1,13 +1,14 @@
 /** Answers JSON-RPC 2.0, with the same methods and errors as the HTTP gateway. */
 import { CallError, type Client } from '../client/client.ts'
 import { version } from '../platform/process/version.ts'
+import type { Complain } from '../platform/sockets/complaints.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { createInvoke, refusal } from '../rpc/calls.ts'
-import { type Admit, answer, readMessage, refused } from '../rpc/json-rpc.ts'
+import { type Admit, answer, type Invoke, type RpcError, readMessage, refused } from '../rpc/json-rpc.ts'
 import type { Methods } from '../rpc/methods.ts'
 import { openRpcOf } from '../rpc/openrpc.ts'
 import { createTurns } from '../rpc/turns.ts'
-import { type Handler, JSON_TYPE } from './request.ts'
+import { type Handler, JSON_TYPE, MOST_LOGGED } from './request.ts'
 
 export const RPC_QUEUE = 'compasso.rpc'
 
@@ -23,7 +24,7 @@ const NO_ROOM = new CallError(
 )
 const TOO_LARGE = refused(refusal('too_large', `the body must have at most ${LIMITS.frameBytes} bytes`))
 
-export function createRpcHandler(cluster: Client, methods: Methods): Handler {
+export function createRpcHandler(cluster: Client, methods: Methods, complain: Complain): Handler {
   const openRpc = openRpcOf(methods, version())
   const turns = createTurns(LARGE_CALLS)
   return async ({ body, key, wantsReply, signal }) => {
@@ -39,7 +40,19 @@ export function createRpcHandler(cluster: Client, methods: Methods): Handler {
       return refusal('too_large', `the call was carried out, but ${NO_ROOM.description}`)
     }
     const invoke = createInvoke({ client: { call }, methods, openRpc, turns }, key, () => (room < 0 ? NO_ROOM : null))
-    const { response, done } = answer(message, invoke, admit)
+    const logIfUnreported = (index: number, error: RpcError): void => {
+      // An aborted request is not refused: RabbitMQ delivers it again.
+      if (signal.aborted || (wantsReply && message.entries[index]!.id !== undefined)) return
+      const why = String(error.data?.description ?? error.message).slice(0, MOST_LOGGED)
+      complain(wantsReply ? 'refused a notification' : 'refused a request without reply_to', { queue: RPC_QUEUE, why })
+    }
+    for (const [index, entry] of message.entries.entries()) if ('wrong' in entry) logIfUnreported(index, entry.wrong)
+    const invokeAndLog: Invoke = async (invocation) => {
+      const outcome = await invoke(invocation)
+      if ('error' in outcome) logIfUnreported(invocation.index ?? 0, outcome.error)
+      return outcome
+    }
+    const { response, done } = answer(message, invokeAndLog, admit)
     await done
     const text = await response
     return text === null ? null : { text, contentType: JSON_TYPE }

@@ -4,13 +4,12 @@ import { pause } from '../../client/waiting.ts'
 import type { Complain } from '../../platform/sockets/complaints.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import type { Handler, Request } from '../request.ts'
+import { type Handler, MOST_LOGGED, type Request } from '../request.ts'
 import { type Context, Refused } from './action.ts'
 import { dumps, loads } from './python.ts'
 import { DIALECTS, type Dialect } from './table.ts'
 
 const STALE_PAUSE_MS = 100
-const MOST_LOGGED = 200
 
 /** @returns queue → its handler */
 export function createDialectHandlers(client: Client, complain: Complain): Map<string, Handler> {

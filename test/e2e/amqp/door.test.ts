@@ -129,6 +129,14 @@ describe('the door', { skip: rabbitIsMissing() || pikaIsMissing() }, () => {
     assert.match(await ask('compasso.rpc', rpc('channel', ['fado'], 1)), /already_exists/)
   })
 
+  test('logs the errors of JSON-RPC that it cannot tell the sender', async (t) => {
+    const { send, ask } = await openSender(t, rabbit.url)
+    await ask('compasso.rpc', `[${rpc('play', ['rui', 'told'], 1)}, ${rpc('play', ['rui', 'untold'])}]`)
+    await logged(/compasso\.rpc.*untold.*refused a notification/)
+    send('compasso.rpc', '{')
+    await logged(/compasso\.rpc.*Parse error.*refused a request without reply_to/)
+  })
+
   test('answers malformed requests with an error', async (t) => {
     const { ask } = await openSender(t, rabbit.url)
     const bodies = [
@@ -171,6 +179,27 @@ describe('the door', { skip: rabbitIsMissing() || pikaIsMissing() }, () => {
     for (const number of upTo(3))
       for (const reply of await repeat(create, String(number))) assert.equal(JSON.parse(reply).data.id, number)
     assert.equal(await second.stop(), 0)
+  })
+
+  test('logs every position that a full queue has missed, and serves the other subscribers', async (t) => {
+    const { channel, inbox, received, call } = await openSender(t, rabbit.url)
+    const options = { exclusive: true, maxLength: 0, arguments: { 'x-overflow': 'reject-publish' } }
+    const { queue: full } = await channel.assertQueue('', options)
+    for (const queue of [inbox, full]) await channel.bindQueue(queue, 'compasso.events', 'frevo')
+    await call('login', { user: 'ivo' })
+    await call('channel', { channel: 'frevo' })
+    const ids: string[] = []
+    for (const message of ['one', 'two']) {
+      await call('publish', { user: 'ivo', channel: 'frevo', message })
+      const [{ n, timestamp }] = (await call('publications', { limit: 1 })).items
+      await logged(new RegExp(`"first":${n},"last":${n}\\b.*has refused events`))
+      ids.push(`${n}@${timestamp}`)
+    }
+    await waitFor(() => received.length >= ids.length, 'the events', LIMIT_MS)
+    assert.deepEqual(
+      received.map(({ properties }) => properties.messageId),
+      ids,
+    )
   })
 
   test('publishes the events of channels once with two doors, and misses none while no door runs', async (t) => {
