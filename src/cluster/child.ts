@@ -54,6 +54,7 @@ export function createChild(plan: ProcessPlan, events: ChildEvents): Child {
   let timer: NodeJS.Timeout | null = null
   let stopping = false
   let isKeptDead = false
+  let killedOnPurpose: ChildProcess | null = null
   let delayMs = FIRST_DELAY_MS
 
   const start = (): void => {
@@ -74,6 +75,7 @@ export function createChild(plan: ProcessPlan, events: ChildEvents): Child {
       events.onReadiness(plan.name, { ready: false, clock: 0 })
       events.onEnd(plan.name)
       if (stopping || isKeptDead) return
+      if (child === killedOnPurpose) return start()
       const reason = startFailure()
       if (code === 1 && reason !== null && !events.onStartFailure(plan.name, reason)) return
       if (Date.now() - startedAt > SETTLED_MS) delayMs = FIRST_DELAY_MS
@@ -92,8 +94,10 @@ export function createChild(plan: ProcessPlan, events: ChildEvents): Child {
     isKeptDead = isDead
     delayMs = FIRST_DELAY_MS
     if (timer !== null) clearTimeout(timer)
-    if (isDead) current?.kill('SIGKILL')
-    else if (current === null && !stopping) start()
+    if (isDead) {
+      killedOnPurpose = current
+      current?.kill('SIGKILL')
+    } else if (current === null && !stopping) start()
   }
   return {
     plan,

@@ -8,6 +8,8 @@ export type Faults = {
   /** Call this when a process has been started. A server's faults outlast its restart. */
   started(name: string): void
   heal(): void
+  /** Heals what would keep a server from stopping cleanly. A killed server stays dead. */
+  stop(): void
 }
 
 export function createFaults(childNamed: (name: string) => Child | undefined, logger: Logger): Faults {
@@ -60,6 +62,12 @@ export function createFaults(childNamed: (name: string) => Child | undefined, lo
 
   return {
     heal,
+    stop() {
+      all()
+        .filter(({ kind }) => kind === 'kill')
+        .forEach(forget)
+      heal()
+    },
     take(request) {
       if (request.lab === 'heal') heal()
       else for (const server of request.order.servers) begin(request.order, server)

@@ -94,7 +94,7 @@ export async function runCluster(config: Config, env: Environment): Promise<stri
   logger.info({ servers: config.replicas, bots: config.bots }, 'starting')
   for (const child of running.children) child.start()
   await aborted(running.stopping.signal)
-  faults.heal()
+  faults.stop()
   return bringDown(running, lock)
 }
 

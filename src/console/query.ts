@@ -1,7 +1,10 @@
 import type { z } from 'zod'
 import { HttpError } from './http-error.ts'
 
-/** Checks the parameters of a URL. @throws {HttpError} that says what is wrong and which parameters there are */
+/**
+ * Checks the parameters of a URL, or of a JSON body.
+ * @throws {HttpError} that says what is wrong and which parameters there are
+ */
 export function readQuery<S extends z.ZodObject>(schema: S, query: unknown): z.output<S> {
   const result = schema.safeParse(query)
   if (result.success) return result.data

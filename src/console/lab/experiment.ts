@@ -7,7 +7,7 @@ import { type FaultKind, MOST_FAULT_SECONDS } from '../../protocol/faults.ts'
 import type { Copy, Line, Observation, Said } from '../../protocol/lab.ts'
 import { findDifferences, followCopies } from './files.ts'
 import type { Launcher } from './launcher.ts'
-import { readServers, type ServerView } from './servers.ts'
+import { readServers, type ServerStatus } from './servers.ts'
 
 const CHANNEL = 'lab'
 const PUBLICATIONS = 'publications.jsonl'
@@ -37,7 +37,7 @@ export async function beginExperiment(
   const follow = (file: string) => followCopies(config.dataDir, servers, file, name)
   const publications = await follow(PUBLICATIONS)
   const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal })
-  const look = (among: readonly number[] = servers): Promise<ServerView[]> =>
+  const look = (among: readonly number[] = servers): Promise<ServerStatus[]> =>
     until('the servers to answer', () => readServers(config.refUrl, among))
 
   /** Tries something until it gives a result. @param what completes "waited in vain for …" */

@@ -3,16 +3,20 @@ import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import type { Client } from '../../client/client.ts'
 import type { Config } from '../../platform/process/config.ts'
-import { FAULT_KINDS, MOST_FAULT_SECONDS, USUAL_FAULT_SECONDS } from '../../protocol/faults.ts'
+import { FAULT_KINDS, type FaultKind, MOST_FAULT_SECONDS, USUAL_FAULT_SECONDS } from '../../protocol/faults.ts'
 import type { LabState } from '../../protocol/lab.ts'
 import { HttpError } from '../http-error.ts'
+import { readQuery } from '../query.ts'
 import { type Challenge, runChallenge } from './challenge.ts'
 import { connectLauncher } from './launcher.ts'
 import { LESSONS, type LessonRun, runLesson } from './lessons/run.ts'
 
 const BODY_BYTES = 4096
-const MOST_DELAY_MS = 2000
 const DAY_MS = 86_400_000
+const AMOUNTS_MS: Partial<Record<FaultKind, { least: number; usual: number; most: number }>> = {
+  delay: { least: 1, usual: 200, most: 2000 },
+  clock: { least: -DAY_MS, usual: 5000, most: DAY_MS },
+}
 /** With fewer servers, none may fail. */
 const LEAST_SERVERS = 3
 
@@ -45,9 +49,9 @@ export function addLabRoutes(app: FastifyInstance, config: Config, client: Clien
   })
 
   void app.register(async (scope) => {
-    const post = <T>(path: string, schema: z.ZodType<T>, act: (body: T) => unknown): void => {
+    const post = <S extends z.ZodObject>(path: string, schema: S, act: (body: z.output<S>) => unknown): void => {
       scope.post(path, { bodyLimit: BODY_BYTES }, async ({ body }) => {
-        await act(check(schema, body))
+        await act(readQuery(schema, body))
         return state()
       })
     }
@@ -61,9 +65,12 @@ export function addLabRoutes(app: FastifyInstance, config: Config, client: Clien
     scope.addHook('onClose', async () => stopExperiment())
 
     scope.get('/lab', async () => state())
-    post('/lab/faults', faultSchema(servers.length), (order) => {
+    post('/lab/faults', faultSchema(servers.length), (asked) => {
+      const order = { ...asked, ms: amountOf(asked.kind, asked.ms) }
       if (lesson?.isBusy()) throw new HttpError(409, 'a lesson is using the cluster; wait, or heal everything')
-      if (challenge?.state().phase === 'judging') throw new HttpError(409, 'wait for the verdict of the challenge')
+      const phase = challenge?.state().phase
+      if (phase === 'preparing' || phase === 'judging')
+        throw new HttpError(409, 'the challenge is healing the cluster; wait a moment')
       challenge?.note(order)
       return launcher.break(order)
     })
@@ -95,21 +102,19 @@ export function addLabRoutes(app: FastifyInstance, config: Config, client: Clien
   })
 }
 
-function faultSchema(servers: number) {
-  const common = z.strictObject({
+const faultSchema = (servers: number) =>
+  z.strictObject({
+    kind: z.enum(FAULT_KINDS),
     servers: z.array(z.int().min(1).max(servers)).min(1).max(servers),
     seconds: z.int().min(1).max(MOST_FAULT_SECONDS).default(USUAL_FAULT_SECONDS),
+    ms: z.int().optional(),
   })
-  return z.discriminatedUnion('kind', [
-    common.extend({ kind: z.enum(FAULT_KINDS).exclude(['delay', 'clock']), ms: z.literal(0).default(0) }),
-    common.extend({ kind: z.literal('delay'), ms: z.int().min(1).max(MOST_DELAY_MS).default(200) }),
-    common.extend({ kind: z.literal('clock'), ms: z.int().min(-DAY_MS).max(DAY_MS).default(5000) }),
-  ])
-}
 
-function check<T>(schema: z.ZodType<T>, body: unknown): T {
-  const result = schema.safeParse(body)
-  if (result.success) return result.data
-  const { path, message } = result.error.issues[0]!
-  throw new HttpError(400, `${path.join('.') || 'the body'}: ${message}`)
+/** Checks `ms`, whose limits depend on the kind of fault. */
+function amountOf(kind: FaultKind, ms: number | undefined): number {
+  const { least, usual, most } = AMOUNTS_MS[kind] ?? { least: 0, usual: 0, most: 0 }
+  if (ms === undefined) return usual
+  if (ms < least || ms > most)
+    throw new HttpError(400, `ms: ${kind} takes ${most === 0 ? 'none' : `${least} to ${most}`}`)
+  return ms
 }

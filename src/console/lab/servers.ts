@@ -16,7 +16,7 @@ const STATUS = z.object({
 
 type Status = z.infer<typeof STATUS>
 /** `isWorking`: the server takes part in the newest view. */
-export type ServerView = Status & { url: string; isWorking: boolean }
+export type ServerStatus = Status & { url: string; isWorking: boolean }
 
 /** Undefined if the server does not answer, or is still loading. */
 export const readStatus = (url: string): Promise<Status | undefined> =>
@@ -25,20 +25,20 @@ export const readStatus = (url: string): Promise<Status | undefined> =>
     .catch(() => undefined)
 
 /** Undefined unless ref and all of these servers answer. */
-export async function readServers(refUrl: string, ranks: readonly number[]): Promise<ServerView[] | undefined> {
+export async function readServers(refUrl: string, ranks: readonly number[]): Promise<ServerStatus[] | undefined> {
   const roster = await readRoster(refUrl).catch(() => undefined)
-  const views: ServerView[] = []
+  const statuses: ServerStatus[] = []
   for (const rank of ranks) {
     const url = roster?.servers.find((server) => server.rank === rank && server.alive)?.peer
     const status = url && (await isListening(url)) && (await readStatus(url))
     if (!status) return undefined
-    views.push({
+    statuses.push({
       ...status,
       url,
       isWorking: status.state === 'installed' && status.view?.number === roster.view?.number,
     })
   }
-  return views
+  return statuses
 }
 
 /** The kernel accepts connections for a paused process, but not for a dead one. */

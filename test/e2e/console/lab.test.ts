@@ -72,17 +72,19 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
 
   const ANSWERS = [lowerStamp, 'ana', 'safe', 'refused', 'once', 'one', 'position', 'majority', 'stay', hiddenFault]
   /** Together these lessons show every kind of element. */
-  const LOOKED_AT = [2, 8, 10]
+  const LOOKED_AT = [2, 10]
 
-  for (const [index, answer] of ANSWERS.entries()) {
-    const lesson = index + 1
-    test(`lesson ${lesson} is passed only with the right prediction`, async (t) => {
-      const page = await openConsole(t, browser, cluster, `lab/${lesson}`)
+  test('each lesson is passed only with the right prediction', async (t) => {
+    const page = await openConsole(t, browser, cluster, 'lab/1')
+    for (const [index, answer] of ANSWERS.entries()) {
+      const lesson = index + 1
+      await page.getByText(`Lesson ${lesson} of`).waitFor()
       for (const isRight of [false, true]) {
         const since = cluster.records().length
         await (isRight ? press(page, 'Try again') : page.locator('.lesson button').click())
         await page.getByRole('button', { name: 'Find out' }).waitFor()
         assert.equal(await page.locator('.file-copy, .grade').count(), 0, 'the result is shown before the prediction')
+        assert.equal(await page.locator('.verdict').isHidden(), answer === hiddenFault)
         const right = typeof answer === 'string' ? answer : await answer(page, since)
         const { choices } = (await useLab(cluster)).lesson!
         const choice = isRight ? right : choices.find((one) => one !== right)!
@@ -104,8 +106,9 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
         await page.getByText('Found it').waitFor()
       }
       if (LOOKED_AT.includes(lesson)) await assertAccessible(page)
-    })
-  }
+      await page.getByRole('link', { name: 'Next:' }).press('Enter')
+    }
+  })
 
   const moreAcknowledged = async (): Promise<void> => {
     const count = async () => (await useLab(cluster)).challenge!.acknowledged

@@ -45,7 +45,7 @@ test('wrong orders and other sites are refused', async () => {
   const order = { kind: 'kill', servers: [1] }
   for (const [wrong, error] of [
     [{ kind: 'burn' }, /kind: .*pause/],
-    [{ servers: [4] }, /servers.0: .*3/],
+    [{ servers: [4] }, /servers: .*3/],
     [{ seconds: 61 }, /seconds: .*60/],
     [{ kind: 'delay', ms: -1 }, /ms: /],
   ] as const) {
@@ -74,7 +74,8 @@ test('a server that is cut off still answers, but writes nothing', async () => {
 test('a delay holds messages back, but loses none', async () => {
   await breakServers('delay', ALL, { ms: 100 })
   await login()
-  assert.match(await refusal(200), /timeout|unavailable/)
+  await breakServers('delay', ALL, { ms: 2000 })
+  await waitFor(async () => /timeout|unavailable/.test(await refusal(500)), 'a write to miss its deadline')
   await heal()
 })
 
@@ -114,7 +115,9 @@ test('Ctrl-C stops a broken cluster cleanly', async () => {
   await breakServers('pause', [1])
   await breakServers('delay', [2])
   await breakServers('kill', [3])
+  const starts = cluster.starts('server-3')
   await cluster.stop()
+  assert.equal(cluster.starts('server-3'), starts)
 })
 
 test('a paused server does not outlive a launcher that is killed', async (t) => {

@@ -36,7 +36,7 @@ export function Lesson({ lesson, state }: { lesson: number; state: LabState }) {
   const start = () => order('lesson', { number: lesson })
   const score = run && [...run.before, ...run.after].find((what) => what.type === 'score')
   return (
-    <div class="lesson" data-phase={run?.phase}>
+    <div class={`lesson ${text.choices === null && !isOver ? 'unsolved' : ''}`}>
       <p class="faint">{t(`Lesson ${lesson} of ${texts.length}`, `Lição ${lesson} de ${texts.length}`)}</p>
       <h1>{text.title}</h1>
       <ol class="lesson-steps">
