@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { compareServers, serversIn } from '../src/platform/files/compare.ts'
 import { PORTS } from '../src/protocol/ports.ts'
+import type { TestLog } from '../test/e2e/support/engines.ts'
 import { freeOffset } from '../test/e2e/support/ports.ts'
 import { atEnd } from './cleanup.ts'
 import type { CompassoTarget } from './drivers/compasso.ts'
@@ -29,14 +30,18 @@ export type Cluster = System & {
 /** The offset of server-1's health port from PORTS.health. */
 const FIRST_SERVER = 11
 
-/** @param root a compiled checkout of the version */
-export async function createCluster(name: string, root: string, servers: number): Promise<Cluster> {
+/**
+ * @param root a compiled checkout of the version
+ * @param log the log that the servers follow. Its nodes count as processes of the cluster.
+ */
+export async function createCluster(name: string, root: string, servers: number, log?: TestLog): Promise<Cluster> {
   const dataDir = mkdtempSync(join(tmpdir(), 'compasso-bench-'))
   atEnd(() => rmSync(dataDir, { recursive: true, force: true }))
   const own = { REPLICAS: String(servers), BOTS: '0', DATA_DIR: dataDir, LOG_FORMAT: 'json', LOG_LEVEL: 'info' }
   const offset = await freeOffset(own)
   const at = (port: number): string => `tcp://127.0.0.1:${port + offset}`
   const names = Array.from({ length: servers }, (_, i) => `server-${i + 1}`)
+  const nodes = Object.fromEntries(log?.nodes.map((node, index) => [`${name}-${index + 1}`, node.pid()]) ?? [])
   let launcher: ChildProcess | null = null
   const stop = async (): Promise<void> => {
     if (launcher === null || launcher.exitCode !== null || launcher.signalCode !== null) return
@@ -50,10 +55,10 @@ export async function createCluster(name: string, root: string, servers: number)
     target: { root, broker: at(PORTS.brokerFront), proxy: at(PORTS.proxyOut), proxyIn: at(PORTS.proxyIn) },
     dataDir,
     servers: names,
-    pids: () => (launcher === null ? {} : { ...childrenOf(launcher.pid!), launcher: launcher.pid! }),
+    pids: () => (launcher === null ? {} : { ...childrenOf(launcher.pid!), ...nodes, launcher: launcher.pid! }),
     start() {
       launcher = spawn(process.execPath, [join(root, 'dist/src/cluster/main.js')], {
-        env: { ...process.env, ...own, PORT_OFFSET: String(offset) },
+        env: { ...process.env, ...own, LOG_URL: log?.url ?? '', PORT_OFFSET: String(offset) },
         stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
       })
       return ready(launcher)

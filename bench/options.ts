@@ -7,6 +7,7 @@ export const USAGE = `usage: npm run bench -- [options]
   --work publish,sum-1,…   what to measure; by default everything:
                            ${Object.keys(WORKS).join(', ')}
   --against REVISION       also measures another version of this repository, in turns; prints ratios
+  --engines                also measures Compasso on three nodes of etcd and of RabbitMQ; prints ratios
   --peers                  also measures RabbitMQ, NATS, Redis and Moleculer, if they are installed
                            (bench/install-peers.sh); prints ratios
   --servers 1,3,5          numbers of servers (3)
@@ -20,6 +21,7 @@ export const USAGE = `usage: npm run bench -- [options]
 export type Options = {
   works: string[]
   against: string | null
+  engines: boolean
   peers: boolean
   servers: number[]
   history: number[]
@@ -54,6 +56,7 @@ export function readOptions(args: string[]): Options {
   return {
     works,
     against: values.against ?? null,
+    engines: values.engines ?? false,
     peers: values.peers ?? false,
     servers: numbers('servers', 3, 1, 99),
     // Ascending, because a cluster's history can only grow.
@@ -75,6 +78,7 @@ function parse(args: string[]) {
       options: {
         work: text,
         against: text,
+        engines: flag,
         peers: flag,
         servers: text,
         history: text,

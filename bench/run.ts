@@ -1,5 +1,6 @@
 /** Runs the benchmark: every work in every setting, on all systems. */
-import { isEnding } from './cleanup.ts'
+import { ENGINES, type TestLog } from '../test/e2e/support/engines.ts'
+import { atEnd, isEnding } from './cleanup.ts'
 import { type Cluster, createCluster } from './cluster.ts'
 import { startLoader } from './loader.ts'
 import type { Options } from './options.ts'
@@ -10,6 +11,7 @@ import { measureWork, unitOf } from './rounds.ts'
 import type { System } from './system.ts'
 import { WORKS } from './works.ts'
 
+const LOG_NODES = 3
 const MILLION = 1_000_000
 /** The time limit for publishing a million events: even the slowest machine worth measuring manages a thousand per second. */
 const FILL_SECONDS_PER_MILLION = 1000
@@ -48,6 +50,8 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
   for (const servers of options.servers) {
     const clusters: Cluster[] = []
     for (const { name, root } of versions) clusters.push(await createCluster(name, root, servers))
+    const logs = options.engines ? await startLogs(say) : []
+    for (const [name, log] of logs) clusters.push(await createCluster(name, root, servers, log))
     for (const cluster of clusters) await cluster.start()
     let kept = 0
     for (const history of options.history) {
@@ -59,8 +63,23 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
       outcome.filesAreEqual &&= await cluster.filesAreEqual()
       await cluster.stop()
     }
+    for (const [, log] of logs) await log.stop()
   }
   return outcome
+}
+
+/** Starts an empty log of each kind that is installed. */
+async function startLogs(say: Listener['say']): Promise<[name: string, log: TestLog][]> {
+  const logs: [string, TestLog][] = []
+  for (const { name, isMissing, startLog } of ENGINES.filter(({ name }) => name !== 'built-in')) {
+    const reason = isMissing()
+    say(reason ? `the engine ${name} is left out: ${reason}` : `starting ${LOG_NODES} nodes of ${name}`)
+    if (reason) continue
+    const log = await startLog(LOG_NODES)
+    atEnd(log.stop)
+    logs.push([name, log])
+  }
+  return logs
 }
 
 /** @returns one row for each system that supports the work; none if there are too few servers */
