@@ -12,8 +12,11 @@ import { type Follower, LONG_AGO } from './state.ts'
 const AGAIN_MS = 1000
 /** An idle member appends an empty batch this often, to notice that it is cut off and to report its checkpoint, ms. */
 const IDLE_MS = 5000
-/** A server with other write services joins only if no member has been heard for this long (L7), ms. */
-const ABANDONED_MS = 2 * IDLE_MS + AGAIN_MS
+/**
+ * A server with other write services joins only after this many of its probes have come back on one connection, without
+ * a batch of a member in between (L7). That takes longer than a member needs to reconnect.
+ */
+const ABANDONED_PROBES = 20
 /** A batch ends with the event that makes it this large. etcd accepts 1.5 MiB. */
 const BATCH_BYTES = 256 * 1024
 
@@ -33,7 +36,7 @@ export function appendIfDue(f: Follower): void {
 }
 
 const mayJoin = (f: Follower): boolean =>
-  f.levelAt !== null && (f.ledger.joins === 0 || hasSameWrites(f) || f.now - f.levelAt >= ABANDONED_MS)
+  f.isLevel && (f.ledger.joins === 0 || hasSameWrites(f) || f.connection!.returned >= ABANDONED_PROBES)
 
 function makeBatch(f: Follower): void {
   let count = 0

@@ -37,7 +37,7 @@ const stopDifferent = (f: Follower, rank: number): void => end(f, 'stop', descri
 
 export function foldRecord(f: Follower, record: LogRecord): void {
   f.clock = merge(f.clock, record.clock)
-  if (f.levelAt !== null && record.session !== f.session)
+  if (f.isLevel && record.session !== f.session)
     f.effects.push({
       type: 'received',
       session: record.session,
@@ -47,14 +47,15 @@ export function foldRecord(f: Follower, record: LogRecord): void {
     })
   switch (record.type) {
     case 'newer':
+      if (f.ledger.members[record.rank]?.session !== record.session) return
       return end(f, 'stop', `server ${record.rank} has a newer version, whose records this one cannot read; upgrade it`)
     case 'join':
       return foldJoin(f, record)
     case 'batch':
       return foldBatch(f, record)
     case 'probe':
-      if (record.session !== f.session || f.levelAt !== null) return
-      f.levelAt = f.now
+      if (record.session !== f.session || f.isLevel) return
+      f.isLevel = true
       f.appendedAt = LONG_AGO
       return requireNothingHeld(f)
   }
@@ -66,8 +67,8 @@ function foldJoin(f: Follower, { rank, session, after, writes, saved }: Join): v
   if (!areSame(writes, ledger.writes)) ledger.members = {}
   ledger.writes = writes
   const origin = makeOrigin(rank, ++ledger.joins)
-  ledger.members[rank] = { session, origin, batches: 0, events: 0, saved }
-  if (f.levelAt === null) return
+  ledger.members[rank] = { session, origin, batches: 0, events: 0, saved, heard: ledger.last.offset + 1 }
+  if (!f.isLevel) return
   if (session === f.session) f.origin = origin
   else if (!hasSameWrites(f)) stopDifferent(f, rank)
   // This server's own join has lost the race, so it makes another one.
@@ -80,7 +81,7 @@ function foldBatch(f: Follower, batch: Batch): void {
   const member = f.ledger.members[batch.rank]
   if (member?.session !== batch.session || batch.number !== member.batches + 1) return
   if (!hasSameWrites(f)) {
-    if (f.levelAt !== null) return stopDifferent(f, batch.rank)
+    if (f.isLevel) return stopDifferent(f, batch.rank)
     if (batch.logs.length > 0)
       return end(f, 'behind', 'the next events were made by another version or with other services')
   }
@@ -97,6 +98,7 @@ function foldBatch(f: Follower, batch: Batch): void {
   member.batches++
   member.events += events.length
   member.saved = batch.saved
+  member.heard = f.ledger.last.offset + 1
   for (let index = 0; index < events.length; index++) {
     const hasEffect = foldEvent(f, batch, events[index]!)
     const own = isOwn && hasEffect ? f.batch?.events[index] : undefined

@@ -53,7 +53,7 @@ export function createFollower(
     silences: 0,
     attempts: 0,
     appendedAt: LONG_AGO,
-    levelAt: null,
+    isLevel: false,
     origin: null,
     batch: null,
     batches: 0,
@@ -96,7 +96,7 @@ function take(f: Follower, input: FollowerInput): void {
     case 'entry':
       return takeEntry(f, input.entry)
     case 'connected':
-      f.connection = { isChecked: f.ledger.last.offset === 0, attempts: f.attempts, heardAt: f.now }
+      f.connection = { isChecked: f.ledger.last.offset === 0, attempts: f.attempts, heardAt: f.now, returned: 0 }
       f.appendedAt = LONG_AGO
       return
     case 'disconnected':
@@ -131,7 +131,10 @@ function checkpointIfDue(f: Follower): void {
 function trimIfSafe(f: Follower): void {
   const [older, newer] = f.ledger.milestones
   if (older === undefined || newer === undefined || older.offset <= f.trimmed || !f.connection?.isChecked) return
-  const holders = Object.values(f.ledger.members).filter(({ saved }) => saved >= older.offset)
+  // A member that has been silent for long may have lost its disk.
+  const holders = Object.values(f.ledger.members).filter(
+    ({ saved, heard }) => saved >= older.offset && heard >= newer.offset,
+  )
   if (holders.length < f.options.quorum) return
   f.trimmed = older.offset
   f.effects.push({ type: 'trim', cursor: older.cursor })

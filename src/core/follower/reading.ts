@@ -11,8 +11,11 @@ const LONGEST_SILENCE_MS = 9000
 export function takeEntry(f: Follower, entry: Entry): void {
   const { connection } = f
   if (connection === null || f.hasEnded) return
-  connection.heardAt = f.now
   const record = readRecord(entry.bytes)
+  const hasReturned = record?.session === f.session && record.attempt > connection.attempts
+  if (hasReturned) connection.returned++
+  // Only an own record shows that appending works. But at the start, a long log may come before it.
+  if (record?.session === f.session || !f.isLevel) connection.heardAt = f.now
   const { offset, sum } = f.ledger.last
   if (connection.isChecked && entry.offset === offset + 1) return takeNext(f, entry, record)
   if (entry.offset > offset) {
@@ -22,8 +25,7 @@ export function takeEntry(f: Follower, entry: Entry): void {
   if (connection.isChecked) return reconnect(f)
   if (entry.offset < offset) {
     // A node that lags may begin with earlier entries. But a record that was appended just now marks the log's end.
-    if (record?.session === f.session && record.attempt > connection.attempts)
-      stopForgotten(f, `it ends at entry ${entry.offset}, and this server has read ${offset}`)
+    if (hasReturned) stopForgotten(f, `it ends at entry ${entry.offset}, and this server has read ${offset}`)
   } else if (crc32(entry.bytes) === sum) {
     connection.isChecked = true
     f.appendedAt = LONG_AGO
@@ -33,7 +35,7 @@ export function takeEntry(f: Follower, entry: Entry): void {
 
 function takeNext(f: Follower, { offset, cursor, bytes }: Entry, record: LogRecord | null): void {
   const { ledger } = f
-  f.silences = 0
+  if (record?.session === f.session) f.silences = 0
   if (offset === 1) {
     if (record === null) return end(f, 'stop', `another program uses the log; ${OWN_LOG}`)
     if (isForeign(f, record)) return stopForeign(f, record)

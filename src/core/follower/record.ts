@@ -11,7 +11,8 @@ import {
   type Runs,
 } from '../../protocol/replica.ts'
 
-export const RECORD_FORMAT = 1
+/** Probes and joins are the same in every format. A new format needs new `writes`, so that it cannot join older servers. */
+const RECORD_FORMAT = 1
 
 export type Sender = {
   cluster: Cluster
@@ -48,7 +49,7 @@ export function readRecord(bytes: Buffer): LogRecord | null {
     return null
   }
   if (!isMap(head) || !isCount(head.compasso) || !isSender(head)) return null
-  if (head.compasso > RECORD_FORMAT) head.type = 'newer'
+  if (head.compasso > RECORD_FORMAT && head.type !== 'probe' && head.type !== 'join') head.type = 'newer'
   else if (!isContent(head)) return null
   head.lines = bytes.subarray(end)
   return head as LogRecord

@@ -12,8 +12,8 @@ import type { Window } from '../writes/window.ts'
 export type Place = { offset: number; cursor: number }
 export type Entry = Place & { bytes: Buffer }
 
-/** The session that has a rank, how many of its batches and events were folded, and the offset of its checkpoint. */
-export type Member = { session: string; origin: Origin; batches: number; events: number; saved: number }
+/** The session that has a rank, how many of its batches and events were folded, and the offsets of its checkpoint and its last record. */
+export type Member = { session: string; origin: Origin; batches: number; events: number; saved: number; heard: number }
 
 /** What the fold knows about the log itself. */
 export type Ledger = {
@@ -94,14 +94,17 @@ export type Follower = {
   /** For each public file, the lines that it had at the start and that the fold has not reached yet. */
   readonly held: Map<string, Buffer>
 
-  /** `isChecked` once the last folded entry was read again. Attempts above `attempts` were made on this connection. */
-  connection: { isChecked: boolean; attempts: number; heardAt: number } | null
+  /**
+   * `isChecked` once the last folded entry was read again. Attempts above `attempts` were made on this connection, and
+   * `returned` of them have come back.
+   */
+  connection: { isChecked: boolean; attempts: number; heardAt: number; returned: number } | null
   /** How many connections in a row were given up because nothing came. */
   silences: number
   attempts: number
   appendedAt: number
-  /** When the first own probe came back. */
-  levelAt: number | null
+  /** Whether an own probe has come back, so that this server has read all earlier entries. */
+  isLevel: boolean
   /** Null until this server has joined. */
   origin: Origin | null
   /** The batch that is on its way, and when it was made. There is one at a time. */
@@ -136,10 +139,12 @@ export function end(f: Follower, type: 'stop' | 'behind', why: string): void {
   f.effects.push({ type, why })
 }
 
-export function stopForgotten(f: Follower, evidence: string): void {
+export function describeForgotten(evidence: string): string {
   const remedy = 'check LOG_URL, or see "A log that has forgotten" in docs/engines.md'
-  end(f, 'stop', `the log has forgotten events, or it is not the log that this cluster used: ${evidence}; ${remedy}`)
+  return `the log has forgotten events, or it is not the log that this cluster used: ${evidence}; ${remedy}`
 }
+
+export const stopForgotten = (f: Follower, evidence: string): void => end(f, 'stop', describeForgotten(evidence))
 
 /** A server whose batch has been away for this long, and for longer than a request may wait, is cut off, ms. */
 const CUT_OFF_MS = 5000

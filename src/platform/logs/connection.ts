@@ -1,5 +1,5 @@
 /** Keeps a connection to one node of a log, and moves on to the next node whenever it fails. */
-import type { Entry, FollowerInput } from '../../core/follower/state.ts'
+import type { Entry, FollowerInput, Place } from '../../core/follower/state.ts'
 import type { LogAddress } from '../process/log-url.ts'
 import type { Logger } from '../process/logger.ts'
 import { StartError } from '../process/start-error.ts'
@@ -19,8 +19,8 @@ export type ConnectionOptions = {
   /** The index of the first node to try. */
   first: number
   logger: Logger
-  /** The cursor at which a new connection begins. */
-  from(): number
+  /** The entry at which a new connection begins. */
+  from(): Place
   post(input: FollowerInput): void
   fatal(message: string): void
 }

@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { Agent, type IncomingMessage, request } from 'node:http'
 import { createInterface } from 'node:readline'
 import { json, text } from 'node:stream/consumers'
+import { StartError } from '../process/start-error.ts'
 import { LOG_NAME, type OpenLog } from './log.ts'
 
 /** The gateway writes numbers as text and bytes as base64, and leaves out empty fields. */
@@ -34,8 +35,10 @@ export const openEtcd: OpenLog = async ({ node, from, onEntry, onFailure, signal
     throw new Error(explain(said ?? `it answers with HTTP status ${response.statusCode}, so it may not be etcd`))
   }
   const call = async (path: string, body: object): Promise<unknown> => json(await post(path, body))
-  const deliver = ({ version = '0', mod_revision, value = '' }: Pair): void =>
+  const deliver = ({ version, mod_revision, value = '' }: Pair): void => {
+    if (version === undefined) throw new StartError(`somebody has deleted its key ${LOG_NAME}, which has ended the log`)
     onEntry({ offset: Number(version), cursor: Number(mod_revision), bytes: Buffer.from(value, 'base64') })
+  }
 
   /** Delivers the key's value at a revision, and all later ones. */
   const readFrom = async (revision: number): Promise<void> => {
@@ -55,7 +58,7 @@ export const openEtcd: OpenLog = async ({ node, from, onEntry, onFailure, signal
   }
 
   const { header } = (await call('kv/range', { key, count_only: true })) as Range
-  readFrom(Math.max(1, Math.min(from, Number(header.revision)))).catch(onFailure)
+  readFrom(Math.max(1, Math.min(from.cursor, Number(header.revision)))).catch(onFailure)
   return {
     append: (record) => void call('kv/put', { key, value: record.toString('base64') }).catch(onFailure),
     trim: (revision) => void call('kv/compaction', { revision }).catch(unlessCompacted).catch(onFailure),

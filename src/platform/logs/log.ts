@@ -1,5 +1,5 @@
 /** The contract of a log that another cluster replicates: read from a place, and append. */
-import type { Entry } from '../../core/follower/state.ts'
+import type { Entry, Place } from '../../core/follower/state.ts'
 import type { LogAddress, LogNode } from '../process/log-url.ts'
 
 /** The key in etcd, and the stream in RabbitMQ. */
@@ -9,10 +9,10 @@ export type Reading = {
   address: LogAddress
   node: LogNode
   /**
-   * The cursor of the first entry to read; 0 for the beginning. If the log does not have that entry, reading begins
+   * The first entry to read; offset 0 for the beginning. If the log does not have that entry, reading begins
    * with the nearest one that it has.
    */
-  from: number
+  from: Place
   onEntry(entry: Entry): void
   /** Reports that the connection is of no further use. A `StartError` means that trying again will not help. */
   onFailure(error: Error): void

@@ -1,10 +1,16 @@
 /** The log on RabbitMQ: a stream, over AMQP 0-9-1. An entry's cursor is RabbitMQ's offset, which counts from 0. */
 import { type ConsumeMessage, connect } from 'amqplib'
+import type { Place } from '../../core/follower/state.ts'
 import { StartError } from '../process/start-error.ts'
 import { LOG_NAME, type Log, type OpenLog, type Reading } from './log.ts'
 
 /** How many entries RabbitMQ sends ahead. */
 const PREFETCH = 64
+/**
+ * RabbitMQ uses some cursors for notes of its own, such as one at the start of each segment file. A gap of more than
+ * this is a segment that it has deleted: those have 500 MB, and so at least 500 entries.
+ */
+const MOST_NOTES = 100
 
 export const openStream: OpenLog = (reading) =>
   open(reading).catch((error: Error) => {
@@ -26,6 +32,7 @@ async function open({ address, node, from, onEntry, onFailure, signal }: Reading
     socketOptions,
   )
   connection.on('error', onFailure).on('close', () => onFailure(new Error('it has closed the connection')))
+  connection.on('blocked', (reason) => onFailure(new Error(`it takes no messages: ${reason}`)))
   // RabbitMQ passes unconfirmed messages on to a stream's new leader.
   const channel = await connection.createConfirmChannel()
   // Until the channel is set up, its errors reject the call that has caused them.
@@ -33,20 +40,21 @@ async function open({ address, node, from, onEntry, onFailure, signal }: Reading
   await channel.assertQueue(LOG_NAME, { durable: true, arguments: { 'x-queue-type': 'stream' } })
   await channel.prefetch(PREFETCH)
 
+  const offsetOf = countFrom(from)
   const consume = (start: number | 'last'): Promise<unknown> => {
     let isWanted: boolean | undefined
     const take = (message: ConsumeMessage | null): void => {
       if (signal.aborted || isWanted === false) return
       if (message === null) return onFailure(new Error('it has cancelled the reading of the stream'))
       const cursor = Number(message.properties.headers?.['x-stream-offset'])
-      isWanted ??= start !== 'last' || cursor <= from
+      isWanted ??= start !== 'last' || cursor <= from.cursor
       if (isWanted) {
         channel.ack(message)
-        onEntry({ offset: cursor + 1, cursor, bytes: message.content })
+        onEntry({ offset: offsetOf(cursor), cursor, bytes: message.content })
       } else
         channel
           .cancel(message.fields.consumerTag)
-          .then(() => consume(from))
+          .then(() => consume(from.cursor))
           .catch(onFailure)
     }
     return channel.consume(LOG_NAME, take, { arguments: { 'x-stream-offset': start } })
@@ -56,4 +64,15 @@ async function open({ address, node, from, onEntry, onFailure, signal }: Reading
   await consume('last')
   channel.on('error', onFailure)
   return { append: (record) => void channel.sendToQueue(LOG_NAME, record, { persistent: true }) }
+}
+
+/** Numbers the entries that follow a known one. Of earlier entries, the follower only needs to know that they are earlier. */
+function countFrom(known: Place): (cursor: number) => number {
+  let last = known.offset === 0 ? { offset: 0, cursor: -1 } : known
+  return (cursor) => {
+    const distance = cursor - last.cursor
+    if (distance < 0) return Math.min(cursor + 1, last.offset - 1)
+    if (distance > 0) last = { offset: last.offset + (distance > MOST_NOTES ? distance : 1), cursor }
+    return last.offset
+  }
 }

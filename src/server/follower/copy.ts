@@ -3,18 +3,19 @@
  * another server's checkpoint as its own, and then makes its files match. So an interrupted copy goes on at the next
  * start, and the checkpoint's checksums verify every byte.
  */
-import { appendFile, stat } from 'node:fs/promises'
+import { appendFile, open, stat } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { areSame } from '../../core/follower/fold.ts'
-import type { FollowerCheckpoint } from '../../core/follower/state.ts'
+import { describeForgotten, type Follower } from '../../core/follower/state.ts'
 import { retryWhenFull } from '../../platform/files/atomic.ts'
-import { type CheckedFile, checkFiles, closeFiles } from '../../platform/files/check.ts'
+import { type CheckedFile, checkFiles, closeFiles, openDamaged } from '../../platform/files/check.ts'
 import { publicPath } from '../../platform/files/files.ts'
+import { type Readable, readRange } from '../../platform/files/lines.ts'
 import { StartError } from '../../platform/process/start-error.ts'
 import { FOLLOWER_FILE } from '../../platform/store/format.ts'
 import { type Giver, repairFiles } from '../../platform/store/mend.ts'
 import type { StoreOptions } from '../../platform/store/store.ts'
-import { type Application, describeWrites } from '../../protocol/service.ts'
+import { describeWrites } from '../../protocol/service.ts'
 import type { ServerContext } from '../context.ts'
 import type { PeerLink } from '../ref/asking.ts'
 import { connectForFiles, createGiver, type Server } from '../ref/mending.ts'
@@ -22,13 +23,16 @@ import { readSaved, type Saved } from './directory.ts'
 
 const AGAIN_MS = 1000
 const ANSWER_MS = 2000
+/** The most that the service `file` gives at once. */
+const COMPARED_BYTES = 512 * 1024
 
 /** Waits until another server has a later checkpoint than this one. */
 export async function findCheckpoint(
   context: ServerContext,
-  app: Application,
+  { app, directory }: StoreOptions,
   others: () => Server[],
-  own: FollowerCheckpoint,
+  own: Follower,
+  files: readonly Readable[],
 ): Promise<Saved> {
   for (; ; await sleep(AGAIN_MS)) {
     for (const { endpoint } of others()) {
@@ -42,10 +46,38 @@ export async function findCheckpoint(
       const isMember = Object.values(ledger.members).some(({ origin }) => origin === status?.origin)
       if (isMember && !areSame(app.writes, ledger.writes))
         throw new StartError(describeWrites(app, Number(status?.rank), ledger.writes))
-      return saved
+      const again = connectForFiles(context, endpoint)
+      if (await continues(again, directory, files, saved.files).finally(again.close)) return saved
     }
     context.complain(`waiting for a server whose checkpoint is beyond entry ${own.ledger.last.offset} of the log`)
   }
+}
+
+/**
+ * L5, when the log cannot be asked: compares the end of each own file with the same bytes of another server's file.
+ * @returns false if that server does not answer
+ * @throws {StartError} if they differ
+ */
+async function continues(
+  link: PeerLink,
+  directory: string,
+  own: readonly Readable[],
+  theirs: Saved['files'],
+): Promise<boolean> {
+  for (const { log, length } of own) {
+    const forgotten = new StartError(describeForgotten(`${log}.jsonl has lines that a server which is further lacks`))
+    const path = publicPath(directory, log)
+    // The fold compares the lines beyond the other server's checkpoint.
+    const to = Math.min((await stat(path)).size, theirs[log]?.bytes ?? 0)
+    if (to < length) throw forgotten
+    if (to === 0) continue
+    const from = Math.max(0, to - COMPARED_BYTES)
+    const piece = await link.ask('file', { log, from, to }, ANSWER_MS)
+    if (!(piece?.bytes instanceof Uint8Array)) return false
+    const file = await open(path)
+    if (!(await readRange(file.fd, from, to).finally(() => file.close())).equals(piece.bytes)) throw forgotten
+  }
+  return true
 }
 
 /** @returns null if the server does not answer, or has replaced its checkpoint between two pieces */
@@ -64,22 +96,30 @@ async function askSaved(link: PeerLink): Promise<Saved | null> {
   }
 }
 
-/** Makes the public files match a checkpoint, however long that takes. */
+/**
+ * Makes the public files match a checkpoint, however long that takes.
+ * @param lend receives the files meanwhile, because another damaged server may need their good blocks
+ */
 export async function completeFiles(
   context: ServerContext,
   disk: StoreOptions,
   others: () => Server[],
   { files }: Saved,
+  lend: (files: ReadonlyMap<string, CheckedFile> | null) => void,
 ): Promise<Map<string, CheckedFile>> {
   const giver = createGiver(context, others)
   try {
-    for (const [log, { bytes }] of Object.entries(files))
-      await retryWhenFull(() => extend(context, giver, disk.directory, log, bytes), disk.onFull)
-    for (;;) {
+    for (let isExtended = false; ; isExtended = true) {
       const { whole, damaged } = await checkFiles(disk.directory, files, Number.POSITIVE_INFINITY)
       if (damaged.length === 0) return whole
-      await closeFiles(whole)
-      await repairFiles(disk, { damages: damaged.map((damage) => ({ of: 'file', ...damage })) }, giver)
+      const all = new Map([...whole, ...(await openDamaged(disk.directory, damaged))])
+      lend(all)
+      if (isExtended) await repairFiles(disk, { damages: damaged.map((damage) => ({ of: 'file', ...damage })) }, giver)
+      else
+        for (const { log, state } of damaged)
+          await retryWhenFull(() => extend(context, giver, disk.directory, log, state.bytes), disk.onFull)
+      lend(null)
+      await closeFiles(all)
     }
   } finally {
     giver.close()

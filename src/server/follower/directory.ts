@@ -28,6 +28,7 @@ const member = z.object({
   batches: count,
   events: count,
   saved: count,
+  heard: count,
 })
 const SAVED = z.object({
   checkpoint: z.object({

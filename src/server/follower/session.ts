@@ -110,7 +110,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   const onDisk = (full: boolean): void => {
     connection?.close()
     if (full || follower.hasEnded || closing !== null) return
-    const from = (): number => follower.ledger.last.cursor
+    const from = () => follower.ledger.last
     connection = connectLog({ address, first: rank - 1, logger, from, post: steps.post, fatal })
   }
   onDisk(space.isFull)

@@ -1,7 +1,8 @@
 /** Starts the log engine, whose servers follow a log on etcd or RabbitMQ. src/core/follower has its rules. */
-import { checkpointOf, firstCheckpoint } from '../../core/follower/follower.ts'
+import { firstCheckpoint } from '../../core/follower/follower.ts'
 import { stateOf } from '../../core/follower/state.ts'
 import { showDigest } from '../../core/hash.ts'
+import type { CheckedFile } from '../../platform/files/check.ts'
 import { measure } from '../../platform/metrics/measure.ts'
 import { everySecond } from '../../platform/process/every-second.ts'
 import type { LogAddress } from '../../platform/process/log-url.ts'
@@ -11,16 +12,17 @@ import type { Engine, ServerParts } from '../engine.ts'
 import { createReadiness } from '../readiness.ts'
 import { createMark } from '../ref/rank.ts'
 import { completeFiles, findCheckpoint } from './copy.ts'
-import { loadSaved, openDirectory, type Saved, save } from './directory.ts'
+import { type Directory, loadSaved, openDirectory, type Saved, save } from './directory.ts'
 import { register } from './registration.ts'
 import { type Session, startSession } from './session.ts'
 
 export async function startLogEngine(context: ServerContext, parts: ServerParts, address: LogAddress): Promise<Engine> {
   const { name, instance, logger, clock } = context
-  const { app, rank, disk, workers } = parts
+  const { rank, disk, workers } = parts
   const before = await loadSaved(disk.directory)
   /** Null while the directory is being loaded or copied. */
   let session: Session | null = null
+  let lent: ReadonlyMap<string, CheckedFile> | null = null
   let isStopping = false
 
   const state = (): string => {
@@ -41,7 +43,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
   const registration = register(context, parts, before?.checkpoint.cluster ?? NO_CLUSTER, () => ({
     position: position(),
     level: isFollowing(),
-    log: session?.follower.ledger.identity ?? '',
+    log: session?.follower.ledger.identity ?? before?.checkpoint.ledger.identity ?? '',
   }))
 
   let wasFollowing = false
@@ -70,7 +72,9 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     await follow(saved)
   }
   const follow = async (saved: Saved): Promise<void> => {
-    const checked = await completeFiles(context, disk, registration.others, saved)
+    const checked = await completeFiles(context, disk, registration.others, saved, (files) => {
+      lent = files
+    })
     const { directory, found } = await openDirectory(disk, saved, checked)
     if (isStopping) return
     const { position, ledger } = saved.checkpoint
@@ -81,12 +85,12 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
       directory,
       found,
       stepDone: look,
-      onBehind: (why) => void copy(session!, why),
+      onBehind: (why) => void copy(session!, directory, why),
     })
   }
-  const copy = async (ended: Session, why: string): Promise<void> => {
+  const copy = async (ended: Session, { files }: Directory, why: string): Promise<void> => {
     logger.warn(`${why}; copying the files from another server`)
-    const saved = await findCheckpoint(context, app, registration.others, checkpointOf(ended.follower))
+    const saved = await findCheckpoint(context, disk, registration.others, ended.follower, files.readable())
     await ended.close()
     if (isStopping) return
     session = null
@@ -120,7 +124,10 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
         memory: process.memoryUsage().rss,
       }
     },
-    readable: (log) => session?.readable(log) ?? null,
+    readable(log) {
+      const file = lent?.get(log)
+      return file?.sums.readable(log, file.handle.fd) ?? session?.readable(log) ?? null
+    },
     onRequests: (requests) => session?.onRequests(requests),
     onRef: registration.take,
     onDisk: (full) => session?.onDisk(full),

@@ -48,7 +48,7 @@ const says = (cluster: Cluster, line: RegExp): Promise<unknown> =>
     60_000,
   )
 
-test('etcd is compacted; then a server restarts from its checkpoint, an empty one copies, a damaged one repairs', {
+test('etcd is compacted; then two servers repair each other and go on from their checkpoints, and an empty one copies', {
   skip,
 }, async (t) => {
   const { url, nodes } = await etcdFor(t)
@@ -60,8 +60,14 @@ test('etcd is compacted; then a server restarts from its checkpoint, an empty on
     (await askEtcd(`127.0.0.1:${nodes[0]!.port}`, 'kv/range', { key: 'AA==', revision })) !== null
   await waitFor(async () => !(await has(20)) && (await has(100)), 'the older part of the log to be compacted')
   await first.stop({ keepData: true })
-  const path = join(first.dataDir, 'server-2', 'publications.jsonl')
-  writeFileSync(path, readFileSync(path).fill('#', 1000, 1001))
+  // Each of the two servers has the block that the other one lacks.
+  for (const [server, at] of [
+    ['server-1', 1000],
+    ['server-2', 2_000_000],
+  ] as const) {
+    const path = join(first.dataDir, server, 'publications.jsonl')
+    writeFileSync(path, readFileSync(path).fill('#', at, at + 1))
+  }
   for (const lost of ['server-3', 'ref']) rmSync(join(first.dataDir, lost), { recursive: true })
 
   const second = await start(t, url, 3, first)
@@ -75,7 +81,15 @@ test('etcd is compacted; then a server restarts from its checkpoint, an empty on
       .filter(({ msg }) => String(msg).includes(text))
       .map(({ process }) => process)
   assert.deepEqual(whoSaid('copying the files'), ['server-3'])
-  assert.deepEqual(whoSaid('was repaired'), ['server-2'])
+  assert.deepEqual(whoSaid('was repaired').sort(), ['server-1', 'server-2'])
+
+  // A server that has to copy, but has a line that the others lack, keeps that line and stops.
+  await second.stop({ keepData: true })
+  const channels = join(first.dataDir, 'server-3', 'channels.jsonl')
+  writeFileSync(channels, readFileSync(channels, 'utf8').replace('large', 'other'))
+  for (const name of ['log.json', 'publications.jsonl']) rmSync(join(first.dataDir, 'server-3', name))
+  await assert.rejects((await start(t, url, 3, first)).ready, /has forgotten events.*channels.jsonl has lines/)
+  assert.match(readFileSync(channels, 'utf8'), /other/)
 })
 
 test('a second cluster, a change of engine and a log that has forgotten are refused, and the files stay', {
@@ -119,7 +133,7 @@ test('servers do not follow two logs, if the nodes in LOG_URL are not one cluste
   await assert.rejects(cluster.ready, /LOG_URL leads to another log than the one that this cluster follows/)
 })
 
-test('while the log has no quorum, the server says so and is not ready', { skip }, async (t) => {
+test('a server says that the log has no quorum, and that it was deleted', { skip }, async (t) => {
   const { url, nodes } = await etcdFor(t, 2)
   const cluster = await start(t, url, 1)
   await cluster.ready
@@ -128,4 +142,6 @@ test('while the log has no quorum, the server says so and is not ready', { skip 
   await waitFor(async () => !(await cluster.isReady('server-1')), 'the server not to be ready')
   nodes[1]!.start()
   await send(cluster, 'login', [{ user: 'ana' }])
+  await waitFor(() => askEtcd(`127.0.0.1:${nodes[0]!.port}`, 'kv/deleterange', { key: btoa('compasso.log') }), 'etcd')
+  await says(cluster, /somebody has deleted its key/)
 })

@@ -1,9 +1,12 @@
 /** What clients and tools can rely on, whichever engine runs. clients/history and clients/playlists run on each engine too. */
 import assert from 'node:assert/strict'
+import { join } from 'node:path'
 import { after, test } from 'node:test'
+import { connect as connectAmqp } from 'amqplib'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
+import { loadSaved } from '../../../src/server/follower/directory.ts'
 import { retrying } from '../support/clients.ts'
-import { type Cluster, linesOf, startCluster } from '../support/cluster.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
 import { compasso } from '../support/command.ts'
 import { onEachEngine } from '../support/engines.ts'
 import { assertSettled } from '../support/history.ts'
@@ -78,11 +81,31 @@ onEachEngine(prepare, (engine) => {
       assert.match(await run('doctor'), /3 of 3 servers follow the log/)
     })
 
-  if (engine.name === 'rabbitmq')
-    test('a wrong password ends the start with one line, which does not show it', async (t) => {
-      const LOG_URL = cluster.config.logAddress!.shown.replace('//', '//guest:secret@')
-      const other = await startCluster({ servers: 1, env: { LOG_URL }, dataDir: temporaryFolder(t) })
-      await assert.rejects(other.ready, /\(LOG_URL\) cannot be used: it refuses the user guest/).finally(other.killAll)
-      assert.doesNotMatch(other.log(), /secret/)
-    })
+  if (engine.name !== 'rabbitmq') return
+
+  test('the stream has had gaps in its offsets, and a server can restart after them', async () => {
+    const last = async () => (await loadSaved(join(cluster.dataDir, 'server-1')))!.checkpoint.ledger.last
+    await waitFor(() => last().then(({ offset, cursor }) => cursor >= offset), 'a checkpoint after a gap')
+    cluster.kill('server-1')
+    await cluster.back('server-1', 1)
+  })
+
+  test('a wrong password ends the start with one line, which does not show it', async (t) => {
+    const LOG_URL = cluster.config.logAddress!.shown.replace('//', '//guest:secret@')
+    const other = await startCluster({ servers: 1, env: { LOG_URL }, dataDir: temporaryFolder(t) })
+    await assert.rejects(other.ready, /\(LOG_URL\) cannot be used: it refuses the user guest/).finally(other.killAll)
+    assert.doesNotMatch(other.log(), /secret/)
+  })
+
+  test('when the stream is deleted, every server stops and keeps its files', async () => {
+    const files = cluster.publicFiles()
+    const starts = new Map(Object.keys(files).map((server) => [server, cluster.starts(server)]))
+    const connection = await connectAmqp(cluster.config.logAddress!.shown)
+    await (await connection.createChannel()).deleteQueue('compasso.log')
+    await connection.close()
+    for (const [server, before] of starts)
+      await waitFor(() => cluster.starts(server) > before, `${server} to stop`, 90_000)
+    assert.match(cluster.log(), /the log has forgotten events/)
+    assert.deepEqual(cluster.publicFiles(), files)
+  })
 })

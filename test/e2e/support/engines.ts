@@ -10,8 +10,12 @@ export type TestLog = { url: string; nodes: { pid(): number }[]; stop(): Promise
 export type TestEngine = {
   name: 'built-in' | 'etcd' | 'rabbitmq'
   isMissing(): string | false
-  startLog(nodes: number): Promise<TestLog>
+  /** @param segmentBytes the size of a stream's files */
+  startLog(nodes: number, segmentBytes?: number): Promise<TestLog>
 }
+
+/** With this size a test crosses many ends of files, where RabbitMQ's offsets have gaps. */
+const SMALL_SEGMENT_BYTES = 50_000
 
 export const ENGINES: readonly TestEngine[] = [
   { name: 'built-in', isMissing: () => false, startLog: async () => ({ url: '', nodes: [], stop: async () => {} }) },
@@ -19,8 +23,10 @@ export const ENGINES: readonly TestEngine[] = [
   {
     name: 'rabbitmq',
     isMissing: rabbitIsMissing,
-    async startLog(nodes) {
+    async startLog(nodes, segmentBytes) {
       const rabbit = await startRabbit({ nodes })
+      const policy = JSON.stringify({ 'stream-max-segment-size-bytes': segmentBytes })
+      if (segmentBytes !== undefined) await rabbit.nodes[0]!.control('set_policy', 'segments', '.*', policy)
       return { ...rabbit, url: `amqp://${rabbit.nodes.map(({ port }) => `127.0.0.1:${port}`).join()}` }
     },
   },
@@ -36,7 +42,7 @@ export function onEachEngine(prepare: (cluster: Cluster) => unknown, define: (en
       let log: TestLog | undefined
       let cluster: Cluster | undefined
       before(async () => {
-        log = await engine.startLog(1)
+        log = await engine.startLog(1, SMALL_SEGMENT_BYTES)
         cluster = await startCluster({ env: { LOG_URL: log.url } })
         await cluster.ready
         await prepare(cluster)

@@ -202,3 +202,36 @@ test('without the log, the queue is bounded and every request is answered unavai
   world.run(CALM_MS)
   assertWhole(world)
 })
+
+test('L7: a newer server that has not joined stops nobody', () => {
+  const { world } = running()
+  const probe = JSON.parse(String(world.entries[0]))
+  for (const type of ['probe', 'unheard-of'])
+    world.entries.push(Buffer.from(`${JSON.stringify({ ...probe, compasso: 2, session: 'new', type })}\n`))
+  world.run(500)
+  assertWhole(world)
+})
+
+test('L7: a server with other services does not take over while the log is away', () => {
+  const { world, first } = running()
+  const others = world.servers.slice(1)
+  world.run(6000)
+  for (const server of others) server.pausedUntil = world.now + 40_000
+  first.app = { ...APP, writes: ['vote'] }
+  first.restart()
+  world.run(500)
+  for (const until = world.now + 30_000; world.now < until; world.run()) world.appends = []
+  world.run(CALM_MS)
+  assert.match(world.servers.shift()!.state, /write services differ/)
+  assertWhole(world)
+})
+
+test('a connection that reads but loses all appends is given up', () => {
+  const { world, first } = running()
+  const { connection, session } = first.follower
+  for (const until = world.now + 15_000; world.now < until; world.run()) {
+    world.servers[1]!.ask('users', 'read', {})
+    world.appends = world.appends.filter(({ record }) => !record.includes(session))
+  }
+  assert.notEqual(first.follower.connection, connection)
+})
