@@ -7,6 +7,8 @@ export function startProcess(command: readonly string[], env: NodeJS.ProcessEnv)
   const child = spawn('setpriv', ['--pdeathsig', 'KILL', ...command], {
     env,
     cwd: env.HOME,
+    // Linux shares the processor among sessions, and every process of a Compasso cluster has its own.
+    detached: true,
     stdio: ['ignore', 'pipe', 'pipe'],
   })
   child.stdout.resume()
