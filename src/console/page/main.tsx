@@ -22,7 +22,7 @@ const VIEWS = [
   { name: 'servers', title: () => t('Servers', 'Servidores'), View: Servers },
   { name: 'clocks', title: () => t('Clocks', 'Relógios'), View: Clocks },
   { name: 'history', title: () => t('History', 'Histórico'), View: History },
-  { name: 'lab', title: () => t('Lab', 'Laboratório'), View: Lab },
+  { name: 'lab', title: () => t('Lab', 'Lab'), View: Lab },
 ]
 
 const currentView = () => VIEWS.find(({ name }) => name === route.value[0]) ?? VIEWS[0]!

@@ -19,5 +19,7 @@ export const language = remembered('language', navigator.language.startsWith('pt
 export const theme = remembered('theme', matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light')
 /** The user as whom the page writes. */
 export const user = remembered('user', 'guest')
+/** The channel in which the page last wrote; empty if there is none. */
+export const lastChannel = remembered('channel', '')
 
 export const prefersStillness = (): boolean => matchMedia('(prefers-reduced-motion: reduce)').matches

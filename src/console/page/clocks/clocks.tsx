@@ -15,8 +15,8 @@ export function Clocks() {
       <h1>{t('No two clocks agree', 'Não há dois relógios iguais')}</h1>
       <p class="lead">
         {t(
-          'One server, the coordinator, reads all clocks and tells each server how far it is from the agreed time. This is Berkeley’s algorithm. A corrected clock runs faster or slower for a while, but it never goes back.',
-          'Um servidor, o coordenador, lê todos os relógios e diz a cada um a que distância está da hora combinada. É o algoritmo de Berkeley. Um relógio corrigido anda mais rápido ou mais devagar por um tempo, mas nunca volta.',
+          'One server, the coordinator, reads all clocks, takes an average, and tells each server how far it is from that agreed time. This is Berkeley’s algorithm. It only sets the time of day, not the order of messages. A corrected clock runs faster or slower for a while, but it never goes back.',
+          'Um servidor, o coordenador, lê todos os relógios, tira uma média e diz a cada um a que distância está dessa hora combinada. É o algoritmo de Berkeley. Ele só acerta a hora, não a ordem das mensagens. Um relógio corrigido anda mais rápido ou mais devagar por um tempo, mas nunca volta.',
         )}
       </p>
       <div class="clocks-pair">
@@ -56,7 +56,7 @@ function Offsets() {
         <thead>
           <tr>
             <th>{t('server', 'servidor')}</th>
-            <th class="number">{t('own clock', 'relógio próprio')}</th>
+            <th class="number">{t('own clock', 'próprio')}</th>
             <th class="number">{t('correction', 'correção')}</th>
             <th class="number">{t('corrected', 'corrigido')}</th>
             <th class="number">{t('error', 'erro')}</th>
@@ -140,8 +140,8 @@ function Explanation({ notes, byClocks }: { notes: readonly Note[]; byClocks: bo
     return (
       <p class="lead">
         {t(
-          'Drawn by causes, every message arrives after it was sent.',
-          'Pelas causas, toda mensagem chega depois de sair.',
+          'This is the true order: every message arrives after it was sent.',
+          'Esta é a ordem verdadeira: toda mensagem chega depois de sair.',
         )}
       </p>
     )
@@ -162,7 +162,7 @@ function Explanation({ notes, byClocks }: { notes: readonly Note[]; byClocks: bo
         'These machines’ clocks agree, so no arrow runs backwards. ',
         'Os relógios destas máquinas concordam, então nenhuma seta anda para trás. ',
       )}
-      <a href={linkTo('lab')}>{t('Set one clock wrong in the Lab', 'Desacerte um relógio no Laboratório')}</a>
+      <a href={linkTo('lab')}>{t('Set one clock wrong in the Lab', 'Desacerte um relógio no Lab')}</a>
       {t(', and look again.', ' e olhe de novo.')}
     </p>
   )

@@ -65,7 +65,7 @@ export function Lesson({ lesson, state }: { lesson: number; state: LabState }) {
       {isOver && <Grade run={run} text={text} />}
       {/* A score shows the result, so it comes last. Only the detective gets it as a clue. */}
       {score && (run.phase === 'graded' || (isAsked && text.choices === null)) && (
-        <LessonScore key={score.n} {...score} />
+        <LessonScore key={score.n} {...score} isOfScene={text.choices !== null && run.before.includes(score)} />
       )}
       {isOver && (
         <div class="row lesson-end">
@@ -185,20 +185,34 @@ function Grade({ run, text }: { run: LessonState; text: LessonText }) {
             {text.question} <b>{describeOutcome(text, run.outcome)}.</b>
           </p>
           <p>{text.why}</p>
+          {!isRight(run) && (
+            <p>
+              {t(
+                'A right prediction ticks this lesson off. You can try again, or go on.',
+                'Um palpite certo marca esta lição como feita. Você pode tentar de novo ou seguir adiante.',
+              )}
+            </p>
+          )}
         </>
       )}
     </div>
   )
 }
 
-function LessonScore({ n, byClocks }: { n: number; byClocks: boolean }) {
+function LessonScore({ n, byClocks, isOfScene }: { n: number; byClocks: boolean; isOfScene: boolean }) {
   const [picked, setPicked] = useState<Arrow | null>(null)
   return (
     <div class="lesson-score">
       <p class="lead">
+        {isOfScene
+          ? t(
+              'This is the path of a message from the scene, before the experiment. ',
+              'Este é o caminho de uma mensagem da cena, antes do experimento. ',
+            )
+          : t('This is the path of one of these messages. ', 'Este é o caminho de uma dessas mensagens. ')}
         {t(
-          'This is the path of one of these messages. Each line is a program, each arrow goes from a sender to a receiver, and time runs to the right. The console speaks for Ana and Bento, and the broker hands each request to a server.',
-          'Este é o caminho de uma dessas mensagens. Cada linha é um programa, cada seta vai de quem envia a quem recebe, e o tempo corre para a direita. O console fala por Ana e Bento, e o broker entrega cada pedido a um servidor.',
+          'Each line is a program, each arrow goes from a sender to a receiver, and time runs to the right. The console speaks for Ana and Bento, and the broker hands each request to a server.',
+          'Cada linha é um programa, cada seta vai de quem envia a quem recebe, e o tempo corre para a direita. O console fala por Ana e Bento, e o broker entrega cada pedido a um servidor.',
         )}
       </p>
       {byClocks && <ArrowTask picked={picked} />}
@@ -217,8 +231,8 @@ function ArrowTask({ picked }: { picked: Arrow | null }) {
     return say(
       'ask',
       t(
-        'One more task. This picture is drawn by the machines’ own clocks, and the small numbers are their counters. Find an arrow that arrives before it leaves, and click it.',
-        'Mais uma tarefa. Este desenho segue o relógio de cada máquina, e os números pequenos são os contadores. Ache uma seta que chega antes de sair e clique nela.',
+        'One more task. This picture is drawn by the machines’ own clocks, and the small numbers are their counters. They count every arrow too, so stamps skip numbers. Find an arrow that arrives before it leaves, and click it.',
+        'Mais uma tarefa. Este desenho segue o relógio de cada máquina, e os números pequenos são os contadores. Eles também contam cada seta, por isso os carimbos pulam números. Ache uma seta que chega antes de sair e clique nela.',
       ),
     )
   const earlyMs = ownTime(picked.from) - ownTime(picked.to)

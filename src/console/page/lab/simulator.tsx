@@ -20,7 +20,7 @@ export function Simulator() {
   const { file, recording } = opened.value ?? {}
   return (
     <>
-      <h1>{t('Play a simulated run', 'Toque uma simulação')}</h1>
+      <h1>{t('Play a simulated run', 'Reproduza uma simulação')}</h1>
       <p class="lead">
         {t(
           'The simulator puts a whole cluster through crashes and lost messages, in virtual time. Record a run with',

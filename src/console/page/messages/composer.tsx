@@ -1,7 +1,7 @@
 /** The box in which somebody publishes a message or sends a direct message. */
 import { useRef, useState } from 'preact/hooks'
 import { ApiError, call, newId } from '../api.ts'
-import { user } from '../settings.ts'
+import { lastChannel, user } from '../settings.ts'
 import { duration, t } from '../words.ts'
 
 /** Where messages are: in a channel, or between this page's user and another one. These are parameters of `history`. */
@@ -51,6 +51,7 @@ export function Composer({ place, onSent }: { place: Place; onSent?(id: string):
       const began = performance.now()
       await call(isDirect ? 'message' : 'publish', params, id)
       attempt.current = null
+      if (!isDirect) lastChannel.value = place.channel
       setOutcome({ ms: performance.now() - began })
       setMessage((typed) => (typed === message ? '' : typed))
       onSent?.(id)
@@ -98,7 +99,11 @@ export function Composer({ place, onSent }: { place: Place; onSent?(id: string):
 
 function describe(outcome: 'sending' | { ms: number } | ApiError): string {
   if (outcome === 'sending') return t('Waiting for the servers…', 'Esperando os servidores…')
-  if ('ms' in outcome) return `OK, ${duration(outcome.ms)}`
+  if ('ms' in outcome)
+    return t(
+      `OK reached this browser after ${duration(outcome.ms)}`,
+      `O OK chegou a este navegador após ${duration(outcome.ms)}`,
+    )
   if (!UNCERTAIN.includes(outcome.code)) return `${t('Refused', 'Recusada')}: ${outcome.message}`
   return t(
     'There was no confirmation, but the message may still appear. You can send it again: it will appear only once.',

@@ -96,7 +96,7 @@ export function Conversation({ place }: { place: Place }) {
         <input
           type="search"
           aria-label={searchLabel}
-          placeholder={searchLabel}
+          placeholder={t('Search…', 'Buscar…')}
           value={typed}
           onInput={(event) => setTyped(event.currentTarget.value)}
         />

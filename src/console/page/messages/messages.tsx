@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import { call } from '../api.ts'
 import { usePoll } from '../poll.ts'
 import { linkTo, route } from '../route.ts'
-import { user } from '../settings.ts'
+import { lastChannel, user } from '../settings.ts'
 import { number, t } from '../words.ts'
 import { type Place, prepare } from './composer.tsx'
 import { Conversation } from './conversation.tsx'
@@ -17,7 +17,7 @@ type Names = { channels: string[]; users: string[] }
 export function Messages() {
   const [, kind, name] = route.value
   const [names, setNames] = useState<Names | null>(null)
-  const [firstChannel, setFirstChannel] = useState<string>()
+  const [firstChannel, setFirstChannel] = useState(lastChannel.peek() || undefined)
   const [filter, setFilter] = useState('')
   const [problem, setProblem] = useState('')
 

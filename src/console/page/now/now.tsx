@@ -1,6 +1,6 @@
 /** The first screen: the last half minute of every server, and the story of one message. */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { now } from '../live.ts'
+import { isServing, now, status } from '../live.ts'
 import { Composer, findPosition } from '../messages/composer.tsx'
 import { linkTo, route } from '../route.ts'
 import { type Choice, newestFinished, Story } from '../score/story.tsx'
@@ -9,6 +9,8 @@ import { Strip } from './strip.tsx'
 
 /** How long a story stays before a newer one replaces it. */
 const READING_MS = 10_000
+/** When a server is lost, the story changes this soon, to show how the others go on. */
+const AFTER_LOSS_MS = 2500
 const GREETING_CHANNEL = 'lobby'
 
 const choose = ({ log, position }: Choice): void => location.replace(linkTo('now', log, position))
@@ -23,7 +25,11 @@ export function Now() {
   useEffect(() => {
     if (!isFollowing) return
     let nextAt = 0
+    let servingBefore = 0
     return now.subscribe((time) => {
+      const serving = status.peek()?.servers.filter(isServing).length ?? 0
+      if (serving < servingBefore) nextAt = time + AFTER_LOSS_MS
+      servingBefore = serving
       // Replacing the story would take the focus away from somebody who uses the keyboard.
       if (time < nextAt || (nextAt > 0 && stage.current?.querySelector(':focus-visible'))) return
       const found = newestFinished()
@@ -42,6 +48,13 @@ export function Now() {
   return (
     <>
       <h1 class="unseen">{t('Now', 'Agora')}</h1>
+      <p class="introduction">
+        {t(
+          'Each server keeps a copy of a chat. The broker brings it requests, and the proxy takes news to the listeners. ',
+          'Cada servidor guarda uma cópia de um chat. O broker traz os pedidos, e o proxy leva as novidades a quem ouve. ',
+        )}
+        <a href={linkTo('lab', 1)}>{t('New here? Take the first lesson.', 'Primeira vez? Faça a primeira lição.')}</a>
+      </p>
       <Strip shown={shown} onChoose={choose} />
       <div ref={stage}>
         {shown === null ? (

@@ -34,7 +34,7 @@ const TOP = 50
 const LINE_GAP = 38
 const SERVER_GAP = 52
 const BOTTOM = 34
-const MARGIN = 36
+const MARGIN = 48
 const MOST_STRETCH = 3
 
 export function Score(props: ScoreProps) {
@@ -57,6 +57,8 @@ export function Score(props: ScoreProps) {
     () =>
       played?.subscribe((place) => {
         if (Number.isFinite(place)) sheet.current?.scrollTo(xOf(place) - room * 0.7, 0)
+        // The story of one event is read from its beginning.
+        else if (props.position !== undefined) sheet.current?.scrollTo(0, 0)
       }),
     [played, stretch, room],
   )
@@ -113,6 +115,7 @@ export function Score(props: ScoreProps) {
           </Curtain>
         </svg>
       </section>
+      {width > room && <p class="more">{t('The score scrolls sideways →', 'A partitura rola para o lado →')}</p>}
     </div>
   )
 }
@@ -237,6 +240,7 @@ function BarLines({ notes, pointOf, position }: Placed & Pick<ScoreProps, 'posit
       <g key={n} class="bar-line">
         <path d={`M${first.x} ${first.y - 16}V${first.y + 12}${bends.join('')}v4`} />
         <text x={first.x} y={first.y - 22}>
+          {position !== undefined && t('position ', 'posição ')}
           {number(n)}
         </text>
       </g>
@@ -296,7 +300,7 @@ function Labels({ notes, pointOf, textOf }: Placed & { textOf(note: Note): strin
       (height) => x - half >= (taken.get(height) ?? Number.NEGATIVE_INFINITY),
     )
     if (row === undefined) return null
-    taken.set(row, x + half + 4)
+    taken.set(row, x + half + 10)
     return (
       <text key={index} class="label" x={x} y={row}>
         {text}
@@ -307,11 +311,12 @@ function Labels({ notes, pointOf, textOf }: Placed & { textOf(note: Note): strin
 
 export function Legend() {
   const stroke = <path class="shaft" d="M-9 0H9" />
+  const bend = <path class="shaft" d="M-4 -9V-4C-4 2 4 -2 4 4V9" />
   const signs: [look: string, sign: ComponentChildren, text: string][] = [
     ['', NoteHead({ kind: 'sent' }), t('sends', 'envia')],
     ['', NoteHead({ kind: 'received' }), t('receives', 'recebe')],
     ['lowered', NoteHead({ kind: 'stored' }), t('on disk', 'no disco')],
-    ['upright', stroke, t('has its position in the files', 'tem sua posição nos arquivos')],
+    ['', bend, t('each server writes it to its file', 'cada servidor o escreve no arquivo')],
     ['ask', stroke, t('request and reply', 'pedido e resposta')],
     ['copy', stroke, t('copy', 'cópia')],
     ['ack', stroke, t('“I have it”', '“já tenho”')],

@@ -125,7 +125,7 @@ function Traced({ line, journey, servers, byClocks = false, ...props }: StoryPro
               {t('Answered after', 'Respondida após')} <b>{duration(answered.at - began)}</b>.{' '}
             </>
           )}
-          {t('This is how.', 'Foi assim.')}
+          {t('This was its path, from left to right.', 'Este foi o caminho, da esquerda para a direita.')}
         </Title>
         <div class="row">
           {props.children}
