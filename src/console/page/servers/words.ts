@@ -71,6 +71,7 @@ export function labelNamed(label: string): string {
     unsent: t('without a server', 'sem servidor'),
     unordered: t('events to order', 'eventos a ordenar'),
     kept_bytes: t('kept for others', 'guardado para outros'),
+    log_bytes: t('waiting for the log', 'à espera do log'),
     clients: t('connected clients', 'clientes conectados'),
     workers: t('connected servers', 'servidores conectados'),
     publishers: t('publishers', 'publicadores'),
