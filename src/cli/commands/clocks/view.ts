@@ -19,7 +19,9 @@ export function describeClocks(clocks: Clocks, width = terminalWidth()): string[
   return [headline(clocks), ...table([right(HEAD), ...rows.map(right)], gap), distance(clocks)]
 }
 
-function headline({ coordinator, term, round }: Clocks): string {
+function headline({ coordinator, term, round, processes }: Clocks): string {
+  if (processes.some(({ state }) => state === 'following'))
+    return "no coordinator: with LOG_URL, each server uses its machine's clock"
   if (coordinator === null) return `no coordinator yet (term ${term})`
   return `coordinator: server ${coordinator}, term ${term}, round ${round}`
 }

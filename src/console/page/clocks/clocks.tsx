@@ -42,6 +42,7 @@ function Offsets() {
   const servers = status.value?.servers ?? []
   const remarkOn = (server: LiveServer): string => {
     if (!isAnswering(server)) return stateNamed(server.state)
+    if (server.state === 'following') return t('not corrected with LOG_URL', 'sem correção com LOG_URL')
     if (server.time?.errorMs == null) return t('not measured', 'não medido')
     const remarks = [
       server.time.coordinator === server.rank && t('coordinator', 'coordenador'),
