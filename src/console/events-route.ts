@@ -15,6 +15,7 @@ import { type Sink, type Source, streamEvents } from './event-stream.ts'
 import { createFeeds, type FeedOptions } from './feeds.ts'
 import { HttpError } from './http-error.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import { shareReads } from './shared-reads.ts'
 
 /** The interval of keep-alive comments. Without them, HTTP proxies and clients close a quiet connection. */
 const KEEP_ALIVE_MS = 15_000
@@ -36,6 +37,7 @@ export function addEventsRoute(app: FastifyInstance, client: Client, logger: Log
   const feeds = createFeeds()
   const turns = createTurns(HTTP_LIMITS.streamPages)
   const readPage = createPages(client, createComplaints(logger))
+  const share = shareReads<Page>()
   const stopping = new AbortController()
   let streams = 0
   app.get('/events', async (request, reply) => {
@@ -55,7 +57,11 @@ export function addEventsRoute(app: FastifyInstance, client: Client, logger: Log
       begun.catch(() => {})
       await isDoneWithin(begun, FIRST_BYTE_MS)
       signal.throwIfAborted()
-      const source: Source = { feed, turns, read: (after, signal) => readPage(of, after, signal) }
+      const source: Source = {
+        feed,
+        turns,
+        read: (after, signal) => share(`${key} ${after}`, (shared) => readPage(of, after, shared), signal),
+      }
       await stream(begun, source, from, startEventStream(reply), signal)
     } catch (error) {
       // If the client has closed the connection, there is nobody to answer.

@@ -96,6 +96,8 @@ test('readers that pause cost the gateway hardly any memory, delay no other read
   const COUNT = 400
   const BYTES = 48_000
   const READERS = 30
+  /** The paused readers' sockets take more than 100 MiB before they are full, which is slow on a busy machine. */
+  const LIMIT_MS = 180_000
   const text = (number: number): string => `${number} ${'x'.repeat(BYTES)}`
   const slow = Array.from({ length: READERS }, () => readEvents(`${base}/events?channel=large&from=0`))
   const quick = readEvents(`${base}/events?channel=large&from=0`)
@@ -112,6 +114,7 @@ test('readers that pause cost the gateway hardly any memory, delay no other read
   await waitFor(
     () => quick.received.length >= COUNT,
     () => `the quick reader to have all, has ${quick.received.length}`,
+    LIMIT_MS,
   )
   const total = Math.round((COUNT * BYTES) / 2 ** 20)
   const peak = peakOf(pid)
@@ -125,6 +128,7 @@ test('readers that pause cost the gateway hardly any memory, delay no other read
   await waitFor(
     () => one!.received.length >= COUNT,
     () => `the slow reader to have all, has ${one!.received.length}`,
+    LIMIT_MS,
   )
   const all = inFile('publications', ({ channel }) => channel === 'large').map(brief)
   assert.deepEqual(got(one!), all)

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { shareReads } from '../../../src/console/shared-reads.ts'
+
+test('readers share a read, which goes on until the last one has left, and is not kept afterwards', async () => {
+  const share = shareReads<string>()
+  const reads: { signal: AbortSignal; finish(text: string): void }[] = []
+  const join = () => {
+    const leaving = new AbortController()
+    const result = share('page', (signal) => new Promise((finish) => reads.push({ signal, finish })), leaving.signal)
+    return { result, leave: () => leaving.abort() }
+  }
+  const [first, second] = [join(), join()]
+  first.leave()
+  await assert.rejects(first.result)
+  assert.deepEqual(
+    reads.map(({ signal }) => signal.aborted),
+    [false],
+  )
+  reads[0]!.finish('lines')
+  assert.equal(await second.result, 'lines')
+
+  const third = join()
+  third.leave()
+  await assert.rejects(third.result)
+  assert.equal(reads[1]?.signal.aborted, true)
+})
