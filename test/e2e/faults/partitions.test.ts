@@ -1,6 +1,7 @@
 /** Cuts the network between chosen processes, in one direction or both, and mends it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { connect } from '../../../src/client/client.ts'
 import { type LogRecord, waitFor } from '../support/cluster.ts'
 import { between, type Direction } from '../support/hostile/network.ts'
 import { isMissing } from '../support/hostile/tools.ts'
@@ -52,7 +53,12 @@ test('single links are cut: from a server to ref, to the broker, to the proxy, a
     return trial.load.more(20)
   }
   const held = [await cutWhile(trial, between('server-1', ['ref']), unheard)]
-  for (const other of ['broker', 'proxy', 'server-3']) held.push(await cutWhile(trial, between('server-1', [other])))
+  // The link to the proxy has no heartbeats, so a new subscription provides the traffic.
+  const listener = connect({ broker: cluster.config.brokerUrls, proxy: cluster.config.proxyOutUrls })
+  t.after(() => listener.close(0))
+  const subscribed = (): Promise<unknown> => Promise.all([listener.subscribe('news').ready, trial.load.more(20)])
+  held.push(await cutWhile(trial, between('server-1', ['proxy']), subscribed))
+  for (const other of ['broker', 'server-3']) held.push(await cutWhile(trial, between('server-1', [other])))
   t.diagnostic(`held back: ${held.join(', ')}`)
   await trial.finish()
 })
