@@ -2,6 +2,7 @@
  * Runs test suites with Node's test runner:
  *   node scripts/test.mjs unit sim e2e          suites: unit, sim, e2e, docker
  *   node scripts/test.mjs sim:seeds             a part of a suite: files in it whose path begins with "seeds"
+ *   node scripts/test.mjs quick                 the part that `npm test` runs; `not-quick` leaves that part out
  *   node scripts/test.mjs e2e start             only files whose path contains "start"
  *   node scripts/test.mjs unit --test-name-pattern=seal     options with -- are passed to `node --test`
  */
@@ -16,15 +17,17 @@ const AT_ONCE = { unit: availableParallelism(), sim: availableParallelism(), e2e
 const MINUTE_MS = 60_000
 /** The time limit for one test file. Only a file that hangs reaches it. */
 const LIMIT_MS = { unit: 10 * MINUTE_MS, sim: 20 * MINUTE_MS, e2e: 10 * MINUTE_MS, docker: 20 * MINUTE_MS }
+const QUICK = ['unit', 'sim:seeds', 'e2e:processes']
 
 await setup()
-const given = process.argv.slice(2)
+const given = process.argv.slice(2).flatMap((word) => (word === 'quick' ? QUICK : word))
 const suites = given.filter((word) => kindOf(word) in AT_ONCE)
 const options = given.filter((word) => word.startsWith('--'))
-const filters = given.filter((word) => !suites.includes(word) && !options.includes(word))
+const filters = given.filter((word) => !suites.includes(word) && !options.includes(word) && word !== 'not-quick')
 if (suites.length === 0) stop(`name at least one suite: ${Object.keys(AT_ONCE).join(', ')}`)
 
-const files = suites.flatMap(testFiles)
+const leftOut = given.includes('not-quick') ? QUICK.flatMap(testFiles) : []
+const files = suites.flatMap(testFiles).filter((path) => !leftOut.includes(path))
 if (files.length === 0) stop(`no test file matches ${filters.join(' ')}`)
 const lintFailed = suites.includes('unit') && filters.length === 0 && !lint()
 const status = run(files)
