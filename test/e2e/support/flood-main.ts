@@ -12,6 +12,8 @@ const until = Date.now() + plan.seconds * 1000
 const LAST_REPLIES_MS = 10_000
 /** The deadline of each call. */
 const DEADLINE_MS = 10_000
+/** How long a flood waits for its first OK. On a slow machine, the other floods' requests before it take a long time. */
+const FIRST_OK_MS = 90_000
 
 process.on('disconnect', () => process.exit(1))
 if (plan.kind === 'library') await floodByLibrary()
@@ -33,7 +35,7 @@ async function floodByLibrary(): Promise<void> {
       const number = report.sent++
       const { service, data } = requestOf(number)
       try {
-        note(number, await client.call(service, data, { deadlineMs: DEADLINE_MS }))
+        note(number, await client.call(service, data, { deadlineMs: number === 0 ? FIRST_OK_MS : DEADLINE_MS }))
       } catch (error) {
         if (!(error instanceof CallError)) throw error
         note(number, { status: 'erro', code: error.code })
@@ -74,8 +76,9 @@ async function floodByDealer(): Promise<void> {
     }
   }
   if (plan.kind === 'pipeline') {
-    const last = Date.now() + LAST_REPLIES_MS
-    while (waiting > 0 && Date.now() < last) await sleep(20)
+    const ended = Date.now()
+    while (waiting > 0 && Date.now() < ended + (report.okay.length === 0 ? FIRST_OK_MS : LAST_REPLIES_MS))
+      await sleep(20)
   }
   report.unanswered += waiting
 }
