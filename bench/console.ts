@@ -70,7 +70,8 @@ async function measureSpeed(rounds = 15): Promise<void> {
     for (let turn = 0; turn < names.length; turn++) {
       const name = names[(round + turn) % names.length]!
       const stop = await watchers[name]!()
-      await publishFor(ROUND_MS / 4)
+      // Loading the page is not part of the measurement.
+      await publishFor(ROUND_MS)
       rates.get(name)!.push(await publishFor(ROUND_MS))
       await stop()
     }

@@ -11,6 +11,8 @@ export const STRIP_MS = 30_000
 /** Bars that are closer together cannot be told apart. */
 const BAR_GAP_MS = 20
 const BEAT_MS = 250
+const BUSY_BEAT_MS = 1000
+const BUSY_EVENTS_PER_SECOND = 500
 /** A console that hangs leaves its connections open, so the page counts this much silence as a loss. */
 const SILENT_MS = 10_000
 const RETRY_MS = 1000
@@ -33,6 +35,14 @@ export const bars = new Map<string, Bar[]>()
 
 export const isServing = ({ state }: LiveServer): boolean => state === 'installed' || state === 'following'
 export const isAnswering = ({ state }: LiveServer): boolean => state !== 'down' && state !== 'unreachable'
+
+/** Whether the cluster is under load. The page then draws less, because the browser often shares a machine with it. */
+export function isBusy(): boolean {
+  const [before, last] = statuses.peek().slice(-2)
+  if (before === undefined || last === undefined) return false
+  const furthest = ({ servers }: LiveStatus): number => Math.max(0, ...servers.map(({ position }) => position ?? 0))
+  return (1000 * (furthest(last) - furthest(before))) / (last.at - before.at) > BUSY_EVENTS_PER_SECOND
+}
 
 /** How far the console's clock is ahead of the browser's. */
 let aheadMs = 0
@@ -78,7 +88,8 @@ export function startLive(): void {
     notes.clear()
   }
   const beat = (): void => {
-    now.value = Date.now() + aheadMs
+    const time = Date.now() + aheadMs
+    if (!isBusy() || Math.abs(time - now.peek()) >= BUSY_BEAT_MS) now.value = time
     if (!document.hidden) seenAt = Date.now()
     if (Date.now() - seenAt > HIDDEN_MS) return disconnect('connecting')
     if (connection.peek() === 'open' && now.peek() - status.peek()!.at > SILENT_MS) connection.value = 'lost'

@@ -1,6 +1,6 @@
 /** The first screen: the last half minute of every server, and the story of one message. */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { isServing, now, status } from '../live.ts'
+import { isBusy, isServing, now, status } from '../live.ts'
 import { Composer, findPosition } from '../messages/composer.tsx'
 import { linkTo, route } from '../route.ts'
 import { type Choice, newestFinished, Story } from '../score/story.tsx'
@@ -68,7 +68,7 @@ export function Now() {
             </p>
           </div>
         ) : (
-          <Story {...shown} entrance onUse={() => choose(shown)}>
+          <Story {...shown} entrance={!isBusy()} onUse={() => choose(shown)}>
             <button type="button" onClick={() => (isFollowing ? choose(shown) : location.replace(linkTo('now')))}>
               {isFollowing ? t('Keep this one', 'Ficar nesta') : t('Follow the newest', 'Seguir a mais nova')}
             </button>
