@@ -98,10 +98,10 @@ function replay(lines: ReadonlyMap<number, ParsedLine>): State['playlists'] {
   const app = createApplication()
   const state = app.create()
   for (const line of lines.values()) {
-    // A refusal changes no state. `checkOperations` checks whether it was true.
-    if (line.log === REFUSALS) continue
+    // Refusals and duplicates change no state. `checkOperations` checks whether a refusal was true.
+    if (line.log === REFUSALS || line.skipped === 'duplicate') continue
     const code = app.folds.get(line.log)?.apply?.(line, state) ?? null
-    if (line.skipped !== 'duplicate') assert.equal(code, line.skipped, `at position ${line.n}`)
+    assert.equal(code, line.skipped, `at position ${line.n}`)
   }
   return state.playlists
 }
