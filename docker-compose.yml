@@ -2,12 +2,15 @@
 # Add servers while it runs: docker compose up -d --scale server=5 --no-recreate
 # With RabbitMQ, for its clients (docs/rabbitmq.md): docker compose --profile rabbitmq up --build
 # Variables, from the environment or .env: REPLICAS, BOTS, BOT_RATE, DATA_DIR, SERVICES_DIR, CLOCK_SKEW_MS, CLOCK_DRIFT_PPM,
-# HTTP_CORS_ORIGIN, LOG_LEVEL, LOG_FORMAT, and the ports on this machine: BROKER_HOST_PORT, PROXY_OUT_HOST_PORT, HTTP_HOST_PORT,
+# ACCESS, HTTP_CORS_ORIGIN, LOG_LEVEL, LOG_FORMAT, and the ports on this machine: BROKER_HOST_PORT, PROXY_OUT_HOST_PORT, HTTP_HOST_PORT,
 # AMQP_HOST_PORT, RABBITMQ_PAGE_HOST_PORT.
 #
-# Only the ports for clients are open to this machine. Anything that reaches the other ports is trusted like a server. Tools that need
+# Only the ports for clients are open to this machine. The other ports require the cluster's key (docs/security.md). Tools that need
 # those ports run inside: docker compose exec ref compasso status
 name: compasso
+
+# The cluster's key. The first container makes it.
+x-keys: &keys keys:/keys
 
 x-process: &process
   # Built once, by the service ref; all services use it.
@@ -19,6 +22,7 @@ x-process: &process
   init: true
   read_only: true
   tmpfs: /tmp
+  volumes: [*keys]
   cap_drop: [ALL]
   # SETUID and SETGID: to become the owner of /data. KILL: so that init, which stays root, can still signal the process.
   cap_add: [SETUID, SETGID, KILL]
@@ -41,6 +45,9 @@ x-process: &process
 
 x-environment: &environment
   BIND_HOST: 0.0.0.0
+  # Clients need no key, because their ports are published on 127.0.0.1 only.
+  ACCESS: ${ACCESS:-open}
+  KEYS_DIR: /keys
   BROKER_URL: tcp://broker:5555
   BROKER_BACK_URL: tcp://broker:5556
   PROXY_IN_URL: tcp://proxy:5557
@@ -85,7 +92,7 @@ services:
     pull_policy: build
     command: [ref]
     environment: *environment
-    volumes: [*data]
+    volumes: [*keys, *data]
 
   broker:
     <<: *process
@@ -103,7 +110,7 @@ services:
     <<: *process
     command: [server]
     environment: *environment
-    volumes: [*data, *plugins]
+    volumes: [*keys, *data, *plugins]
     depends_on: [ref]
     deploy:
       replicas: ${REPLICAS:-3}
@@ -111,7 +118,7 @@ services:
   console:
     <<: *process
     command: [console]
-    volumes: [*plugins]
+    volumes: [*keys, *plugins]
     environment:
       <<: *environment
       HEALTH_ADDRESSES: ref:9100,broker:9100,proxy:9100,gateways:9100,server:9100,client_auto:9100
@@ -137,7 +144,7 @@ services:
     <<: *process
     profiles: [rabbitmq]
     command: [amqp]
-    volumes: [*plugins]
+    volumes: [*keys, *plugins]
     environment:
       <<: *environment
       AMQP_URL: amqp://guest:guest@rabbitmq:5672
@@ -166,4 +173,5 @@ services:
       start_period: 120s
 
 volumes:
+  keys:
   rabbitmq:

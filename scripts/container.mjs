@@ -2,12 +2,13 @@
  * The entry point of a container: node container.mjs <role>, or node container.mjs compasso <arguments>.
  *
  * The data directory /data belongs to a user of the host, who wants to read and delete the files in it. So this script starts
- * as root, and changes to the owner of /data before it loads any other code. If root owns /data, the process stays root,
+ * as root, reads the cluster's key, and changes to the owner of /data. If root owns /data, the process stays root,
  * because no other user could write there. A role without a data directory runs as the image's user.
  */
 import { resolvePtr } from 'node:dns/promises'
 import { existsSync, statSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
+import { resolve } from 'node:path'
 
 const DATA = '/data'
 /** User `node` of the base image. */
@@ -22,7 +23,11 @@ if (!/^[a-z]+$/.test(role) || !existsSync(program)) {
   )
   process.exit(1)
 }
-if (process.getuid() === 0) {
+// The keys belong to root, because the containers that share them run as different users.
+const { KEYS_DIR } = process.env
+if (KEYS_DIR) await takeClusterKey(resolve(KEYS_DIR))
+const changesKeys = KEYS_DIR && role === 'compasso' && process.argv[3] === 'keys'
+if (process.getuid() === 0 && !changesKeys) {
   const { uid, gid } = existsSync(DATA) ? statSync(DATA) : IMAGE_USER
   process.setgroups([gid])
   process.setgid(gid)
@@ -32,6 +37,17 @@ if (role === 'server' && !process.env.SERVER_NAME) process.env.SERVER_NAME = (aw
 process.title = program.pathname
 process.argv.splice(1, 2, program.pathname)
 await import(program.href)
+
+async function takeClusterKey(directory) {
+  const { keepClusterKey, makeClusterKey } = await import('../dist/src/platform/keys/cluster-key.js')
+  try {
+    makeClusterKey(directory)
+    keepClusterKey(directory)
+  } catch (error) {
+    process.stderr.write(`compasso: ${error.message}\n`)
+    process.exit(1)
+  }
+}
 
 /**
  * What Docker Compose calls this container: `server-2` for `compasso-server-2`. The server asks for that rank, so people see one name in

@@ -1,5 +1,7 @@
 /** The values that nearly every part of a server needs. */
 import type { Clock } from '../core/lamport.ts'
+import type { ClusterKey } from '../platform/keys/cluster-key.ts'
+import type { Audit } from '../platform/process/audit.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import type { MessageLog } from '../platform/process/message-log.ts'
 import type { Complain } from '../platform/sockets/complaints.ts'
@@ -13,6 +15,8 @@ export type ServerContext = {
   /** Null if messages are not logged. */
   readonly messages: MessageLog | null
   readonly complain: Complain
+  readonly audit: Audit
+  readonly clusterKey: ClusterKey
   /** The process's Lamport clock. */
   readonly clock: Clock
   readonly time: ClusterTime

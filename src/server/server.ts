@@ -40,6 +40,8 @@ export async function startServer({
   config,
   logger,
   messages,
+  clusterKey,
+  audit,
   onStop,
   setHealth,
   setClock,
@@ -58,7 +60,7 @@ export async function startServer({
     holder.clock = merge(holder.clock, clock.now)
     lamport = holder
   }
-  const context: ServerContext = { name, instance, logger, messages, complain, clock, time }
+  const context: ServerContext = { name, instance, logger, messages, complain, audit, clusterKey, clock, time }
 
   // Messages may arrive before the engine runs. Until then, they are ignored.
   let engine: Engine | null = null

@@ -22,11 +22,16 @@ export function replaceFileSync(path: string, text: string): void {
     closeSync(file)
   }
   renameSync(temporary, path)
-  const folder = openSync(dirname(path), 'r')
+  syncPathSync(dirname(path))
+}
+
+/** Like `syncPath`, but blocks. */
+export function syncPathSync(path: string): void {
+  const file = openSync(path, 'r')
   try {
-    fsyncSync(folder)
+    fsyncSync(file)
   } finally {
-    closeSync(folder)
+    closeSync(file)
   }
 }
 

@@ -16,6 +16,7 @@ export const METRICS = {
   connections: { type: 'gauge', label: 'kind', help: 'Open connections.' },
   queue_length: { type: 'gauge', label: 'queue', help: 'What waits in a queue.' },
   queue_limit: { type: 'gauge', label: 'queue', help: 'The length at which a queue takes no more.' },
+  security_events_total: { type: 'counter', label: 'event', help: 'Refused keys, failed logins and the like.' },
 
   broker_request_seconds: { type: 'histogram', help: 'Time from a request to its reply, at the broker.' },
   broker_messages_total: { type: 'counter', label: 'kind', help: 'Messages by what became of them. A batch is one.' },

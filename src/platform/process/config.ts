@@ -17,6 +17,10 @@ export type Config = {
   /** Added to every port except 0. */
   portOffset: number
   bindHost: string
+  /** Whether clients need a key. Null if nobody has decided, which is allowed only on loopback and means `open`. */
+  access: 'keys' | 'open' | null
+  /** The folder of the cluster's key, as an absolute path. */
+  keysDir: string
   /** The host name or address at which others can reach this process. */
   advertiseHost: string
   brokerPort: number
@@ -178,6 +182,8 @@ const VARIABLES = {
     demand(isIPv4(text), 'an IPv4 address')
     return text
   }, '127.0.0.1'),
+  ACCESS: oneOf('keys or open', ['keys', 'open'], undefined),
+  KEYS_DIR: variable((text) => text, undefined),
   ADVERTISE_HOST: text(/^[A-Za-z0-9._-]+$/, 'a host name or IPv4 address'),
   BROKER_PORT: port(PORTS.brokerFront),
   BROKER_BACK_PORT: port(PORTS.brokerBack),
@@ -229,6 +235,8 @@ function assemble(given: Given): Config {
   return {
     portOffset: given.PORT_OFFSET,
     bindHost: given.BIND_HOST,
+    access: given.ACCESS ?? null,
+    keysDir: given.KEYS_DIR === undefined ? resolve(given.DATA_DIR, 'keys') : resolve(given.KEYS_DIR),
     // 0.0.0.0 means every interface, so others cannot connect to it. In a container, the host name works.
     advertiseHost: given.ADVERTISE_HOST ?? (given.BIND_HOST === '0.0.0.0' ? hostname() : given.BIND_HOST),
     brokerPort,

@@ -5,6 +5,8 @@
 import { randomUUID } from 'node:crypto'
 import { setFlagsFromString } from 'node:v8'
 import { PluginError } from '../../protocol/plugin.ts'
+import { type ClusterKey, makeClusterKey, readClusterKey } from '../keys/cluster-key.ts'
+import { type Audit, createAudit } from './audit.ts'
 import { type Config, ConfigError, loadConfig } from './config.ts'
 import { startHealth } from './health.ts'
 import { createLogger, type Logger } from './logger.ts'
@@ -17,6 +19,8 @@ export type RoleContext = {
   config: Config
   logger: Logger
   messages: MessageLog | null
+  clusterKey: ClusterKey
+  audit: Audit
   /** Registers a function to run before the process ends. The function registered last runs first. */
   onStop(stopper: () => Promise<void> | void): void
   /** Sets whether requests would succeed now. A process is not ready until it calls this. */
@@ -75,6 +79,9 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<voi
   const stoppers: (() => Promise<void> | void)[] = []
   stopOnRequest(stoppers, logger)
   const run = async (): Promise<void> => {
+    const audit = createAudit(logger)
+    if (makeClusterKey(config.keysDir)) audit('key_changed', "made the cluster's key")
+    const clusterKey = readClusterKey(config.keysDir)
     const health = await startHealth(role, config.bindHost, config.healthPort, () => readClock())
     stoppers.push(() => health.close())
     // In a cluster started by the launcher, the launcher gives this warning once for all processes.
@@ -86,6 +93,8 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<voi
       config,
       logger,
       messages: createMessageLog(logger),
+      clusterKey,
+      audit,
       onStop: (stopper) => stoppers.push(stopper),
       setHealth(ready, detail) {
         health.set(ready, detail)

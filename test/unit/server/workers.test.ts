@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createClock } from '../../../src/core/lamport.ts'
 import type { ClientRequest } from '../../../src/core/types.ts'
+import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { listen, type Peer } from '../../../src/platform/zmtp/zmtp.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Envelope } from '../../../src/protocol/envelope.ts'
@@ -46,6 +47,8 @@ test('what needs no replica is answered where it arrives, unless it takes long; 
   t.after(() => broker.close())
   let exchanged = 0
   const context: ServerContext = {
+    audit() {},
+    clusterKey: new ClusterKey(),
     name: 'server',
     instance: 'server-1' as Instance,
     logger: null as never,

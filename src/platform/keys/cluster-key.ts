@@ -1,0 +1,77 @@
+/**
+ * The cluster's key: 32 random bytes in the file `cluster.json`. A process that has them is a part of the cluster. They
+ * are never used directly; each purpose derives a secret of its own.
+ */
+import { createHmac, randomBytes } from 'node:crypto'
+import { existsSync, linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { syncPathSync } from '../files/atomic.ts'
+import { StartError, unusable } from '../process/start-error.ts'
+
+const KEY_BYTES = 32
+
+/** The bytes are private, so that logging or printing this object shows nothing. */
+export class ClusterKey {
+  readonly #bytes: Buffer
+
+  constructor(bytes: Buffer = randomBytes(KEY_BYTES)) {
+    this.#bytes = bytes
+  }
+
+  /** Returns 32 bytes that are the same in every process, and reveal nothing about those of another purpose. */
+  secretFor(purpose: string): Buffer {
+    return createHmac('sha256', this.#bytes).update(purpose).digest()
+  }
+}
+
+export const clusterKeyFile = (directory: string): string => join(directory, 'cluster.json')
+
+const kept = new Map<string, ClusterKey>()
+
+/** Reads the key now for all later readers. A container does this before it gives up the right to read the file. */
+export function keepClusterKey(directory: string): void {
+  kept.set(directory, readClusterKey(directory))
+}
+
+/** @throws {StartError} if the file is missing, unreadable or damaged */
+export function readClusterKey(directory: string): ClusterKey {
+  if (kept.has(directory)) return kept.get(directory)!
+  const path = clusterKeyFile(directory)
+  let text: string
+  try {
+    text = readFileSync(path, 'utf8')
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw unusable(path, error)
+    throw new StartError(`there is no cluster key at ${path}; set DATA_DIR or KEYS_DIR as for the cluster`)
+  }
+  // Not JSON.parse, whose errors quote the text.
+  const hex = /^\s*\{\s*"secret"\s*:\s*"([0-9a-f]{64})"\s*\}\s*$/.exec(text)?.[1]
+  if (hex === undefined)
+    throw new StartError(`${path} is damaged; restore it, or stop the cluster and delete it to get a new key`)
+  return new ClusterKey(Buffer.from(hex, 'hex'))
+}
+
+/**
+ * Makes the key unless it exists. Any number of processes may do this at once: a link never replaces a file, and gives
+ * the name only to a complete one.
+ * @returns whether this call has made it
+ * @throws {StartError}
+ */
+export function makeClusterKey(directory: string): boolean {
+  const path = clusterKeyFile(directory)
+  if (kept.has(directory) || existsSync(path)) return false
+  const temporary = `${path}.${randomBytes(8).toString('hex')}`
+  try {
+    mkdirSync(directory, { recursive: true })
+    const text = `${JSON.stringify({ secret: randomBytes(KEY_BYTES).toString('hex') })}\n`
+    writeFileSync(temporary, text, { mode: 0o600, flag: 'wx', flush: true })
+    linkSync(temporary, path)
+    syncPathSync(directory)
+    return true
+  } catch (error) {
+    if (existsSync(path)) return false
+    throw unusable(directory, error)
+  } finally {
+    if (existsSync(temporary)) rmSync(temporary)
+  }
+}

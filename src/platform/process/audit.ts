@@ -1,0 +1,41 @@
+/** Events that matter for security. Each one is counted, and logged unless the log is being flooded with its kind. */
+import { measure } from '../metrics/measure.ts'
+import type { Logger } from './logger.ts'
+
+const LEVELS = {
+  key_refused: 'warn',
+  key_changed: 'info',
+  login_failed: 'warn',
+  token_refused: 'warn',
+  rate_limited: 'warn',
+  forget: 'info',
+  leave: 'info',
+} as const
+
+export type AuditEvent = keyof typeof LEVELS
+
+/** Neither the text nor the fields may contain a secret. */
+export type Audit = (event: AuditEvent, text: string, fields?: Record<string, unknown>) => void
+
+/** Of each kind, at most this many events are logged within one period. The next line says how many were left out. */
+const MOST_LINES = 5
+const PERIOD_MS = 30_000
+
+export function createAudit(logger: Pick<Logger, 'info' | 'warn'>): Audit {
+  const counts = Object.fromEntries(Object.keys(LEVELS).map((event) => [event, 0])) as Record<AuditEvent, number>
+  const periods = new Map<AuditEvent, { until: number; events: number }>()
+  measure(() => ({ security_events_total: counts }))
+  return (event, text, fields = {}) => {
+    counts[event]++
+    const now = performance.now()
+    let period = periods.get(event)
+    let suppressed = 0
+    if (period === undefined || now >= period.until) {
+      suppressed = (period?.events ?? 0) - MOST_LINES
+      period = { until: now + PERIOD_MS, events: 0 }
+      periods.set(event, period)
+    }
+    if (++period.events > MOST_LINES) return
+    logger[LEVELS[event]]({ audit: event, ...fields, ...(suppressed > 0 && { suppressed }) }, text)
+  }
+}
