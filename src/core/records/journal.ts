@@ -16,6 +16,7 @@
  */
 import { crc32 } from 'node:zlib'
 import { type Data, isMap } from '../../protocol/envelope.ts'
+import { isLogName } from '../../protocol/names.ts'
 import {
   type Installed,
   isCount,
@@ -154,8 +155,9 @@ function readRecord(header: Data, buffer: Buffer, at: number): { record: Journal
   if (isCount(header.copied) && isCount(header.to) && Array.isArray(header.files)) {
     const files: [string, Uint8Array][] = []
     let end = at
-    for (const [log, bytes] of header.files as [string, number][]) {
-      if (!isCount(bytes) || end + bytes > buffer.length) return null
+    for (const file of header.files) {
+      const [log, bytes] = Array.isArray(file) ? file : []
+      if (!isLogName(log) || !isCount(bytes) || end + bytes > buffer.length) return null
       files.push([log, buffer.subarray(end, end + bytes)])
       end += bytes
     }

@@ -68,8 +68,12 @@ export const showWindow = (window: Window): Uint8Array[] =>
 const partsOf = ({ hi, lo, outcome }: Window, slots: number): Uint8Array[] =>
   [hi, lo, outcome].map(({ buffer, BYTES_PER_ELEMENT }) => new Uint8Array(buffer, 0, slots * BYTES_PER_ELEMENT))
 
-/** Makes a window from the output of `showWindow`, with its parts joined. The capacity must be the same as before. */
-export function readWindow(capacity: number, shown: Uint8Array): Window {
+/**
+ * Makes a window from the output of `showWindow`, with its parts joined. The capacity must be the same as before.
+ * @returns null if the length is impossible
+ */
+export function readWindow(capacity: number, shown: Uint8Array): Window | null {
+  if (shown.length % SLOT_BYTES !== 0 || shown.length > capacity * SLOT_BYTES) return null
   const window = createWindow(capacity)
   let at = 0
   for (const part of partsOf(window, shown.length / SLOT_BYTES)) {

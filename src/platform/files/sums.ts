@@ -101,6 +101,10 @@ export class BlockSums {
 /** A public file's state in a checkpoint. Up to format 2, it was one SHA-256 digest of the whole file. */
 export type FileState = { bytes: number; sums: string } | { bytes: number; sha256: string }
 
+/** Whether a checkpoint has one checksum for each block of a file. */
+export const hasAllSums = ({ bytes, sums }: { bytes: number; sums: string }): boolean =>
+  Buffer.from(sums, 'base64').length === 4 * Math.ceil(bytes / BLOCK_BYTES)
+
 /** Compares a file, given piece by piece, with its state in a checkpoint. */
 export class FileCheck {
   readonly sums = new BlockSums()

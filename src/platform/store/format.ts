@@ -9,7 +9,7 @@ import type { Checkpoint } from '../../core/types.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, NO_CLUSTER } from '../../protocol/replica.ts'
 import { readChecked } from '../files/checked-json.ts'
-import type { FileState } from '../files/sums.ts'
+import { type FileState, hasAllSums } from '../files/sums.ts'
 import { StartError } from '../process/start-error.ts'
 
 /**
@@ -50,7 +50,10 @@ const SAVED = z.strictObject({
   }),
   files: z.record(
     z.string().refine(isLogName, 'not the name of a public file'),
-    z.union([z.strictObject({ bytes: count, sums: z.string() }), z.strictObject({ bytes: count, sha256 })]),
+    z.union([
+      z.strictObject({ bytes: count, sums: z.string() }).refine(hasAllSums, 'not one checksum for each block'),
+      z.strictObject({ bytes: count, sha256 }),
+    ]),
   ),
   journal: z.array(z.strictObject({ segment: count, groups: count, bytes: count })).min(1),
   window: count.optional(),

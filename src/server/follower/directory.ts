@@ -10,6 +10,7 @@ import { type CheckedFile, closeFiles } from '../../platform/files/check.ts'
 import { readChecked, showChecked } from '../../platform/files/checked-json.ts'
 import { PublicFiles, publicPath } from '../../platform/files/files.ts'
 import { type Readable, readRange } from '../../platform/files/lines.ts'
+import { hasAllSums } from '../../platform/files/sums.ts'
 import { StartError, unusable } from '../../platform/process/start-error.ts'
 import { readState } from '../../platform/store/fold.ts'
 import { FOLLOWER_FILE, followerPath } from '../../platform/store/format.ts'
@@ -46,7 +47,7 @@ const SAVED = z.object({
       milestones: z.array(z.object({ ...place, bytes: count })),
     }),
   }),
-  files: z.record(z.string().refine(isLogName), z.object({ bytes: count, sums: z.string() })),
+  files: z.record(z.string().refine(isLogName), z.object({ bytes: count, sums: z.string() }).refine(hasAllSums)),
 })
 
 /** The content of `log.json`. */

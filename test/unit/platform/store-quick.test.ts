@@ -107,7 +107,7 @@ test('a kept window means the same in every version, or WINDOW_FORMAT is another
   for (const [index, id] of ['a', 'b', 'c', 'd', 'é'].entries()) rememberId(window, id, index + 1, outcomes[index]!)
   const shown = Buffer.concat(showWindow(window))
   assert.equal(crc32(shown), 931950133)
-  const read = readWindow(4, shown)
+  const read = readWindow(4, shown)!
   assert.deepEqual(idsOf(read), idsOf(window))
 })
 
