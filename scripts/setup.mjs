@@ -25,7 +25,7 @@ import { withSetupLock } from './setup-lock.mjs'
 export const root = dirname(dirname(fileURLToPath(import.meta.url)))
 
 const OLDEST_NODE = [20, 15]
-const SOURCES = ['src', 'sim', 'test', 'bench', 'chaos']
+const SOURCES = ['src', 'sim', 'test', 'bench', 'chaos', 'fuzz']
 /** The console's page has compiler options of its own, and files that are only copied. */
 const PAGE = join('src', 'console', 'page')
 const modulesStamp = join(root, 'node_modules', '.compasso-stamp')

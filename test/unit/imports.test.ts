@@ -149,7 +149,7 @@ test('relative imports name the source file', () => {
 
 test('no object literal is spread where it is written', () => {
   // `{ ...{ a, b }, c }` is `{ a, b, c }`, except that the compiler no longer reports misspelt fields.
-  const all = ['src', 'sim', 'chaos', 'bench', 'test'].flatMap((folder) => sourcesBelow(join(root, folder)))
+  const all = ['src', 'sim', 'chaos', 'fuzz', 'bench', 'test'].flatMap((folder) => sourcesBelow(join(root, folder)))
   const wrong = all.filter((path) => /\.\.\.\{/.test(readFileSync(path, 'utf8').replace(/\/\/.*$/gm, '')))
   assert.deepEqual(wrong, [])
 })

@@ -1,0 +1,132 @@
+/** What is read from a disk or from the log. Checksums are made after the mutation, so that inputs get past them. */
+import assert from 'node:assert/strict'
+import { crc32 } from 'node:zlib'
+import { readRecord } from '../../src/core/follower/record.ts'
+import { makeGroup, readSegment } from '../../src/core/records/journal.ts'
+import { parseLine, readHead, SKIPPED } from '../../src/core/records/lines.ts'
+import { createRefState, readPersisted } from '../../src/core/ref/state.ts'
+import { createWindow, readWindow, rememberId, SUCCESS, showWindow } from '../../src/core/writes/window.ts'
+import { readChecked } from '../../src/platform/files/checked-json.ts'
+import { BlockSums, type FileState } from '../../src/platform/files/sums.ts'
+import { readSaved } from '../../src/platform/store/format.ts'
+import { isLogName } from '../../src/protocol/names.ts'
+import type { Origin } from '../../src/protocol/replica.ts'
+import { readSaved as readFollower } from '../../src/server/follower/directory.ts'
+import { BYTES, JSON_TEXT } from '../formats.ts'
+import { type Target, type Targets, unless } from '../target.ts'
+import { json, ORIGIN, SENDER, VIEW } from './samples.ts'
+
+const lines = (...values: unknown[]): Buffer => Buffer.from(values.map((value) => `${json(value)}\n`).join(''))
+
+const EVENT = { clock: 5, origin: ORIGIN, seq: 1, id: 'a', time: 1763690000000, user: 'josé' }
+const RECORD = { compasso: 1, ...SENDER, session: 's', attempt: 1, saved: 0 }
+const CHECKPOINT = { cluster: 'c', position: 1, digest: '0123456789abcdef', clock: 5 }
+const SUMS = { logins: { bytes: 90, sums: 'AAECAw==' } }
+const WINDOW_SLOTS = 8
+
+export const FILES: Targets = {
+  lines: () => ({
+    format: JSON_TEXT,
+    samples: [EVENT, { ...EVENT, list: [1] }, { n: 1, ...EVENT, log: 'logins', skipped: 'duplicate' }].map(json),
+    read(input) {
+      const text = input.toString()
+      const head = readHead(text, ORIGIN as Origin, EVENT.seq)
+      const line = parseLine(text, head === null ? SKIPPED : 'logins')
+      if (head !== null) assert.ok(line?.id === head.id && line.clock === head.clock, 'a restart reads another event')
+      return line !== null
+    },
+  }),
+
+  journal: () => ({
+    format: JSON_TEXT,
+    samples: [
+      lines({ known: VIEW }),
+      lines({ installed: { view: VIEW, position: 1, seals: { [ORIGIN]: 1 } } }),
+      lines({ events: ORIGIN, from: 1, logs: [['logins', 1]], bytes: 3 }, {}),
+      lines({ copied: 0, to: 1, files: [['logins', 3]] }, {}),
+      lines({ next: 2, bytes: 4096 }),
+      makeGroup([lines({ idle: '.' })], 1, 1),
+    ],
+    read(input) {
+      const { records, commits } = readSegment(makeGroup([input], 1, 1), 1)
+      for (const record of records)
+        if (record.type === 'copied')
+          assert.ok(
+            record.files.every(([log]) => isLogName(log)),
+            'a log has a bad name',
+          )
+      return commits > 0
+    },
+  }),
+
+  'log-records': () => ({
+    format: JSON_TEXT,
+    samples: [
+      lines({ ...RECORD, type: 'probe' }),
+      lines({ ...RECORD, type: 'join', after: 0, writes: ['rules 2'] }),
+      lines({ ...RECORD, type: 'batch', number: 1, logs: [['logins', 1]] }, {}),
+    ],
+    read: (input) => readRecord(input) !== null,
+  }),
+
+  window() {
+    const sample = createWindow(WINDOW_SLOTS)
+    for (let position = 0; position < WINDOW_SLOTS; position++) rememberId(sample, `${position}`, position, SUCCESS)
+    return {
+      format: BYTES,
+      samples: [Buffer.concat(showWindow(sample))],
+      read(input) {
+        const window = readWindow(WINDOW_SLOTS, input)
+        if (window !== null) rememberId(window, '1', WINDOW_SLOTS, SUCCESS)
+        return window !== null
+      },
+    }
+  },
+
+  'ref-state': () =>
+    checkedFile(
+      { cluster: 'c', ranks: [1], names: { a: 1 }, view: VIEW, installed: { 1: 1 }, log: 'l' },
+      (text) => readPersisted(readChecked(text)),
+      (persisted) => createRefState(persisted, 3, 0),
+    ),
+
+  'server.json': () =>
+    checkedFile(
+      {
+        format: 3,
+        rank: 1,
+        checkpoint: { ...CHECKPOINT, ordered: { [ORIGIN]: 1 } },
+        files: SUMS,
+        journal: [{ segment: 1, groups: 0, bytes: 0 }],
+        window: 7,
+      },
+      (text) => readSaved(text, 'server.json'),
+      takeSums,
+    ),
+
+  'log.json'() {
+    const place = { offset: 1, cursor: 1 }
+    const members = { 1: { session: 's', origin: ORIGIN, batches: 1, events: 1, saved: 0, heard: 1 } }
+    const milestones = [{ ...place, bytes: 9 }]
+    const ledger = { identity: 'l', last: { ...place, sum: 1 }, bytes: 9, joins: 1, members, writes: ['w'], milestones }
+    return checkedFile({ format: 1, checkpoint: { ...CHECKPOINT, ledger }, files: SUMS }, readFollower, takeSums)
+  },
+}
+
+/** A JSON file that ends with its checksum. Any error of `parse` means "damaged", but what it accepts must be usable. */
+function checkedFile<T>(sample: object, parse: (text: string) => T, use: (value: T) => void): Target {
+  return {
+    format: JSON_TEXT,
+    samples: [json(sample)],
+    read(input) {
+      const text = input.toString().slice(0, -1)
+      const value = unless(Error, () => parse(`${text},\n  "crc": ${crc32(text)}\n}\n`))
+      if (value !== undefined) use(value)
+      return value !== undefined
+    },
+  }
+}
+
+function takeSums({ files }: { files: Record<string, FileState> }): void {
+  for (const file of Object.values(files)) if ('sums' in file) BlockSums.stated(file)
+}

@@ -1,0 +1,7 @@
+/** All targets. A new decoder gets one in the file where it belongs. */
+import type { Targets } from '../target.ts'
+import { FILES } from './files.ts'
+import { MESSAGES } from './messages.ts'
+import { REQUESTS } from './requests.ts'
+
+export const TARGETS: Targets = { ...REQUESTS, ...MESSAGES, ...FILES }
