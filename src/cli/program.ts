@@ -52,9 +52,10 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
   ],
   'Chat:': [
     {
-      names: ['publish', 'message', 'channels', 'channel', 'users', 'login'],
+      names: ['publish', 'message', 'channels', 'channel', 'users'],
       load: async () => (await import('./commands/chat.ts')).addChat,
     },
+    { names: ['login', 'logout', 'password'], load: async () => (await import('./commands/login.ts')).addLogin },
     one('history', async () => (await import('./commands/history.ts')).addHistory),
     one('tail', async () => (await import('./commands/tail/tail.ts')).addTail),
   ],

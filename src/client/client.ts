@@ -14,6 +14,7 @@ import { HISTORY_DEADLINE_MS, subscribeOrdered } from './ordered.ts'
 import { isDirectMessage, topicOf } from './pages.ts'
 import { createRequests } from './requests.ts'
 import { createSubscriptions } from './subscriptions.ts'
+import { withTokens } from './tokens.ts'
 import type { Client, ClientOptions, OfUser, SubscribeOptions } from './types.ts'
 import { endedBy } from './waiting.ts'
 
@@ -37,8 +38,10 @@ export function connect(options: ClientOptions): Client {
   const ending = new AbortController()
   let closing: Promise<void> | null = null
 
+  const { tokens } = options
+  const call = tokens === undefined ? requests.call : withTokens(requests.call, tokens)
   const ask = (data: Data, signal: AbortSignal): Promise<Data> =>
-    requests.call('history', data, { signal, deadlineMs: HISTORY_DEADLINE_MS })
+    call('history', data, { signal, deadlineMs: HISTORY_DEADLINE_MS })
   const subscribe = (of: string | OfUser, { from, signal }: SubscribeOptions = {}) => {
     if (proxies.length === 0) throw new TypeError('subscribe needs a proxy: connect({ broker, proxy })')
     if (ending.signal.aborted) throw new TypeError('the client is closed')
@@ -47,7 +50,10 @@ export function connect(options: ClientOptions): Client {
     if (from !== undefined && from !== 'last' && !(Number.isSafeInteger(from) && from >= 0))
       throw new TypeError(`from must be a position, 0 or more, or 'last', got ${quote(from)}`)
     const ended = endedBy(signal, ending.signal)
-    if (from !== undefined) return subscribeOrdered({ ask, listen: subscriptions.listen, complain }, of, from, ended)
+    // The proxy does not carry the texts for a user with a password, so they come from the history.
+    const hasToken = typeof of !== 'string' && (of.token ?? tokens?.get(of.user)) !== undefined
+    if (from !== undefined || hasToken)
+      return subscribeOrdered({ ask, listen: subscriptions.listen, complain }, of, from ?? 'last', ended)
     return subscriptions.subscribe(topic, ended, typeof of === 'string' ? undefined : isDirectMessage)
   }
   const shutDown = async (graceMs: number): Promise<void> => {
@@ -57,7 +63,7 @@ export function connect(options: ClientOptions): Client {
   }
   return {
     // The types of requests and replies come from the definitions with which the servers check them.
-    call: requests.call as Client['call'],
+    call: call as Client['call'],
     subscribe: subscribe as Client['subscribe'],
     get clock() {
       return clock.now

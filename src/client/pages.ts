@@ -22,7 +22,7 @@ export type Page = {
  * @param after the position after which it begins, or null for only the newest item
  */
 export const question = (of: string | OfUser, after: number | null): Data => ({
-  ...(typeof of === 'string' ? { channel: of } : { user: of.user }),
+  ...(typeof of === 'string' ? { channel: of } : { user: of.user, ...(of.token !== undefined && { token: of.token }) }),
   ...(after === null ? { limit: 1 } : { after, limit: LIMITS.historyItems }),
 })
 

@@ -15,7 +15,14 @@ export type ClientOptions = {
   /** Endpoints of proxies, needed only for `subscribe`. The client subscribes to all of them. */
   proxy?: string | string[] | undefined
   log?: ClientLog | undefined
+  /**
+   * Keeps each user's token; a `new Map()` will do. The client stores the token of every login there, and sends it
+   * whenever it acts as that user. Leave it out if the client makes calls for strangers.
+   */
+  tokens?: TokenStore | undefined
 }
+
+export type TokenStore = { get(user: string): string | undefined; set(user: string, token: string): unknown }
 
 export type CallOptions = {
   /** Idempotency key: a repeated request with the same id has no second effect and gets the same answer. Default: a new ULID. */
@@ -29,7 +36,9 @@ export type CallOptions = {
 /** The names of the services that come with Compasso, aliases included. */
 export type ServiceName = keyof ServiceTypes
 /** The data of a request to a service. Your own services take any map. */
-export type RequestOf<Name extends string> = Name extends ServiceName ? ServiceTypes[Name]['request'] : Data
+export type RequestOf<Name extends string> = Name extends ServiceName
+  ? ServiceTypes[Name]['request'] & { token?: string | undefined }
+  : Data
 /** The data of a successful reply. */
 export type ReplyOf<Name extends string> = Name extends ServiceName ? ServiceTypes[Name]['reply'] : Data
 
@@ -50,6 +59,8 @@ export type DirectMessage = {
   to: string
   user: string
   message: string
+  /** Set if `message` is only a notice, because the text needs a token. */
+  private?: true
 } & EventFields
 
 export type EventFields = {
@@ -67,8 +78,8 @@ export type EventFields = {
 /** An item with its position in the order of all events, which is the same on every server. */
 export type Positioned<Item> = Item & { n: number }
 
-/** Selects the direct messages to a user. */
-export type OfUser = { user: string }
+/** Selects the direct messages to a user. A user with a password needs a token, here or in `tokens`. */
+export type OfUser = { user: string; token?: string | undefined }
 
 /** Aborting `signal` ends the subscription, as `close` does. */
 export type LiveOptions = { signal?: AbortSignal | undefined; from?: undefined }

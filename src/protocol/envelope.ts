@@ -137,3 +137,7 @@ const bad = (service: string, id: string | null, description: string): Request =
   clock: 0,
   wrong: refuse('bad_request', description),
 })
+
+/** Whether the data of a login checks, sets or removes a password. */
+export const isAboutPassword = (data: Data): boolean =>
+  data.password != null || data.new_password != null || data.release === true

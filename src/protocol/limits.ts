@@ -8,6 +8,8 @@ export const LIMITS = {
   depth: 16,
   /** Longest name of a user or channel, UTF-16 code units. */
   nameLength: 64,
+  /** Length of a password, UTF-16 code units. */
+  passwordLength: { least: 8, most: 256 },
   /** Longest message text, bytes of UTF-8. */
   messageBytes: 64 * 1024,
   /** Longest `id`, UTF-16 code units. */

@@ -5,6 +5,11 @@ import { LIMITS } from './limits.ts'
 /** How the cluster's own topics begin. ZeroMQ subscribes by prefix, so no name may begin like this. */
 export const RESERVED_PREFIXES = ['replica', 'servers'] as const
 
+/** The file of password hashes. It is replicated like a public file, but never exported or served. */
+export const PASSWORDS_LOG = 'passwords'
+/** The service that writes it. Clients cannot call it. */
+export const STORE_HASH = '(store hash)'
+
 // Control characters, and the separators and overrides that could make a name look like another name or another line.
 const FORBIDDEN = /[\p{Cc}\u2028\u2029\u200e\u200f\u202a-\u202e\u2066-\u2069]/u
 

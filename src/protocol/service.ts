@@ -4,6 +4,7 @@
  */
 import type { Data } from './envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from './errors.ts'
+import { STORE_HASH } from './names.ts'
 
 /**
  * When and from what a request is answered:
@@ -105,53 +106,63 @@ type Base = {
   schema: Schema
 }
 
+type OfUser = {
+  /**
+   * The field of the request, under each of its names, that says as which user it acts. If that user has a password,
+   * the request needs the user's token. The field is checked as it was sent, so the schema must not change its value.
+   */
+  actor?: readonly string[]
+}
+
 export type StatelessService = Base & {
   ack: 'stateless'
   answer(request: Data, host: Host): { data: Data } | Refused
 }
 
-export type ReadService<State> = Base & {
-  ack: 'read'
-  /**
-   * Set if a reply may be as large as a message can be, like a page of a public file. Callers then send only a few
-   * requests at a time.
-   */
-  largeReplies?: true
-  read(request: Data, state: State): Answer | Refused
-}
+export type ReadService<State> = Base &
+  OfUser & {
+    ack: 'read'
+    /**
+     * Set if a reply may be as large as a message can be, like a page of a public file. Callers then send only a few
+     * requests at a time.
+     */
+    largeReplies?: true
+    read(request: Data, state: State): Answer | Refused
+  }
 
-export type WriteService<State> = Base & {
-  ack: 'durable' | 'ordered'
-  /** The public file of its events, without `.jsonl`. Services with the same public file share one `apply`. */
-  log: string
-  /**
-   * Makes an event's body from a request, or refuses the request because of the state. The body may be made from an
-   * older state. A refusal is final only after the core has made sure that the state is recent enough and that no copy
-   * of the request takes effect.
-   */
-  prepare(request: Data, state: State): Prepared
-  /**
-   * Applies an event to the state. It runs on every replica, so it must be deterministic. If it returns an error code,
-   * the event has no effect. It must not throw, and must check what it puts into the state, because a faulty server may
-   * send events with any body.
-   */
-  apply?(event: AppliedEvent, state: State): ErrorCode | null
-  /**
-   * The description for a code from `prepare` or `apply`. It depends only on the request, so that a retry gets the same
-   * answer.
-   */
-  describe?(code: ErrorCode, request: Data): string
-  /**
-   * The fields of a successful reply; the caller adds timestamp and clock. They are constant, so they are encoded only
-   * once.
-   */
-  success: Data
-  /**
-   * On which topic an event is published, and with what content. Missing if subscribers are not told of the service's
-   * events.
-   */
-  publication?: { topic(body: Data): string; map(body: Data): Data }
-}
+export type WriteService<State> = Base &
+  OfUser & {
+    ack: 'durable' | 'ordered'
+    /** The public file of its events, without `.jsonl`. Services with the same public file share one `apply`. */
+    log: string
+    /**
+     * Makes an event's body from a request, or refuses the request because of the state. The body may be made from an
+     * older state. A refusal is final only after the core has made sure that the state is recent enough and that no copy
+     * of the request takes effect.
+     */
+    prepare(request: Data, state: State): Prepared
+    /**
+     * Applies an event to the state. It runs on every replica, so it must be deterministic. If it returns an error code,
+     * the event has no effect. It must not throw, and must check what it puts into the state, because a faulty server may
+     * send events with any body.
+     */
+    apply?(event: AppliedEvent, state: State): ErrorCode | null
+    /**
+     * The description for a code from `prepare` or `apply`. It depends only on the request, so that a retry gets the same
+     * answer.
+     */
+    describe?(code: ErrorCode, request: Data): string
+    /**
+     * The fields of a successful reply; the caller adds timestamp and clock. They are constant, so they are encoded only
+     * once.
+     */
+    success: Data
+    /**
+     * On which topic an event is published, and with what content. Missing if subscribers are not told of the service's
+     * events.
+     */
+    publication?: { topic(body: Data): string; map(body: Data): Data }
+  }
 
 export type Service<State = unknown> = StatelessService | ReadService<State> | WriteService<State>
 
@@ -188,7 +199,7 @@ export function readService<const Name extends string, S extends Schema, State, 
 
 type Writing<Name, S extends Schema, State, P extends Prepared, Reply> = Pick<
   WriteService<State>,
-  'summary' | 'ack' | 'log'
+  'summary' | 'ack' | 'log' | 'actor'
 > & {
   name: Name
   schema: S
@@ -233,7 +244,10 @@ export type Application<State = unknown> = {
 }
 
 export function unknownService({ services }: Application, name: string): Refusal {
-  const names = [...services.keys()].sort().join(', ')
+  const names = [...services.keys()]
+    .filter((one) => one !== STORE_HASH)
+    .sort()
+    .join(', ')
   return refuse('unknown_service', `unknown service ${quote(name)}; there are ${names}`)
 }
 

@@ -1,5 +1,6 @@
 /** Turns JSON-RPC calls into requests to the cluster. */
 import { CallError, type CallOptions, type Client, type Data } from '../client/client.ts'
+import { isAboutPassword } from '../protocol/envelope.ts'
 import { type ErrorCode, isRetriable, readCode } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { RPC_ERROR_OF, RPC_ERRORS, RPC_OTHER } from '../protocol/rpc-errors.ts'
@@ -44,7 +45,9 @@ export function createInvoke(options: CallsOptions, key: string | null, noRoom: 
     const named = dataOf(methods, method, params)
     if ('wrong' in named) return { error: refusal('bad_request', named.wrong) }
     try {
-      const id = key === null ? {} : { id: index === null ? key : `${key}.${index}` }
+      // Ids are public, and a key may be a digest of the request. A login can be repeated without one.
+      const id =
+        key === null || isPasswordLogin(method, named.data) ? {} : { id: index === null ? key : `${key}.${index}` }
       const call = methods.get(method)?.largeReplies ? largeCall : client.call
       return { result: await call(method, named.data, id) }
     } catch (error) {
@@ -86,6 +89,9 @@ function abortedAfter(ms: number, reason: Error): AbortSignal {
   setTimeout(() => controller.abort(reason), ms).unref()
   return controller.signal
 }
+
+export const isPasswordLogin = (method: string, data: Data): boolean =>
+  (method === 'login' || method === 'register_user') && isAboutPassword(data)
 
 /** Names that begin with `rpc.` are reserved by the specification (section 4). */
 const isServiceName = (method: string): boolean =>

@@ -11,6 +11,7 @@ import type { Peers } from './peers/peers.ts'
 import type { Publisher } from './peers/publisher.ts'
 import type { Receivers } from './peers/receive.ts'
 import type { PeerLink } from './ref/asking.ts'
+import type { ChatState } from './services/chat/state.ts'
 import type { Tools } from './status.ts'
 
 /** The parts that every server has before its engine starts. */
@@ -32,6 +33,12 @@ export type ServerParts = Pick<RoleContext, 'config' | 'setHealth' | 'fatal'> & 
 /** A running engine. The optional methods are for engines whose servers exchange messages. */
 export type Engine = Tools &
   Partial<Receivers> & {
+    /** Null while the directory is being loaded. */
+    state(): ChatState | null
+    /** Whether a request that arrives now may be checked against `state`, without a read before. */
+    isCurrent(): boolean
+    /** @returns a function that says whether every current server that can write has the state that this one has now */
+    watchSpread(): () => boolean
     onRequests(requests: readonly ClientRequest[]): void
     /** Receives the data of an answer from ref. */
     onRef(data: Data): void

@@ -17,6 +17,7 @@ import type { StoreOptions } from '../platform/store/store.ts'
 import type { Data } from '../protocol/envelope.ts'
 import type { Endpoint, Instance } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
+import { createGate } from './accounts/gate.ts'
 import { startBuiltinEngine } from './builtin/start.ts'
 import { createWorkers } from './clients/intake.ts'
 import type { ServerContext } from './context.ts'
@@ -30,7 +31,7 @@ import { createPublisher } from './peers/publisher.ts'
 import { connectLink } from './ref/asking.ts'
 import { createMending } from './ref/mending.ts'
 import { findPlace } from './ref/rank.ts'
-import { createApplication } from './services/index.ts'
+import { createApplication, withStoreHash } from './services/index.ts'
 import { answerTool, type Tools } from './status.ts'
 import { createTime } from './time.ts'
 
@@ -49,7 +50,9 @@ export async function startServer({
 }: RoleContext): Promise<void> {
   const { name } = config
   const host = describeHost(name)
-  const app = (await loadServices(config.servicesDir, (modules) => createApplication(host, modules))) as Application
+  const app = (await loadServices(config.servicesDir, (modules) =>
+    withStoreHash(createApplication(host, modules)),
+  )) as Application
   const instance = `${name}-${randomBytes(8).toString('hex')}` as Instance
   let lamport = { clock: 0 }
   const clock = createClock(() => lamport)
@@ -64,6 +67,7 @@ export async function startServer({
 
   // Messages may arrive before the engine runs. Until then, they are ignored.
   let engine: Engine | null = null
+  let gate: Engine['onRequests'] | null = null
 
   // ref decides this server's rank, and with it the directory.
   const ref = connectLink(context, {
@@ -112,7 +116,7 @@ export async function startServer({
   const workers = createWorkers(context, {
     urls: config.brokerBackUrls,
     app,
-    onRequests: (requests) => engine?.onRequests(requests),
+    onRequests: (requests) => gate?.(requests),
     onExchange: (count) => engine?.onExchange?.(count),
   })
   const disk: StoreOptions = {
@@ -151,6 +155,7 @@ export async function startServer({
     throw error
   })
   engine = running
+  gate = createGate(context, app, running)
   tools = running
   onStop(async () => {
     await running.stop()

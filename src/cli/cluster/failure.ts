@@ -44,6 +44,7 @@ const HINTS: Readonly<Record<string, string>> = {
   unknown_channel: 'npx compasso channels lists all channels, npx compasso channel NAME creates one',
   unknown_user: 'npx compasso users lists all users; npx compasso login NAME adds one',
   unknown_service: 'npx compasso call lists all services',
+  unauthorised: 'npx compasso login NAME asks for the password',
   unavailable:
     'perhaps a majority of the servers is not running, and a write may still take effect; see npx compasso status',
   timeout: 'the request may have taken effect or not; npx compasso status shows which servers are running',

@@ -6,12 +6,15 @@ import { loadConfig } from '../../platform/process/config.ts'
 import { say } from '../terminal/output.ts'
 import { EXIT, Failure } from './failure.ts'
 import { requireThere } from './probe.ts'
+import { savedTokens } from './tokens.ts'
 
 export type SessionOptions = {
   /** Whether the command also subscribes. */
   proxy?: boolean
   /** Whether its requests run in the background, so that the user is not told when they take long. */
   quiet?: boolean
+  /** Whether the saved tokens are neither used nor changed. */
+  anonymous?: boolean
 }
 
 const PATIENCE_MS = 1000
@@ -33,7 +36,11 @@ export async function withClient<T>(use: (client: Client) => Promise<T>, options
   await requireThere('broker', brokerUrls)
   if (options.proxy === true) await requireThere('proxy', proxyOutUrls)
   const { connect } = await import('../../client/client.ts')
-  const client = connect({ broker: brokerUrls, ...(options.proxy === true && { proxy: proxyOutUrls }) })
+  const client = connect({
+    broker: brokerUrls,
+    tokens: options.anonymous === true ? undefined : savedTokens(brokerUrls),
+    ...(options.proxy === true && { proxy: proxyOutUrls }),
+  })
   try {
     return await use(options.quiet === true ? client : attended(client, signal))
   } finally {

@@ -5,6 +5,9 @@ import { join } from 'node:path'
 
 export const HISTORY_LINES = 1000
 
+/** `call` takes passwords and tokens as values, and people type a password after `login NAME` by mistake. */
+const MAY_HAVE_SECRET = /password|token\W*[=:]|\b(login|register_user)\s+\S+\s+\S/
+
 const path = (): string => join(homedir(), '.compasso_history')
 
 /** The oldest line first. */
@@ -18,6 +21,7 @@ export function readHistory(): string[] {
 
 /** Reads the file again first, because another prompt may have added lines. */
 export function remember(line: string): void {
+  if (MAY_HAVE_SECRET.test(line)) return
   const lines = [...readHistory().filter((old) => old !== line), line].slice(-HISTORY_LINES)
   try {
     // Only for the user: the lines include direct messages.

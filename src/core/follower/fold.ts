@@ -106,6 +106,7 @@ function foldBatch(f: Follower, batch: Batch): void {
   }
   writeLines(f)
   if (!isOwn) return
+  f.currentAt = f.batch?.madeAt ?? f.currentAt
   f.batch = null
   resumeDeferred(f)
 }

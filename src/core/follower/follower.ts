@@ -53,6 +53,7 @@ export function createFollower(
     silences: 0,
     attempts: 0,
     appendedAt: LONG_AGO,
+    currentAt: LONG_AGO,
     isLevel: false,
     origin: null,
     batch: null,

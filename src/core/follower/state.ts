@@ -109,6 +109,8 @@ export type Follower = {
   origin: Origin | null
   /** The batch that is on its way, and when it was made. There is one at a time. */
   batch: { events: OwnEvent[]; madeAt: number } | null
+  /** The state has everything that was in the log at this time. */
+  currentAt: number
   /** How many batches and events this session has made. */
   batches: number
   events: number

@@ -6,6 +6,7 @@ const LEVELS = {
   key_refused: 'warn',
   key_changed: 'info',
   login_failed: 'warn',
+  password_changed: 'info',
   token_refused: 'warn',
   rate_limited: 'warn',
   forget: 'info',

@@ -54,19 +54,28 @@ function traceReceived(link: MessageLink, message: Message, carried: number, clo
   trace.record(clock, () => ({ kind: 'received', link, message: shortNameOf(message), carried }))
 }
 
+/** A fast hash of a password would let the readers of logs and traces test guesses, so names leave it out. */
+function beforePassword(body: Uint8Array): Uint8Array {
+  const at = Buffer.from(body.buffer, body.byteOffset, body.length).indexOf('password')
+  return at === -1 ? body : body.subarray(0, at)
+}
+
 const DIGEST_LENGTH = 16
 
 const digestOf = (message: Message): string =>
-  typeof message === 'string' ? message : createHash('sha1').update(message).digest('hex').slice(0, DIGEST_LENGTH)
+  typeof message === 'string'
+    ? message
+    : createHash('sha1').update(beforePassword(message)).digest('hex').slice(0, DIGEST_LENGTH)
 
 const SHORT_LENGTH = 6
 const END_BYTES = 64
 /** Brokers and proxies replace the clock in the last bytes of a body (protocol/carried.ts). */
 const CLOCK_BYTES = 8
 
-/** A name that is cheap for bodies of any size: the FNV-1a hash of both ends, where the ids and times are. */
-function shortNameOf(message: Message): string {
-  if (typeof message === 'string') return message.slice(-SHORT_LENGTH)
+/** A cheap name: the FNV-1a hash of both ends, where the ids and times are. */
+function shortNameOf(whole: Message): string {
+  if (typeof whole === 'string') return whole.slice(-SHORT_LENGTH)
+  const message = beforePassword(whole)
   const end = message.length - CLOCK_BYTES
   let hash = message.length
   for (let at = 0; at < end; at = at === END_BYTES ? Math.max(at + 1, end - END_BYTES) : at + 1)

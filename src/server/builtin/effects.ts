@@ -7,11 +7,13 @@ import type { Store } from '../../platform/store/store.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
 import { replicaTopic } from '../../protocol/topics.ts'
+import { isPublic } from '../accounts/privacy.ts'
 import { createOutcomes } from '../clients/outcomes.ts'
 import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import type { Peers } from '../peers/peers.ts'
 import type { Publisher } from '../peers/publisher.ts'
+import type { ChatState } from '../services/chat/state.ts'
 import type { Effects } from '../steps.ts'
 
 /** The number of bytes of public lines in one piece for a server that copies. */
@@ -38,14 +40,16 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
   const { replica, store, peers, publisher, post } = options
   const topic = replicaTopic(replica.rank)
   const give = createGiver(context, options)
-  const outcomes = createOutcomes(context, publisher, (query, upTo) => store.query(query, upTo))
+  const outcomes = createOutcomes(context, publisher, replica.state as ChatState, (query, upTo) =>
+    store.query(query, upTo),
+  )
   const carryOut = (effect: Effect): Input | null => {
     switch (effect.type) {
       case 'broadcast': {
         const body = encode(replicaEnvelope(effect.message, time.now()))
         peers.sendAll(body)
         // Anybody may subscribe to the servers' messages.
-        if (publisher.wanted(topic)) publisher.publish(topic, body)
+        if (publisher.wanted(topic) && isPublic(effect.message)) publisher.publish(topic, body)
         return null
       }
       case 'send':

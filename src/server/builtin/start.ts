@@ -11,6 +11,7 @@ import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
 import { createReadiness } from '../readiness.ts'
 import { createMark } from '../ref/rank.ts'
+import type { ChatState } from '../services/chat/state.ts'
 import { createSteps } from '../steps.ts'
 import { createEffects } from './effects.ts'
 import { createMembership } from './membership.ts'
@@ -73,6 +74,12 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
   return {
     status: () => statusOf(replica, name, clocks.status()),
     readable: (log) => store.readable(log),
+    state: () => replica.state as ChatState,
+    isCurrent: () => replica.own !== null,
+    watchSpread() {
+      const { position } = replica
+      return () => replica.active && [...replica.peers.values()].every(({ ordered }) => ordered >= position)
+    },
     onRequests: steps.request,
     onRef: membership.take,
     onDisk: (full) => post({ type: 'disk', full }),

@@ -1,11 +1,17 @@
 /** Tells the world what an engine has decided: replies to clients, publications to subscribers. */
 import type { Effect, Outcome } from '../../core/types.ts'
-import { extend } from '../../protocol/envelope.ts'
+import { createTokens } from '../../platform/keys/tokens.ts'
+import { type Data, extend } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
+import type { Query } from '../../protocol/service.ts'
+import { UNCERTAIN } from '../accounts/ask.ts'
+import { checkToken } from '../accounts/gate.ts'
+import { MESSAGES_LOG, withoutPrivateText } from '../accounts/privacy.ts'
 import { createChat } from '../chat.ts'
 import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import type { Publisher } from '../peers/publisher.ts'
+import type { ChatState } from '../services/chat/state.ts'
 import { createLookups, type Lookups } from './lookups.ts'
 import { answer, answerFound, hasRoom, type Token } from './replies.ts'
 
@@ -18,15 +24,35 @@ export type Outcomes = {
 export function createOutcomes(
   context: ServerContext,
   publisher: Publisher,
+  state: ChatState,
   look: Parameters<typeof createLookups>[0],
 ): Outcomes {
   const chat = createChat(context.logger)
-  const lookups = createLookups(look)
+  const tokens = createTokens(context.clusterKey)
+  /** The queries for direct messages whose reader has shown a token. */
+  const proven = new WeakSet<Query>()
+  const lookups = createLookups(async (query, upTo) => {
+    const page = await look(query, upTo)
+    if (query.log !== MESSAGES_LOG || proven.has(query)) return page
+    return { ...page, items: (page.items as Data[]).map((item) => withoutPrivateText(item, state)) }
+  })
+  /** Checks the reader of direct messages again, because the password may have changed while the read waited. */
+  const checkReader = ({ batch, index }: Token, outcome: Outcome): Outcome => {
+    if (!('query' in outcome) || outcome.query.log !== MESSAGES_LOG) return outcome
+    if (outcome.stale) return { refusal: UNCERTAIN }
+    const { service, data } = batch.requests[index]!
+    if (service !== 'history' || !state.passwords.has(data.user as string)) return outcome
+    const refusal = checkToken(tokens, state, data.user as string, data.token)
+    if (refusal !== null) return { refusal }
+    proven.add(outcome.query)
+    return outcome
+  }
   return {
-    reply: ({ token, outcome }, position) => reply(context, position, lookups, token as Token, outcome),
+    reply: ({ token, outcome }, position) =>
+      reply(context, position, lookups, token as Token, checkReader(token as Token, outcome)),
     notify(effect) {
       chat.tell(effect.event)
-      notify(publisher, effect)
+      notify(publisher, state, effect)
     },
   }
 }
@@ -48,11 +74,12 @@ function reply({ complain }: ServerContext, position: number, lookups: Lookups, 
 }
 
 /** Publishes an event to its subscribers. If there are none, the publication is not made. */
-function notify(publisher: Publisher, { event, origin }: Extract<Effect, { type: 'notify' }>): void {
+function notify(publisher: Publisher, state: ChatState, { event, origin }: Extract<Effect, { type: 'notify' }>): void {
   const { service, body, time, clock, seq, id } = event
   const { publication } = service
   if (publication === undefined) return
   const topic = publication.topic(body)
   if (!publisher.wanted(topic)) return
-  publisher.gather(topic, extend(publication.map(body), { timestamp: time, clock, origin, seq, id }))
+  const map = extend(publication.map(body), { timestamp: time, clock, origin, seq, id })
+  publisher.gather(topic, service.log === MESSAGES_LOG ? withoutPrivateText(map, state) : map)
 }

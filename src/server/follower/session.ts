@@ -10,6 +10,7 @@ import { trace } from '../../platform/process/trace.ts'
 import { createOutcomes } from '../clients/outcomes.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
+import type { ChatState } from '../services/chat/state.ts'
 import { createSteps } from '../steps.ts'
 import type { Directory } from './directory.ts'
 
@@ -52,7 +53,9 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   const session = randomBytes(8).toString('hex')
   const follower = createFollower({ app, rank, session, options: limits, now: performance.now() }, options.found)
   parts.keepClockIn(follower)
-  const outcomes = createOutcomes(context, publisher, (query, upTo) => directory.files.query(query, upTo))
+  const outcomes = createOutcomes(context, publisher, follower.state as ChatState, (query, upTo) =>
+    directory.files.query(query, upTo),
+  )
   let connection: Connection | null = null
   let closing: Promise<void> | null = null
 

@@ -11,10 +11,18 @@ import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
 import { createReadiness } from '../readiness.ts'
 import { createMark } from '../ref/rank.ts'
+import type { ChatState } from '../services/chat/state.ts'
 import { completeFiles, findCheckpoint } from './copy.ts'
 import { type Directory, loadSaved, openDirectory, type Saved, save } from './directory.ts'
 import { register } from './registration.ts'
 import { type Session, startSession } from './session.ts'
+
+/**
+ * A server may lag behind the log without anybody knowing. So it trusts its passwords only for this long after it made
+ * a batch that has come back. Whoever waits for all leases to end adds a margin for clocks that run at different rates.
+ */
+const LEASE_MS = 1000
+const LEASE_MARGIN_MS = 50
 
 export async function startLogEngine(context: ServerContext, parts: ServerParts, address: LogAddress): Promise<Engine> {
   const { name, instance, logger, clock } = context
@@ -127,6 +135,12 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     readable(log) {
       const file = lent?.get(log)
       return file?.sums.readable(log, file.handle.fd) ?? session?.readable(log) ?? null
+    },
+    state: () => (session?.follower.state ?? null) as ChatState | null,
+    isCurrent: () => session !== null && performance.now() - session.follower.currentAt < LEASE_MS,
+    watchSpread() {
+      const until = performance.now() + LEASE_MS + LEASE_MARGIN_MS
+      return () => performance.now() > until
     },
     onRequests: (requests) => session?.onRequests(requests),
     onRef: registration.take,

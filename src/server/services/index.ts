@@ -1,6 +1,7 @@
 /** All services that come with Compasso. To add one, write its file and add it to this list. */
 import type { Module } from '../../protocol/plugin.ts'
 import type { Application, Host, Service, WriteService } from '../../protocol/service.ts'
+import { account, storeHash } from './chat/account.ts'
 import { channel } from './chat/channel.ts'
 import { channels } from './chat/channels.ts'
 import { history } from './chat/history.ts'
@@ -32,6 +33,7 @@ import { type Plugin, readPlugins } from './plugins.ts'
 
 export const SERVICES = [
   login,
+  account,
   users,
   channel,
   channels,
@@ -82,7 +84,7 @@ export const NO_HOST: Host = { server: 'none', version: '0', node: '0', os: 'non
  * @throws {PluginError} if a plug-in is invalid, or uses a name that is already taken
  */
 export function createApplication(host: Host = NO_HOST, modules: readonly Module[] = []): Application<State> {
-  const own: readonly Service<State>[] = SERVICES
+  const own: readonly Service<State>[] = [...SERVICES, storeHash]
   const taken = { services: [...own.map(({ name }) => name), ...Object.keys(ALIASES)], logs: logsOf(own) }
   const plugins = readPlugins(modules, taken)
   const guarded = plugins.flatMap(({ name, services }) =>
@@ -91,6 +93,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
   const all = [...own, ...guarded]
   const services = new Map(all.map((service): [string, Service<State>] => [service.name, service]))
   for (const [alias, service] of Object.entries(ALIASES)) services.set(alias, service)
+  services.delete(storeHash.name)
   const folding = all.filter(isWriter).filter((service) => service.apply !== undefined)
   return {
     services,
@@ -106,6 +109,12 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
   }
 }
 
+/** Adds the service that only a server may call, and that no list of services shows. */
+export const withStoreHash = (app: Application<State>): Application<State> => ({
+  ...app,
+  services: new Map(app.services).set(storeHash.name, storeHash),
+})
+
 const isWriter = (service: Service<State>): service is WriteService<State> => 'log' in service
 const logsOf = (services: readonly Service<State>[]): string[] =>
   [...new Set(services.filter(isWriter).map(({ log }) => log))].sort()
@@ -116,7 +125,7 @@ const logsOf = (services: readonly Service<State>[]): string[] =>
  * changes its meaning. Servers with different versions are never in the same view, so the cluster can then not be
  * upgraded one server at a time.
  */
-export const RULES = 2
+export const RULES = 3
 
 const describeWriter = ({ name, log }: { name: string; log: string }): string => `${name} (${log}.jsonl)`
 

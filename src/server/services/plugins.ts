@@ -33,8 +33,10 @@ const base = {
 const log = z
   .string('must be the name of a public file, without .jsonl')
   .regex(/^[a-z][a-z_]{0,63}$/, 'must be 1 to 64 lower-case letters and underscores')
+const actor = z.array(z.string(), "must be a list of fields, such as ['user']").optional()
 const written = {
   ...base,
+  actor,
   log,
   prepare: fn,
   apply: fn.optional(),
@@ -46,7 +48,7 @@ const SERVICE = z.discriminatedUnion(
   'ack',
   [
     z.strictObject({ ...base, ack: z.literal('stateless'), answer: fn }),
-    z.strictObject({ ...base, ack: z.literal('read'), read: fn, largeReplies: z.literal(true).optional() }),
+    z.strictObject({ ...base, ack: z.literal('read'), actor, read: fn, largeReplies: z.literal(true).optional() }),
     z.strictObject({ ...written, ack: z.literal(['durable', 'ordered']) }),
   ],
   "must be 'stateless', 'read', 'durable' or 'ordered'",

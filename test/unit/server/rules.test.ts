@@ -24,12 +24,12 @@ test('the rules are those of their version', () => {
     effects: digest(effects()),
   }
   const known = {
-    version: 2,
+    version: 3,
     idLength: 64,
     pluginEventBytes: 131_072,
     window: 1_000_000,
-    requests: '3c79c894480d703c',
-    effects: 'f772882c574f9d51',
+    requests: '9d30e9deb5ee631b',
+    effects: '314dab4d5adbce92',
   }
   assert.deepEqual(
     rules,
@@ -66,6 +66,8 @@ function effects(): unknown {
   const list = { user: 'ana', name: 'list 0' }
   const tracks = Array.from({ length: LIMITS.playlistTracks + 1 }, (_, index) => `track ${index}`)
   for (const user of ['ana', 'rui', 'ana']) apply('logins', { user })
+  for (const user of ['Zoé', 'Zoe\u0301', 'ａｎａ', 'Рита']) apply('logins', { user, first: true })
+  for (const hash of ['first', 'second']) apply('passwords', { user: 'ana', hash, replaces: null })
   for (const channel of ['samba', 'choro', 'samba']) apply('channels', { channel })
   for (let i = 0; i <= LIMITS.playlistsOfUser; i++)
     apply('playlists', { operation: 'create', user: 'ana', name: `list ${i}` })

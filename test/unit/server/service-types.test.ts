@@ -10,8 +10,8 @@ const is = <_ extends true>(): void => {}
 const request = <Name extends keyof ServiceTypes>(_: Name, __: ServiceTypes[Name]['request']): void => {}
 
 test('requests and replies have the types of their schemas', () => {
-  is<Equal<ServiceTypes['login']['request'], { user: string }>>()
-  is<Equal<ServiceTypes['register_user']['request'], { user: string }>>()
+  is<Equal<ServiceTypes['channel']['request'], { channel: string }>>()
+  is<Equal<ServiceTypes['register_user']['request'], ServiceTypes['login']['request']>>()
   is<Equal<ServiceTypes['publish']['reply'], { readonly status: 'OK'; timestamp: number; clock: number }>>()
   is<Equal<ServiceTypes['users']['reply']['users'], readonly string[]>>()
   is<Equal<ServiceTypes['users']['reply']['stale'], boolean | undefined>>()

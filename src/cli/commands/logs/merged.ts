@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { serversIn } from '../../../platform/files/compare.ts'
 import { isMap } from '../../../protocol/envelope.ts'
+import { PASSWORDS_LOG } from '../../../protocol/names.ts'
 import { Failure } from '../../cluster/failure.ts'
 
 /** The longest copy of a public file. `bytes` is its length when it was found; anything written later is ignored. */
@@ -35,7 +36,7 @@ export async function longestFiles(dataDir: string): Promise<LogFile[]> {
 const SKIPPED = 'skipped'
 
 /**
- * Yields the events that had an effect, in order.
+ * Yields the events that had an effect, in order, except those with the hashes of passwords.
  * @param onBytes called with the number of bytes of each piece that was read
  * @throws {Failure} if a file is damaged
  */
@@ -50,7 +51,7 @@ export async function* mergedEvents(
       const index = heads.findIndex(({ done, value }) => done !== true && value.n === position)
       if (index === -1) return
       const event = heads[index]!.value as MergedEvent
-      if (files[index]!.log !== SKIPPED) yield event
+      if (![SKIPPED, PASSWORDS_LOG].includes(files[index]!.log)) yield event
       heads[index] = await sources[index]!.next()
     }
   } finally {

@@ -22,6 +22,7 @@ export const history = readService({
   summary: 'The publications of a channel, or the direct messages of a user, in pages.',
   largeReplies: true,
   schema,
+  actor: ['user'],
   read(request, state: ChatState) {
     const { channel, user, with: other } = request
     if (channel !== undefined) {

@@ -17,6 +17,7 @@ export const message = writeService({
   name: 'message',
   summary: 'Sends a direct message to a user.',
   schema: alsoNamed(fields, { from: 'src', to: 'dst' }),
+  actor: ['src', 'from'],
   ack: 'durable',
   log: 'messages',
   prepare({ src, dst, message }, state: ChatState) {

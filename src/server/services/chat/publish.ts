@@ -17,6 +17,7 @@ export const publish = writeService({
   name: 'publish',
   summary: 'Publishes a message in a channel.',
   schema,
+  actor: ['user'],
   ack: 'durable',
   log: 'publications',
   prepare(request, state: ChatState) {

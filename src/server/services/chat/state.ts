@@ -1,8 +1,24 @@
-/**
- * The users and channels that exist at a position of the order. They follow from `logins.jsonl` and `channels.jsonl`.
- */
+/** The users, passwords and channels at a position of the order. Each follows from the public file of its events. */
 import { Names } from '../names.ts'
 
-export type ChatState = { users: Names; channels: Names }
+export type ChatState = {
+  users: Names
+  channels: Names
+  /** User → the hash of the password. */
+  passwords: Map<string, string>
+  /** How often a password was set or removed. */
+  passwordChanges: number
+  /**
+   * The skeletons of the names that have a password or are not ASCII. Other names need none: anybody may use them
+   * anyway, and programs make names such as `bot-1` and `bot-l`.
+   */
+  skeletons: Names
+}
 
-export const createChat = (): ChatState => ({ users: new Names(), channels: new Names() })
+export const createChat = (): ChatState => ({
+  users: new Names(),
+  channels: new Names(),
+  passwords: new Map(),
+  passwordChanges: 0,
+  skeletons: new Names(),
+})

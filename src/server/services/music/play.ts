@@ -9,6 +9,7 @@ export const play = writeService({
   name: 'play',
   summary: 'Records that a user plays a track, and counts it.',
   schema: z.object({ user, track, note }),
+  actor: ['user'],
   ack: 'durable',
   log: 'plays',
   prepare: ({ user, track, note }, _: MusicState) => ({ body: { user, track, ...noted(note) } }),

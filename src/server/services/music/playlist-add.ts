@@ -8,6 +8,7 @@ export const addToPlaylist = writeService({
   name: 'playlist.add',
   summary: 'Adds a track to the end of a playlist that does not contain it yet.',
   schema: inPlaylist.extend({ note }),
+  actor: ['user'],
   ack: 'ordered',
   log: 'playlists',
   prepare: ({ user, name, track, note }, state: MusicState) =>

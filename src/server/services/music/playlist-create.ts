@@ -8,6 +8,7 @@ export const createPlaylist = writeService({
   name: 'playlist.create',
   summary: 'Creates an empty playlist for a user.',
   schema: ofPlaylist.extend({ note }),
+  actor: ['user'],
   ack: 'ordered',
   log: 'playlists',
   prepare: ({ user, name, note }, state: MusicState) =>

@@ -8,6 +8,7 @@ export const deletePlaylist = writeService({
   name: 'playlist.delete',
   summary: 'Deletes a playlist and its content.',
   schema: ofPlaylist,
+  actor: ['user'],
   ack: 'ordered',
   log: 'playlists',
   prepare: ({ user, name }, state: MusicState) => preparePlaylist({ operation: 'delete', user, name }, state),

@@ -8,6 +8,7 @@ export const removeFromPlaylist = writeService({
   name: 'playlist.remove',
   summary: 'Removes a track from a playlist.',
   schema: inPlaylist,
+  actor: ['user'],
   ack: 'ordered',
   log: 'playlists',
   prepare: ({ user, name, track }, state: MusicState) =>

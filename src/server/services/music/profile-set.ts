@@ -18,6 +18,7 @@ export const setProfile = writeService({
   name: 'profile.set',
   summary: "Sets some or all fields of a user's profile.",
   schema,
+  actor: ['user'],
   ack: 'ordered',
   log: 'profiles',
   // The event contains only the fields that the request contains. What they change is decided when the event is

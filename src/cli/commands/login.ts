@@ -1,0 +1,97 @@
+/** The commands `login`, `logout` and `password`. */
+import type { Command } from 'commander'
+import { CallError } from '../../client/error.ts'
+import { readClusterKey } from '../../platform/keys/cluster-key.ts'
+import { createTokens, OPERATOR } from '../../platform/keys/tokens.ts'
+import { loadConfig } from '../../platform/process/config.ts'
+import { escapeControls } from '../../platform/process/pretty.ts'
+import { EXIT, Failure } from '../cluster/failure.ts'
+import { request, setDefaultUser, withClient } from '../cluster/session.ts'
+import { savedTokens } from '../cluster/tokens.ts'
+import { JSON_OPTION, print, printJson } from '../terminal/output.ts'
+import { askPasswords } from '../terminal/password.ts'
+
+const OPERATOR_TOKEN_MS = 60_000
+
+const LOGIN_HELP = `
+If the name has a password, the command asks for it, and keeps a token in ~/.compasso_tokens for seven days.
+
+Examples:
+  npx compasso login ana
+  npx compasso login ana --json < password.txt
+`
+const PASSWORD_HELP = `
+The first password claims the name. A change ends all tokens of the user. Without a terminal, the command reads the
+current password, if it needs one, and then the new one from standard input.
+
+Examples:
+  npx compasso password ana
+  npx compasso password ana --operator
+  npx compasso password ana --remove
+`
+
+export function addLogin(program: Command): void {
+  program
+    .command('login')
+    .description('Log in a user, who can then receive direct messages.')
+    .argument('<name>', '1 to 64 characters')
+    .option(...JSON_OPTION)
+    .addHelpText('after', LOGIN_HELP)
+    .action(logIn)
+  program
+    .command('logout')
+    .description("Delete a user's token from this machine.")
+    .argument('<name>')
+    .option('--json', 'print JSON: {"user": …}')
+    .addHelpText('after', '\nExamples:\n  npx compasso logout ana\n')
+    .action((user: string, { json }: { json?: true }) => {
+      savedTokens(loadConfig().brokerUrls).delete(user)
+      if (json === true) printJson({ user })
+      else print(`${escapeControls(user)} is logged out`)
+    })
+  program
+    .command('password')
+    .description("Set, change or remove a user's password.")
+    .argument('<name>')
+    .option('--operator', "use the cluster's key in place of the current password")
+    .option('--remove', "remove the password; everybody can then read the user's direct messages")
+    .option('--json', 'print JSON: {"user": …, "protected": …}')
+    .addHelpText('after', PASSWORD_HELP)
+    .action(setPassword)
+}
+
+function nullIfUnauthorised(error: unknown): null {
+  if (error instanceof CallError && error.code === 'unauthorised') return null
+  throw error
+}
+
+async function logIn(user: string, { json }: { json?: true }): Promise<void> {
+  let reply = await request('login', { user }).catch(nullIfUnauthorised)
+  if (reply === null) {
+    const [password] = await askPasswords('Password')
+    reply = await request('login', { user, password, claim: false })
+  }
+  setDefaultUser(user)
+  if (json === true) printJson({ ...reply, token: undefined })
+  else print(`${escapeControls(user)} is logged in`)
+}
+
+async function setPassword(
+  user: string,
+  { operator, remove, json }: { operator?: true; remove?: true; json?: true },
+): Promise<void> {
+  const tokens = operator ? createTokens(readClusterKey(loadConfig().keysDir)) : null
+  const needsCurrent = !operator && (await request('account', { user }).catch(nullIfUnauthorised))?.protected !== false
+  const questions = needsCurrent ? ['Current password'] : []
+  if (!remove) questions.push('New password', ...(process.stdin.isTTY ? ['New password again'] : []))
+  const answers = await askPasswords(...questions)
+  const password = needsCurrent ? answers.shift() : undefined
+  if (answers[0] !== answers.at(-1)) throw new Failure('the two passwords differ; nothing was changed', EXIT.usage)
+  if (!remove && answers[0] === password)
+    throw new Failure('the new password must differ from the current one', EXIT.usage)
+  const token = tokens?.make(user, OPERATOR, Date.now() + OPERATOR_TOKEN_MS)
+  const change = { user, password, new_password: answers[0], release: remove, token }
+  await withClient((client) => client.call('login', change), { anonymous: operator === true })
+  if (json === true) printJson({ user, protected: !remove })
+  else print(`${escapeControls(user)} has ${remove ? 'no' : 'a new'} password`)
+}

@@ -1,0 +1,23 @@
+/** Limits how often something happens for each key: a burst at once, and then a steady rate. */
+export type Rate = {
+  allows(key: string): boolean
+  spend(key: string, amount?: number): void
+}
+
+/** With more keys, the older half is forgotten. */
+const MOST_KEYS = 20_000
+
+export function createRate({ burst, perSecond }: { burst: number; perSecond: number }): Rate {
+  const intervalMs = 1000 / perSecond
+  /** When each key has its whole burst again. */
+  let rested = new Map<string, number>()
+  return {
+    allows: (key) => (rested.get(key) ?? 0) - performance.now() <= (burst - 1) * intervalMs,
+    spend(key, amount = 1) {
+      const from = Math.max(rested.get(key) ?? 0, performance.now())
+      rested.delete(key)
+      rested.set(key, from + amount * intervalMs)
+      if (rested.size > MOST_KEYS) rested = new Map([...rested].slice(MOST_KEYS / 2))
+    },
+  }
+}

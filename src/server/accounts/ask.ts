@@ -1,0 +1,48 @@
+/** Requests that a server makes to its own engine, on behalf of a client's request. */
+import { randomUUID } from 'node:crypto'
+import type { ClientRequest } from '../../core/types.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { type Refusal, refuse } from '../../protocol/errors.ts'
+import type { Answer, Batch } from '../clients/replies.ts'
+import type { Engine } from '../engine.ts'
+
+/** Ends the work on a request with this answer. */
+export class Refused extends Error {
+  readonly refusal: Refusal
+
+  constructor(refusal: Refusal) {
+    super(refusal.description)
+    this.refusal = refusal
+  }
+}
+
+export const UNCERTAIN = refuse('unavailable', 'this server is not certain who has which password; try again')
+
+/** @throws {Refused} if the request is refused, or answered from an old state */
+export async function ask(
+  engine: Engine,
+  cause: ClientRequest,
+  service: string,
+  data: Data,
+  id: string = randomUUID(),
+): Promise<void> {
+  const answered = await new Promise<Answer>((resolve) => {
+    const batch: Batch = {
+      requests: [{ service, id, data, clock: cause.clock, wrong: null }],
+      isArray: false,
+      answers: [null],
+      missing: 1,
+      found: 0,
+      complete: ({ answers }) => resolve(answers[0]!),
+      handBack: null,
+      isGivenBack: false,
+    }
+    engine.onRequests([{ ...cause, token: { batch, index: 0 }, service, id, data }])
+  })
+  if ('refusal' in answered) throw new Refused(answered.refusal)
+  if (answered.stale === true) throw new Refused(UNCERTAIN)
+}
+
+/** Waits until the state has everything that came before a request. Any read does that. @throws {Refused} */
+export const catchUp = (engine: Engine, cause: ClientRequest): Promise<void> =>
+  ask(engine, cause, 'users', { limit: 1 })

@@ -1,0 +1,94 @@
+/** Checks requests before the engine gets them. A request that is allowed passes at once. */
+import type { ClientRequest } from '../../core/types.ts'
+import { createTokens, type Tokens } from '../../platform/keys/tokens.ts'
+import { type Data, isAboutPassword } from '../../protocol/envelope.ts'
+import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { checkName, STORE_HASH } from '../../protocol/names.ts'
+import { type Application, unknownService } from '../../protocol/service.ts'
+import { answer, type Token } from '../clients/replies.ts'
+import type { ServerContext } from '../context.ts'
+import type { Engine } from '../engine.ts'
+import { checkLook } from '../services/chat/look-alikes.ts'
+import type { ChatState } from '../services/chat/state.ts'
+import { catchUp, Refused, UNCERTAIN } from './ask.ts'
+import { createLogin } from './login.ts'
+
+/** Why a request with this token may not act as this user, or null. */
+export function checkToken(tokens: Tokens, { passwords }: ChatState, user: string, token: unknown): Refusal | null {
+  const hash = passwords.get(user)
+  if (hash === undefined || tokens.isValid(token, user, hash)) return null
+  const why = token == null ? 'the request has no token' : 'the token has ended or is not for this user'
+  return refuse('unauthorised', `${quote(user)} has a password, and ${why}; log in with the password`)
+}
+
+export function createGate(
+  { clusterKey, audit }: ServerContext,
+  app: Application,
+  engine: Engine,
+): Engine['onRequests'] {
+  const tokens = createTokens(clusterKey)
+  const logIn = createLogin(engine, tokens, audit)
+
+  const hasPassword = ({ service, data }: ClientRequest): boolean =>
+    isAboutPassword(data) && app.services.get(service)?.name === 'login'
+
+  /** @param state null if it may lack a password */
+  const check = (name: string, data: Data, state: ChatState | null): Refusal | null => {
+    if (name === STORE_HASH) return unknownService(app, name)
+    const service = app.services.get(name)
+    if (service === undefined || service.ack === 'stateless' || service.actor === undefined) return null
+    for (const field of service.actor) {
+      const user = data[field]
+      // The schema refuses what is not a name.
+      if (typeof user !== 'string' || checkName(user, field) !== null) continue
+      if (state === null) return UNCERTAIN
+      const refusal =
+        checkToken(tokens, state, user, data.token) ?? (service.ack === 'read' ? null : checkLook(user, state))
+      if (refusal !== null) return refusal
+    }
+    return null
+  }
+
+  /** A5. */
+  const decideLater = async (request: ClientRequest, caughtUp: Promise<void>): Promise<void> => {
+    const token = request.token as Token
+    // The engine cannot give back a message of which it has only a part.
+    token.batch.handBack = null
+    let refusal: Refusal | null
+    try {
+      await caughtUp
+      if (hasPassword(request)) return answer(token, { data: await logIn(request) })
+      refusal = check(request.service, request.data, engine.state())
+    } catch (error) {
+      if (!(error instanceof Refused)) throw error
+      refusal = error.refusal
+    }
+    if (refusal === null) return engine.onRequests([request])
+    if (refusal.code === 'unauthorised')
+      audit(
+        hasPassword(request) ? 'login_failed' : 'token_refused',
+        `refused ${request.service}: ${refusal.description}`,
+      )
+    answer(token, { refusal })
+  }
+
+  return (requests) => {
+    const state = engine.isCurrent() ? engine.state() : null
+    const passed: ClientRequest[] = []
+    let caughtUp: Promise<void> | undefined
+    for (const request of requests) {
+      // If the state is too old, all requests from the first that needs it wait, and so keep their order.
+      if (
+        (state !== null || caughtUp === undefined) &&
+        !hasPassword(request) &&
+        check(request.service, request.data, state) === null
+      )
+        passed.push(request)
+      else {
+        caughtUp ??= catchUp(engine, request)
+        void decideLater(request, caughtUp)
+      }
+    }
+    engine.onRequests(passed)
+  }
+}

@@ -1,0 +1,79 @@
+/** Logins that check, set or remove a password. Every step may be repeated, here or on another server. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { ClientRequest } from '../../core/types.ts'
+import { OPERATOR, type Tokens } from '../../platform/keys/tokens.ts'
+import type { Audit } from '../../platform/process/audit.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { quote, refuse } from '../../protocol/errors.ts'
+import { STORE_HASH } from '../../protocol/names.ts'
+import { checkRequest } from '../../protocol/service.ts'
+import type { Engine } from '../engine.ts'
+import { login } from '../services/chat/login.ts'
+import { checkLook } from '../services/chat/look-alikes.ts'
+import type { ChatState } from '../services/chat/state.ts'
+import type { ServiceTypes } from '../services/types.ts'
+import { ask, catchUp, Refused, UNCERTAIN } from './ask.ts'
+import { createHashing } from './hashing.ts'
+
+const TOKEN_MS = 7 * 86_400_000
+const SPREAD_POLL_MS = 25
+const SPREAD_POLLS = 200
+
+/** @returns a function that returns the data of a login's reply, or throws `Refused`. The state must be up to date. */
+export function createLogin(engine: Engine, tokens: Tokens, audit: Audit): (request: ClientRequest) => Promise<Data> {
+  const hashing = createHashing()
+  const state = (): ChatState => {
+    const current = engine.state()
+    if (current === null) throw new Refused(UNCERTAIN)
+    return current
+  }
+  /** Null stands for no password. */
+  const matches = async (hash: string | null, password: string | null): Promise<boolean> =>
+    hash === null || password === null ? hash === password : hashing.matches(hash, password)
+
+  let spreadChanges = 0
+  /** A4. */
+  const spread = async (request: ClientRequest): Promise<void> => {
+    const changes = state().passwordChanges
+    const hasSpread = engine.watchSpread()
+    for (let polls = 0; spreadChanges < changes && !hasSpread(); polls++) {
+      if (polls === SPREAD_POLLS) throw new Refused(UNCERTAIN)
+      await sleep(SPREAD_POLL_MS)
+      // A read makes the other servers say how far they are.
+      await catchUp(engine, request)
+    }
+    spreadChanges = Math.max(spreadChanges, changes)
+  }
+
+  return async (request) => {
+    const checked = checkRequest(login.schema, request.data)
+    if ('refusal' in checked) throw new Refused(checked.refusal)
+    const { user, password = null, new_password, release, claim } = checked.request as ServiceTypes['login']['request']
+    const lookAlike = checkLook(user, state())
+    if (lookAlike !== null) throw new Refused(lookAlike)
+    const wrong = new Refused(refuse('unauthorised', `wrong password for ${quote(user)}`))
+    const currentHash = (): string | null => state().passwords.get(user) ?? null
+    const wanted = release === true ? null : (new_password ?? password)
+    const isOperator = tokens.isValid(request.data.token, user, OPERATOR)
+
+    let hash = currentHash()
+    if (hash === null && claim === false) throw wrong
+    // This is true for an ordinary login, and for the retry of a change. Guessers must not hold up the operator.
+    const isSet = await matches(hash, wanted).catch((error) => (isOperator ? false : Promise.reject(error)))
+    const isAllowed = isSet || hash === null || isOperator || (wanted !== password && (await matches(hash, password)))
+    if (!isAllowed) throw wrong
+    const made = isSet || wanted === null ? null : await hashing.hash(wanted)
+    await ask(engine, request, login.name, { user }, request.id)
+    if (!isSet) {
+      await ask(engine, request, STORE_HASH, { user, hash: made, replaces: hash })
+      hash = currentHash()
+      if (hash === made) audit('password_changed', 'a password was set or removed', { user, byOperator: isOperator })
+      // Another change came first. It may be a copy of this request.
+      else if (!(await matches(hash, wanted))) throw wrong
+    }
+    await spread(request)
+    if (hash === null) return login.success
+    const expires = Date.now() + TOKEN_MS
+    return { ...login.success, token: tokens.make(user, hash, expires), expires }
+  }
+}

@@ -1,0 +1,20 @@
+/** Keeps hashes, and the direct messages of users with a password, from those who may not see them (A6). */
+import type { Data } from '../../protocol/envelope.ts'
+import { PASSWORDS_LOG } from '../../protocol/names.ts'
+import type { ReplicaMessage } from '../../protocol/replica.ts'
+import type { ChatState } from '../services/chat/state.ts'
+
+export const MESSAGES_LOG = 'messages'
+
+/** Clients that know nothing of passwords show this in place of the text. */
+const WITHHELD = '(private: log in with a password to read it)'
+
+/** A direct message as everybody may see it. */
+export function withoutPrivateText(map: Data, { passwords }: ChatState): Data {
+  const isPrivate = passwords.has(map.src as string) || passwords.has(map.dst as string)
+  return isPrivate ? { ...map, message: WITHHELD, private: true } : map
+}
+
+/** Whether anybody may watch this message between servers. */
+export const isPublic = (message: ReplicaMessage): boolean =>
+  message.type !== 'events' || message.logs.every(([log]) => log !== MESSAGES_LOG && log !== PASSWORDS_LOG)

@@ -1,0 +1,219 @@
+/** Attacks on a name that has a password. The attacker has the ports for clients, and nothing else. */
+import assert from 'node:assert/strict'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, afterEach, before, suite, test } from 'node:test'
+import { Subscriber } from 'zeromq'
+import { type Client, connect, type Data } from '../../../src/client/client.ts'
+import { ClusterKey, readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { createTokens, OPERATOR } from '../../../src/platform/keys/tokens.ts'
+import { STORE_HASH } from '../../../src/protocol/names.ts'
+import { type Ask, prepareChat, retrying } from '../support/clients.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
+import { compasso } from '../support/command.ts'
+import { ENGINES, type TestLog } from '../support/engines.ts'
+import { temporaryFolder } from '../support/temporary.ts'
+
+const password = 'hush-hush one'
+const HOUR_MS = 3_600_000
+const say = (user: string, token?: unknown): Data => ({ user, channel: 'choro', message: 'hello', token })
+
+// RabbitMQ has the same engine as etcd.
+for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
+  suite(`on the engine ${engine.name}`, { skip: engine.isMissing() }, () => {
+    let log: TestLog
+    let cluster: Cluster
+    let stranger: Client
+    let owner: Client
+    let ask: Ask
+    const tokens = new Map<string, string>()
+    const refused = async (service: string, data: Data, code = 'unauthorised'): Promise<void> =>
+      assert.equal((await ask(service, data)).code, code, `${service} ${JSON.stringify(data)}`)
+    const accepted = async (service: string, data: Data): Promise<Data> => {
+      const reply = await ask(service, data)
+      assert.equal(reply.description, undefined)
+      return reply
+    }
+
+    before(async () => {
+      log = await engine.startLog(1)
+      cluster = await startCluster({ env: { LOG_URL: log.url } })
+      const { brokerUrls: broker, proxyOutUrls: proxy } = cluster.config
+      stranger = connect({ broker })
+      owner = connect({ broker, proxy, tokens })
+      ask = retrying(stranger)
+      await cluster.ready
+      await prepareChat(ask, 'choro', ['rui'])
+      await retrying(owner)('login', { user: 'rita', password })
+    })
+    afterEach(() => accepted('publish', say('rita', tokens.get('rita'))))
+    after(async () => {
+      await Promise.all([stranger?.close(0), owner?.close(0)])
+      try {
+        await cluster?.stop()
+      } finally {
+        await log?.stop()
+      }
+    })
+
+    test('nobody else writes as her', async () => {
+      const data = { ...say('rita'), name: 'mine', track: 'external:1' }
+      const playlists = ['create', 'add', 'remove', 'delete'].map((verb) => `playlist.${verb}`)
+      for (const service of ['publish', 'login', 'register_user', 'play', 'profile.set', ...playlists])
+        await refused(service, data)
+      for (const sender of [{ src: 'rita' }, { from: 'rita' }, { src: Buffer.from('rita'), from: 'rui' }])
+        await refused('message', { ...sender, dst: 'rui', message: 'hello' })
+      await refused('register_user', { user: 'rita', new_password: 'hush-hush mine' })
+      await refused('login', { user: 'rita', release: true, token: tokens.get('rita') })
+      await refused(STORE_HASH, { user: 'rui', hash: 'mine', replaces: null }, 'unknown_service')
+    })
+
+    test("SUB '' and history show neither her direct messages nor a hash", async (t) => {
+      const spy = new Subscriber({ linger: 0 })
+      t.after(() => spy.close())
+      spy.connect(cluster.config.proxyOutUrls[0]!)
+      spy.subscribe('')
+      let seen = ''
+      void (async () => {
+        for await (const frames of spy) seen += frames.join()
+      })()
+      const inbox = owner.subscribe({ user: 'rita' })
+      await inbox.ready
+      await waitFor(async () => {
+        await retrying(owner)('message', { src: 'rita', dst: 'rui', message: 'secret sent' })
+        await accepted('message', { src: 'rui', dst: 'rita', message: 'secret received' })
+        return /rui,.*rita,/s.test(seen)
+      }, 'the spy to hear of both messages')
+      await accepted('login', { user: 'eva', password })
+      for await (const { message } of inbox) {
+        assert.equal(message, 'secret received')
+        break
+      }
+      await refused('history', { user: 'rita' })
+      const { items } = await accepted('history', { user: 'rui' })
+      assert.equal((items as Data[])[0]!.private, true)
+      const past = await fetch(`http://127.0.0.1:${cluster.config.httpPort}/past`)
+      assert.doesNotMatch(seen + JSON.stringify(items) + (await past.text()), /secret|argon2/)
+    })
+
+    test('of racing claims with one id, one wins, and a replay of the id gives no token', async () => {
+      const claim = async (password: string): Promise<string | undefined> => {
+        const client = connect({ broker: cluster.config.brokerUrls })
+        try {
+          return (await client.call('login', { user: 'ana', password }, { id: 'claim', deadlineMs: 60_000 })).token
+        } catch (error) {
+          assert.match(String(error), /unauthorised/)
+          return undefined
+        } finally {
+          await client.close(0)
+        }
+      }
+      const passwords = ['hush-hush a', 'hush-hush b', 'hush-hush c']
+      const won = await Promise.all(passwords.map(claim))
+      assert.equal(won.filter(Boolean).length, 1)
+      await accepted('publish', say('ana', await claim(passwords[won.findIndex(Boolean)]!)))
+      await accepted('publish', say('ana', won.find(Boolean)))
+      assert.equal(await claim('hush-hush d'), undefined)
+    })
+
+    test('a server that slept through a claim accepts nothing without the token', async () => {
+      cluster.kill('server-3', 'SIGSTOP')
+      try {
+        await accepted('login', { user: 'lia', password })
+        // The broker gives some of these to the sleeping server, which finds them when it wakes up.
+        await Promise.all(Array.from({ length: 300 }, () => refused('publish', say('lia'))))
+      } finally {
+        cluster.kill('server-3', 'SIGCONT')
+      }
+      await waitFor(async () => {
+        await refused('publish', say('lia'))
+        await refused('history', { user: 'lia' })
+        return cluster.publicFiles()['server-3']!['passwords.jsonl']?.includes('"lia"') && cluster.isReady('server-3')
+      }, 'the server to catch up')
+      await accepted('publish', say('rui'))
+      assert.doesNotMatch(JSON.stringify(await accepted('history', { channel: 'choro', limit: 1000 })), /"lia"/)
+    })
+
+    // The rest does not depend on the engine.
+    if (engine.name !== 'built-in') return
+
+    test('tokens that are expired, forged, of another user or of an old password are refused', async () => {
+      const old = (await accepted('login', { user: 'bia', password })).token
+      const { hash } = await waitFor(() => linesOf(cluster.publicFiles(), 'server-1', 'passwords.jsonl')[0], 'her hash')
+      const real = createTokens(readClusterKey(cluster.config.keysDir))
+      const foreign = createTokens(new ClusterKey())
+      const later = Date.now() + HOUR_MS
+      const expired = real.make('rita', String(hash), Date.now() - 1)
+      await accepted('publish', say('rita', real.make('rita', String(hash), later)))
+      for (const token of [
+        expired,
+        expired.replace(/\.\d+\./, `.${later}.`),
+        foreign.make('rita', String(hash), later),
+        old,
+        7,
+        {},
+      ])
+        await refused('publish', say('rita', token))
+      await refused('login', { user: 'rita', release: true, token: foreign.make('rita', OPERATOR, later) })
+      const { token } = await accepted('login', { user: 'bia', password, new_password: 'hush-hush two' })
+      await refused('publish', say('bia', old))
+      await accepted('publish', say('bia', token))
+    })
+
+    test('names that look like hers are refused, and ordinary names are not', async () => {
+      for (const user of ['José', 'Jose', 'bot-1', 'bot-l', '李明', 'Рита', 'Ana Maria', 'coco', 'علی\u200cرضا'])
+        await accepted('login', { user })
+      for (const service of ['login', 'publish']) {
+        for (const user of ['rita\u200b', 'ri\u200dta', 'rita ', 'riтa'])
+          await refused(service, say(user), 'bad_request')
+        for (const user of ['ｒｉｔａ', 'rıta', 'Jose\u0301', 'сосо', 'Iia'])
+          await refused(service, say(user), 'already_exists')
+      }
+      const twins = await Promise.all(['Zoé', 'Zoe\u0301'].map((user) => ask('login', { user })))
+      assert.deepEqual(twins.map(({ status }) => status).sort(), ['erro', 'sucesso'])
+    })
+
+    test('guessing is slowed, and the operator can still give the name back', async (t) => {
+      await accepted('login', { user: 'leo', password })
+      await waitFor(
+        async () => {
+          const guess = () => ask('login', { user: 'leo', password: 'hush-hush guess' })
+          const replies = await Promise.all(Array.from({ length: 12 }, guess))
+          return replies.some(({ description }) => String(description).startsWith('too many wrong passwords'))
+        },
+        'the guesses to be limited',
+        60_000,
+      )
+      const env = { PORT_OFFSET: String(cluster.portOffset), DATA_DIR: cluster.dataDir, HOME: temporaryFolder(t) }
+      const run = async (line: string, input = ''): Promise<string> => {
+        const { code, out, errors } = await compasso(line.split(' '), env, input)
+        assert.equal(code, 0, errors)
+        return out
+      }
+      await run('password leo --operator', 'hush-hush new\n')
+      await run('login leo', 'hush-hush new\n')
+      await run('publish choro hello --user leo')
+      const folder = join(env.HOME, '.compasso_tokens')
+      assert.equal(statSync(join(folder, readdirSync(folder)[0]!)).mode & 0o777, 0o600)
+      await run('password leo --remove', 'hush-hush new\n')
+      await accepted('publish', say('leo'))
+      assert.doesNotMatch(await run('logs export'), /argon2/)
+    })
+
+    test('no file or log has a password or token, and both survive a restart', async () => {
+      const { dataDir, portOffset } = cluster
+      await cluster.stop({ keepData: true })
+      const secrets = new RegExp(`hush-hush|${tokens.get('rita')}`)
+      assert.doesNotMatch(cluster.log(), secrets)
+      assert.match(cluster.log(), /login_failed/)
+      for (const name of readdirSync(join(dataDir, 'server-1')).filter((name) => name.includes('.json'))) {
+        const text = readFileSync(join(dataDir, 'server-1', name), 'utf8')
+        assert.doesNotMatch(text, secrets)
+        if (!name.startsWith('journal')) assert.equal(text.includes('argon2id'), name === 'passwords.jsonl', name)
+      }
+      cluster = await startCluster({ dataDir, portOffset })
+      await cluster.ready
+      await refused('publish', say('rita'))
+      await accepted('login', { user: 'rita', password })
+    })
+  })
