@@ -123,6 +123,10 @@ services:
       <<: *environment
       HEALTH_ADDRESSES: ref:9100,broker:9100,proxy:9100,gateways:9100,server:9100,client_auto:9100
       HTTP_CORS_ORIGIN: ${HTTP_CORS_ORIGIN:-}
+      HTTP_HOSTS: console,${HTTP_HOSTS:-localhost}
+      HTTP_TRUSTED_PROXY: ${HTTP_TRUSTED_PROXY:-}
+      # The port is open only to this machine, whose programs come from the address of Docker's bridge.
+      HTTP_RATE: ${HTTP_RATE:-0}
     # One name for console and amqp, so that the console never looks up a name that does not exist.
     networks: &gateways
       default: { aliases: [gateways] }

@@ -48,6 +48,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     one('doctor', async () => (await import('./commands/doctor/doctor.ts')).addDoctor),
     one('logs', async () => (await import('./commands/logs/logs.ts')).addLogs),
     one('conformance', async () => (await import('./commands/conformance/conformance.ts')).addConformance),
+    one('monitoring-token', async () => (await import('./commands/monitoring-token.ts')).addMonitoringToken),
     one('lamport', async () => (await import('./commands/lamport/lamport.ts')).addLamport),
   ],
   'Chat:': [

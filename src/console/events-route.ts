@@ -5,12 +5,14 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CallError, type Client, type Data, type OfUser } from '../client/client.ts'
 import { isDoneWithin } from '../client/done-within.ts'
 import { HISTORY_DEADLINE_MS, read } from '../client/ordered.ts'
-import { type Page, toPublished } from '../client/pages.ts'
+import { type Page, toPublished, topicOf } from '../client/pages.ts'
 import { endedBy, onAbort, pause } from '../client/waiting.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import { type Complain, createComplaints } from '../platform/sockets/complaints.ts'
 import { checkName } from '../protocol/names.ts'
 import { createTurns } from '../rpc/turns.ts'
+import { callerOf, tokenOf } from './access/caller.ts'
+import { shareStreams } from './access/shares.ts'
 import { type Sink, type Source, streamEvents } from './event-stream.ts'
 import { createFeeds, type FeedOptions } from './feeds.ts'
 import { HttpError } from './http-error.ts'
@@ -39,18 +41,20 @@ export function addEventsRoute(app: FastifyInstance, client: Client, logger: Log
   const readPage = createPages(client, createComplaints(logger))
   const share = shareReads<Page>()
   const stopping = new AbortController()
+  const findRoom = shareStreams(HTTP_LIMITS.streams)
   let streams = 0
   app.get('/events', async (request, reply) => {
     const { of, from } = readQuestion(request)
-    if (streams >= HTTP_LIMITS.streams)
-      throw new HttpError(503, `there are already ${streams} event streams, try again later`)
+    if (!findRoom(reply.raw, callerOf(request)))
+      throw new HttpError(503, `there are already ${HTTP_LIMITS.streams} event streams, try again later`)
     if (stopping.signal.aborted) throw new HttpError(503, STOPPING)
     streams++
     const left = new AbortController()
     reply.raw.once('close', () => left.abort())
     const { signal } = endedBy(left.signal, stopping.signal)
-    const key = JSON.stringify(of)
-    const feed = feeds.join(key, feedOptions(client, of, logger))
+    // Readers of direct messages share nothing, so the servers check the token of each.
+    const key = typeof of === 'string' ? `channel ${of}` : request.id
+    const feed = feeds.join(key, feedOptions(client, of, logger, reply.raw))
     try {
       const begun = Promise.all([feed.begun, from ?? newest(client, of, signal)]).then(([, position]) => position)
       // If it fails later, `stream` below reports that.
@@ -67,7 +71,7 @@ export function addEventsRoute(app: FastifyInstance, client: Client, logger: Log
       // If the client has closed the connection, there is nobody to answer.
       if (left.signal.aborted) reply.hijack()
       else if (!reply.sent) throw stopping.signal.aborted ? new HttpError(503, STOPPING) : refusalOf(error)
-      else logger.debug({ of, error: String(error) }, 'an event stream ended')
+      else logger.debug({ of: topicOf(of), error: String(error) }, 'an event stream ended')
     } finally {
       streams--
       feeds.leave(key)
@@ -83,10 +87,13 @@ export function addEventsRoute(app: FastifyInstance, client: Client, logger: Log
   }
 }
 
-const feedOptions = (client: Client, of: Of, logger: Logger): FeedOptions => ({
+const feedOptions = (client: Client, of: Of, logger: Logger, response: ServerResponse): FeedOptions => ({
   open: (from) => client.subscribe(of, { from }),
   newest: (signal) => newest(client, of, signal),
-  onFailure: (error) => logger.warn({ of, error: String(error) }, 'a feed ended, trying again'),
+  onFailure(error) {
+    if (error instanceof CallError && error.code === 'unauthorised') response.destroy()
+    else logger.warn({ of: topicOf(of), error: String(error) }, 'a feed ended, trying again')
+  },
 })
 
 /** Reads pages of the history, with the same fields as the items of a subscription. */
@@ -139,14 +146,15 @@ const sinkOf = (response: ServerResponse): Sink => ({
   },
 })
 
-function readQuestion({ query, headers }: FastifyRequest): { of: Of; from: number | null } {
+function readQuestion(request: FastifyRequest): { of: Of; from: number | null } {
+  const { query, headers } = request
   const { channel, user, from, ...more } = query as Record<string, string | string[] | undefined>
   const [unknown] = Object.keys(more)
   if (unknown !== undefined || (channel === undefined) === (user === undefined))
     throw new HttpError(400, 'give channel=NAME or user=NAME, and optionally from=POSITION or from=last')
   const refusal = channel === undefined ? checkName(user, 'user') : checkName(channel, 'channel')
   if (refusal !== null) throw new HttpError(400, refusal.description)
-  const of = channel === undefined ? { user: user as string } : (channel as string)
+  const of = channel === undefined ? { user: user as string, token: tokenOf(request) } : (channel as string)
   // A browser that reconnects sends the same URL again, with its last position in this header. So the header takes precedence.
   const header = headers['last-event-id']
   if (header !== undefined && header !== '') return { of, from: readPosition(String(header), 'Last-Event-ID') }
@@ -170,6 +178,7 @@ async function newest(client: Client, of: Of, signal: AbortSignal): Promise<numb
 
 function refusalOf(error: unknown): unknown {
   if (!(error instanceof CallError)) return error
+  if (error.code === 'unauthorised') return new HttpError(401, error.description)
   const isMissing = error.code === 'unknown_channel' || error.code === 'unknown_user'
   return new HttpError(isMissing ? 404 : error.retriable ? 503 : 400, error.description)
 }

@@ -5,6 +5,7 @@ export function frontPage(base: string): string {
   return `Compasso: the HTTP gateway of a replicated messaging and RPC cluster.
 
 POST /rpc                       JSON-RPC 2.0: method = service, params = its data
+POST /session                   log in with user and password; returns a bearer token
 GET  /events?channel=NAME       server-sent events; also user=NAME, from=POSITION
 GET  /openrpc.json              the services and their parameters
 GET  /healthz                   whether the cluster answers requests

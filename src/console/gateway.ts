@@ -8,6 +8,7 @@ import Fastify, { type FastifyError, type FastifyInstance, type FastifyReply, ty
 import type { Client } from '../client/client.ts'
 import { type GuardOptions, refusalOf } from '../platform/process/http-guard.ts'
 import type { Logger } from '../platform/process/logger.ts'
+import { shareConnections } from './access/shares.ts'
 import { addEventsRoute } from './events-route.ts'
 import { frontPage } from './front-page.ts'
 import { endsConnection, errorBody, HttpError } from './http-error.ts'
@@ -20,6 +21,8 @@ export type GatewayOptions = {
   openRpc: unknown
   logger: Logger
   guard: GuardOptions
+  /** The address of the reverse proxy whose X-Forwarded-For is believed. */
+  trustedProxy?: string
   /** The answer to `/healthz`. `ready`: whether the cluster answers requests. */
   health(): { ready: boolean } & Record<string, unknown>
   invokeFor: RpcRouteOptions['invokeFor']
@@ -39,7 +42,7 @@ export type Gateway = {
 
 export function createGateway(options: GatewayOptions): Gateway {
   const { client, openRpc, logger, guard, health, invokeFor } = options
-  const app = createApp(logger)
+  const app = createApp(logger, options.trustedProxy)
   let calls = 0
   addGuard(app, guard)
   addRpcRoute(app, {
@@ -78,6 +81,7 @@ export function createGateway(options: GatewayOptions): Gateway {
 
 const ROUTES: Readonly<Record<string, string>> = {
   '/rpc': 'POST',
+  '/session': 'GET, POST, DELETE',
   '/events': 'GET',
   '/live': 'GET',
   '/line': 'GET',
@@ -90,10 +94,11 @@ const ROUTES: Readonly<Record<string, string>> = {
   '/healthz': 'GET, HEAD',
 }
 
-function createApp(logger: Logger): FastifyInstance {
+function createApp(logger: Logger, trustedProxy: string | undefined): FastifyInstance {
   const { headersMs, requestMs, silenceMs, idleMs, connections } = HTTP_LIMITS
   const app = Fastify({
     logger: false,
+    trustProxy: trustedProxy ?? false,
     exposeHeadRoutes: false,
     connectionTimeout: silenceMs,
     requestTimeout: requestMs,
@@ -102,7 +107,7 @@ function createApp(logger: Logger): FastifyInstance {
     clientErrorHandler: refuseConnection,
     frameworkErrors: (error, _, reply) => sendError(reply, 400, error.message),
   })
-  app.server.maxConnections = connections
+  shareConnections(app.server, connections)
   app.setErrorHandler((error: FastifyError, request, reply) => {
     // A client that closes the connection in the middle of a request causes an error too. That is not a fault of the gateway.
     const isGone = request.raw.destroyed && error.code === 'ECONNRESET'
@@ -142,7 +147,7 @@ function addGuard(app: FastifyInstance, guard: GuardOptions): void {
       .code(204)
       .headers({
         'access-control-allow-methods': 'GET, HEAD, POST',
-        'access-control-allow-headers': 'content-type, idempotency-key, last-event-id',
+        'access-control-allow-headers': 'authorization, content-type, idempotency-key, last-event-id',
         'access-control-max-age': '600',
       })
       .send()
@@ -167,7 +172,8 @@ function sendPageFile(request: FastifyRequest, reply: FastifyReply): unknown {
 
 function sendError(reply: FastifyReply, status: number, message: string): FastifyReply {
   if (endsConnection(status)) reply.header('connection', 'close')
-  if (status === 503) reply.header('retry-after', '1')
+  if (status === 401) reply.header('www-authenticate', 'Bearer')
+  if (status === 429 || status === 503) reply.header('retry-after', '1')
   return reply.code(status).type('application/json; charset=utf-8').send(errorBody(message))
 }
 

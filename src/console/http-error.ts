@@ -11,6 +11,6 @@ export class HttpError extends Error {
 }
 
 /** After these errors the rest of the body is not read, so the connection must be closed. */
-export const endsConnection = (statusCode: number): boolean => [408, 413, 415, 503].includes(statusCode)
+export const endsConnection = (statusCode: number): boolean => [408, 413, 415, 429, 503].includes(statusCode)
 
 export const errorBody = (message: string): string => `${toJson({ error: message })}\n`

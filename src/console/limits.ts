@@ -1,6 +1,11 @@
 /** The limits of the gateway, which docs/http.md lists too. For the size of bodies and batches, see protocol/limits.ts. */
 export const HTTP_LIMITS = {
   connections: 1024,
+  /** For each address of another machine: how many seconds of HTTP_RATE it may use at once, … */
+  burstSeconds: 10,
+  /** … its POST requests in progress, and its logins with a password. */
+  postsOfAddress: 64,
+  logins: { burst: 20, perSecond: 0.5 },
   /** Open event streams. */
   streams: 256,
   /** Open streams of `/live`. A page that has more than `unreadLiveBytes` waiting is disconnected. */

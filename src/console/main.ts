@@ -4,6 +4,7 @@ import { connect } from '../client/client.ts'
 import { isDoneWithin } from '../client/done-within.ts'
 import { watchCluster } from '../client/readiness.ts'
 import { SKIPPED } from '../core/records/lines.ts'
+import { monitoringToken } from '../platform/keys/tokens.ts'
 import { measure } from '../platform/metrics/measure.ts'
 import { everySecond } from '../platform/process/every-second.ts'
 import type { Logger } from '../platform/process/logger.ts'
@@ -15,6 +16,7 @@ import { createMethods } from '../rpc/methods.ts'
 import { openRpcOf } from '../rpc/openrpc.ts'
 import { createTurns } from '../rpc/turns.ts'
 import { createApplication, NO_HOST } from '../server/services/index.ts'
+import { createAccess } from './access/access.ts'
 import { createGateway, type Gateway } from './gateway.ts'
 import { addLabRoutes } from './lab/routes.ts'
 import { HTTP_LIMITS } from './limits.ts'
@@ -28,7 +30,7 @@ import { keepRoster } from './watch/servers.ts'
 const GRACE_MS = 1000
 const LEAVE_MS = 200
 
-runRole('console', async ({ config, logger, onStop, setHealth, setClock }) => {
+runRole('console', async ({ config, logger, clusterKey, audit, onStop, setHealth, setClock }) => {
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
   const client = connect({ broker: config.brokerUrls, proxy: config.proxyOutUrls, log: logger })
   setClock(() => client.clock)
@@ -38,22 +40,26 @@ runRole('console', async ({ config, logger, onStop, setHealth, setClock }) => {
   const stopping = new AbortController()
   let ready = false
   let why: string | undefined = 'the cluster has not been asked yet'
-  const processes = findProcesses(config.healthAddresses)
+  const processes = findProcesses(config.healthAddresses, monitoringToken(clusterKey))
   const roster = keepRoster(config.refUrl)
   const watched = { processes, roster, logs: [...app.logs, SKIPPED] }
+  const access = createAccess({ config, clusterKey, audit }, app, client)
   const gateway = createGateway({
     client,
     logger,
     openRpc,
-    invokeFor: (key, noRoom) => createInvoke({ client, methods, openRpc, turns }, key, noRoom),
+    invokeFor: (key, noRoom, request) =>
+      createInvoke({ client: access.clientFor(request), methods, openRpc, turns }, key, noRoom),
     routes: [
+      access.addTo,
       (http) => addLiveRoute(http, watched),
       (http) => addLineRoute(http, watched),
       (http) => addOperatorRoutes(http, processes),
       (http) => addPastRoute(http, app, roster),
       (app) => addLabRoutes(app, config, client),
     ],
-    guard: { corsOrigin: config.httpCorsOrigin, ownName: config.advertiseHost },
+    guard: { corsOrigin: config.httpCorsOrigin, ownNames: [config.advertiseHost, ...config.httpHosts] },
+    trustedProxy: config.httpTrustedProxy,
     health: () => ({ ready, ...(why !== undefined && { why }), clock: client.clock }),
   })
   measure(() => {

@@ -16,7 +16,7 @@ export type RpcRouteOptions = {
    * @param key its idempotency key, or null
    * @param noRoom returns an error if there is no room for another large result, otherwise null
    */
-  invokeFor(key: string | null, noRoom: () => CallError | null): Invoke
+  invokeFor(key: string | null, noRoom: () => CallError | null, request: FastifyRequest): Invoke
   /** Called with the number of calls in each request. */
   onCalls(count: number): void
 }
@@ -68,7 +68,7 @@ export function addRpcRoute(app: FastifyInstance, { invokeFor, onCalls }: RpcRou
     ticket.calls = count
     ticket.holders++
     onCalls(count)
-    const invoke = invokeFor(key, () => ticket.noRoom)
+    const invoke = invokeFor(key, () => ticket.noRoom, request)
     const { response, done } = answer(message, invoke, (length) => admitResult(shares.replies, ticket, length))
     void done.then(() => release(shares, ticket))
     const text = await response
@@ -76,7 +76,7 @@ export function addRpcRoute(app: FastifyInstance, { invokeFor, onCalls }: RpcRou
     return reply.type('application/json; charset=utf-8').send(`${text}\n`)
   }
 
-  // In a scope of its own, because no other route reads a body.
+  // In a scope of its own, because it reads its body in its own way.
   void app.register(async (scope) => {
     scope.removeAllContentTypeParsers()
     scope.addContentTypeParser('application/json', read)

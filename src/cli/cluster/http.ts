@@ -2,13 +2,17 @@
 import { get, type IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
 import type { Config } from '../../platform/process/config.ts'
+import { bearer } from '../../platform/process/http-guard.ts'
 
 const LIMIT_MS = 3000
 
 /** @throws an `AbortError` if no answer comes in time, a `SyntaxError` if it is not JSON, or the connection's error */
-export async function getJson(url: string, limitMs = LIMIT_MS): Promise<unknown> {
+export async function getJson(url: string, limitMs = LIMIT_MS, token?: string): Promise<unknown> {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    get(url, { agent: false, signal: AbortSignal.timeout(limitMs) }, resolve).on('error', reject)
+    get(url, { agent: false, headers: bearer(token), signal: AbortSignal.timeout(limitMs) }, resolve).on(
+      'error',
+      reject,
+    )
   })
   return JSON.parse(await text(response))
 }

@@ -12,9 +12,9 @@ const SILENT_LIMIT_MS = 1500
 export type Measured = Pick<Process, 'name' | 'role' | 'state'> & { readings: Readings }
 
 /** @returns the process's answer, or null if it gives none */
-export async function readFrom({ url, state }: Process, path: string): Promise<unknown> {
+export async function readFrom({ url, state }: Process, path: string, token?: string): Promise<unknown> {
   if (state === 'down') return null
-  return httpGet(`${url}${path}`, AbortSignal.timeout(state === 'silent' ? SILENT_LIMIT_MS : LIMIT_MS))
+  return httpGet(`${url}${path}`, AbortSignal.timeout(state === 'silent' ? SILENT_LIMIT_MS : LIMIT_MS), token)
     .then(json)
     .catch(() => null)
 }

@@ -31,7 +31,9 @@ export function addOperatorRoutes(app: FastifyInstance, processes: Processes): v
   })
   app.get('/summary', shared(createSummaries(gather)))
 
-  const gatherLines = shared(async () => (await Promise.all((await processes.list()).map(readLines))).flat())
+  const gatherLines = shared(async () =>
+    (await Promise.all((await processes.list()).map((one) => readLines(one, processes.token)))).flat(),
+  )
   app.get('/logs', async (request) => {
     const { process, level, text } = readQuery(LOG_QUERY, request.query)
     const lines = (await gatherLines())
@@ -56,14 +58,16 @@ function createSummaries(gather: () => Promise<Measured[]>): () => Promise<Summa
   }
 }
 
-async function readLines(process: Process): Promise<LogLine[]> {
-  return RECORDS.parse(await readFrom(process, '/logs')).map(({ level, time, msg, pid: _, role: __, ...fields }) => ({
-    time,
-    process: process.name,
-    role: process.role,
-    // pino's levels are 30, 40, 50, and 60 for fatal errors.
-    level: LEVELS[level / 10 - 3] ?? 'error',
-    text: msg,
-    fields,
-  }))
+async function readLines(process: Process, token: string): Promise<LogLine[]> {
+  return RECORDS.parse(await readFrom(process, '/logs', token)).map(
+    ({ level, time, msg, pid: _, role: __, ...fields }) => ({
+      time,
+      process: process.name,
+      role: process.role,
+      // pino's levels are 30, 40, 50, and 60 for fatal errors.
+      level: LEVELS[level / 10 - 3] ?? 'error',
+      text: msg,
+      fields,
+    }),
+  )
 }

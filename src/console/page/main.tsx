@@ -12,6 +12,7 @@ import { Messages } from './messages/messages.tsx'
 import { Now } from './now/now.tsx'
 import { linkTo, route } from './route.ts'
 import { Servers } from './servers/servers.tsx'
+import { Login, SessionButton, showsLogin, watchSession } from './session.tsx'
 import { language, theme } from './settings.ts'
 import { Differences, Verdict } from './verdict.tsx'
 import { locale, t } from './words.ts'
@@ -42,12 +43,12 @@ function Page() {
             </a>
           ))}
         </nav>
-        <Verdict />
+        {!showsLogin() && <Verdict />}
         <Settings />
       </header>
       <main>
         <Differences />
-        <current.View />
+        {showsLogin() ? <Login /> : <current.View />}
       </main>
       <Countdown />
     </>
@@ -64,6 +65,7 @@ function Settings() {
   }
   return (
     <div class="settings">
+      <SessionButton />
       <button type="button" class="quiet" lang={t('pt-BR', 'en')} onClick={switchLanguage}>
         {t('Português', 'English')}
       </button>
@@ -86,5 +88,6 @@ effect(() => {
   document.title = `${currentView().title()} · Compasso`
 })
 startLive()
+void watchSession()
 acceptDroppedFiles()
 render(<Page />, document.body)

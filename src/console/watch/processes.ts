@@ -7,6 +7,7 @@ import { get, type IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { z } from 'zod'
 import { isDoneWithin } from '../../client/done-within.ts'
+import { bearer } from '../../platform/process/http-guard.ts'
 import type { LiveProcess } from '../../protocol/live.ts'
 
 /** `url` is the process's health port, as `http://host:port`. */
@@ -15,6 +16,8 @@ export type Process = LiveProcess & { url: string }
 export type Processes = {
   /** Asks all processes. A process that no longer answers stays in the list, with its last name. Never rejects. */
   list(): Promise<Process[]>
+  /** Opens `/trace` and `/logs` on their health ports. */
+  readonly token: string
 }
 
 /** How long `list` waits for a process. It does not wait again while that request is still open. */
@@ -30,7 +33,7 @@ const HEALTH = z.object({
 })
 
 /** @param addresses `host:port` of each health port */
-export function findProcesses(addresses: readonly string[]): Processes {
+export function findProcesses(addresses: readonly string[], token: string): Processes {
   /** The processes behind each address, by URL. */
   const found = new Map(addresses.map((address) => [address, new Map<string, Process>()]))
   const pending = new Map<string, Promise<void>>()
@@ -67,6 +70,7 @@ export function findProcesses(addresses: readonly string[]): Processes {
 
   let round: Promise<unknown> | null = null
   return {
+    token,
     async list() {
       round ??= Promise.all([...found].map(([address, known]) => visit(address, known))).finally(() => {
         round = null
@@ -108,5 +112,5 @@ function withUniqueNames(processes: readonly Process[]): Process[] {
 }
 
 /** Resolves when the headers of the response have arrived. */
-export const httpGet = (url: string, signal: AbortSignal): Promise<IncomingMessage> =>
-  new Promise((resolve, reject) => void get(url, { signal }, resolve).on('error', reject))
+export const httpGet = (url: string, signal: AbortSignal, token?: string): Promise<IncomingMessage> =>
+  new Promise((resolve, reject) => void get(url, { signal, headers: bearer(token) }, resolve).on('error', reject))

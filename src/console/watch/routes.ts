@@ -2,6 +2,8 @@
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance } from 'fastify'
 import type { PublicLine } from '../../protocol/live.ts'
+import { callerOf } from '../access/caller.ts'
+import { shareStreams } from '../access/shares.ts'
 import { readPosition, startEventStream } from '../events-route.ts'
 import { HttpError } from '../http-error.ts'
 import { HTTP_LIMITS } from '../limits.ts'
@@ -31,8 +33,10 @@ export function addLiveRoute(app: FastifyInstance, watched: Watched): void {
         sendAll(`event: trace\ndata: {"process":${JSON.stringify(process)},"batch":${batch}}\n\n`)
     },
   }
-  app.get('/live', (_, reply) => {
-    if (pages.size >= HTTP_LIMITS.pages) throw new HttpError(503, `${pages.size} pages are open, try again later`)
+  const findRoom = shareStreams(HTTP_LIMITS.pages)
+  app.get('/live', (request, reply) => {
+    if (!findRoom(reply.raw, callerOf(request)))
+      throw new HttpError(503, `${pages.size} pages are open, try again later`)
     const page = startEventStream(reply)
     if (page.destroyed) return
     pages.add(page)

@@ -43,7 +43,7 @@ export async function watch({ processes, roster, logs }: Watched, listener: List
 
   const follow = async ({ name, url }: Process): Promise<void> => {
     traced.add(url)
-    const wasOpen = await readTrace(url, (batch) => listener.trace(name, batch), signal)
+    const wasOpen = await readTrace(url, processes.token, (batch) => listener.trace(name, batch), signal)
     traced.delete(url)
     // A trace ends when its process dies, and the pages should learn that at once.
     if (wasOpen) bell.ring()
@@ -107,12 +107,17 @@ function liveStateOf({ state, hearsQuorum, diskFull }: z.infer<typeof STATUS>): 
 }
 
 /** Reads a process's trace until it ends. @returns whether the process served one */
-async function readTrace(url: string, onBatch: (batch: string) => void, signal: AbortSignal): Promise<boolean> {
+async function readTrace(
+  url: string,
+  token: string,
+  onBatch: (batch: string) => void,
+  signal: AbortSignal,
+): Promise<boolean> {
   const reading = endedBy(signal)
   const silence = setTimeout(() => reading.abort(), SILENT_TRACE_MS)
   let wasOpen = false
   try {
-    const response = await httpGet(`${url}/trace`, reading.signal)
+    const response = await httpGet(`${url}/trace`, reading.signal, token)
     wasOpen = response.statusCode === 200
     if (!wasOpen) return false
     for await (const batch of createInterface({ input: response })) {

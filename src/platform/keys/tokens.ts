@@ -40,3 +40,6 @@ export function isSameSecret(given: string, secret: string): boolean {
   const [a, b] = [Buffer.from(given), Buffer.from(secret)]
   return a.length === b.length && timingSafeEqual(a, b)
 }
+
+/** The bearer token for metrics, logs and traces. It is no user's, and lasts as long as the cluster's key. */
+export const monitoringToken = (key: ClusterKey): string => key.secretFor('monitoring').toString('hex')

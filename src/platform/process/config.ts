@@ -37,6 +37,12 @@ export type Config = {
   httpPort: number
   /** The only foreign origin whose pages may use the HTTP gateway. */
   httpCorsOrigin: string | null
+  /** Further host names under which the gateway may be asked. */
+  httpHosts: string[]
+  /** The address of the reverse proxy whose X-Forwarded-For is believed. */
+  httpTrustedProxy: string
+  /** Requests and calls per second for each address of another machine; 0 for no limit. */
+  httpRate: number
   /** The RabbitMQ server whose queues the door answers; null if there is no door. */
   amqpUrl: string | null
   brokerUrls: string[]
@@ -172,16 +178,18 @@ const rate = variable((text) => {
   return Number(text)
 }, 1)
 
+const ipAddress = variable((text) => {
+  demand(isIPv4(text), 'an IPv4 address')
+  return text
+}, '127.0.0.1')
+
 const DAY_MS = 86_400_000
 /** At 500 ppm, slewing can still correct this much, in addition to the real drift of the machines' clocks. */
 const MOST_DRIFT_PPM = 400
 
 const VARIABLES = {
   PORT_OFFSET: whole(0, 55_000, 0),
-  BIND_HOST: variable((text) => {
-    demand(isIPv4(text), 'an IPv4 address')
-    return text
-  }, '127.0.0.1'),
+  BIND_HOST: ipAddress,
   ACCESS: oneOf('keys or open', ['keys', 'open'], undefined),
   KEYS_DIR: variable((text) => text, undefined),
   ADVERTISE_HOST: text(/^[A-Za-z0-9._-]+$/, 'a host name or IPv4 address'),
@@ -196,6 +204,9 @@ const VARIABLES = {
   HEALTH_ADDRESSES: addresses,
   HTTP_PORT: port(PORTS.http),
   HTTP_CORS_ORIGIN: text(ORIGIN_FORM, 'one origin, as http://host or https://host:port'),
+  HTTP_HOSTS: text(/^[\w.-]+(,[\w.-]+)*$/, 'a host name, or several separated by commas'),
+  HTTP_TRUSTED_PROXY: ipAddress,
+  HTTP_RATE: whole(0, 1_000_000, 500),
   AMQP_URL: amqpUrl,
   BROKER_URL: urls,
   BROKER_BACK_URL: urls,
@@ -250,6 +261,9 @@ function assemble(given: Given): Config {
     healthAddresses: given.HEALTH_ADDRESSES,
     httpPort: at('HTTP_PORT'),
     httpCorsOrigin: given.HTTP_CORS_ORIGIN ?? null,
+    httpHosts: given.HTTP_HOSTS?.split(',') ?? [],
+    httpTrustedProxy: given.HTTP_TRUSTED_PROXY,
+    httpRate: given.HTTP_RATE,
     amqpUrl: given.AMQP_URL,
     brokerUrls: given.BROKER_URL ?? [local(brokerPort)],
     brokerBackUrls: given.BROKER_BACK_URL ?? [local(brokerBackPort)],
@@ -273,7 +287,11 @@ function assemble(given: Given): Config {
     name: given.SERVER_NAME ?? hostname(),
     clockSkewMs: given.CLOCK_SKEW_MS,
     clockDriftPpm: given.CLOCK_DRIFT_PPM,
-    lab: given.LAB === '1' && given.BIND_HOST.startsWith('127.'),
+    lab:
+      given.LAB === '1' &&
+      given.ACCESS !== 'keys' &&
+      given.HTTP_HOSTS === undefined &&
+      given.BIND_HOST.startsWith('127.'),
     logLevel: given.LOG_LEVEL,
     logFormat: given.LOG_FORMAT ?? (process.stdout.isTTY ? 'pretty' : 'json'),
   }

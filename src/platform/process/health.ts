@@ -6,6 +6,7 @@
  */
 
 import { createServer, type Server, type ServerResponse } from 'node:http'
+import { isSameSecret } from '../keys/tokens.ts'
 import { processReadings, type Readings, readMetrics } from '../metrics/measure.ts'
 import { toPrometheus } from '../metrics/prometheus.ts'
 import { isOwnHost } from './http-guard.ts'
@@ -29,6 +30,7 @@ export type HealthServer = Health & {
  * Starts the health server. It reports "not ready" until `set` is called.
  * @param port 0 for any free port
  * @param clock reads the process's Lamport clock
+ * @param token if given, `/trace` and `/logs` need it as a bearer token
  * @throws any error from listening: EADDRINUSE, EACCES, EADDRNOTAVAIL
  */
 export async function startHealth(
@@ -36,6 +38,7 @@ export async function startHealth(
   host: string,
   port: number,
   clock: () => number,
+  token?: string,
 ): Promise<HealthServer> {
   let ready = false
   let detail: Record<string, unknown> = {}
@@ -58,8 +61,14 @@ export async function startHealth(
     const route = routes.get(path)
     if (route === undefined || (request.method !== 'GET' && request.method !== 'HEAD'))
       return sendJson(response, 404, { error: `this port answers only GET ${[...routes.keys()].join(', ')}` })
-    if (PRIVATE.includes(path) && !isOwnHost(request.headers.host ?? host, host))
-      return sendJson(response, 403, { error: `ask for ${path} with an IP address or a host name without dots` })
+    if (PRIVATE.includes(path) && !isOwnHost(request.headers.host ?? host, []))
+      return sendJson(response, 403, { error: `ask for ${path} with an IP address or localhost` })
+    if (
+      PRIVATE.includes(path) &&
+      token !== undefined &&
+      !isSameSecret(request.headers.authorization ?? '', `Bearer ${token}`)
+    )
+      return sendJson(response, 401, { error: `${path} needs the bearer token that compasso monitoring-token prints` })
     try {
       await route(response)
     } catch (error) {

@@ -4,7 +4,7 @@
  * - A page of another site posts a form, or sends a request without reading the answer. Its Origin is not the gateway's, or the
  *   browser marks the request as cross-site.
  * - The domain of a page is pointed at 127.0.0.1 after the page was loaded (DNS rebinding), so that the browser takes both for the
- *   same origin. The Host is then a public domain.
+ *   same origin. The Host is then that domain.
  * Other programs send neither Origin nor Sec-Fetch-Site, and use an address or a local name as Host.
  */
 import { isIP } from 'node:net'
@@ -21,14 +21,14 @@ export type Asked = {
 export type GuardOptions = {
   /** The one other origin whose pages are allowed, or null. */
   corsOrigin: string | null
-  /** A name of this host that is allowed even if it is a domain. */
-  ownName: string
+  /** The host names that are allowed besides `localhost`. */
+  ownNames: readonly string[]
 }
 
 /** @returns why the request is refused, or null */
-export function refusalOf({ host, origin, site, mode }: Asked, { corsOrigin, ownName }: GuardOptions): string | null {
-  if (host !== undefined && !isOwnHost(host, ownName))
-    return `the host name ${quote(host)} is not allowed: use an IP address, a name without dots, or set ADVERTISE_HOST`
+export function refusalOf({ host, origin, site, mode }: Asked, { corsOrigin, ownNames }: GuardOptions): string | null {
+  if (host !== undefined && !isOwnHost(host, ownNames))
+    return `the host name ${quote(host)} is not allowed: use an IP address or localhost, or add the name to HTTP_HOSTS`
   if (origin !== undefined) {
     const same = host !== undefined && [`http://${host}`, `https://${host}`].includes(origin)
     if (same || origin === corsOrigin) return null
@@ -39,11 +39,15 @@ export function refusalOf({ host, origin, site, mode }: Asked, { corsOrigin, own
   return foreign && mode !== 'navigate' ? 'requests from pages of other sites are not allowed' : null
 }
 
-/** Allows addresses and names without dots: no public domain looks like that, so DNS rebinding cannot use them. */
-export function isOwnHost(host: string, ownName: string): boolean {
+/** Allows addresses, `localhost` and the given names. A DNS server can rebind any other name, also one without dots. */
+export function isOwnHost(host: string, ownNames: readonly string[]): boolean {
   const name = /^(?:\[([^\]]*)\]|([^:]*))(?::\d*)?$/.exec(host.toLowerCase())
   if (name === null) return false
   const bare = (name[1] ?? name[2]!).replace(/\.$/, '')
-  if (isIP(bare) !== 0 || bare === ownName.toLowerCase()) return true
-  return bare !== '' && (!bare.includes('.') || bare.endsWith('.localhost'))
+  if (isIP(bare) !== 0 || ownNames.some((own) => own.toLowerCase() === bare)) return true
+  return bare === 'localhost' || bare.endsWith('.localhost')
 }
+
+/** The headers that carry a token, if there is one. */
+export const bearer = (token: string | undefined): Record<string, string> =>
+  token === undefined ? {} : { authorization: `Bearer ${token}` }

@@ -1,7 +1,7 @@
 /** Limits how often something happens for each key: a burst at once, and then a steady rate. */
 export type Rate = {
   allows(key: string): boolean
-  spend(key: string, amount?: number): void
+  spend(key: string): void
 }
 
 /** With more keys, the older half is forgotten. */
@@ -13,10 +13,10 @@ export function createRate({ burst, perSecond }: { burst: number; perSecond: num
   let rested = new Map<string, number>()
   return {
     allows: (key) => (rested.get(key) ?? 0) - performance.now() <= (burst - 1) * intervalMs,
-    spend(key, amount = 1) {
+    spend(key) {
       const from = Math.max(rested.get(key) ?? 0, performance.now())
       rested.delete(key)
-      rested.set(key, from + amount * intervalMs)
+      rested.set(key, from + intervalMs)
       if (rested.size > MOST_KEYS) rested = new Map([...rested].slice(MOST_KEYS / 2))
     },
   }

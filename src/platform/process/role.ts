@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto'
 import { setFlagsFromString } from 'node:v8'
 import { PluginError } from '../../protocol/plugin.ts'
 import { type ClusterKey, makeClusterKey, readClusterKey } from '../keys/cluster-key.ts'
+import { monitoringToken } from '../keys/tokens.ts'
 import { type Audit, createAudit } from './audit.ts'
 import { type Config, ConfigError, loadConfig } from './config.ts'
 import { startHealth } from './health.ts'
@@ -82,7 +83,8 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<voi
     const audit = createAudit(logger)
     if (makeClusterKey(config.keysDir)) audit('key_changed', "made the cluster's key")
     const clusterKey = readClusterKey(config.keysDir)
-    const health = await startHealth(role, config.bindHost, config.healthPort, () => readClock())
+    const token = config.access === 'keys' ? monitoringToken(clusterKey) : undefined
+    const health = await startHealth(role, config.bindHost, config.healthPort, () => readClock(), token)
     stoppers.push(() => health.close())
     // In a cluster started by the launcher, the launcher gives this warning once for all processes.
     if (!process.connected) {

@@ -15,6 +15,8 @@ import type { ServiceTypes } from '../services/types.ts'
 import { ask, catchUp, Refused, UNCERTAIN } from './ask.ts'
 import { createHashing } from './hashing.ts'
 
+type Fields = ServiceTypes['login']['request']
+
 const TOKEN_MS = 7 * 86_400_000
 const SPREAD_POLL_MS = 25
 const SPREAD_POLLS = 200
@@ -45,16 +47,13 @@ export function createLogin(engine: Engine, tokens: Tokens, audit: Audit): (requ
     spreadChanges = Math.max(spreadChanges, changes)
   }
 
-  return async (request) => {
-    const checked = checkRequest(login.schema, request.data)
-    if ('refusal' in checked) throw new Refused(checked.refusal)
-    const { user, password = null, new_password, release, claim } = checked.request as ServiceTypes['login']['request']
+  const logIn = async (request: ClientRequest, fields: Fields, isOperator: boolean): Promise<Data> => {
+    const { user, password = null, new_password, release, claim } = fields
     const lookAlike = checkLook(user, state())
     if (lookAlike !== null) throw new Refused(lookAlike)
     const wrong = new Refused(refuse('unauthorised', `wrong password for ${quote(user)}`))
     const currentHash = (): string | null => state().passwords.get(user) ?? null
     const wanted = release === true ? null : (new_password ?? password)
-    const isOperator = tokens.isValid(request.data.token, user, OPERATOR)
 
     let hash = currentHash()
     if (hash === null && claim === false) throw wrong
@@ -75,5 +74,18 @@ export function createLogin(engine: Engine, tokens: Tokens, audit: Audit): (requ
     if (hash === null) return login.success
     const expires = Date.now() + TOKEN_MS
     return { ...login.success, token: tokens.make(user, hash, expires), expires }
+  }
+
+  // Clients and brokers repeat a request that takes long. Its copies must not cost further hashes, or count as guesses.
+  const running = new Map<string, Promise<Data>>()
+  return (request) => {
+    const checked = checkRequest(login.schema, request.data)
+    if ('refusal' in checked) throw new Refused(checked.refusal)
+    const fields = checked.request as Fields
+    const isOperator = tokens.isValid(request.data.token, fields.user, OPERATOR)
+    const key = JSON.stringify([request.id, fields, isOperator])
+    const reply = running.get(key) ?? logIn(request, fields, isOperator).finally(() => running.delete(key))
+    running.set(key, reply)
+    return reply
   }
 }

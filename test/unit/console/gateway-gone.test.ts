@@ -22,7 +22,7 @@ before(async () => {
     client,
     openRpc: {},
     logger: createLogger({ logLevel: 'info', logFormat: 'json' }, 'console', { write: (line) => logged.push(line) }),
-    guard: { corsOrigin: null, ownName: 'localhost' },
+    guard: { corsOrigin: null, ownNames: ['localhost'] },
     health: () => ({ ready: true }),
     invokeFor: () => async () => ({ result: 'done' }),
   })

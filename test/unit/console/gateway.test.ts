@@ -37,7 +37,7 @@ before(async () => {
     client,
     openRpc: { openrpc: '1.2.6' },
     logger: createLogger({ logLevel: 'info', logFormat: 'json' }, 'console', { write: (line) => logged.push(line) }),
-    guard: { corsOrigin: ORIGIN, ownName: 'localhost' },
+    guard: { corsOrigin: ORIGIN, ownNames: ['localhost'] },
     health: () => ({ ready }),
     invokeFor(key) {
       keys.push(key)
@@ -161,7 +161,9 @@ test('the front page is text for curl and HTML without anything from elsewhere f
   assert.doesNotMatch(await page.text(), /(?:src|href)="(?!\/page\/)/)
   assert.equal((await fetch(`${base}/page/main.js`)).status, 200)
   assert.equal((await fetch(`${base}/page/..%2Fmain.js`)).status, 404)
-  const forged = await exchange('GET / HTTP/1.1\r\nhost: <script>\r\naccept: text/html\r\nconnection: close\r\n\r\n')
+  const forged = await exchange(
+    'GET / HTTP/1.1\r\nhost: <script>.localhost\r\naccept: text/html\r\nconnection: close\r\n\r\n',
+  )
   assert.doesNotMatch(forged, /<script>/)
 })
 
@@ -187,7 +189,7 @@ test('pages elsewhere are refused before anything is done, but for the one that 
   assert.deepEqual(keys, [], 'nothing was done')
   const preflight = await ask({ origin: ORIGIN, 'access-control-request-method': 'POST' }, 'OPTIONS')
   assert.match(preflight, /^HTTP\/1.1 204 /)
-  assert.match(preflight, /access-control-allow-headers: content-type, idempotency-key, last-event-id/)
+  assert.match(preflight, /access-control-allow-headers: authorization, content-type, idempotency-key, last-event-id/)
   const allowed = await ask({ origin: ORIGIN })
   assert.match(allowed, /^HTTP\/1.1 200 /)
   assert.match(allowed, /access-control-allow-origin: https:\/\/app\.example\.org/)

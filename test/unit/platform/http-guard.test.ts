@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { type Asked, refusalOf } from '../../../src/platform/process/http-guard.ts'
 
 const nothing: Asked = { host: 'localhost:8080', origin: undefined, site: undefined, mode: undefined }
-const options = { corsOrigin: 'https://app.example.org', ownName: 'music.example.org' }
+const options = { corsOrigin: 'https://app.example.org', ownNames: ['music.example.org'] }
 const ask = (more: Partial<Asked>) => refusalOf({ ...nothing, ...more }, options)
 
 test('addresses, local names and the own name are hosts; domains, which can be rebound, are not', () => {
@@ -19,12 +19,12 @@ test('addresses, local names and the own name are hosts; domains, which can be r
       '[::1]:8080',
       '[::1]',
     ],
-    ...['console:8080', 'music.example.org', 'Music.example.org:80'],
+    ...['music.example.org', 'Music.example.org:80'],
   ])
     assert.equal(ask({ host }), null, host)
   for (const host of [
     ...['evil.com', 'evil.com:8080', '127.0.0.1.evil.com', 'localhost.evil.com', '1.2.3', 'xlocalhost.com', '', ':80'],
-    ...['[evil.com]', 'a:b:c', 'user@localhost.evil.com', 'evil.localhost.com'],
+    ...['evil', '[evil.com]', 'a:b:c', 'user@localhost.evil.com', 'evil.localhost.com'],
   ])
     assert.match(ask({ host }) ?? 'let in', /^the host name .* is not allowed: /, host)
   assert.equal(ask({ host: undefined }), null, 'HTTP/1.0, which no browser speaks')

@@ -51,6 +51,8 @@ const gatewayUrls = (config: Config): string[] => (isLocal(config.brokerUrls[0]!
 async function probeHttp(url: string): Promise<Presence> {
   try {
     const document = await getJson(`${url}/openrpc.json`)
+    // The gateway answers like this if it does not know the name under which it was asked.
+    if (isMap(document) && String(document.error).includes('HTTP_HOSTS')) return 'there'
     return isMap(document) && 'openrpc' in document ? 'there' : 'other'
   } catch (error) {
     const { name, code } = error as NodeJS.ErrnoException

@@ -9,6 +9,7 @@ import { gatewayUrl, getJson } from '../../cluster/http.ts'
 import { readInterval } from '../../cluster/numbers.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
+import { readMonitoringToken } from '../monitoring-token.ts'
 import { describeSummary } from './view.ts'
 
 type Options = { interval: number; once?: true; json?: true; url?: string }
@@ -55,8 +56,19 @@ export function addTop(program: Command): void {
     })
 }
 
+/** Another console may belong to another cluster, so it gets the token only with ACCESS=keys. */
+function tokenFor(url: string): string | undefined {
+  const config = loadConfig()
+  try {
+    return config.access === 'keys' || url === gatewayUrl(config) ? readMonitoringToken() : undefined
+  } catch {
+    // This machine has no key. If the console needs a token, it says so.
+    return undefined
+  }
+}
+
 async function readSummary(url: string): Promise<Summary> {
-  const answer = await getJson(new URL('/summary', url).href, LIMIT_MS).catch((error: unknown) => {
+  const answer = await getJson(new URL('/summary', url).href, LIMIT_MS, tokenFor(url)).catch((error: unknown) => {
     if (error instanceof SyntaxError) return null
     throw new Failure(
       `no console answers at ${url} — is the cluster running? Start it with npm start, or use --url`,

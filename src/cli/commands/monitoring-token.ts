@@ -1,0 +1,31 @@
+/** `compasso monitoring-token`: prints the token for Prometheus. */
+import type { Command } from 'commander'
+import { readClusterKey } from '../../platform/keys/cluster-key.ts'
+import { monitoringToken } from '../../platform/keys/tokens.ts'
+import { loadConfig } from '../../platform/process/config.ts'
+import { print, printJson } from '../terminal/output.ts'
+
+const HELP = `
+With ACCESS=keys, this bearer token opens /metrics, /summary and /logs of the console, and /trace and /logs of the
+health ports. It is derived from the cluster's key, and cannot call services.
+
+Examples:
+  npx compasso monitoring-token
+  npx compasso monitoring-token --json
+`
+
+/** @throws {StartError} if the cluster's key cannot be read */
+export const readMonitoringToken = (): string => monitoringToken(readClusterKey(loadConfig().keysDir))
+
+export function addMonitoringToken(program: Command): void {
+  program
+    .command('monitoring-token')
+    .description('Print the token for metrics and logs.')
+    .option('--json', 'print JSON: {"token": …}')
+    .addHelpText('after', HELP)
+    .action(({ json }: { json?: true }) => {
+      const token = readMonitoringToken()
+      if (json === true) printJson({ token })
+      else print(token)
+    })
+}

@@ -1,0 +1,18 @@
+/** Who has sent an HTTP request. */
+import type { FastifyRequest } from 'fastify'
+
+export const COOKIE = 'compasso_token'
+const COOKIE_VALUE = new RegExp(`(?:^|;\\s*)${COOKIE}=([^;]+)`)
+const PROXY_HEADERS = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host', 'x-forwarded-proto', 'x-real-ip']
+
+/** The bearer token, or else the cookie's. It has not been checked. */
+export const tokenOf = ({ headers }: FastifyRequest): string | undefined =>
+  /^Bearer (\S+)$/i.exec(headers.authorization ?? '')?.[1] ?? COOKIE_VALUE.exec(headers.cookie ?? '')?.[1]
+
+/** Whether the request comes from this machine, and no reverse proxy says that it has passed it on. */
+export const isLocal = ({ socket, headers }: FastifyRequest): boolean =>
+  socket.remoteAddress?.startsWith('127.') === true && PROXY_HEADERS.every((name) => headers[name] === undefined)
+
+/** Whose share a request uses. The programs of this machine have one address, so their names tell them apart. */
+export const callerOf = (request: FastifyRequest): string =>
+  isLocal(request) ? `${request.ip} ${request.headers['user-agent']}` : request.ip

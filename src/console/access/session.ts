@@ -1,0 +1,44 @@
+/** The routes of `/session`: who is logged in, logging in, and logging out. */
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { z } from 'zod'
+import type { CallError, Client } from '../../client/client.ts'
+import { HttpError } from '../http-error.ts'
+import { readQuery } from '../query.ts'
+import { COOKIE, tokenOf } from './caller.ts'
+import type { Identify } from './identify.ts'
+import { TOO_FAST } from './throttle.ts'
+
+const LOGIN = z.strictObject({ user: z.string(), password: z.string(), claim: z.boolean().default(false) })
+const BODY_BYTES = 4096
+
+type Options = { isClosed: boolean; identify: Identify; clientFor(request: FastifyRequest): Pick<Client, 'call'> }
+
+export function addSessionRoutes(http: FastifyInstance, { isClosed, identify, clientFor }: Options): void {
+  http.get('/session', async (request) => ({ user: await identify(tokenOf(request)), required: isClosed }))
+  http.post('/session', { bodyLimit: BODY_BYTES }, async (request, reply) => {
+    const login = readQuery(LOGIN, request.body)
+    const { token, expires } = await clientFor(request).call('login', login).catch(throwAsHttp)
+    const { origin, host } = request.headers
+    // The console's own page gets the token only where its scripts cannot read it.
+    if (origin?.endsWith(`://${host}`) !== true) return { user: login.user, token, expires }
+    setCookie(reply, token!, expires!)
+    return { user: login.user, expires }
+  })
+  http.delete('/session', { bodyLimit: BODY_BYTES }, async (_, reply) => {
+    setCookie(reply, '', 0)
+    return { user: null }
+  })
+}
+
+function throwAsHttp({ code, description, retriable }: CallError): never {
+  if (retriable) throw new HttpError(description === TOO_FAST ? 429 : 503, description)
+  throw new HttpError(code === 'unauthorised' ? 401 : 400, description)
+}
+
+function setCookie(reply: FastifyReply, token: string, expires: number): void {
+  const secure = reply.request.headers.origin?.startsWith('https:') ? '; Secure' : ''
+  reply.header(
+    'set-cookie',
+    `${COOKIE}=${token}; Expires=${new Date(expires).toUTCString()}; Path=/; HttpOnly; SameSite=Strict${secure}`,
+  )
+}

@@ -1,0 +1,97 @@
+/** Logging in and out. The token is in a cookie that this page cannot read. */
+import { signal } from '@preact/signals'
+import { useState } from 'preact/hooks'
+import { type ApiError, request } from './api.ts'
+import { linkTo, route } from './route.ts'
+import { user } from './settings.ts'
+import { t } from './words.ts'
+
+type Session = { user: string | null; required: boolean }
+
+/** A token may end while the page is open. */
+const CHECK_MS = 15_000
+
+const session = signal<Session>({ user: null, required: false })
+
+export const showsLogin = (): boolean =>
+  session.value.user === null && (session.value.required || route.value[0] === 'login')
+
+export async function watchSession(): Promise<void> {
+  const next = await request<Session>('/session').catch(() => session.value)
+  if (JSON.stringify(next) !== JSON.stringify(session.value)) session.value = next
+  setTimeout(watchSession, CHECK_MS)
+}
+
+async function logOut(): Promise<void> {
+  await fetch('/session', { method: 'DELETE' })
+  user.value = 'guest'
+  location.reload()
+}
+
+export function SessionButton() {
+  const name = session.value.user
+  return (
+    <button type="button" class="quiet" onClick={name === null ? () => location.assign(linkTo('login')) : logOut}>
+      {name === null ? t('Log in', 'Entrar') : t(`Log out ${name}`, `Sair (${name})`)}
+    </button>
+  )
+}
+
+export function Login() {
+  const [problem, setProblem] = useState<ApiError | null>(null)
+  const { required } = session.value
+  const logIn = async (event: SubmitEvent): Promise<void> => {
+    event.preventDefault()
+    const form = new FormData(event.target as HTMLFormElement)
+    const name = String(form.get('user')).trim()
+    setProblem(null)
+    try {
+      await request('/session', { user: name, password: form.get('password'), claim: form.has('claim') })
+      user.value = name
+      if (route.value[0] === 'login') location.replace(linkTo('messages'))
+      location.reload()
+    } catch (error) {
+      setProblem(error as ApiError)
+    }
+  }
+  return (
+    <form class="login" method="post" onSubmit={logIn}>
+      <h1>{t('Log in', 'Entrar')}</h1>
+      <p class="faint">
+        {required
+          ? t(
+              'This cluster is closed. Its operator can give you a password.',
+              'Este cluster é fechado. Peça uma senha a quem o administra.',
+            )
+          : t(
+              'With a password, only you can write under your name and read your direct messages.',
+              'Com uma senha, só você escreve em seu nome e lê suas mensagens diretas.',
+            )}
+      </p>
+      <label for="login-user">{t('Name', 'Nome')}</label>
+      <input id="login-user" name="user" required maxLength={64} autocomplete="username" />
+      <label for="login-password">{t('Password', 'Senha')}</label>
+      <input
+        id="login-password"
+        name="password"
+        type="password"
+        required
+        minLength={8}
+        autocomplete="current-password"
+      />
+      {!required && (
+        <label>
+          <input name="claim" type="checkbox" /> {t('This is my first password', 'Esta é minha primeira senha')}
+        </label>
+      )}
+      <button type="submit" class="primary">
+        {t('Log in', 'Entrar')}
+      </button>
+      <output class="bad">
+        {problem?.message.startsWith('wrong password')
+          ? t('Wrong name or password.', 'Nome ou senha incorretos.')
+          : problem?.message}
+      </output>
+    </form>
+  )
+}
