@@ -6,6 +6,8 @@
 import { join } from 'node:path'
 import { pauseOf } from '../core/ref/ref.ts'
 import { createRefState } from '../core/ref/state.ts'
+import { serversIn } from '../platform/files/compare.ts'
+import { applyDataMode } from '../platform/files/data-mode.ts'
 import { measure } from '../platform/metrics/measure.ts'
 import { lockDirectory } from '../platform/process/lock.ts'
 import { runRole } from '../platform/process/role.ts'
@@ -21,6 +23,9 @@ runRole('ref', async ({ config, logger, onStop, setHealth, setClock }) => {
   const directory = join(config.dataDir, 'ref')
   const lock = await lockDirectory(directory)
   onStop(() => lock.release())
+  // ref includes the servers' directories, because some may belong to servers that no longer run.
+  for (const name of ['ref', ...(await serversIn(config.dataDir))])
+    applyDataMode(join(config.dataDir, name), config, logger)
   const path = stateFile(directory)
   const persisted = loadState(path)
   const state = createRefState(persisted, config.replicas, performance.now())

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { createClock, merge } from '../core/lamport.ts'
 import { rawAt } from '../core/time/physical.ts'
+import { applyDataMode } from '../platform/files/data-mode.ts'
 import { measure } from '../platform/metrics/measure.ts'
 import { describeHost } from '../platform/process/host.ts'
 import { loadServices } from '../platform/process/plugins.ts'
@@ -83,6 +84,7 @@ export async function startServer({
   const mending = createMending(context, ref)
   const { rank, directory, lock } = await findPlace(config, ref, logger)
   onStop(() => lock.release())
+  applyDataMode(directory, config, logger)
   setHealth(false, { rank, state: 'loading' })
   time.begin(config, rank)
   trace.ownClock = (monotonic) => rawAt(time.clock, monotonic)

@@ -62,6 +62,8 @@ export type Config = {
   botRate: number
   /** An absolute path. */
   dataDir: string
+  /** The permissions of data files, as for chmod. */
+  dataMode: number
   /** The folder of the user's own services, as an absolute path; null if there is none. */
   servicesDir: string | null
   name: string
@@ -221,6 +223,10 @@ const VARIABLES = {
   BOTS: whole(0, 99, 2),
   BOT_RATE: rate,
   DATA_DIR: variable((text) => text, 'data'),
+  DATA_MODE: variable((text) => {
+    demand(/^0?6(00|[46][04])$/.test(text), '600, 640, 644, 660 or 664')
+    return Number.parseInt(text, 8)
+  }, 0o600),
   SERVICES_DIR: variable((text) => text, undefined),
   SERVER_NAME: text(/^[\w.-]{1,64}$/, 'a name of 1 to 64 letters, digits, dots, hyphens and underscores'),
   CLOCK_SKEW_MS: perRank('milliseconds', DAY_MS),
@@ -283,6 +289,7 @@ function assemble(given: Given): Config {
     bots: given.BOTS,
     botRate: given.BOT_RATE,
     dataDir: resolve(given.DATA_DIR),
+    dataMode: given.DATA_MODE,
     servicesDir: given.SERVICES_DIR === undefined ? null : resolve(given.SERVICES_DIR),
     name: given.SERVER_NAME ?? hostname(),
     clockSkewMs: given.CLOCK_SKEW_MS,

@@ -7,6 +7,7 @@ import { after, type TestContext, test } from 'node:test'
 import { connect, type Data } from '../../../src/client/client.ts'
 import { areEqual, type Cluster, startCluster, waitFor } from '../support/cluster.ts'
 import { askEtcd, type Etcd, startEtcd } from '../support/etcd.ts'
+import { modesIn } from '../support/files.ts'
 import { isMissing } from '../support/hostile/tools.ts'
 
 const skip = isMissing('etcd')
@@ -53,6 +54,8 @@ test('etcd is compacted; then two servers repair each other and go on from their
 }, async (t) => {
   const { url, nodes } = await etcdFor(t)
   const first = await start(t, url, 3)
+  await first.ready
+  assert.deepEqual(modesIn(join(first.dataDir, 'server-1')), ['file 600', 'folder 700'])
   await send(first, 'channel', [{ channel: 'large' }])
   // The longest line that a publication can have: each character takes six bytes. Together they have 39 MB.
   await send(first, 'publish', Array(100).fill({ user: 'ana', channel: 'large', message: '\u0001'.repeat(65_536) }))

@@ -1,6 +1,6 @@
 /** Reads the public files of a data directory, and checks that they are prefixes of each other. */
 import assert from 'node:assert/strict'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, lstatSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 /** For each server folder (`server-1` …) and each public file (`publications.jsonl` …), its bytes. */
@@ -49,3 +49,13 @@ export function linesOf(files: PublicFiles, server: string, name: string): Recor
 }
 
 const fileNames = (files: PublicFiles): string[] => [...new Set(Object.values(files).flatMap(Object.keys))].sort()
+
+/** The permissions that occur in a folder, its own included, such as `['file 600', 'folder 700']`. */
+export function modesIn(folder: string): string[] {
+  const modes = ['', ...readdirSync(folder, { recursive: true, encoding: 'utf8' })].flatMap((name) => {
+    const found = lstatSync(join(folder, name), { throwIfNoEntry: false })
+    if (!found?.isFile() && !found?.isDirectory()) return []
+    return `${found.isFile() ? 'file' : 'folder'} ${(found.mode & 0o777).toString(8)}`
+  })
+  return [...new Set(modes)].sort()
+}
