@@ -2,6 +2,7 @@
  * What the console costs:
  *   npm run bench:console -- speed [rounds]            publishes per second: unwatched, with a reader of /live, with a browser
  *   npm run bench:console -- memory [minutes] [rate]   the memory of the page and the console, at `rate` publishes per second
+ *   npm run bench:console -- load [rounds]             how soon the page shows the servers, compared with an empty page
  */
 import { get } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -16,9 +17,17 @@ const ROUND_MS = 2000
 const BURSTS_PER_SECOND = 10
 const MESSAGE = { user: 'bench', channel: 'bench', message: 'x'.repeat(100) }
 
-const [what, ...numbers] = process.argv.slice(2)
-const isUnderstood = (what === 'speed' || what === 'memory') && numbers.every((text) => /^[1-9]\d*$/.test(text))
-const problem = isUnderstood ? hasNoBrowser() : 'give "speed [rounds]" or "memory [minutes] [publishes per second]"'
+const MEASUREMENTS = new Map<string, (...numbers: number[]) => Promise<void>>([
+  ['speed', measureSpeed],
+  ['memory', measureMemory],
+  ['load', measureLoad],
+])
+
+const [what = '', ...numbers] = process.argv.slice(2)
+const isUnderstood = MEASUREMENTS.has(what) && numbers.every((text) => /^[1-9]\d*$/.test(text))
+const problem = isUnderstood
+  ? hasNoBrowser()
+  : 'give "speed [rounds]", "load [rounds]" or "memory [minutes] [publishes per second]"'
 if (problem !== false) {
   console.error(problem)
   process.exit(2)
@@ -31,7 +40,7 @@ const browser = await startBrowser()
 const page = await browser.newPage()
 try {
   await client.call('channel', { channel: MESSAGE.channel })
-  await (what === 'speed' ? measureSpeed : measureMemory)(...numbers.map(Number))
+  await MEASUREMENTS.get(what)!(...numbers.map(Number))
 } finally {
   await browser.close()
   await client.close()
@@ -80,6 +89,35 @@ async function measureSpeed(rounds = 15): Promise<void> {
     const { median, low, high } = spreadOf(ratios)
     const [middle, least, most] = [median, low, high].map((one) => one.toFixed(3))
     console.log(`watched by ${name}: ${Math.round(spreadOf(own).median)}/s, ratio ${middle} (${least} to ${most})`)
+  }
+}
+
+/** Each visit is the first one of a new browser profile. The page takes the times itself, from the start of the navigation. */
+async function measureLoad(rounds = 9): Promise<void> {
+  const times = new Map<string, number[]>()
+  /** @param steps name → the selector of the element that appears then */
+  const visit = async (path: string, steps: Record<string, string>): Promise<void> => {
+    const tab = await browser.newPage()
+    await tab.addInitScript(`window.appeared = Promise.all(${JSON.stringify(Object.values(steps))}.map((selector) =>
+      new Promise((resolve) => new MutationObserver(() => document.querySelector(selector) && resolve(performance.now()))
+        .observe(document, { childList: true, subtree: true }))))`)
+    // The browser is still busy with opening the window.
+    await sleep(ROUND_MS)
+    await tab.goto(consoleUrl(cluster) + path)
+    const appeared = await tab.evaluate<number[]>('appeared')
+    for (const [index, name] of Object.keys(steps).entries())
+      times.set(name, [...(times.get(name) ?? []), appeared[index]!])
+    await tab.close()
+  }
+  for (let round = 0; round < rounds; round++) {
+    await visit('/page/icon.svg', { 'an empty page': 'svg' })
+    await visit('/', { 'the header': 'header', 'the servers': '.strip-row' })
+  }
+  const empty = spreadOf(times.get('an empty page')!).median
+  for (const [name, own] of times) {
+    const { median, low, high } = spreadOf(own)
+    const [middle, least, most] = [median, low, high].map(Math.round)
+    console.log(`${name}: ${middle} ms (${least} to ${most}), ratio ${(median / empty).toFixed(1)}`)
   }
 }
 
