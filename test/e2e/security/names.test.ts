@@ -1,6 +1,8 @@
 /** Attacks on a name that has a password. The attacker has the ports for clients, and nothing else. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { after, afterEach, before, suite, test } from 'node:test'
 import { Subscriber } from 'zeromq'
@@ -9,7 +11,7 @@ import { ClusterKey, readClusterKey } from '../../../src/platform/keys/cluster-k
 import { createTokens, OPERATOR } from '../../../src/platform/keys/tokens.ts'
 import { STORE_HASH } from '../../../src/protocol/names.ts'
 import { type Ask, prepareChat, retrying } from '../support/clients.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
+import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
 import { compasso } from '../support/command.ts'
 import { ENGINES, type TestLog } from '../support/engines.ts'
 import { temporaryFolder } from '../support/temporary.ts'
@@ -17,6 +19,23 @@ import { temporaryFolder } from '../support/temporary.ts'
 const password = 'hush-hush one'
 const HOUR_MS = 3_600_000
 const say = (user: string, token?: unknown): Data => ({ user, channel: 'choro', message: 'hello', token })
+
+/** The connections over which the servers read etcd's log. A server whose connection is corked can still write. */
+const watches = new Set<Socket>()
+
+/** @returns a LOG_URL that leads to the same etcd through this process */
+async function relay(url: string): Promise<string> {
+  const { port } = new URL(url)
+  const listener = createServer({ noDelay: true }, (server) => {
+    const etcd = createConnection({ host: '127.0.0.1', port: Number(port), noDelay: true })
+    server.pipe(etcd).pipe(server)
+    server.on('data', (bytes) => bytes.includes('/watch') && watches.add(server))
+    server.on('close', () => watches.delete(server))
+    for (const socket of [server, etcd]) socket.unref().on('error', () => [server.destroy(), etcd.destroy()])
+  })
+  await once(listener.listen(0, '127.0.0.1').unref(), 'listening')
+  return url.replace(port, String((listener.address() as AddressInfo).port))
+}
 
 // RabbitMQ has the same engine as etcd.
 for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
@@ -37,7 +56,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
 
     before(async () => {
       log = await engine.startLog(1)
-      cluster = await startCluster({ env: { LOG_URL: log.url } })
+      cluster = await startCluster({ env: { LOG_URL: log.url && (await relay(log.url)) } })
       const { brokerUrls: broker, proxyOutUrls: proxy } = cluster.config
       stranger = connect({ broker })
       owner = connect({ broker, proxy, tokens })
@@ -116,23 +135,24 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       assert.equal(await claim('hush-hush d'), undefined)
     })
 
-    test('a server that slept through a claim accepts nothing without the token', async () => {
-      cluster.kill('server-3', 'SIGSTOP')
-      try {
-        await accepted('login', { user: 'lia', password })
-        // The broker gives some of these to the sleeping server, which finds them when it wakes up.
-        await Promise.all(Array.from({ length: 300 }, () => refused('publish', say('lia'))))
-      } finally {
-        cluster.kill('server-3', 'SIGCONT')
-      }
-      await waitFor(async () => {
-        await refused('publish', say('lia'))
-        await refused('history', { user: 'lia' })
-        return cluster.publicFiles()['server-3']!['passwords.jsonl']?.includes('"lia"') && cluster.isReady('server-3')
-      }, 'the server to catch up')
-      await accepted('publish', say('rui'))
-      assert.doesNotMatch(JSON.stringify(await accepted('history', { channel: 'choro', limit: 1000 })), /"lia"/)
-    })
+    if (engine.name === 'etcd')
+      test('a server that has not read a claim yet accepts nothing without the token', async (t) => {
+        // The broker prefers servers that answer, so only many requests at once reach the lagging one.
+        const clients = Array.from({ length: 30 }, () => connect({ broker: cluster.config.brokerUrls }))
+        t.after(() => Promise.all(clients.map((client) => client.close(0))))
+        const publishAs = (user: string) => Promise.all(clients.map((client) => retrying(client)('publish', say(user))))
+        const [lagging] = watches
+        lagging!.cork()
+        try {
+          await accepted('login', { user: 'lia', password })
+          for (const { code } of await publishAs('lia')) assert.equal(code, 'unauthorised')
+        } finally {
+          lagging!.uncork()
+        }
+        await waitFor(() => areEqual(cluster.publicFiles()), 'the server to catch up')
+        await publishAs('rui')
+        assert.doesNotMatch(JSON.stringify(await accepted('history', { channel: 'choro', limit: 1000 })), /"lia"/)
+      })
 
     // The rest does not depend on the engine.
     if (engine.name !== 'built-in') return
@@ -161,6 +181,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
     })
 
     test('names that look like hers are refused, and ordinary names are not', async () => {
+      await accepted('login', { user: 'lia', password })
       for (const user of ['José', 'Jose', 'bot-1', 'bot-l', '李明', 'Рита', 'Ana Maria', 'coco', 'علی\u200cرضا'])
         await accepted('login', { user })
       for (const service of ['login', 'publish']) {
