@@ -1,11 +1,14 @@
 /** The driver for Compasso. It uses the client library of the version that is measured. */
+import { existsSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
+import { connectSocket } from '../../src/platform/sockets/sockets.ts'
 import { HeardBack, type OpenDriver, textsOf } from '../driver.ts'
 
 /** @param root a compiled checkout of the version */
-export type CompassoTarget = { root: string; broker: string; proxy: string; proxyIn: string }
+export type CompassoTarget = { root: string; broker: string; proxy: string; proxyIn: string; keysDir: string }
 
 /** The most sockets per process; ZeroMQ's default is 1,023. */
 const MOST_SOCKETS = 8192
@@ -13,7 +16,7 @@ const CHANNELS = 10_000
 /** The most bytes of messages in one array. */
 const PIECE_BYTES = 256 << 10
 
-export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, proxyIn }, bytes) => {
+export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, proxyIn, keysDir }, bytes) => {
   const { connect, encode, zeromq } = await load(root)
   zeromq.context.maxSockets = MOST_SOCKETS
   const textOf = textsOf(bytes)
@@ -36,7 +39,8 @@ export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, pr
   /** Publishes directly to the proxy, in arrays as servers do, so no server is involved. */
   const createRelay = async (): Promise<(i: number) => Promise<void>> => {
     const socket = new zeromq.Publisher({ sendHighWaterMark: 0 })
-    socket.connect(proxyIn)
+    // An older version has no keys.
+    connectSocket(socket, proxyIn, existsSync(keysDir) ? readClusterKey(keysDir).credentials : undefined)
     const back = new HeardBack()
     await listen((text) => back.hear(text))
     const piece = Math.max(1, Math.floor(PIECE_BYTES / bytes))

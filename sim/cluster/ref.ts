@@ -69,7 +69,7 @@ export function createRef(world: World, configured: number, cluster: () => Clust
     pausedUntil: 0,
     doomed: false,
     heartbeat(server, report, answer) {
-      const input: RefInput = { type: 'heartbeat', name: server.name, endpoint: { peer: '', pub: '' }, report }
+      const input: RefInput = { type: 'heartbeat', name: server.name, endpoint: { peer: '' }, report }
       take({ input, answer: (data) => answer(data.view as View | null) })
     },
     askRank({ name, rank }, of) {

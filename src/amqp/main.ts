@@ -11,10 +11,10 @@ import { runDoor } from './door.ts'
 /** When the process stops, requests in progress get this long. RabbitMQ delivers the unfinished ones again. */
 const GRACE_MS = 1000
 
-runRole('amqp', async ({ config, logger, onStop, setHealth, setClock, fatal }) => {
+runRole('amqp', async ({ config, logger, clientKey, onStop, setHealth, setClock, fatal }) => {
   const url = config.amqpUrl ?? fatal('AMQP_URL must be set, for example to amqp://guest:guest@127.0.0.1:5672')
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
-  const client = connect({ broker: config.brokerUrls, log: logger })
+  const client = connect({ broker: config.brokerUrls, key: clientKey, log: logger })
   setClock(() => client.clock)
 
   const problems = new Map<string, string | null>()

@@ -4,6 +4,8 @@
  * A request goes to the worker with the fewest unanswered requests; equals take turns. So a slow worker gets fewer
  * requests, and a stuck one soon gets none.
  */
+
+import type { Gate } from '../platform/keys/gates.ts'
 import { listen, type Peer } from '../platform/zmtp/zmtp.ts'
 import { GIVE_UP_MS, type Request } from './dispatch.ts'
 import type { Outlet } from './traffic.ts'
@@ -17,6 +19,7 @@ export type BackEnd = Outlet & {
 export type BackEndOptions = {
   name: string
   url: string
+  gate?: Gate | undefined
   /** Makes the frames of a request at the moment it is sent. */
   toFrames(request: Request): Buffer[]
   onReply(frames: Buffer[]): void
@@ -28,7 +31,14 @@ type Worker = { peer: Peer; unanswered: number; isHeard: boolean }
 /** A worker is full when more bytes than this are waiting to be sent to it. */
 const FULL_BYTES = 64 * 1024
 
-export async function createBackEnd({ name, url, toFrames, onReply, onWorkers }: BackEndOptions): Promise<BackEnd> {
+export async function createBackEnd({
+  name,
+  url,
+  gate,
+  toFrames,
+  onReply,
+  onWorkers,
+}: BackEndOptions): Promise<BackEnd> {
   const workers: Worker[] = []
   let last = 0
   /**
@@ -61,6 +71,7 @@ export async function createBackEnd({ name, url, toFrames, onReply, onWorkers }:
   }
   const { close } = await listen(url, {
     kind: 'DEALER',
+    gate,
     heartbeats: true,
     // Without this, each small request would cost the broker and the worker a system call of its own.
     gathers: true,

@@ -1,14 +1,12 @@
 /** The broker's sockets and timers. The rules are in traffic.ts and dispatch.ts. */
 
 import { randomBytes } from 'node:crypto'
+import { clientGate, clusterGate, type Gate } from '../platform/keys/gates.ts'
 import { measure } from '../platform/metrics/measure.ts'
-import type { Config } from '../platform/process/config.ts'
-import type { Logger } from '../platform/process/logger.ts'
+import type { RoleContext } from '../platform/process/role.ts'
 import { createFront } from '../platform/zmtp/front.ts'
 import { type BackEnd, createBackEnd } from './backend.ts'
 import { MAX_WAITING, Traffic } from './traffic.ts'
-
-export type BrokerConfig = Pick<Config, 'bindHost' | 'brokerPort' | 'brokerBackPort' | 'brokerRoutes' | 'redispatchMs'>
 
 export type Broker = {
   /** Its Lamport clock. */
@@ -29,11 +27,8 @@ const SWEEP_MS = 25
 const SUMMARY_MS = 5000
 
 /** @param onWorkers called with the number of workers of the main back end whenever it changes */
-export async function startBroker(
-  config: BrokerConfig,
-  logger: Logger,
-  onWorkers: (workers: number) => void,
-): Promise<Broker> {
+export async function startBroker(context: RoleContext, onWorkers: (workers: number) => void): Promise<Broker> {
+  const { config, logger } = context
   const traffic = new Traffic({
     boot: randomBytes(8),
     limits: { redispatchMs: config.redispatchMs, maxRequests: MAX_REQUESTS, maxBytes: MAX_BYTES },
@@ -41,7 +36,7 @@ export async function startBroker(
     toClient: (frames) => front.send(frames),
     wallTime: Date.now,
   })
-  const backEnds = await startBackEnds(config, traffic, logger, onWorkers)
+  const backEnds = await startBackEnds(context, traffic, onWorkers)
   let stopping = false
   /** Runs only while requests are unanswered. */
   let sweeper: NodeJS.Timeout | null = null
@@ -55,6 +50,7 @@ export async function startBroker(
   }
   const front = await createFront({
     url: `tcp://${config.bindHost}:${config.brokerPort}`,
+    gate: clientGate(context, 'the port for clients'),
     isOpen: () => !stopping && !traffic.full,
     onMessage(frames) {
       traffic.request(frames, performance.now())
@@ -88,30 +84,37 @@ export async function startBroker(
 }
 
 async function startBackEnds(
-  config: BrokerConfig,
+  context: RoleContext,
   traffic: Traffic,
-  logger: Logger,
   onMainWorkers: (workers: number) => void,
 ): Promise<BackEnd[]> {
+  const { config, logger } = context
   const backEnds: BackEnd[] = []
-  const start = async (name: string, port: number, onWorkers: (workers: number) => void): Promise<void> => {
+  const start = async (
+    name: string,
+    port: number,
+    gate: Gate | undefined,
+    onWorkers?: (workers: number) => void,
+  ): Promise<void> => {
+    const index = traffic.outlets.length
     const backEnd = await createBackEnd({
       name,
       url: `tcp://${config.bindHost}:${port}`,
+      gate,
       toFrames: (request) => traffic.toFrames(request, performance.now()),
-      onReply: (frames) => traffic.reply(frames, performance.now()),
+      onReply: (frames) => traffic.reply(frames, performance.now(), index),
       onWorkers(workers, before) {
         logger.info({ backEnd: name, workers }, workers > before ? 'a worker connected' : 'a worker disconnected')
-        onWorkers(workers)
+        onWorkers?.(workers)
       },
     })
     traffic.outlets.push(backEnd)
     backEnds.push(backEnd)
   }
-  await start('servers', config.brokerBackPort, onMainWorkers)
+  await start('servers', config.brokerBackPort, clusterGate(context, 'the port for servers'), onMainWorkers)
   for (const [service, port] of config.brokerRoutes) {
     traffic.routes.set(service, traffic.outlets.length)
-    await start(service, port, () => {})
+    await start(service, port, clientGate(context, `the port for ${service}`, service))
   }
   return backEnds
 }

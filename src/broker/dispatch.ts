@@ -99,6 +99,11 @@ export class Dispatch {
     return request
   }
 
+  /** The back end of an unanswered request. */
+  backEndOf(number: number): number | undefined {
+    return this.#waiting.get(number)?.backEnd
+  }
+
   /**
    * Records that a worker handed a request back.
    * @returns the request, to be sent again, or null if it is done already

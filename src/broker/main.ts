@@ -8,8 +8,9 @@ import { startBroker } from './broker.ts'
  */
 const GRACE_MS = 800
 
-runRole('broker', async ({ config, logger, onStop, setHealth, setClock }) => {
-  const broker = await startBroker(config, logger, (workers) => setHealth(workers > 0, { workers }))
+runRole('broker', async (context) => {
+  const { onStop, setHealth, setClock } = context
+  const broker = await startBroker(context, (workers) => setHealth(workers > 0, { workers }))
   setClock(() => broker.clock)
   onStop(() => broker.stop(GRACE_MS))
 })

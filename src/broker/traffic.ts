@@ -144,8 +144,8 @@ export class Traffic {
     ]
   }
 
-  /** Handles a message from a worker. */
-  reply(frames: Buffer[], now: number): void {
+  /** Handles a message from a worker. @param backEnd the index of the back end that it came from */
+  reply(frames: Buffer[], now: number, backEnd = MAIN): void {
     const message = readWorker(frames)
     if (message === null) {
       this.counts.malformed++
@@ -153,6 +153,11 @@ export class Traffic {
       return
     }
     const { stamp, body } = message
+    if (backEnd !== MAIN && this.#isForged(stamp, backEnd)) {
+      this.counts.malformed++
+      this.#complain('dropped a message from a worker: the stamp was not made for it', this.#about(frames))
+      return
+    }
     if (body.length === 0 && mayHandBack(stamp)) return this.#handedBack(stamp, now)
     this.#hearWorker(stampClock(stamp), body)
     // A stamp of another run of the broker belongs to a request from before a restart. Its client has sent it again.
@@ -167,6 +172,11 @@ export class Traffic {
     setLastClock(body, 'clock', this.#clock)
     this.#messages?.sent('broker>client', body, this.#clock)
     this.#toClient([...request.route, EMPTY, body])
+  }
+
+  /** The workers of one service are not a part of the cluster. They must not answer for others, or set the clock. */
+  #isForged(stamp: Buffer, backEnd: number): boolean {
+    return stampClock(stamp) > this.#clock || (this.#dispatch.backEndOf(stampNumber(stamp)) ?? backEnd) !== backEnd
   }
 
   /** Takes back a request from a busy worker and sends it to the next one. */

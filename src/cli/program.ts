@@ -8,7 +8,7 @@ const HELP = `
 Without a command, npx compasso opens a prompt with history and completion.
 
 The addresses of the cluster come from the environment or .env: BROKER_URL, PROXY_OUT_URL and REF_URL. PORT_OFFSET selects
-another cluster on this machine.
+another cluster on this machine. KEY_FILE gives a key and the addresses of a cluster that requires keys.
 
 Exit codes:
   0    success
@@ -45,6 +45,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     one('clocks', async () => (await import('./commands/clocks/clocks.ts')).addClocks),
     one('verify', async () => (await import('./commands/verify/verify.ts')).addVerify),
     one('forget', async () => (await import('./commands/forget.ts')).addForget),
+    one('keys', async () => (await import('./commands/keys.ts')).addKeys),
     one('doctor', async () => (await import('./commands/doctor/doctor.ts')).addDoctor),
     one('logs', async () => (await import('./commands/logs/logs.ts')).addLogs),
     one('conformance', async () => (await import('./commands/conformance/conformance.ts')).addConformance),

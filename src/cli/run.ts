@@ -3,6 +3,7 @@ import { type Command, CommanderError } from 'commander'
 import { CallError } from '../client/error.ts'
 import { ConfigError } from '../platform/process/config.ts'
 import { escapeControls } from '../platform/process/pretty.ts'
+import { StartError } from '../platform/process/start-error.ts'
 import { runInDocker } from './cluster/docker.ts'
 import { EXIT, Failure, fileError, hintFor } from './cluster/failure.ts'
 import { createProgram } from './program.ts'
@@ -23,6 +24,7 @@ export async function runCommand(words: readonly string[]): Promise<void> {
 function explain(error: unknown, command: readonly string[]): { line: string; exitCode: number } {
   if (error instanceof CommanderError) return explainUsage(error, command)
   if (error instanceof ConfigError) return { line: error.message, exitCode: EXIT.usage }
+  if (error instanceof StartError) return { line: escapeControls(error.message), exitCode: EXIT.failed }
   if (error instanceof Failure) return { line: escapeControls(error.message), exitCode: error.exitCode }
   if (error instanceof CallError) return explainCall(error)
   const { code, message, stack } = error as NodeJS.ErrnoException

@@ -6,6 +6,8 @@
  *     for await (const { n, message } of client.subscribe('music', { from: 0 })) console.log(n, message)
  */
 import { createClock } from '../core/lamport.ts'
+import { type KeyFile, readKeyFile } from '../platform/keys/key-file.ts'
+import { KEY_BYTES } from '../platform/keys/pair.ts'
 import { createMessageLog } from '../platform/process/message-log.ts'
 import { createComplaints } from '../platform/sockets/complaints.ts'
 import type { Data } from '../protocol/envelope.ts'
@@ -24,17 +26,18 @@ export type * from './types.ts'
 
 /**
  * Creates a client. It connects in the background, and again whenever a connection breaks, so the cluster may start later.
- * @throws {TypeError} if an endpoint is invalid
+ * @throws {TypeError} if an endpoint or the key is invalid
  */
 export function connect(options: ClientOptions): Client {
-  const brokers = endpoints(options.broker, 'broker')
-  const proxies = endpoints(options.proxy ?? [], 'proxy')
+  const { broker = [], proxy = [], credentials } = readKey(options.key)
+  const brokers = endpoints(options.broker ?? broker, 'broker')
+  const proxies = endpoints(options.proxy ?? proxy, 'proxy')
   if (brokers.length === 0) throw new TypeError('connect needs at least one broker')
   const clock = createClock()
   const complain = createComplaints(options.log)
   const messages = createMessageLog(options.log)
-  const requests = createRequests(brokers, clock, complain, messages)
-  const subscriptions = createSubscriptions(proxies, clock, complain, messages)
+  const requests = createRequests(brokers, credentials, clock, complain, messages)
+  const subscriptions = createSubscriptions(proxies, credentials, clock, complain, messages)
   const ending = new AbortController()
   let closing: Promise<void> | null = null
 
@@ -73,6 +76,16 @@ export function connect(options: ClientOptions): Client {
       return closing
     },
   }
+}
+
+function readKey(key: ClientOptions['key']): Partial<KeyFile> {
+  if (key === undefined) return {}
+  if (typeof key === 'string') return readKeyFile(key)
+  const read = (name: keyof typeof key): Buffer => {
+    if (key[name] instanceof Uint8Array && key[name].length === KEY_BYTES) return Buffer.from(key[name])
+    throw new TypeError(`key must be the path of a key file, or have a ${name} of ${KEY_BYTES} bytes`)
+  }
+  return { credentials: { serverKey: read('serverKey'), publicKey: read('publicKey'), secretKey: read('secretKey') } }
 }
 
 /** An endpoint in ZeroMQ's notation. */

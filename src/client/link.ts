@@ -1,7 +1,12 @@
 /** The connection to one broker. Messages are frames `[batch number, '', body]`; a reply has the same first two frames. */
+
+import type { Credentials } from '../platform/keys/pair.ts'
 import { dial } from '../platform/zmtp/zmtp.ts'
 
 export type LinkOptions = {
+  credentials?: Credentials | undefined
+  /** Called after each handshake that decides about the key: with the reason for a refusal, or null. */
+  onHandshake?(refusal: string | null): void
   /** Whether any call still waits for this batch. Queued batches that nobody waits for are not sent. */
   isWanted(batch: number): boolean
   /** Called with each reply and the number of its batch. */
@@ -20,7 +25,7 @@ const MOST_UNSENT = 256 * 1024
 const MOST_BYTES = 64 << 20
 const FIRST_LOOK = 64
 
-export function connectBroker(url: string, { isWanted, onReply }: LinkOptions): BrokerLink {
+export function connectBroker(url: string, { credentials, onHandshake, isWanted, onReply }: LinkOptions): BrokerLink {
   let waiting: Waiting[] = []
   let bytes = 0
   /** At this queue length, batches that nobody waits for are removed: their calls were aborted or sent again. */
@@ -57,7 +62,10 @@ export function connectBroker(url: string, { isWanted, onReply }: LinkOptions): 
     bytes += one.body.length
   }
   const line = dial(url, {
+    credentials,
     heartbeats: true,
+    onOpen: () => onHandshake?.(null),
+    onRefused: (why) => onHandshake?.(why),
     onMessage([number, delimiter, body, ...more]) {
       if (body !== undefined && more.length === 0 && number!.length === NUMBER_BYTES && delimiter!.length === 0)
         onReply(number!.readUIntBE(0, NUMBER_BYTES), body)

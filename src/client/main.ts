@@ -7,8 +7,8 @@ import { connect } from './client.ts'
 /** When the process stops, calls in flight may take this long. */
 const GRACE_MS = 1500
 
-runRole('client', async ({ config, logger, onStop, setHealth, setClock }) => {
-  const client = connect({ broker: config.brokerUrls, proxy: config.proxyOutUrls, log: logger })
+runRole('client', async ({ config, logger, clientKey, onStop, setHealth, setClock }) => {
+  const client = connect({ broker: config.brokerUrls, proxy: config.proxyOutUrls, key: clientKey, log: logger })
   setClock(() => client.clock)
   const abort = new AbortController()
   onStop(async () => {

@@ -1,5 +1,6 @@
 /** Connects the table of calls with the connections to the brokers and with timers. */
 import type { Clock } from '../core/lamport.ts'
+import type { Credentials } from '../platform/keys/pair.ts'
 import type { MessageLog } from '../platform/process/message-log.ts'
 import type { Complain } from '../platform/sockets/complaints.ts'
 import { firstClock, lastClock } from '../protocol/carried.ts'
@@ -28,6 +29,7 @@ const TOO_MANY = `more than ${MOST_PENDING} calls wait for an answer`
 
 export function createRequests(
   urls: readonly string[],
+  credentials: Credentials | undefined,
   clock: Clock,
   complain: Complain,
   messages: MessageLog | null,
@@ -46,6 +48,8 @@ export function createRequests(
   })
   const links = urls.map((url, broker) =>
     connectBroker(url, {
+      credentials,
+      onHandshake: (refusal) => noteHandshake(broker, refusal),
       isWanted: (batch) => table.isWanted(batch),
       onReply: (batch, body) => receive(broker, batch, body),
     }),
@@ -53,6 +57,16 @@ export function createRequests(
   // A steady clock, so that deadlines do not move when the machine's clock is set.
   const now = (): number => performance.now()
   const schedule = createSchedule(table, now)
+
+  const refusing = new Set<number>()
+  /** If all brokers refuse the key, waiting for the deadline would only hide the reason. */
+  function noteHandshake(broker: number, refusal: string | null): void {
+    if (refusal === null) return void refusing.delete(broker)
+    complain('a broker refused the connection', { broker: urls[broker], why: refusal })
+    if (refusing.add(broker).size < urls.length) return
+    table.abort(new CallError('key_refused', `${urls[broker]}: ${refusal}`, false))
+    schedule.settled()
+  }
 
   function receive(broker: number, batch: number, body: Buffer): void {
     let wrong: string | null

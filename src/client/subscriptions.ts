@@ -4,9 +4,10 @@
  */
 import { randomBytes } from 'node:crypto'
 import type { Clock } from '../core/lamport.ts'
+import type { Credentials } from '../platform/keys/pair.ts'
 import type { MessageLog } from '../platform/process/message-log.ts'
 import type { Complain } from '../platform/sockets/complaints.ts'
-import { createSocket, readLoop } from '../platform/sockets/sockets.ts'
+import { connectSocket, createSocket, readLoop } from '../platform/sockets/sockets.ts'
 import { WELCOME_TOPIC } from '../platform/sockets/welcome.ts'
 import { firstClock, lastClock } from '../protocol/carried.ts'
 import { decode } from '../protocol/codec.ts'
@@ -42,6 +43,7 @@ export type Subscriptions = {
 
 export function createSubscriptions(
   urls: string[],
+  credentials: Credentials | undefined,
   clock: Clock,
   complain: Complain,
   messages: MessageLog | null,
@@ -51,7 +53,7 @@ export function createSubscriptions(
   const me = randomBytes(8).toString('hex')
   let asked = 0
   const socket = urls.length === 0 ? null : createSocket('sub', { receiveHighWaterMark: READ_AHEAD })
-  for (const url of urls) socket?.connect(url)
+  if (socket !== null) connectSocket(socket, urls, credentials)
   if (socket !== null) void readLoop(socket, receive)
 
   function receive(frames: Buffer[]): void {

@@ -10,10 +10,15 @@ export type ClientLog = {
 }
 
 export type ClientOptions = {
-  /** Endpoints of brokers. If one stops answering, the client uses the next. */
-  broker: string | string[]
+  /** Endpoints of brokers. If one stops answering, the client uses the next. Required unless `key` is a file. */
+  broker?: string | string[] | undefined
   /** Endpoints of proxies, needed only for `subscribe`. The client subscribes to all of them. */
   proxy?: string | string[] | undefined
+  /**
+   * For a cluster with ACCESS=keys: the path of a file from `compasso keys add`, which also has the default endpoints, or
+   * the three keys in it, of 32 bytes each.
+   */
+  key?: string | Record<'serverKey' | 'publicKey' | 'secretKey', Uint8Array> | undefined
   log?: ClientLog | undefined
   /**
    * Keeps each user's token; a `new Map()` will do. The client stores the token of every login there, and sends it

@@ -1,5 +1,5 @@
 /** The text that `npm start` prints when the cluster is ready: addresses, the data directory, and commands to try. */
-import { relative } from 'node:path'
+import { relative, resolve } from 'node:path'
 import { type Config, withoutPassword } from '../platform/process/config.ts'
 import { table } from '../platform/process/table.ts'
 import { type ProcessPlan, reachable } from './plan.ts'
@@ -19,9 +19,12 @@ export function addresses(config: Config, plans: readonly ProcessPlan[]): Record
 
 /** The addresses and the commands, as text for people. @param hasEnter whether Enter shows them again */
 export function banner(config: Config, hasEnter: boolean): string {
-  const host = reachable(config.bindHost)
+  const host = config.bindHost === '0.0.0.0' ? config.advertiseHost : config.bindHost
   const data = relative('', config.dataDir).startsWith('..') ? config.dataDir : relative('', config.dataDir) || '.'
   const offset = config.portOffset === 0 ? '' : `PORT_OFFSET=${config.portOffset} `
+  // With keys, a command has to know that it needs one, and where it is.
+  const keysDir = config.keysDir === resolve('data/keys') ? '' : `KEYS_DIR=${config.keysDir} `
+  const variables = config.access === 'keys' ? `ACCESS=keys ${keysDir}${offset}` : offset
   const where = config.dataDir === `${process.cwd()}/data` ? '' : ` --data ${data}`
   const rows = [
     ['console', `http://${host}:${config.httpPort}`, 'open it in a browser; API: docs/http.md'],
@@ -30,8 +33,8 @@ export function banner(config: Config, hasEnter: boolean): string {
     ...(config.amqpUrl === null ? [] : [['amqp', withoutPassword(config.amqpUrl), 'RabbitMQ, see docs/rabbitmq.md']]),
   ]
   const commands = [
-    ['try', `${offset}npx compasso`, 'a prompt for all commands'],
-    ['', `${offset}npx compasso status`, 'the state of all servers'],
+    ['try', `${variables}npx compasso`, 'a prompt for all commands'],
+    ['', `${variables}npx compasso status`, 'the state of all servers'],
     ['', `npx compasso verify${where}`, "compare the servers' files"],
   ]
   const keys = `${hasEnter ? 'Enter shows this again. ' : ''}Ctrl-C stops the cluster.`

@@ -7,7 +7,7 @@ import { type Clock, createClock } from '../core/lamport.ts'
 import type { Config, Environment } from '../platform/process/config.ts'
 import type { DirectoryLock } from '../platform/process/lock.ts'
 import { createLogger, type Logger } from '../platform/process/logger.ts'
-import { warnIfOpen } from '../platform/process/open-ports.ts'
+import { requireAccess, warnIfOpen } from '../platform/process/open-ports.ts'
 import { onParentGone } from '../platform/process/parent.ts'
 import type { Readiness } from '../platform/process/role.ts'
 import { addresses, banner } from './banner.ts'
@@ -16,7 +16,7 @@ import { type Child, type ChildEvents, createChild } from './child.ts'
 import { onEnter } from './enter.ts'
 import { createFaults } from './faults.ts'
 import { createOutput } from './output.ts'
-import { type ProcessPlan, planCluster, portsOf, STOP_ORDER } from './plan.ts'
+import { type ProcessPlan, planCluster, STOP_ORDER } from './plan.ts'
 import { awaitReadiness } from './readiness.ts'
 
 /** The time limits for stopping, under 10 s in total. Servers need the longest: first, all of them reach the same position. */
@@ -47,6 +47,7 @@ type Running = {
  * @throws {StartError} if a check before the start fails
  */
 export async function runCluster(config: Config, env: Environment): Promise<string | null> {
+  requireAccess(config)
   const plans = planCluster(config, env)
   const lock = await prepare(config, plans)
   const output = createOutput(config, [OWN_NAME, ...plans.map(({ name }) => name)])
@@ -102,9 +103,7 @@ function announce(config: Config, running: Running, plans: readonly ProcessPlan[
   const { logger } = running
   running.ready = true
   logger.info(config.logFormat === 'json' ? addresses(config, plans) : {}, 'cluster ready')
-  const ports = portsOf(config, plans).map(({ port }) => port)
-  // 0 stands for the ports of the servers, which are any free ones.
-  warnIfOpen(logger, config.bindHost, [...ports, 0])
+  warnIfOpen(logger, config)
   if (config.logFormat !== 'pretty') return
   const hasEnter = onEnter(() => process.stdout.write(banner(config, true)))
   process.stdout.write(banner(config, hasEnter))

@@ -49,7 +49,7 @@ export function planCluster(config: Config, env: Environment): ProcessPlan[] {
   const firstBot = FIRST_SERVER + Math.max(SERVERS_LEFT_ROOM, config.replicas)
   const server = (index: number): ProcessPlan => {
     const name = `server-${index + 1}`
-    return plan(name, 'server', FIRST_SERVER + index, { SERVER_NAME: name, PEER_PORT: '0', PEER_PUB_PORT: '0' })
+    return plan(name, 'server', FIRST_SERVER + index, { SERVER_NAME: name, PEER_PORT: '0' })
   }
   const plans = [
     plan('ref', 'ref', 0),

@@ -24,15 +24,15 @@ import { addOperatorRoutes } from './operate/routes.ts'
 import { addPastRoute } from './past/route.ts'
 import { findProcesses } from './watch/processes.ts'
 import { addLineRoute, addLiveRoute } from './watch/routes.ts'
-import { keepRoster } from './watch/servers.ts'
+import { askWith, keepRoster } from './watch/servers.ts'
 
 /** When the process stops, calls in flight get GRACE_MS, and their answers LEAVE_MS. The launcher waits for 1.5 s in total. */
 const GRACE_MS = 1000
 const LEAVE_MS = 200
 
-runRole('console', async ({ config, logger, clusterKey, audit, onStop, setHealth, setClock }) => {
+runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop, setHealth, setClock }) => {
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
-  const client = connect({ broker: config.brokerUrls, proxy: config.proxyOutUrls, log: logger })
+  const client = connect({ broker: config.brokerUrls, proxy: config.proxyOutUrls, key: clientKey, log: logger })
   setClock(() => client.clock)
   const methods = createMethods(app.services)
   const openRpc = openRpcOf(methods, version())
@@ -41,6 +41,7 @@ runRole('console', async ({ config, logger, clusterKey, audit, onStop, setHealth
   let ready = false
   let why: string | undefined = 'the cluster has not been asked yet'
   const processes = findProcesses(config.healthAddresses, monitoringToken(clusterKey))
+  askWith(clusterKey.credentials)
   const roster = keepRoster(config.refUrl)
   const watched = { processes, roster, logs: [...app.logs, SKIPPED] }
   const access = createAccess({ config, clusterKey, audit }, app, client)

@@ -6,7 +6,6 @@ export const PORTS = {
   proxyOut: 5558,
   ref: 5559,
   peer: 5560,
-  peerPub: 5561,
   http: 8080,
   health: 9100,
 } as const

@@ -18,7 +18,7 @@ export type Position = number
 /** A sequence number for each origin, such as how far its events are held or ordered. */
 export type Seqs = Record<Origin, number>
 
-export type Endpoint = { peer: string; pub: string }
+export type Endpoint = { peer: string }
 export type Member = { rank: Rank; origin: Origin; instance: Instance; endpoint: Endpoint }
 /** A view's identity. Both parts are compared, because a `ref` that lost its state might use a number again. */
 export type ViewId = { number: number; nonce: string }
@@ -285,12 +285,11 @@ function isMember(value: unknown): value is Member {
   if (!isMap(value) || !isRank(value.rank) || !isOriginOf(value.rank, value.origin) || !isInstance(value.instance))
     return false
   const { endpoint } = value
-  return isMap(endpoint) && typeof endpoint.peer === 'string' && typeof endpoint.pub === 'string'
+  return isMap(endpoint) && typeof endpoint.peer === 'string'
 }
 
-/** Whether a value is an endpoint that can be connected to: two addresses `tcp://host:port`. */
-export const isEndpoint = (value: unknown): value is Endpoint =>
-  isMap(value) && isAddress(value.peer) && isAddress(value.pub)
+/** Whether a value is an endpoint that can be connected to: an address `tcp://host:port`. */
+export const isEndpoint = (value: unknown): value is Endpoint => isMap(value) && isAddress(value.peer)
 
 /** A host name, an IPv4 address, or an IPv6 address in brackets. */
 const ADDRESS = /^tcp:\/\/(?:[A-Za-z0-9][\w.-]{0,252}|\[[\da-fA-F:.]{2,45}\]):([1-9]\d{0,4})$/

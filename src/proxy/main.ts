@@ -2,8 +2,9 @@
 import { runRole } from '../platform/process/role.ts'
 import { startProxy } from './proxy.ts'
 
-runRole('proxy', async ({ config, logger, onStop, setHealth, setClock }) => {
-  const proxy = await startProxy(config, logger)
+runRole('proxy', async (context) => {
+  const { onStop, setHealth, setClock } = context
+  const proxy = await startProxy(context)
   setClock(() => proxy.clock)
   onStop(() => proxy.stop())
   setHealth(true)

@@ -1,11 +1,11 @@
 /** The proxy's sockets and timers. The rules are in forward.ts. */
-import { measure } from '../platform/metrics/measure.ts'
-import type { Config } from '../platform/process/config.ts'
-import type { Logger } from '../platform/process/logger.ts'
-import { bindSocket, createSocket, createSocketWriter, readLoop, watchPeers } from '../platform/sockets/sockets.ts'
-import { Forward } from './forward.ts'
 
-export type ProxyConfig = Pick<Config, 'bindHost' | 'proxyInPort' | 'proxyOutPort'>
+import { clientGate, clusterGate } from '../platform/keys/gates.ts'
+import { measure } from '../platform/metrics/measure.ts'
+import type { RoleContext } from '../platform/process/role.ts'
+import { bindGuarded } from '../platform/sockets/guarded.ts'
+import { createSocketWriter, readLoop } from '../platform/sockets/sockets.ts'
+import { Forward } from './forward.ts'
 
 /** The number of publications, of up to 0.5 MiB each, queued for one subscriber. A slower subscriber misses some. */
 const SUBSCRIBER_QUEUE = 1000
@@ -26,45 +26,47 @@ export type Proxy = {
   stop(): void
 }
 
-export async function startProxy(config: ProxyConfig, logger: Logger): Promise<Proxy> {
-  const publishers = createSocket('xsub', {
+export async function startProxy(context: RoleContext): Promise<Proxy> {
+  const { config, logger } = context
+  const connections = { publishers: 0, subscribers: 0 }
+  const publishers = await bindGuarded('xsub', {
+    url: `tcp://${config.bindHost}:${config.proxyInPort}`,
+    gate: clusterGate(context, 'the port for publishers'),
     receiveHighWaterMark: READ_AHEAD,
     maxMessageSize: PUBLICATION_BYTES,
+    onPeers(count) {
+      connections.publishers = count
+      logger.info({ publishers: count }, 'publishers')
+    },
   })
   // Subscribers send only subscriptions. ZeroMQ disconnects a client that sends a longer frame, before the frame takes
   // any memory.
-  const subscribers = createSocket('xpub', {
+  const subscribers = await bindGuarded('xpub', {
+    url: `tcp://${config.bindHost}:${config.proxyOutPort}`,
+    gate: clientGate(context, 'the port for subscribers'),
     sendHighWaterMark: SUBSCRIBER_QUEUE,
     maxMessageSize: SUBSCRIPTION_BYTES,
+    onPeers(count) {
+      connections.subscribers = count
+      logger.debug({ subscribers: count }, 'subscribers')
+    },
   })
-  const down = createSocketWriter(subscribers)
-  const up = createSocketWriter(publishers)
+  const down = createSocketWriter(subscribers.socket)
+  const up = createSocketWriter(publishers.socket)
   const forward = new Forward({
     logger,
     toSubscribers: (frames) => down.send(frames),
     toPublishers: (frames) => up.send(frames),
   })
-  const connections = { publishers: 0, subscribers: 0 }
   measure(() => ({ connections, publications_total: forward.forwarded, topics: forward.topics }))
-  watchPeers(publishers, (count) => {
-    connections.publishers = count
-    logger.info({ publishers: count }, 'publishers')
-  })
-  watchPeers(subscribers, (count) => {
-    connections.subscribers = count
-    logger.debug({ subscribers: count }, 'subscribers')
-  })
-  const host = `tcp://${config.bindHost}`
-  const input = await bindSocket(publishers, `${host}:${config.proxyInPort}`)
-  const output = await bindSocket(subscribers, `${host}:${config.proxyOutPort}`)
-  logger.info({ publishers: input, subscribers: output }, 'forwarding')
+  logger.info({ publishers: publishers.endpoint, subscribers: subscribers.endpoint }, 'forwarding')
 
   // If the output is busy, reading pauses. That never takes long, because XPUB drops messages for slow subscribers
   // instead of blocking.
-  void readLoop(publishers, (frames) => forward.publication(frames), {
+  void readLoop(publishers.socket, (frames) => forward.publication(frames), {
     pause: () => (down.queued > 1 ? down.drained() : null),
   })
-  void readLoop(subscribers, (frames) => forward.subscription(frames))
+  void readLoop(subscribers.socket, (frames) => forward.subscription(frames))
   const timer = setInterval(() => forward.summarise(), SUMMARY_MS)
   return {
     get clock() {

@@ -8,8 +8,10 @@ import { pauseOf } from '../core/ref/ref.ts'
 import { createRefState } from '../core/ref/state.ts'
 import { serversIn } from '../platform/files/compare.ts'
 import { applyDataMode } from '../platform/files/data-mode.ts'
+import { clusterGate } from '../platform/keys/gates.ts'
 import { measure } from '../platform/metrics/measure.ts'
 import { lockDirectory } from '../platform/process/lock.ts'
+import { isLoopback } from '../platform/process/open-ports.ts'
 import { runRole } from '../platform/process/role.ts'
 import { createTicker } from '../platform/process/ticker.ts'
 import { createFront } from '../platform/zmtp/front.ts'
@@ -19,7 +21,7 @@ import { loadState, saveState, stateFile } from './state-file.ts'
 /** The time allowed for sending the last answers. */
 const LINGER_MS = 500
 
-runRole('ref', async ({ config, logger, onStop, setHealth, setClock }) => {
+runRole('ref', async ({ config, logger, clusterKey, audit, onStop, setHealth, setClock }) => {
   const directory = join(config.dataDir, 'ref')
   const lock = await lockDirectory(directory)
   onStop(() => lock.release())
@@ -32,6 +34,8 @@ runRole('ref', async ({ config, logger, onStop, setHealth, setClock }) => {
   const ref = new Ref({
     state,
     logger,
+    audit,
+    keysDir: isLoopback(config.bindHost) ? config.keysDir : null,
     persist: (now) => saveState(path, now),
     send: (frames) => front.send(frames),
   })
@@ -55,8 +59,10 @@ runRole('ref', async ({ config, logger, onStop, setHealth, setClock }) => {
   let isAnswering = false
   const front = await createFront({
     url: `tcp://${config.bindHost}:${config.refPort}`,
-    onMessage(frames) {
-      ref.receive(frames, performance.now())
+    // Course servers (◆) have no key. requests.ts limits what they can ask.
+    gate: { ...clusterGate({ clusterKey, audit }, 'the port of ref'), hasGuests: config.access !== 'keys' },
+    onMessage(frames, hasKey) {
+      ref.receive(frames, performance.now(), hasKey)
       if (isAnswering) return
       isAnswering = true
       setImmediate(() => {

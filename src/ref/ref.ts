@@ -6,14 +6,15 @@ import { randomBytes } from 'node:crypto'
 import { mergeClient, mergeTrusted, tick } from '../core/lamport.ts'
 import { type RefEffect, type RefInput, refStep } from '../core/ref/ref.ts'
 import type { Persisted, RefState } from '../core/ref/state.ts'
+import type { Audit } from '../platform/process/audit.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/process/message-log.ts'
 import { type Complain, createComplaints } from '../platform/sockets/complaints.ts'
 import { decode, encode } from '../protocol/codec.ts'
 import { type Data, type Envelope, errorReply, type Request, readBody, replyEnvelope } from '../protocol/envelope.ts'
-import { type Refusal, refuse } from '../protocol/errors.ts'
+import { quote, type Refusal, refuse } from '../protocol/errors.ts'
 import { createPlainServers } from './plain.ts'
-import { readRequest } from './requests.ts'
+import { needsKey, readRequest } from './requests.ts'
 
 /** The requests that only servers send. They contain the server's instance. */
 const SERVERS_ASK: ReadonlySet<string> = new Set(['rank', 'heartbeat', 'join', 'leave'])
@@ -24,6 +25,9 @@ const TELL_HEARTBEATS_MS = 60_000
 export type RefOptions = {
   state: RefState
   logger: Logger
+  audit: Audit
+  /** The answer to `keys`: where commands on this machine find the cluster's key. Null if other machines can ask. */
+  keysDir: string | null
   /** Writes the state. It must be durable when this returns, because messages that depend on it are sent next. */
   persist(state: Persisted): void
   send(frames: Uint8Array[]): void
@@ -53,13 +57,14 @@ export class Ref {
   }
 
   /** Handles a message `[identity, …, '', body]`. `flush` sends the answer. */
-  receive(frames: Buffer[], now: number): void {
+  receive(frames: Buffer[], now: number, hasKey: boolean): void {
     const body = frames.at(-1)
     if (body === undefined || frames.length < 3 || frames.at(-2)!.length !== 0) {
       this.#complain('dropped a message: an empty frame and a body were expected', { frames: frames.length })
       return
     }
     const { requests, batch } = this.#read(body)
+    if (!hasKey) for (const request of requests.filter(needsKey)) request.wrong = this.#refuseGuest(request)
     const isServer = requests.some(({ service, data }) => SERVERS_ASK.has(service) || data.instance !== undefined)
     for (const request of requests) this.#hear(request)
     const carried = Math.max(...requests.map(({ clock }) => clock))
@@ -97,6 +102,11 @@ export class Ref {
     }
   }
 
+  #refuseGuest({ service }: Request): Refusal {
+    this.#options.audit('key_refused', `refused the request ${quote(service)}: it has no key`)
+    return refuse('unauthorised', "this request needs the cluster's key; see docs/security.md")
+  }
+
   /** Merges a request's clock. A server's clock is trusted however far it is ahead, other clocks only within limits. */
   #hear({ service, data, clock, wrong }: Request): void {
     const isServer = wrong === null && SERVERS_ASK.has(service) && typeof data.instance === 'string'
@@ -104,6 +114,8 @@ export class Ref {
   }
 
   #answer(request: Request, sender: string, now: number): Envelope {
+    if (request.service === 'keys')
+      return replyEnvelope('keys', request.id, this.#stamp({ directory: this.#options.keysDir }))
     const read = readRequest(request, sender)
     const answer =
       'refusal' in read
@@ -129,8 +141,13 @@ export class Ref {
   }
 
   #take(input: RefInput, now: number): Data | Refusal {
+    const { audit, state } = this.#options
+    const leaving = input.type === 'leave' ? state.servers.get(input.instance) : undefined
     const answer = this.#step(input, now)
-    if (input.type !== 'list' || isRefusal(answer)) return answer
+    if (isRefusal(answer)) return answer
+    if (leaving !== undefined) audit('leave', `server ${leaving.heard.report.rank} has asked to leave`)
+    if (input.type === 'forget') audit('forget', `server ${input.rank} was removed with compasso forget`)
+    if (input.type !== 'list') return answer
     const list = [...(answer.list as Data[]), ...this.#plain.list(now)]
     return { list: list.sort((a, b) => Number(a.rank) - Number(b.rank)) }
   }

@@ -9,7 +9,13 @@ import { isCluster, isEndpoint, isInstance, isRank, readReport } from '../protoc
 /** `plain` is the heartbeat of a course server (◆), which contains only its name. */
 export type RefRequest = { input: RefInput } | { plain: string } | { refusal: Refusal }
 
-const SERVICES = ['forget', 'heartbeat', 'join', 'leave', 'list', 'rank', 'status']
+const SERVICES = ['forget', 'heartbeat', 'join', 'keys', 'leave', 'list', 'rank', 'status']
+
+/** Whether a request speaks for a server of the cluster, or changes who is a member. */
+export const needsKey = ({ service, data }: Request): boolean =>
+  service === 'leave' ||
+  service === 'forget' ||
+  [data.instance, data.disks, data.exclude].some((field) => field !== undefined)
 
 /**
  * Reads one request.
@@ -65,7 +71,7 @@ function readHeartbeat(data: Data): RefRequest {
   if (data.instance === undefined) return { plain: name }
   const report = readReport(data)
   if (report === null) return bad('a heartbeat with an instance must have a complete report, with numbers in range')
-  if (!isEndpoint(data.endpoint)) return bad('endpoint must have peer and pub, each as tcp://host:port')
+  if (!isEndpoint(data.endpoint)) return bad('endpoint must have peer, as tcp://host:port')
   return { input: { type: 'heartbeat', name, endpoint: data.endpoint, report } }
 }
 

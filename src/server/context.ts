@@ -21,3 +21,10 @@ export type ServerContext = {
   readonly clock: Clock
   readonly time: ClusterTime
 }
+
+/** The options of `dial` for a connection to another process of the cluster. */
+export const withClusterKey = ({ clusterKey, complain }: ServerContext, url: string) => ({
+  credentials: clusterKey.credentials,
+  onRefused: (why: string) =>
+    complain('another process refused this one; all need the same keys/cluster.json', { url, why }),
+})

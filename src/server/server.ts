@@ -102,7 +102,7 @@ export async function startServer({
   // The other servers can connect before this one has loaded its files: they may need its undamaged blocks.
   const listenUrl = (port: number): string => `tcp://${config.bindHost}:${port === 0 ? '*' : port}`
   const advertised = (endpoint: string): string => `tcp://${config.advertiseHost}:${endpoint.split(':').at(-1)}`
-  const publisher = await createPublisher(context, listenUrl(config.peerPubPort), config.proxyInUrls)
+  const publisher = createPublisher(context, config.proxyInUrls)
   let tools: Tools = mending.tools
   measure(() => serverReadings(tools, app.logs))
   const readable = (log: string) => tools.readable(log)
@@ -113,7 +113,7 @@ export async function startServer({
     onTimekeeping: (envelope) => engine?.onTimekeeping?.(envelope),
     onRequest: (body) => answerTool(context, body, tools, files),
   })
-  const endpoint: Endpoint = { peer: advertised(peers.endpoint), pub: advertised(publisher.endpoint) }
+  const endpoint: Endpoint = { peer: advertised(peers.endpoint) }
 
   const workers = createWorkers(context, {
     urls: config.brokerBackUrls,

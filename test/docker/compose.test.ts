@@ -127,7 +127,7 @@ test('only the ports of clients are open, to this machine', async () => {
     for (const [port, bound] of ports) for (const { HostIp } of bound ?? []) open.push(`${HostIp} ${port}`)
   }
   assert.deepEqual(open, ['127.0.0.1 5555/tcp', '127.0.0.1 5558/tcp', '127.0.0.1 8080/tcp'])
-  assert.doesNotMatch(await compose('logs', '--no-color'), /BIND_HOST/, 'and nobody warns of ports that are not')
+  assert.doesNotMatch(await compose('logs', '--no-color'), /ACCESS=open/, 'and nobody warns of ports that are not')
 })
 
 test('top, the metrics and the past of all containers reach this machine through the console', async () => {

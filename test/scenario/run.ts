@@ -158,7 +158,7 @@ export function createWorld(overtake: (message: ReplicaMessage) => ReplicaMessag
         origin: makeOrigin(rank as Rank, number),
         instance: `instance-${rank}` as Instance,
       }
-      return kept ?? { ...fresh, endpoint: { peer: '', pub: '' } }
+      return kept ?? { ...fresh, endpoint: { peer: '' } }
     })
     view = { number, nonce: `n${number}`, cluster: 'c', quorum: Math.floor(servers.size / 2) + 1, members }
     for (const server of servers.values()) if (!held.has(`ref>${server.rank}`)) feed(server, { type: 'view', view })

@@ -1,5 +1,6 @@
 /** Sends a single request to a process of the cluster. */
 import { createClock } from '../../core/lamport.ts'
+import type { Destination } from '../../platform/zmtp/exchange.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { EXIT, Failure } from './failure.ts'
 
@@ -14,12 +15,13 @@ export class AskError extends Failure {}
  * Sends `{service, data}` and waits for the reply's data.
  * @throws {AskError} if no reply comes within 2 s, or its status is `erro`
  */
-export async function ask(url: string, service: string, data: Data = {}): Promise<Data> {
+export async function ask(to: Destination, service: string, data: Data = {}): Promise<Data> {
+  const { url } = to
   const { exchange } = await import('../../platform/zmtp/exchange.ts')
   const { decode, encode } = await import('../../protocol/codec.ts')
   const request = encode({ service, data: { ...data, timestamp: Date.now(), clock: ownClock.tick() } })
   try {
-    const reply = await exchange(url, request, LIMIT_MS)
+    const reply = await exchange(to, request, LIMIT_MS)
     if (reply === null) throw new AskError(`no answer from ${url} within 2 s`, EXIT.unreachable)
     return readReply(url, decode(reply))
   } catch (error) {

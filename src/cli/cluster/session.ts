@@ -5,6 +5,7 @@ import type { CallOptions, Client, Data, ReplyOf, RequestOf, ServiceName } from 
 import { loadConfig } from '../../platform/process/config.ts'
 import { say } from '../terminal/output.ts'
 import { EXIT, Failure } from './failure.ts'
+import { clientCredentials } from './keys.ts'
 import { requireThere } from './probe.ts'
 import { savedTokens } from './tokens.ts'
 
@@ -32,13 +33,15 @@ export function interrupt(): void {
  */
 export async function withClient<T>(use: (client: Client) => Promise<T>, options: SessionOptions = {}): Promise<T> {
   const { signal } = interruption
-  const { brokerUrls, proxyOutUrls } = loadConfig()
+  const config = loadConfig()
+  const { brokerUrls, proxyOutUrls } = config
   await requireThere('broker', brokerUrls)
   if (options.proxy === true) await requireThere('proxy', proxyOutUrls)
   const { connect } = await import('../../client/client.ts')
   const client = connect({
     broker: brokerUrls,
     tokens: options.anonymous === true ? undefined : savedTokens(brokerUrls),
+    key: clientCredentials(config),
     ...(options.proxy === true && { proxy: proxyOutUrls }),
   })
   try {

@@ -2,6 +2,7 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { loadConfig } from '../../platform/process/config.ts'
 import { ask } from '../cluster/ask.ts'
+import { clusterCredentials } from '../cluster/keys.ts'
 import { requireThere } from '../cluster/probe.ts'
 import { print, printJson } from '../terminal/output.ts'
 
@@ -22,9 +23,10 @@ export function addForget(program: Command): void {
     .option('--json', 'print JSON: {"rank": …, "ranks": […]}; ranks are the servers that still count')
     .addHelpText('after', HELP)
     .action(async (rank: number, { json }: { json?: true }) => {
-      const { refUrl } = loadConfig()
-      await requireThere('ref', [refUrl])
-      const { ranks } = await ask(refUrl, 'forget', { rank })
+      const config = loadConfig()
+      await requireThere('ref', [config.refUrl])
+      const ref = { url: config.refUrl, credentials: await clusterCredentials(config) }
+      const { ranks } = await ask(ref, 'forget', { rank })
       if (json === true) printJson({ rank, ranks })
       else print(`server ${rank} has been removed`)
     })

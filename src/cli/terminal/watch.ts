@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { escapeControls } from '../../platform/process/pretty.ts'
+import { StartError } from '../../platform/process/start-error.ts'
 import { wrapAt } from '../../platform/process/wrap.ts'
 import { Failure } from '../cluster/failure.ts'
 import { print, printJsonLine } from './output.ts'
@@ -37,6 +38,7 @@ export async function watch<T>(
   for (;;) {
     const seen = await read().catch((error: unknown) => {
       if (error instanceof Failure) return error
+      if (error instanceof StartError) return new Failure(error.message)
       throw error
     })
     const head = `${new Date().toLocaleTimeString('en-GB')}, every ${seconds} s, Ctrl-C ends`

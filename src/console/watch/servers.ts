@@ -1,6 +1,7 @@
 /** Asks ref which servers there are, and the servers for their status and their files. */
 import { z } from 'zod'
 import type { Readable } from '../../platform/files/lines.ts'
+import type { Credentials } from '../../platform/keys/pair.ts'
 import { exchange } from '../../platform/zmtp/exchange.ts'
 import { decode, encode } from '../../protocol/codec.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
@@ -18,9 +19,19 @@ export class AskError extends Error {
   }
 }
 
+let credentials: Credentials | undefined
+
+/** Sets the key for all requests of this process. */
+export function askWith(ofCluster: Credentials): void {
+  credentials = ofCluster
+}
+
 /** Sends one request to ref, or to a server's peer port. @throws {AskError} */
 export async function ask(url: string, service: string, data: Data = {}, limitMs = LIMIT_MS): Promise<Data> {
-  const body = await exchange(url, encode({ service, data: { ...data, timestamp: Date.now() } }), limitMs)
+  const request = encode({ service, data: { ...data, timestamp: Date.now() } })
+  const body = await exchange({ url, credentials }, request, limitMs).catch(({ message }: Error) => {
+    throw new AskError('key_refused', `${url}: ${message}`)
+  })
   if (body === null) throw new AskError('timeout', `no answer from ${url} within ${limitMs} ms`)
   const reply = decode(body)
   if (!isMap(reply) || !isMap(reply.data)) throw new AskError('internal', `${url} sent a reply that is not an envelope`)

@@ -7,15 +7,24 @@ import { existsSync, linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } 
 import { join } from 'node:path'
 import { syncPathSync } from '../files/atomic.ts'
 import { StartError, unusable } from '../process/start-error.ts'
-
-const KEY_BYTES = 32
+import { type Credentials, KEY_BYTES, makePair } from './pair.ts'
 
 /** The bytes are private, so that logging or printing this object shows nothing. */
 export class ClusterKey {
   readonly #bytes: Buffer
+  #credentials: Credentials | undefined
 
   constructor(bytes: Buffer = randomBytes(KEY_BYTES)) {
     this.#bytes = bytes
+  }
+
+  /** All processes of the cluster have the same pair, whether they listen or connect. */
+  get credentials(): Credentials {
+    if (this.#credentials === undefined) {
+      const pair = makePair(this.secretFor('curve'))
+      this.#credentials = { ...pair, serverKey: pair.publicKey }
+    }
+    return this.#credentials
   }
 
   /** Returns 32 bytes that are the same in every process, and reveal nothing about those of another purpose. */

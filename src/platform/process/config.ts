@@ -9,6 +9,7 @@ import { resolve } from 'node:path'
 import { parse } from 'dotenv'
 import { quote } from '../../protocol/errors.ts'
 import { PORTS } from '../../protocol/ports.ts'
+import { readKeyFile } from '../keys/key-file.ts'
 import { type LogAddress, readLogUrl } from './log-url.ts'
 import { type PerRank, perRank } from './per-rank.ts'
 import { demand, matching, type Variable, variable, WrongValue } from './variable.ts'
@@ -21,6 +22,8 @@ export type Config = {
   access: 'keys' | 'open' | null
   /** The folder of the cluster's key, as an absolute path. */
   keysDir: string
+  /** The path of the client's key that commands use; null if there is none. */
+  keyFile: string | null
   /** The host name or address at which others can reach this process. */
   advertiseHost: string
   brokerPort: number
@@ -28,9 +31,8 @@ export type Config = {
   proxyInPort: number
   proxyOutPort: number
   refPort: number
-  /** 0 means any free port, here and for the next two. */
+  /** 0 means any free port, here and for the next one. */
   peerPort: number
-  peerPubPort: number
   healthPort: number
   /** The health ports of all processes, as `host:port`. The console watches them. */
   healthAddresses: string[]
@@ -185,6 +187,16 @@ const ipAddress = variable((text) => {
   return text
 }, '127.0.0.1')
 
+/** Only the addresses become a part of the configuration, so that it never contains a key. */
+const keyFile = variable((path) => {
+  try {
+    const { broker, proxy } = readKeyFile(path)
+    return { path, broker, proxy }
+  } catch {
+    throw new WrongValue('the path of a readable file that compasso keys add has written')
+  }
+}, null)
+
 const DAY_MS = 86_400_000
 /** At 500 ppm, slewing can still correct this much, in addition to the real drift of the machines' clocks. */
 const MOST_DRIFT_PPM = 400
@@ -194,6 +206,7 @@ const VARIABLES = {
   BIND_HOST: ipAddress,
   ACCESS: oneOf('keys or open', ['keys', 'open'], undefined),
   KEYS_DIR: variable((text) => text, undefined),
+  KEY_FILE: keyFile,
   ADVERTISE_HOST: text(/^[A-Za-z0-9._-]+$/, 'a host name or IPv4 address'),
   BROKER_PORT: port(PORTS.brokerFront),
   BROKER_BACK_PORT: port(PORTS.brokerBack),
@@ -201,7 +214,6 @@ const VARIABLES = {
   PROXY_OUT_PORT: port(PORTS.proxyOut),
   REF_PORT: port(PORTS.ref),
   PEER_PORT: portOrAny(PORTS.peer),
-  PEER_PUB_PORT: portOrAny(PORTS.peerPub),
   HEALTH_PORT: portOrAny(PORTS.health),
   HEALTH_ADDRESSES: addresses,
   HTTP_PORT: port(PORTS.http),
@@ -243,7 +255,8 @@ export const VARIABLE_NAMES: readonly string[] = Object.keys(VARIABLES)
 
 function assemble(given: Given): Config {
   const at = (name: keyof Given & `${string}_PORT`): number => shifted(name, given[name], given.PORT_OFFSET)
-  const local = (number: number): string => `tcp://127.0.0.1:${number}`
+  const local = (number: number): string =>
+    `tcp://${given.BIND_HOST === '0.0.0.0' ? '127.0.0.1' : given.BIND_HOST}:${number}`
   const brokerPort = at('BROKER_PORT')
   const brokerBackPort = at('BROKER_BACK_PORT')
   const proxyInPort = at('PROXY_IN_PORT')
@@ -254,6 +267,7 @@ function assemble(given: Given): Config {
     bindHost: given.BIND_HOST,
     access: given.ACCESS ?? null,
     keysDir: given.KEYS_DIR === undefined ? resolve(given.DATA_DIR, 'keys') : resolve(given.KEYS_DIR),
+    keyFile: given.KEY_FILE?.path ?? null,
     // 0.0.0.0 means every interface, so others cannot connect to it. In a container, the host name works.
     advertiseHost: given.ADVERTISE_HOST ?? (given.BIND_HOST === '0.0.0.0' ? hostname() : given.BIND_HOST),
     brokerPort,
@@ -262,7 +276,6 @@ function assemble(given: Given): Config {
     proxyOutPort,
     refPort,
     peerPort: at('PEER_PORT'),
-    peerPubPort: at('PEER_PUB_PORT'),
     healthPort: at('HEALTH_PORT'),
     healthAddresses: given.HEALTH_ADDRESSES,
     httpPort: at('HTTP_PORT'),
@@ -271,10 +284,10 @@ function assemble(given: Given): Config {
     httpTrustedProxy: given.HTTP_TRUSTED_PROXY,
     httpRate: given.HTTP_RATE,
     amqpUrl: given.AMQP_URL,
-    brokerUrls: given.BROKER_URL ?? [local(brokerPort)],
+    brokerUrls: given.BROKER_URL ?? given.KEY_FILE?.broker ?? [local(brokerPort)],
     brokerBackUrls: given.BROKER_BACK_URL ?? [local(brokerBackPort)],
     proxyInUrls: given.PROXY_IN_URL ?? [local(proxyInPort)],
-    proxyOutUrls: given.PROXY_OUT_URL ?? [local(proxyOutPort)],
+    proxyOutUrls: given.PROXY_OUT_URL ?? given.KEY_FILE?.proxy ?? [local(proxyOutPort)],
     refUrl: given.REF_URL ?? local(refPort),
     brokerRoutes: new Map(
       given.BROKER_ROUTES.map(([service, number]) => [

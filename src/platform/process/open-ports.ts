@@ -1,9 +1,6 @@
-/**
- * The ports that each process listens on, and a warning if other machines can reach them: Compasso has no passwords,
- * and its processes trust each other.
- */
+/** The ports that each process listens on, and what happens if other machines can reach them. */
 import { existsSync } from 'node:fs'
-import type { Config } from './config.ts'
+import { type Config, ConfigError } from './config.ts'
 import type { Logger } from './logger.ts'
 
 export type Role = 'ref' | 'broker' | 'proxy' | 'server' | 'client' | 'console' | 'amqp'
@@ -28,24 +25,27 @@ export function portsOfRole(role: Role, config: Config): Port[] {
     case 'console':
       return [{ port: config.httpPort, owner: 'console' }]
     case 'server':
-      return [
-        { port: config.peerPort, owner: 'server, for others' },
-        { port: config.peerPubPort, owner: 'server, for others' },
-      ]
+      return [{ port: config.peerPort, owner: 'server, for others' }]
     case 'amqp':
     case 'client':
       return []
   }
 }
 
-/** Logs a warning if ports are open to other machines, unless this is a container. */
-export function warnIfOpen(logger: Logger, host: string, ports: readonly number[]): void {
-  if (host.startsWith('127.') || isContainer()) return
-  const named = ports.filter((port) => port !== 0).sort((a, b) => a - b)
-  const others = named.length < ports.length ? ', and others chosen by the system,' : ''
-  logger.warn(
-    `BIND_HOST=${host} opens ports ${named.join(', ')}${others} to every machine that can reach this one, without a password; BIND_HOST=127.0.0.1 closes them`,
+export const isLoopback = (host: string): boolean => host.startsWith('127.')
+
+/** @throws {ConfigError} if other machines could connect, and nobody has decided whether they need keys */
+export function requireAccess({ bindHost, access }: Config): void {
+  if (isLoopback(bindHost) || access !== null) return
+  throw new ConfigError(
+    `BIND_HOST=${bindHost} lets other machines connect, so set ACCESS=keys (clients need a key from compasso keys add) or ACCESS=open (everybody may read and write)`,
   )
+}
+
+/** Logs a warning if clients on other machines need no key, unless this is a container. */
+export function warnIfOpen(logger: Logger, { bindHost, access }: Config): void {
+  if (isLoopback(bindHost) || access === 'keys' || isContainer()) return
+  logger.warn(`ACCESS=open lets everybody who reaches ${bindHost} read and write; ACCESS=keys does not`)
 }
 
 /**

@@ -6,13 +6,14 @@ import { randomUUID } from 'node:crypto'
 import { setFlagsFromString } from 'node:v8'
 import { PluginError } from '../../protocol/plugin.ts'
 import { type ClusterKey, makeClusterKey, readClusterKey } from '../keys/cluster-key.ts'
+import type { Credentials } from '../keys/pair.ts'
 import { monitoringToken } from '../keys/tokens.ts'
 import { type Audit, createAudit } from './audit.ts'
 import { type Config, ConfigError, loadConfig } from './config.ts'
 import { startHealth } from './health.ts'
 import { createLogger, type Logger } from './logger.ts'
 import { createMessageLog, type MessageLog } from './message-log.ts'
-import { portsOfRole, type Role, warnIfOpen } from './open-ports.ts'
+import { type Role, requireAccess, warnIfOpen } from './open-ports.ts'
 import { onParentGone } from './parent.ts'
 import { StartError } from './start-error.ts'
 
@@ -21,6 +22,8 @@ export type RoleContext = {
   logger: Logger
   messages: MessageLog | null
   clusterKey: ClusterKey
+  /** The key for the ports of clients; undefined if they are open. */
+  clientKey: Credentials | undefined
   audit: Audit
   /** Registers a function to run before the process ends. The function registered last runs first. */
   onStop(stopper: () => Promise<void> | void): void
@@ -58,6 +61,7 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<voi
   let config: Config
   try {
     config = loadConfig()
+    requireAccess(config)
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error
     process.stderr.write(`${error.message}\n`)
@@ -87,15 +91,13 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<voi
     const health = await startHealth(role, config.bindHost, config.healthPort, () => readClock(), token)
     stoppers.push(() => health.close())
     // In a cluster started by the launcher, the launcher gives this warning once for all processes.
-    if (!process.connected) {
-      const ports = portsOfRole(role, config).map(({ port }) => port)
-      warnIfOpen(logger, config.bindHost, [...ports, config.healthPort])
-    }
+    if (!process.connected) warnIfOpen(logger, config)
     await start({
       config,
       logger,
       messages: createMessageLog(logger),
       clusterKey,
+      clientKey: config.access === 'keys' ? clusterKey.credentials : undefined,
       audit,
       onStop: (stopper) => stoppers.push(stopper),
       setHealth(ready, detail) {

@@ -11,8 +11,13 @@ export type PeerCount = { readonly count: number }
  * a connection without one, such as a port scanner's. If all pending handshakes then succeed, the disconnect was a
  * peer's, and the count is corrected. That takes at most a handshake's time limit.
  * @param onChange called with the new number after every change
+ * @param onStranger called if a handshake fails before a key is presented: the mechanism or the server's key is wrong
  */
-export function watchPeers(socket: Socket, onChange: (count: number) => void = () => {}): PeerCount {
+export function watchPeers(
+  socket: Socket,
+  onChange: (count: number) => void = () => {},
+  onStranger?: () => void,
+): PeerCount {
   const peers = { count: 0 }
   /** Connections whose handshake has neither succeeded nor failed. */
   let pending = 0
@@ -23,6 +28,7 @@ export function watchPeers(socket: Socket, onChange: (count: number) => void = (
     onChange(peers.count)
   }
   const observe = ({ type }: Event): void => {
+    if (type === 'handshake:error:protocol') onStranger?.()
     if (type === 'accept' || type === 'connect') pending++
     else if (type === 'handshake' || type.startsWith('handshake:error')) {
       if (pending > 0) pending--

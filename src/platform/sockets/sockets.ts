@@ -1,11 +1,12 @@
 /**
- * The only file that creates sockets of ZeroMQ's library. (Requests and replies do not use the library; see zmtp.ts.)
+ * Creates the sockets of ZeroMQ's library. (Requests and replies do not use the library; see zmtp.ts.)
  * It sets every option whose default is dangerous: message size, high-water marks, keep-alive, connection time limits,
  * linger.
  */
 import { createRequire } from 'node:module'
-import type { Dealer, Publisher, Router, Subscriber, XPublisher, XSubscriber } from 'zeromq'
+import type { Context, Dealer, Publisher, Router, Subscriber, XPublisher, XSubscriber } from 'zeromq'
 import { LIMITS } from '../../protocol/limits.ts'
+import type { Credentials } from '../keys/pair.ts'
 
 export { type PeerCount, watchPeers } from './peers.ts'
 export { type ReadOptions, readLoop } from './reader.ts'
@@ -23,6 +24,8 @@ export type SocketKind = keyof SocketKinds
 export type AnySocket = SocketKinds[SocketKind]
 
 export type SocketOptions = {
+  /** Default: the library's global one. */
+  context?: Context
   /** The largest accepted frame, bytes. A peer that sends a larger one is disconnected. Default LIMITS.frameBytes. */
   maxMessageSize?: number
   /** The maximum number of messages queued to, and from, each peer. Default 1,000. */
@@ -64,6 +67,25 @@ export async function bindSocket(socket: AnySocket, url: string): Promise<string
   return socket.lastEndpoint ?? url
 }
 
+/** Connects a new socket. With credentials, each connection is encrypted, or does not open at all. */
+export function connectSocket(
+  socket: AnySocket,
+  urls: string | readonly string[],
+  credentials: Credentials | undefined,
+): void {
+  if (credentials !== undefined) Object.assign(socket, curveOptions(credentials))
+  for (const url of [urls].flat()) socket.connect(url)
+}
+
+export const curveOptions = ({ serverKey, publicKey, secretKey }: Credentials) => ({
+  curveServerKey: keyOption(serverKey),
+  curvePublicKey: keyOption(publicKey),
+  curveSecretKey: keyOption(secretKey),
+})
+
+/** The library takes a key as 32 bytes too, although its types allow only text. */
+export const keyOption = (key: Buffer): string => key as unknown as string
+
 /**
  * The kernel detects dead connections; the times are seconds. ZMTP heartbeats must stay off. If a connection breaks while its
  * queue is full, as after a pause or a laptop's sleep, the next heartbeat makes libzmq 4.3.5 abort the process with
@@ -83,6 +105,7 @@ const common = (options: SocketOptions) => ({
   // and writes some bytes, such as `GET /`, becomes a peer without a handshake, and a dealer sends it a share of the
   // requests.
   zapDomain: 'compasso',
+  ...(options.context && { context: options.context }),
   maxMessageSize: options.maxMessageSize ?? LIMITS.frameBytes,
   linger: options.linger ?? 0,
   ...KEEP_ALIVE,
@@ -101,7 +124,7 @@ const receiving = (options: SocketOptions) => ({
 const both = (options: SocketOptions) => ({ ...common(options), ...sending(options), ...receiving(options) })
 
 // The library is loaded with the first socket, because a client that only sends requests never needs it.
-const zeromq = (): typeof import('zeromq') => createRequire(import.meta.url)('zeromq')
+export const zeromq = (): typeof import('zeromq') => createRequire(import.meta.url)('zeromq')
 
 const MAKERS: { [K in SocketKind]: (options: SocketOptions) => SocketKinds[K] } = {
   // With `handover`, a client that returns under the same identity replaces its old, half-open connection.

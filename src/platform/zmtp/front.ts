@@ -5,14 +5,17 @@
  * Limits: replies for clients that read slowly are queued here. If the queues have too many bytes, new replies are
  * dropped. A client that reads nothing at all is disconnected (zmtp.ts).
  */
+
+import type { Gate } from '../keys/gates.ts'
 import { type Frames, listen, type Peer } from './zmtp.ts'
 
 export type FrontOptions = {
   url: string
+  gate?: Gate | undefined
   /** See `Reading`. */
   isOpen?(): boolean
   /** Called with `[identity, …]`. */
-  onMessage(frames: Buffer[]): void
+  onMessage(frames: Buffer[], hasKey: boolean): void
   /** Called for every reply that is dropped. */
   onDrop(): void
 }
@@ -35,7 +38,7 @@ const ALL_BYTES = 32 << 20
 const FREE_BYTES = 16 * 1024
 const IDENTITY_BYTES = 5
 
-export async function createFront({ url, onMessage, onDrop, ...reading }: FrontOptions): Promise<Front> {
+export async function createFront({ url, gate, onMessage, onDrop, ...reading }: FrontOptions): Promise<Front> {
   const clients = new Map<string, Peer>()
   let lastNumber = 0
   /**
@@ -55,10 +58,15 @@ export async function createFront({ url, onMessage, onDrop, ...reading }: FrontO
   }
   const { endpoint, resume, close } = await listen(url, {
     kind: 'ROUTER',
+    gate,
     ...reading,
-    onMessage: (frames, { identity }) => onMessage([identity, ...frames]),
+    onMessage: (frames, { identity, publicKey }) => onMessage([identity, ...frames], publicKey !== null),
     onOpen(client) {
-      if (client.identity.length === 0) client.identity = nextIdentity()
+      // Nobody may take the identity of a client with another key, and with it that client's replies.
+      const isGuest = gate !== undefined && client.publicKey === null
+      const holder = clients.get(keyOf(client.identity))
+      const isTaken = client.publicKey !== null && holder?.publicKey?.equals(client.publicKey) === false
+      if (client.identity.length === 0 || isGuest || isTaken) client.identity = nextIdentity()
       const key = keyOf(client.identity)
       // A client that returns under its own identity replaces its old, half-open connection.
       clients.get(key)?.close()

@@ -5,29 +5,10 @@
 import type { Socket } from 'node:net'
 import { LIMITS } from '../../protocol/limits.ts'
 import { everySecond } from '../process/every-second.ts'
-import {
-  COMMAND,
-  type Frames,
-  GREETING,
-  GREETING_BYTES,
-  hasPing,
-  Inlet,
-  isGreeting,
-  isPing,
-  type Kind,
-  MORE,
-  PING,
-  pack,
-  pongTo,
-  readReady,
-  readyAs,
-  sizeOf,
-} from './wire.ts'
+import { type Handshake, KeyRefusal, type Side, shakeHands } from './handshake.ts'
+import { COMMAND, type Frames, type Framing, Inlet, isPing, MORE, PING, pongTo, sizeOf } from './wire.ts'
 
-export type PeerOptions = {
-  kind: Kind
-  /** The identity of this side. */
-  identity?: string | undefined
+export type PeerOptions = Side & {
   /** The largest frame that the other side may send. */
   frameBytes?: number | undefined
   /** Whether messages are written once per turn of the event loop, instead of after each event. */
@@ -37,6 +18,8 @@ export type PeerOptions = {
 export type PeerEvents = {
   /** The handshake has succeeded. */
   onOpen(peer: Peer): void
+  /** The handshake has failed because of keys, on this side or the other. */
+  onRefused?: ((why: string, address: string | null) => void) | undefined
   /** `hasMessage` has become true. */
   onReadable(peer: Peer): void
   /** The kernel has taken everything that was sent. */
@@ -60,8 +43,6 @@ const READ_AHEAD = 64 * 1024
  * other side has stopped reading.
  */
 const WRITE_BYTES = 256 * 1024
-/** The maximum size of the command that ends a handshake. It contains an identity of at most 255 bytes. */
-const READY_BYTES = 4096
 /** By how much a whole message may exceed the limit for one frame, bytes. */
 const AROUND_BYTES = 64 * 1024
 const MESSAGE_FRAMES = 1000
@@ -88,20 +69,22 @@ const flushAfterTurn = createFlusher(setImmediate)
 export class Peer {
   /** The identity of the other side; empty if it has none. */
   identity: Buffer = Buffer.alloc(0)
+  /** The key that the other side has proved to have; null on a connection without keys. */
+  publicKey: Buffer | null = null
   isOpen = false
   /** Bytes that the kernel has not taken yet. */
   unsent = 0
   /** When the write in progress began, by `performance.now`; infinity if there is none. */
   givenAt = Number.POSITIVE_INFINITY
   readonly #socket: Socket
-  readonly #kind: Kind
-  readonly #name: string
   readonly #mostBytes: number
   readonly #gathers: boolean
   readonly #events: PeerEvents
   readonly #inlet = new Inlet()
-  readonly #handshake: NodeJS.Timeout
-  #isGreeted = false
+  readonly #handshake: Handshake
+  readonly #handshakeTimer: NodeJS.Timeout
+  /** Set by the handshake. */
+  #framing!: Framing
   /** The frames so far of the message that is being read. */
   #frames: Buffer[] = []
   #frameBytes = 0
@@ -128,20 +111,19 @@ export class Peer {
   /** @param socket connected or connecting */
   constructor(
     socket: Socket,
-    { kind, identity = '', frameBytes = LIMITS.frameBytes, gathers = false }: PeerOptions,
+    { frameBytes = LIMITS.frameBytes, gathers = false, ...side }: PeerOptions,
     events: PeerEvents,
   ) {
     this.#socket = socket
-    this.#kind = kind
-    this.#name = identity
     this.#mostBytes = frameBytes
     this.#gathers = gathers
     this.#events = events
-    this.#handshake = setTimeout(() => socket.destroy(), HANDSHAKE_MS).unref()
+    this.#handshakeTimer = setTimeout(() => socket.destroy(), HANDSHAKE_MS).unref()
     socket.on('data', (chunk: Buffer) => this.take(chunk))
     socket.on('error', () => {})
     socket.on('close', () => this.#end())
-    socket.write(GREETING)
+    this.#handshake = shakeHands({ inlet: this.#inlet, write: (bytes) => socket.write(bytes) }, side)
+    this.#handshake.next()
   }
 
   /**
@@ -153,7 +135,7 @@ export class Peer {
     this.#stopBeating = everySecond(() => {
       const isBusy = this.unsent > 0
       if (++this.#silent > (isBusy ? MOST_BUSY : MOST_SILENT)) this.#socket.destroy()
-      else if (!isBusy && !this.#hasSpoken) this.#socket.write(PING)
+      else if (!isBusy && !this.#hasSpoken) this.#command(PING)
       this.#hasSpoken = false
     })
   }
@@ -163,7 +145,12 @@ export class Peer {
    * are not seen then.
    */
   ping(): void {
-    if (this.#knowsPing && !this.#socket.writableNeedDrain) this.#socket.write(PING)
+    if (this.#knowsPing) this.#command(PING)
+  }
+
+  /** Sends a PING or PONG, unless the other side does not read, or packed messages are only partly written. */
+  #command(body: Buffer): void {
+    if (this.#rest === null && !this.#socket.writableNeedDrain) this.#socket.write(this.#framing.command(body))
   }
 
   /** Sends a message after all earlier ones. It is dropped if the connection is not open. */
@@ -212,7 +199,7 @@ export class Peer {
     this.#socket.resume()
   }
 
-  /** Takes received bytes. The caller must not change them afterwards. */
+  /** Takes received bytes. The caller must not use them afterwards. */
   take(chunk: Buffer): void {
     this.#silent = 0
     if (this.#isDone) return
@@ -229,22 +216,21 @@ export class Peer {
   /** Continues the handshake. @returns whether it is complete */
   #shakeHands(): boolean {
     try {
-      if (!this.#isGreeted) {
-        const greeting = this.#inlet.take(GREETING_BYTES)
-        if (greeting === null) return false
-        if (!isGreeting(greeting)) throw new Error('no ZMTP 3')
-        this.#isGreeted = true
-        this.#knowsPing = hasPing(greeting)
-        this.#socket.write(readyAs(this.#kind, this.#name))
-      }
-      const last = this.#inlet.frame(READY_BYTES)
-      if (last === null) return false
-      this.identity = readReady(last, this.#kind)
-    } catch {
-      this.#socket.destroy()
+      const { done, value } = this.#handshake.next()
+      if (!done) return false
+      this.#framing = value.framing
+      this.#knowsPing = value.knowsPing
+      this.identity = value.identity
+      this.publicKey = value.publicKey
+    } catch (error) {
+      if (error instanceof KeyRefusal) {
+        this.#events.onRefused?.(error.message, this.#socket.remoteAddress ?? null)
+        // The other side must be able to read why.
+        this.#hangUp()
+      } else this.#socket.destroy()
       return false
     }
-    clearTimeout(this.#handshake)
+    clearTimeout(this.#handshakeTimer)
     this.isOpen = true
     this.#events.onOpen(this)
     return true
@@ -257,8 +243,8 @@ export class Peer {
       this.#socket.destroy()
       return null
     } finally {
-      // Only the last of several PINGs is answered, and none while the other side does not read.
-      if (this.#question !== null && !this.#socket.writableNeedDrain) this.#socket.write(pongTo(this.#question))
+      // Only the last of several PINGs is answered.
+      if (this.#question !== null) this.#command(pongTo(this.#question))
       this.#question = null
     }
   }
@@ -269,9 +255,9 @@ export class Peer {
    */
   #readMessage(): Buffer[] | null {
     for (;;) {
-      const frame = this.#inlet.frame(this.#mostBytes)
+      const frame = this.#framing.frame(this.#mostBytes)
       if (frame === null) return null
-      const { flags } = this.#inlet
+      const { flags } = this.#framing
       if ((flags & COMMAND) !== 0) {
         if (isPing(frame)) this.#question = frame
         continue
@@ -316,7 +302,9 @@ export class Peer {
       this.#out = messages.slice(count)
       messages = messages.slice(0, count)
     }
-    return pack(messages, size)
+    const bytes = this.#framing.pack(messages, size)
+    this.unsent += bytes.length - size
+    return bytes
   }
 
   readonly #written = (): void => {
@@ -330,7 +318,7 @@ export class Peer {
   }
 
   #end(): void {
-    clearTimeout(this.#handshake)
+    clearTimeout(this.#handshakeTimer)
     this.#stopBeating?.()
     const wasOpen = this.isOpen
     this.isOpen = false

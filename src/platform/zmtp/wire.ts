@@ -13,36 +13,51 @@ export const COMMAND = 4
 
 export const GREETING_BYTES = 64
 const VERSION_AT = 10
-const MECHANISM = Buffer.from('NULL\0', 'latin1')
+const MECHANISM_AT = 12
+const AS_SERVER_AT = 32
 
-/** The first bytes that each side sends: version 3.1, no security. */
-export const GREETING = Buffer.alloc(GREETING_BYTES)
-GREETING.set([0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 3, 1])
-GREETING.set(MECHANISM, VERSION_AT + 2)
+/** No security, or keys. */
+export type Mechanism = 'NULL' | 'CURVE'
 
-/** Whether the other side speaks version 3 or later, without security. */
-export const isGreeting = (bytes: Buffer): boolean =>
-  bytes[0] === 0xff && bytes[9] === 0x7f && bytes[VERSION_AT]! >= 3 && bytes.indexOf(MECHANISM) === VERSION_AT + 2
+/** The part of a greeting that is the same for all mechanisms: the signature and version 3.1. */
+export const GREETING_START = Buffer.of(0xff, 0, 0, 0, 0, 0, 0, 0, 1, 0x7f, 3, 1)
+
+/** The first bytes that each side sends. */
+export function greeting(mechanism: Mechanism, asServer = false): Buffer {
+  const bytes = Buffer.concat([GREETING_START, Buffer.from(mechanism)], GREETING_BYTES)
+  bytes[AS_SERVER_AT] = Number(asServer)
+  return bytes
+}
+
+/** @throws unless the other side speaks version 3 or later, with one of the two mechanisms */
+export function mechanismOf(greeting: Buffer): Mechanism {
+  const [mechanism] = greeting.toString('latin1', MECHANISM_AT, AS_SERVER_AT).split('\0')
+  if (greeting[0] !== 0xff || greeting[9] !== 0x7f || greeting[VERSION_AT]! < 3) throw new Error('no ZMTP 3')
+  if (mechanism !== 'NULL' && mechanism !== 'CURVE') throw new Error('an unknown mechanism')
+  return mechanism
+}
 
 /** Whether the other side's version has PING, which version 3.1 introduced. */
 export const hasPing = (greeting: Buffer): boolean => greeting[VERSION_AT]! > 3 || greeting[VERSION_AT + 1]! > 0
 
 /**
- * The command that ends the handshake.
- * @param identity the identity of this side, or an empty text: at most 255 characters of Latin-1
+ * What a side says about itself at the end of the handshake.
+ * @param identity at most 255 characters of Latin-1
+ * @param packs see encrypted.ts
  */
-export const readyAs = (kind: Kind, identity: string): Buffer =>
-  command('READY', Buffer.concat([property('Socket-Type', kind), property('Identity', identity)]))
+export const writeProperties = (kind: Kind, identity = '', packs = false): Buffer =>
+  Buffer.concat([
+    property('Socket-Type', kind),
+    property('Identity', identity),
+    packs ? property('X-Packed', '1') : EMPTY,
+  ])
 
 const property = (name: string, value: string): Buffer => Buffer.concat([text(name), Buffer.of(0, 0, 0), text(value)])
 
-/**
- * Reads the command that ends the handshake.
- * @returns the other side's identity
- * @throws if it is another command, or the other side's kind of socket does not fit
- */
-export function readReady(body: Buffer, kind: Kind): Buffer {
-  let at = nameOf(body) === 'READY' ? 1 + body[0]! : body.length
+/** Reads the other side's properties. @throws if they are malformed, or its kind of socket does not fit */
+export function readProperties(body: Buffer, kind: Kind): { identity: Buffer; packs: boolean } {
+  let at = 0
+  let packs = false
   let type = ''
   let identity = body.subarray(0, 0)
   while (at < body.length) {
@@ -52,32 +67,39 @@ export function readReady(body: Buffer, kind: Kind): Buffer {
     const property = body.toString('latin1', name, value - 4).toLowerCase()
     if (property === 'socket-type') type = body.toString('latin1', value, at)
     else if (property === 'identity') identity = Buffer.from(body.subarray(value, at))
+    else if (property === 'x-packed') packs = true
   }
   if (!PEERS[kind].includes(type)) throw new Error(`a ${kind} does not talk to a ${type || 'stranger'}`)
   // Identities that begin with a zero byte are reserved for clients that choose none (front.ts).
   if (identity.length > LONGEST_IDENTITY || identity[0] === 0) throw new Error('an invalid identity')
-  return identity
+  return { identity, packs }
 }
 
 /**
  * The command that asks whether the other side is alive. Its time to live is 0, since the answer does not depend on it.
  */
-export const PING = command('PING', Buffer.alloc(2))
+export const PING = commandBody('PING', Buffer.alloc(2))
 
 /** Whether a command is a PING. */
 export const isPing = (body: Buffer): boolean => body[0] === 4 && body[1] === 0x50 && body[2] === 0x49
 
 /** The answer to a PING, with the context that the PING contains. */
-export const pongTo = (body: Buffer): Buffer => command('PONG', body.subarray(7, 7 + 16))
+export const pongTo = (body: Buffer): Buffer => commandBody('PONG', body.subarray(7, 7 + 16))
 
-const nameOf = (body: Buffer): string => body.toString('latin1', 1, 1 + (body[0] ?? 0))
+export const nameOf = (body: Buffer): string => body.toString('latin1', 1, 1 + (body[0] ?? 0))
 
-function command(name: string, rest: Buffer): Buffer {
-  const body = Buffer.concat([text(name), rest])
-  return Buffer.concat([Buffer.of(COMMAND, body.length), body])
+export function commandBody(name: string, ...parts: Buffer[]): Buffer {
+  return Buffer.concat([text(name), ...parts])
 }
 
-function text(value: string): Buffer {
+export function commandFrame(body: Buffer): Buffer {
+  const frame = pack([[body]], sizeOf([body]))
+  frame[0]! |= COMMAND
+  return frame
+}
+
+/** A text with its length in one byte. */
+export function text(value: string): Buffer {
   return Buffer.concat([Buffer.of(value.length), Buffer.from(value, 'latin1')])
 }
 
@@ -88,20 +110,31 @@ export function sizeOf(frames: Frames): number {
   return size
 }
 
-/** Encodes messages. @param size the size of all of them, by `sizeOf` */
-export function pack(messages: readonly Frames[], size: number): Buffer {
-  const out = Buffer.allocUnsafe(size)
-  let at = 0
+/** The flags of a long frame and its size. */
+export const LONG_HEAD = 9
+
+export function writeLongHead(out: Buffer, at: number, flags: number, size: number): void {
+  out[at] = flags | LONG
+  out.writeUInt32BE(0, at + 1)
+  out.writeUInt32BE(size, at + 5)
+}
+
+/**
+ * Encodes messages.
+ * @param size the size of all of them, by `sizeOf`
+ * @param room the number of bytes before them, which the caller fills
+ */
+export function pack(messages: readonly Frames[], size: number, room = 0): Buffer {
+  const out = Buffer.allocUnsafe(room + size)
+  let at = room
   for (const frames of messages) {
     const last = frames.length - 1
     for (let i = 0; i <= last; i++) {
       const frame = frames[i]!
       const more = i < last ? MORE : 0
       if (frame.length > 255) {
-        out[at] = more | LONG
-        out.writeUInt32BE(0, at + 1)
-        out.writeUInt32BE(frame.length, at + 5)
-        at += 9
+        writeLongHead(out, at, more, frame.length)
+        at += LONG_HEAD
       } else {
         out[at] = more
         out[at + 1] = frame.length
@@ -182,6 +215,30 @@ export class Inlet {
     this.#later = []
     this.#laterBytes = 0
     return true
+  }
+}
+
+/** How frames travel after the handshake. The results of `pack` and `command` must be written in the order of the calls. */
+export type Framing = Pick<Inlet, 'frame' | 'flags'> & {
+  pack(messages: readonly Frames[], size: number): Buffer
+  command(body: Buffer): Buffer
+}
+
+export class PlainFraming implements Framing {
+  readonly pack = pack
+  readonly command = commandFrame
+  readonly #received: Inlet
+
+  constructor(received: Inlet) {
+    this.#received = received
+  }
+
+  get flags(): number {
+    return this.#received.flags
+  }
+
+  frame(most: number): Buffer | null {
+    return this.#received.frame(most)
   }
 }
 

@@ -6,6 +6,8 @@
  */
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
+import type { Gate } from '../keys/gates.ts'
+import type { Credentials } from '../keys/pair.ts'
 import { everySecond } from '../process/every-second.ts'
 import { Peer, type PeerOptions } from './peer.ts'
 import type { Frames, Kind } from './wire.ts'
@@ -24,6 +26,8 @@ export type Reading = {
 
 export type ListenOptions = Reading & {
   kind: Kind
+  /** Without a gate, the port is open to everybody. */
+  gate?: Gate | undefined
   /** The largest frame that the other side may send. */
   frameBytes?: number
   /**
@@ -61,10 +65,20 @@ const KEEP_ALIVE = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 10_0
  */
 export async function listen(
   url: string,
-  { kind, frameBytes, gathers = false, heartbeats = false, onOpen, onClose, onDrained, ...reading }: ListenOptions,
+  {
+    kind,
+    gate,
+    frameBytes,
+    gathers = false,
+    heartbeats = false,
+    onOpen,
+    onClose,
+    onDrained,
+    ...reading
+  }: ListenOptions,
 ): Promise<Listener> {
   const reader = new Reader(reading)
-  const options: PeerOptions = { kind, frameBytes, gathers }
+  const options: PeerOptions = { kind, gate, frameBytes, gathers }
   const peers = new Set<Peer>()
   const events = {
     onOpen(peer: Peer) {
@@ -72,6 +86,7 @@ export async function listen(
       onOpen?.(peer)
     },
     onDrained,
+    onRefused: gate?.onRefused,
     onReadable: (peer: Peer) => reader.add(peer),
     onClose(peer: Peer, wasOpen: boolean) {
       peers.delete(peer)
@@ -79,6 +94,9 @@ export async function listen(
       if (wasOpen) onClose?.(peer)
     },
   }
+  gate?.onRemoved?.((publicKey) => {
+    for (const peer of peers) if (peer.publicKey?.equals(publicKey)) peer.close()
+  })
   const server = createServer(KEEP_ALIVE, (socket) => peers.add(new Peer(socket, options, events)))
   const { host, port } = readUrl(url)
   server.listen({ host, port, backlog: BACKLOG })
@@ -107,6 +125,10 @@ export async function listen(
 export type DialOptions = Reading & {
   /** The identity of this side. */
   identity?: string
+  /** With credentials, the connection is encrypted, or does not open at all. */
+  credentials?: Credentials | undefined
+  /** An attempt to connect has failed because of keys. Further attempts follow. */
+  onRefused?(why: string): void
   /** The largest frame that the other side may send. */
   frameBytes?: number
   /** As in `ListenOptions`. */
@@ -137,9 +159,12 @@ const FIRST_PAUSE_MS = 100
 const LONGEST_PAUSE_MS = 1000
 
 /** Connects as a DEALER, and reconnects whenever the connection ends. The other side need not be there yet. */
-export function dial(url: string, { identity, frameBytes, heartbeats, onOpen, onRoom, ...reading }: DialOptions): Line {
+export function dial(
+  url: string,
+  { identity, credentials, frameBytes, heartbeats, onOpen, onRoom, onRefused, ...reading }: DialOptions,
+): Line {
   const reader = new Reader(reading)
-  const options: PeerOptions = { kind: 'DEALER', identity, frameBytes }
+  const options: PeerOptions = { kind: 'DEALER', identity, credentials, frameBytes }
   let timer: NodeJS.Timeout | null = null
   let pause = FIRST_PAUSE_MS
   let peer: Peer
@@ -153,6 +178,7 @@ export function dial(url: string, { identity, frameBytes, heartbeats, onOpen, on
     },
     onReadable: (readable: Peer) => reader.add(readable),
     onDrained: onRoom,
+    onRefused,
     onClose() {
       if (closed) return
       onRoom?.()

@@ -16,7 +16,7 @@ import { type Request, readBody } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { type Application, checkRequest } from '../../protocol/service.ts'
 import { isStamp, mayHandBack, restamp, stampClock, stampId } from '../../protocol/stamp.ts'
-import type { ServerContext } from '../context.ts'
+import { type ServerContext, withClusterKey } from '../context.ts'
 import { type Answer, answer, type Batch, encodeReply, type Token } from './replies.ts'
 import { createReplyLine, type ReplyLine } from './reply-line.ts'
 import { createTally } from './tally.ts'
@@ -118,6 +118,7 @@ export function createWorkers(context: ServerContext, options: WorkersOptions): 
   }
   const openLink = (url: string): Link => {
     const line: Line = dial(url, {
+      ...withClusterKey(context, url),
       // A server that is full stops reading for a while. Heartbeats would then cut it off.
       heartbeats: false,
       isOpen,

@@ -4,10 +4,12 @@
  * If a server's address is unknown, messages to it use the connection that it has made itself. Any message may get
  * lost; then it is sent again.
  */
+
+import { clusterGate } from '../../platform/keys/gates.ts'
 import { dial, type Frames, type Line, listen, type Peer } from '../../platform/zmtp/zmtp.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type Endpoint, type Instance, type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
-import type { ServerContext } from '../context.ts'
+import { type ServerContext, withClusterKey } from '../context.ts'
 import { overNetwork } from '../faults.ts'
 import { MESSAGE_BYTES, type Receivers, receiveMessage } from './receive.ts'
 
@@ -56,6 +58,7 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
   const listeners = new Set<Peer>()
   const listener = await listen(options.url, {
     kind: 'ROUTER',
+    gate: clusterGate(context, 'the port for servers'),
     frameBytes: MESSAGE_BYTES,
     onOpen: (peer) => callers.set(peer.identity.toString(), peer),
     onClose(peer) {
@@ -73,6 +76,7 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
   const channels = new Map<Instance, Channel>()
   const open = (url: string): Channel => {
     const line: Line = dial(url, {
+      ...withClusterKey(context, url),
       identity: instance,
       heartbeats: true,
       frameBytes: MESSAGE_BYTES,

@@ -1,10 +1,17 @@
 /**
- * Sends publications to the proxies, and to programs that subscribe here directly. It keeps track of the subscriptions,
+ * Sends publications to the proxies. It keeps track of the subscriptions,
  * so that publications without a subscriber are neither made nor sent.
  */
+
 import { trace } from '../../platform/process/trace.ts'
 import type { Complain } from '../../platform/sockets/complaints.ts'
-import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../platform/sockets/sockets.ts'
+import {
+  connectSocket,
+  createSocket,
+  createSocketWriter,
+  readLoop,
+  type SocketKinds,
+} from '../../platform/sockets/sockets.ts'
 import { lastClock, setLastClock, WIDE } from '../../protocol/carried.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
@@ -17,7 +24,7 @@ const MOST_SUBSCRIPTIONS = 200_000
 const MOST_REMEMBERED = 10_000
 /** The maximum size of any frame received here: a subscription, or a handshake with the longest identity. */
 const LONGEST_FRAME = 1024
-/** The number of messages, of up to 0.5 MiB each, queued for a proxy or a subscriber. A slower one misses some. */
+/** The number of messages, of up to 0.5 MiB each, queued for a proxy. A slower one misses some. */
 const QUEUE = 500
 const LINGER_MS = 500
 /**
@@ -29,8 +36,6 @@ const ARRAY_FROM = 8
 const BATCH_BYTES = LIMITS.frameBytes / 2
 
 export type Publisher = {
-  /** The endpoint on which subscribers can connect directly. */
-  readonly endpoint: string
   /** Whether anybody has subscribed to a topic, or to a prefix of it. */
   wanted(topic: string): boolean
   publish(topic: string, body: Uint8Array): void
@@ -40,22 +45,19 @@ export type Publisher = {
   close(): void
 }
 
-export async function createPublisher(
-  { complain, clock, messages }: ServerContext,
-  url: string,
+export function createPublisher(
+  { complain, clock, messages, clusterKey }: ServerContext,
   proxyUrls: readonly string[],
-): Promise<Publisher> {
+): Publisher {
   const socket = createSocket('xpub', { sendHighWaterMark: QUEUE, maxMessageSize: LONGEST_FRAME, linger: LINGER_MS })
   const writer = createSocketWriter(socket)
   const wanted = trackSubscriptions(socket, complain)
   const gathered = new Map<string, Data[]>()
-  const endpoint = await bindSocket(socket, url)
-  for (const proxy of proxyUrls) socket.connect(proxy)
+  connectSocket(socket, proxyUrls, clusterKey.credentials)
   const publish = (topic: string, body: Uint8Array): void => {
     if (!writer.send([topic, body])) complain('dropped a publication: the queue is full')
   }
   return {
-    endpoint,
     wanted,
     publish,
     gather(topic, map) {
@@ -105,10 +107,7 @@ function sealed(body: Buffer, nextClock: () => number): Buffer {
 }
 
 /** Keeps track of the subscriptions, which ZeroMQ matches by prefix. @returns whether a topic has a subscriber */
-function trackSubscriptions(
-  socket: ReturnType<typeof createSocket<'xpub'>>,
-  complain: Complain,
-): (topic: string) => boolean {
+function trackSubscriptions(socket: SocketKinds['xpub'], complain: Complain): (topic: string) => boolean {
   const prefixes = new Set<string>()
   const lengths = new Map<number, number>()
   const remembered = new Map<string, boolean>()

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { dial, type Frames } from '../../platform/zmtp/zmtp.ts'
 import { decode, encode } from '../../protocol/codec.ts'
 import { type Data, isMap, readClock } from '../../protocol/envelope.ts'
-import type { ServerContext } from '../context.ts'
+import { type ServerContext, withClusterKey } from '../context.ts'
 import { overNetwork } from '../faults.ts'
 
 const ASK_AGAIN_MS = 1000
@@ -59,6 +59,7 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
   })
   let waiting: Frames[] = []
   const line = dial(url, {
+    ...withClusterKey(context, url),
     identity,
     heartbeats: true,
     onMessage: (frames) => receive(frames.at(-1)!),

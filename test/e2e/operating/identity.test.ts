@@ -32,7 +32,6 @@ async function startSite(atEnd: AtEnd): Promise<Site> {
     PROXY_IN_PORT: inward!,
     PROXY_OUT_PORT: outward!,
     PEER_PORT: 0,
-    PEER_PUB_PORT: 0,
     REPLICAS: 3,
   }
   const running: Running[] = []

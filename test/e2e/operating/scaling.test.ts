@@ -4,10 +4,10 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { ask } from '../../../src/cli/cluster/ask.ts'
 import { plainClient } from '../support/clients.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
 import { assertOrder, assertSettled } from '../support/history.ts'
+import { ask } from '../support/keys.ts'
 
 const SERVER = join(import.meta.dirname, '..', '..', '..', 'src', 'server', 'main.js')
 
@@ -18,7 +18,6 @@ function startServer(cluster: Cluster, name: string): { child: ChildProcess; log
       ...process.env,
       SERVER_NAME: name,
       PEER_PORT: '0',
-      PEER_PUB_PORT: '0',
       HEALTH_PORT: '0',
       LOG_FORMAT: 'json',
       DATA_DIR: cluster.dataDir,

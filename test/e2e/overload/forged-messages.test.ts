@@ -1,5 +1,5 @@
 /**
- * An attacker who can reach the internal ports sends messages in the name of a member. Invalid messages must do no harm: no
+ * A faulty process that has the cluster's key sends messages in the name of a member. Invalid messages must do no harm: no
  * process dies, no file outside the data directory is written, no acknowledged write is lost, and the cluster can restart.
  */
 import assert from 'node:assert/strict'
@@ -7,12 +7,12 @@ import { mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { Dealer } from 'zeromq'
-import { ask } from '../../../src/cli/cluster/ask.ts'
 import { makeLine } from '../../../src/core/records/lines.ts'
 import { encode } from '../../../src/protocol/codec.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Instance, Member, Rank, View } from '../../../src/protocol/replica.ts'
 import { orderedLines } from '../support/history.ts'
+import { ask, INSIDER } from '../support/keys.ts'
 import { startLives } from '../support/lives.ts'
 import { NAMES } from '../support/target.ts'
 import { temporaryFolder } from '../support/temporary.ts'
@@ -37,7 +37,13 @@ async function forger(t: TestContext, { running }: Lives) {
   })
   /** Sends messages, and then a request whose answer shows that all of them were read. */
   const send = async (url: string, identity: string, frames: (string | Uint8Array)[][]): Promise<void> => {
-    const socket = new Dealer({ linger: 0, sendTimeout: 10_000, receiveTimeout: 10_000, routingId: identity })
+    const socket = new Dealer({
+      ...INSIDER,
+      linger: 0,
+      sendTimeout: 10_000,
+      receiveTimeout: 10_000,
+      routingId: identity,
+    })
     t.after(() => socket.close())
     socket.connect(url)
     for (const one of frames) await socket.send(one)
@@ -108,7 +114,7 @@ const ATTACKS: [what: string, attack: (forger: Forger, lives: Lives) => Promise<
       // The servers learn of this endpoint in the answer to their next heartbeat, and send it events that they still have in
       // memory.
       while (isWriting) {
-        await beat(STRANGER, { endpoint: { peer: 'no endpoint', pub: 'no endpoint' } })
+        await beat(STRANGER, { endpoint: { peer: 'no endpoint' } })
         for (const to of members) {
           const { origin } = to
           const next = lastSeq(lives, origin) + 1

@@ -9,6 +9,7 @@ import { ERROR_CODES } from '../../../src/protocol/errors.ts'
 import { plainClient } from '../support/clients.ts'
 import { MALFORMED, MISTAKEN, sendTo } from '../support/garbage.ts'
 import { assertSettled } from '../support/history.ts'
+import { optionsFor } from '../support/keys.ts'
 import { startTarget, type Target } from '../support/target.ts'
 
 const COUNT = 3000
@@ -24,7 +25,7 @@ const complaints = (name: string): unknown[] =>
 
 test('broker, ref and servers answer every kind of invalid request with an error', async (t) => {
   for (const url of target.requestUrls) {
-    const socket = new Request({ linger: 0, receiveTimeout: 20_000 })
+    const socket = new Request({ ...optionsFor(target.cluster.config, url), linger: 0, receiveTimeout: 20_000 })
     t.after(() => socket.close())
     socket.connect(url)
     for (const [what, body] of [...MALFORMED, ...MISTAKEN]) {
@@ -44,7 +45,7 @@ test('broker, ref and servers answer every kind of invalid request with an error
 })
 
 test('thousands of invalid messages to every socket that takes requests', async (t) => {
-  await Promise.all(target.requestUrls.map((url, index) => sendTo(url, 100 + index, COUNT)))
+  await Promise.all(target.requestUrls.map((url, index) => sendTo(target.cluster.config, url, 100 + index, COUNT)))
   for (const name of ['ref', 'server-1', 'server-2', 'server-3'])
     assert.ok(complaints(name).length > 0, `${name} says what it dropped`)
   await target.assertUnharmed((line) => t.diagnostic(line))

@@ -7,6 +7,7 @@ import { connect } from '../../../src/client/client.ts'
 import { encode } from '../../../src/protocol/codec.ts'
 import { waitFor } from '../support/cluster.ts'
 import { bodies, greetings, noise, random, writeRaw } from '../support/garbage.ts'
+import { INSIDER, optionsFor } from '../support/keys.ts'
 import { NAMES, startTarget, type Target } from '../support/target.ts'
 
 const COUNT = 3000
@@ -18,7 +19,7 @@ before(async () => {
 after(() => target?.cluster.stop())
 
 test('a worker that answers with garbage', async (t) => {
-  const socket = new Dealer({ linger: 0, sendTimeout: 20_000 })
+  const socket = new Dealer({ ...INSIDER, linger: 0, sendTimeout: 20_000 })
   t.after(() => socket.close())
   socket.connect(target.cluster.config.brokerBackUrls[0]!)
   const next = random(7)
@@ -59,7 +60,7 @@ test('garbage to publishers and subscribers does not break a subscription', asyn
   await subscription.ready
 
   const next = random(11)
-  const publisher = new Publisher({ linger: 1000 })
+  const publisher = new Publisher({ ...INSIDER, linger: 1000 })
   t.after(() => publisher.close())
   publisher.connect(target.cluster.config.proxyInUrls[0]!)
   const topics = [
@@ -78,8 +79,7 @@ test('garbage to publishers and subscribers does not break a subscription', asyn
     const kind = next()
     await publisher.send(kind < 0.8 ? [topic, body] : kind < 0.9 ? [topic] : [topic, body, body, body])
   }
-  const subscriptionUrls = [target.cluster.config.proxyOutUrls[0]!, ...target.endpoints.map(({ pub }) => pub)]
-  const subscribers = subscriptionUrls.map((url) => {
+  const subscribers = target.cluster.config.proxyOutUrls.map((url) => {
     const socket = new XSubscriber({ linger: 1000 })
     t.after(() => socket.close())
     socket.connect(url)
@@ -101,7 +101,7 @@ test('garbage to publishers and subscribers does not break a subscription', asyn
 test('forged messages between servers on the peer channel', async (t) => {
   const next = random(13)
   for (const { peer } of target.endpoints) {
-    const socket = new Dealer({ linger: 1000, sendTimeout: 20_000 })
+    const socket = new Dealer({ ...INSIDER, linger: 1000, sendTimeout: 20_000 })
     t.after(() => socket.close())
     socket.connect(peer)
     for (let i = 0; i < COUNT / 3; i++) await socket.send(lie(next))
@@ -147,7 +147,7 @@ test('bytes that are neither ZeroMQ nor HTTP, on every port', async (t) => {
   const { brokerPort, brokerBackPort, proxyInPort, proxyOutPort, refPort } = target.cluster.config
   const portOf = (url: string): number => Number(/:(\d+)/.exec(url.replace(/^\w+:/, ''))![1])
   const health = NAMES.map((name) => portOf(target.cluster.healthUrl(name)))
-  const peers = target.endpoints.flatMap(({ peer, pub }) => [portOf(peer), portOf(pub)])
+  const peers = target.endpoints.map(({ peer }) => portOf(peer))
   const connections: Connection[] = []
   t.after(() => connections.forEach((connection) => void connection.destroy()))
   for (const port of [brokerPort, brokerBackPort, proxyInPort, proxyOutPort, refPort, ...peers, ...health])
@@ -164,13 +164,13 @@ test('frames above the size limit', async (t) => {
   const urls = [...target.requestUrls, target.cluster.config.brokerBackUrls[0]!]
   for (const url of urls) {
     for (let time = 0; time < 5; time++) {
-      const socket = new Dealer({ linger: 500, sendTimeout: 20_000 })
+      const socket = new Dealer({ ...optionsFor(target.cluster.config, url), linger: 500, sendTimeout: 20_000 })
       t.after(() => socket.close())
       socket.connect(url)
       await socket.send(['', large])
     }
   }
-  const publisher = new Publisher({ linger: 500 })
+  const publisher = new Publisher({ ...INSIDER, linger: 500 })
   t.after(() => publisher.close())
   publisher.connect(target.cluster.config.proxyInUrls[0]!)
   for (let time = 0; time < 5; time++) await publisher.send(['working', large])

@@ -7,6 +7,7 @@ import { Dealer, Subscriber, XSubscriber } from 'zeromq'
 import { encode } from '../../../src/protocol/codec.ts'
 import { local, pythonIsMissing, root, until, watch, withCleanup } from '../processes/broker-harness.ts'
 import { collect, publication, publisher, publishUntil, startProxy, subscriber } from '../processes/proxy-parts.ts'
+import { INSIDER } from '../support/keys.ts'
 
 test('garbage on both sides is dropped, and the proxy goes on', async () => {
   await withCleanup(async (atEnd) => {
@@ -33,7 +34,7 @@ test('garbage on both sides is dropped, and the proxy goes on', async () => {
     const giant = publisher(ports.in, atEnd)
     const flood = setInterval(() => void giant.send(['samba', Buffer.alloc(8 << 20)]), 50)
     atEnd(() => clearInterval(flood))
-    const wrongKind = new Dealer({ linger: 0, sendTimeout: 0 })
+    const wrongKind = new Dealer({ ...INSIDER, linger: 0, sendTimeout: 0 })
     atEnd(() => wrongKind.close())
     wrongKind.connect(local(ports.in))
     for (const port of [ports.in, ports.out]) {

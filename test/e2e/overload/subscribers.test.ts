@@ -1,4 +1,4 @@
-/** Subscribers of the proxy and of a server that never read, or pause for a while. Other subscribers must not be affected. */
+/** Subscribers of the proxy that never read, or pause for a while. Other subscribers must not be affected. */
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
 import { test } from 'node:test'
@@ -7,23 +7,16 @@ import { type Client, connect, type ReplyOf } from '../../../src/client/client.t
 import { withCleanup } from '../processes/broker-harness.ts'
 import { collect } from '../processes/proxy-parts.ts'
 import { prepareChat, retrying } from '../support/clients.ts'
-import { type Cluster, startCluster, waitFor } from '../support/cluster.ts'
+import { startCluster, waitFor } from '../support/cluster.ts'
 import { paddedText, textOf } from '../support/flood.ts'
 import { assertPeaks, peaksOf } from '../support/memory.ts'
 import { openPeer } from '../support/zmtp.ts'
 
 const BOUND_MIB = 512
 const DEAF = 200
-const DEAF_AT_SERVER = 20
 /** 60 MB: far more than the kernel keeps for one connection. */
 const MESSAGES = 1500
 const BYTES = 40_000
-
-/** The port at which server-1 publishes to the other servers. */
-function publicationPort(cluster: Cluster): number {
-  const record = cluster.records().find(({ process, pub }) => process === 'server-1' && pub !== undefined)
-  return Number(String(record?.pub).split(':').at(-1))
-}
 
 /** Publishes a range of messages, a few at a time. */
 async function publish(client: Client, from: number, to: number): Promise<void> {
@@ -73,11 +66,8 @@ test('subscribers that pause or never read: the others get everything, and one t
     await subscription.ready
     const good = collect(subscription)
     const stopped = await subscriberProcess(proxy, atEnd)
-    const deafTo = (port: number, topic: string) => openPeer({ port, kind: 'SUB', topic, deaf: true })
-    const deaf = await Promise.all([
-      ...Array.from({ length: DEAF }, () => deafTo(proxyOutPort, 'samba')),
-      ...Array.from({ length: DEAF_AT_SERVER }, () => deafTo(publicationPort(cluster), 'replica/')),
-    ])
+    const openDeaf = () => openPeer({ port: proxyOutPort, kind: 'SUB', topic: 'samba', deaf: true })
+    const deaf = await Promise.all(Array.from({ length: DEAF }, openDeaf))
     atEnd(() => {
       for (const peer of deaf) peer.close()
     })

@@ -4,6 +4,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { fileURLToPath } from 'node:url'
+import { testKeysDir } from '../support/keys.ts'
 
 /** The compiled sources: this file runs from dist/test/e2e. */
 const dist = fileURLToPath(new URL('../../../', import.meta.url))
@@ -40,7 +41,14 @@ export const local = (port: number): string => `tcp://127.0.0.1:${port}`
 export function startRole(role: string, env: Record<string, string | number>): Running {
   const given = Object.fromEntries(Object.entries(env).map(([name, value]) => [name, String(value)]))
   const child = spawn(process.execPath, [`${dist}src/${role}/main.js`], {
-    env: { PATH: process.env.PATH, BIND_HOST: '127.0.0.1', LOG_FORMAT: 'json', HEALTH_PORT: '0', ...given },
+    env: {
+      PATH: process.env.PATH,
+      BIND_HOST: '127.0.0.1',
+      LOG_FORMAT: 'json',
+      HEALTH_PORT: '0',
+      KEYS_DIR: testKeysDir(),
+      ...given,
+    },
     stdio: ['ignore', 'pipe', 'pipe'],
   })
   return watch(child)

@@ -1,6 +1,7 @@
 /** Brokers, and the simplest clients and workers, for the tests of the broker. */
 import { Dealer, Request } from 'zeromq'
 import { decode, encode } from '../../../src/protocol/codec.ts'
+import { INSIDER } from '../support/keys.ts'
 import { freePorts, local, type Running, startRole, until } from './broker-harness.ts'
 
 export type AtEnd = (undo: () => unknown) => void
@@ -40,7 +41,7 @@ export function plainClient(port: number, atEnd: AtEnd): (body: unknown) => Prom
 
 /** A worker that serves until it is closed. `serve` returns the body of the reply, or null for no reply. */
 export function dealerWorker(port: number, atEnd: AtEnd, serve: (frames: Buffer[]) => Uint8Array | null): Dealer {
-  const socket = new Dealer({ linger: 0 })
+  const socket = new Dealer({ ...INSIDER, linger: 0 })
   atEnd(() => socket.close())
   socket.connect(local(port))
   void (async () => {

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { Reply } from 'zeromq'
 import { connect } from '../../../src/client/client.ts'
 import { STAMP_BYTES, stampNumber } from '../../../src/protocol/stamp.ts'
+import { INSIDER } from '../support/keys.ts'
 import { health, local, root, until, withCleanup } from './broker-harness.ts'
 import { dealerWorker, echo, plainClient, request, startBroker } from './broker-parts.ts'
 
@@ -11,7 +12,7 @@ test('the broker is ready when there is a worker; a REP worker can serve; SIGTER
   await withCleanup(async (atEnd) => {
     const { ports, broker } = await startBroker(atEnd)
     await until(async () => (await health(ports.health))?.status === 503, 'health says not ready')
-    const worker = new Reply({ linger: 0 })
+    const worker = new Reply({ ...INSIDER, linger: 0 })
     atEnd(() => worker.close())
     worker.connect(local(ports.back))
     await until(async () => (await health(ports.health))?.status === 200, 'health says ready')
@@ -91,6 +92,7 @@ test('no request is lost when workers are killed under load', async () => {
       const { Dealer } = require('zeromq')
       const { encode, decode } = require('@msgpack/msgpack')
       const socket = new Dealer()
+      for (const [option, key] of Object.entries(${JSON.stringify(INSIDER)})) socket[option] = Buffer.from(key)
       socket.connect('${local(ports.back)}')
       ;(async () => {
         for await (const frames of socket) {

@@ -1,6 +1,7 @@
 /** Proxies, publishers and subscribers for the tests of the proxy. */
 import { Publisher } from 'zeromq'
 import { connect } from '../../../src/client/client.ts'
+import { INSIDER } from '../support/keys.ts'
 import { freePorts, health, local, type Running, startRole, until } from './broker-harness.ts'
 
 export type AtEnd = (undo: () => unknown) => void
@@ -16,7 +17,7 @@ export async function startProxy(atEnd: AtEnd, given?: Ports): Promise<{ ports: 
 }
 
 export function publisher(port: number, atEnd: AtEnd): Publisher {
-  const socket = new Publisher({ linger: 0 })
+  const socket = new Publisher({ ...INSIDER, linger: 0 })
   atEnd(() => socket.close())
   socket.connect(local(port))
   return socket

@@ -6,19 +6,21 @@ import { connect as connectTcp } from 'node:net'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { createSocket } from '../../../src/platform/sockets/sockets.ts'
+import type { Credentials } from '../../../src/platform/keys/pair.ts'
+import { connectSocket, createSocket } from '../../../src/platform/sockets/sockets.ts'
 import { readClockStatus } from '../../../src/protocol/clock-status.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
+import { TEST_KEY } from '../support/keys.ts'
 
 type Reply = { service: string; id?: string; data: Record<string, unknown> }
 
 /** Sends one message as a plain REQ socket would. @returns the reply */
-async function askRaw(url: string, body: Uint8Array): Promise<Reply | Reply[]> {
+async function askRaw(url: string, body: Uint8Array, key?: Credentials): Promise<Reply | Reply[]> {
   const socket = createSocket('dealer')
   socket.receiveTimeout = 20_000
   try {
-    socket.connect(url)
+    connectSocket(socket, url, key)
     await socket.send(['', body])
     const frames = await socket.receive()
     return decode(frames.at(-1)!) as Reply
@@ -29,6 +31,9 @@ async function askRaw(url: string, body: Uint8Array): Promise<Reply | Reply[]> {
 
 const ask = async (url: string, service: string, data: Record<string, unknown> = {}): Promise<Reply['data']> =>
   ((await askRaw(url, encode({ service, data }))) as Reply).data
+
+const askServer = async (url: string, service: string, data: Record<string, unknown> = {}): Promise<Reply['data']> =>
+  ((await askRaw(url, encode({ service, data }), TEST_KEY.credentials)) as Reply).data
 
 const brokerUrl = ({ config }: Cluster): string => config.brokerUrls[0]!
 
@@ -42,7 +47,7 @@ async function withCluster(body: (cluster: Cluster) => Promise<void>, dataDir?: 
   }
 }
 
-type Listed = { rank: number; member: boolean; endpoint: { peer: string; pub: string } }
+type Listed = { rank: number; member: boolean; endpoint: { peer: string } }
 const serversOf = async ({ config }: Cluster): Promise<Listed[]> =>
   (await ask(config.refUrl, 'status')).servers as Listed[]
 
@@ -51,7 +56,7 @@ async function whole(cluster: Cluster): Promise<Reply['data'][]> {
   return await waitFor(async () => {
     const servers = await serversOf(cluster)
     if (servers.length !== 3 || !servers.every(({ member }) => member)) return null
-    const states = await Promise.all(servers.map(({ endpoint }) => ask(endpoint.peer, 'status')))
+    const states = await Promise.all(servers.map(({ endpoint }) => askServer(endpoint.peer, 'status')))
     const same = states.every(({ state, position }) => state === 'installed' && position === states[0]!.position)
     return same ? states : null
   }, 'three installed servers at one position')
@@ -114,9 +119,9 @@ test('garbage on every socket is answered with an error or dropped, and no proce
     for (const body of garbage) assert.equal(((await askRaw(url, body)) as Reply).data.status, 'erro')
     const servers = await serversOf(cluster)
     for (const { endpoint } of servers) {
-      for (const body of garbage) assert.equal(((await askRaw(endpoint.peer, body)) as Reply).data.status, 'erro')
+      for (const body of garbage)
+        assert.equal(((await askRaw(endpoint.peer, body, TEST_KEY.credentials)) as Reply).data.status, 'erro')
       await pelt(endpoint.peer, garbage)
-      await pelt(endpoint.pub, garbage)
     }
     await pelt(cluster.config.refUrl, garbage)
     await whole(cluster)
@@ -131,10 +136,10 @@ test('garbage on every socket is answered with an error or dropped, and no proce
 /** Sends messages of the wrong form, and bytes that are not ZeroMQ. */
 async function pelt(url: string, garbage: readonly Buffer[]): Promise<void> {
   const socket = createSocket('dealer', { linger: 1000 })
-  socket.connect(url)
+  connectSocket(socket, url, TEST_KEY.credentials)
   const wrongEvents = { service: 'events', data: { rank: 1, instance: 'x', clock: 1, origin: 'server-1@1', from: 1 } }
   const ack = { service: 'ack', data: { rank: 2, instance: 'x', clock: 2 ** 53, origin: 'server-2@1' } }
-  // A publisher socket refuses a dealer at the handshake. From then on there is no peer, and a send would wait for ever.
+  // If the other side disconnects, a send would wait for ever.
   socket.sendTimeout = 1000
   try {
     for (const body of [...garbage, encode(wrongEvents), encode(ack)]) {
@@ -157,14 +162,14 @@ async function pelt(url: string, garbage: readonly Buffer[]): Promise<void> {
 test('the peer channel answers status, clock and election', async () => {
   await withCluster(async (cluster) => {
     const [server] = await serversOf(cluster)
-    const status = await ask(server!.endpoint.peer, 'status')
+    const status = await askServer(server!.endpoint.peer, 'status')
     assert.deepEqual([status.rank, status.name, status.state], [1, 'server-1', 'installed'])
     assert.deepEqual((status.view as { members: number[] }).members, [1, 2, 3])
     assert.ok(Number.isSafeInteger(status.clock) && readClockStatus(status.time) !== null)
-    const time = await ask(server!.endpoint.peer, 'clock', { clock: 5000 })
+    const time = await askServer(server!.endpoint.peer, 'clock', { clock: 5000 })
     assert.ok((time.clock as number) > 5000 && Number.isSafeInteger(time.timestamp) && Number.isSafeInteger(time.time))
-    assert.equal((await ask(server!.endpoint.peer, 'election')).election, 'OK')
-    assert.equal((await ask(server!.endpoint.peer, 'dance')).code, 'unknown_service')
+    assert.equal((await askServer(server!.endpoint.peer, 'election')).election, 'OK')
+    assert.equal((await askServer(server!.endpoint.peer, 'dance')).code, 'unknown_service')
   })
 })
 

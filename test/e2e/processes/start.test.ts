@@ -87,18 +87,14 @@ test('npm start prints when it is ready and where to connect, and Ctrl-C ends it
   assert.ok(Date.now() - from < 10_000)
 })
 
-test('if the cluster is open to the network, one warning lists the ports of all processes', async (t) => {
-  const env = { ...seemingly(false), BIND_HOST: '0.0.0.0', ADVERTISE_HOST: '127.0.0.1' }
+test('if the cluster is open to the network, there is one warning for all processes', async (t) => {
+  const env = { ...seemingly(false), BIND_HOST: '0.0.0.0', ACCESS: 'open', ADVERTISE_HOST: '127.0.0.1' }
   const cluster = await startCluster({ servers: 1, env })
   t.after(() => cluster.stop())
   await cluster.ready
-  const isWarning = ({ msg }: { msg?: unknown }): boolean => String(msg).startsWith('BIND_HOST=0.0.0.0 opens ports')
+  const isWarning = ({ msg }: { msg?: unknown }): boolean => String(msg).startsWith('ACCESS=open lets everybody')
   await waitFor(() => cluster.records().some(isWarning), 'the warning')
-  const [{ msg }, ...more] = cluster.records().filter(isWarning) as [{ msg: string }]
-  assert.deepEqual(more, [])
-  const { brokerPort, brokerBackPort, proxyInPort, proxyOutPort, refPort, httpPort } = cluster.config
-  for (const port of [brokerPort, brokerBackPort, proxyInPort, proxyOutPort, refPort, httpPort])
-    assert.match(msg, new RegExp(`\\b${port}\\b`))
+  assert.equal(cluster.records().filter(isWarning).length, 1)
 })
 
 test('a process that dies is started again; if the launcher dies, all processes end', async (t) => {

@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { planCluster } from '../../../src/cluster/plan.ts'
 import { type Config, loadConfig } from '../../../src/platform/process/config.ts'
 import { assertPrefixes, type PublicFiles, publicFilesIn } from './files.ts'
+import { plantKey } from './keys.ts'
 import { freeOffset } from './ports.ts'
 import { waitFor } from './wait.ts'
 
@@ -27,6 +28,8 @@ export type ClusterOptions = {
   portOffset?: number
   /** A module that the launcher imports before anything else. */
   preload?: string
+  /** Whether the cluster makes its key itself, instead of getting the one of keys.ts. */
+  ownKey?: boolean
 }
 /** ref, broker, proxy, server-1 …, bot-1 … */
 export type ProcessName = string
@@ -84,6 +87,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   const portOffset = options.portOffset ?? (await freeOffset(base))
   const env: Record<string, string> = { ...base, PORT_OFFSET: String(portOffset) }
   const config = loadConfig(env)
+  if (options.ownKey !== true) plantKey(config.keysDir)
   const preloaded = options.preload === undefined ? [] : ['--import', options.preload]
   const launcher = spawn(process.execPath, [...preloaded, LAUNCHER], {
     env: { ...process.env, ...env },

@@ -3,7 +3,7 @@
  * promise of docs/engines.md was broken. Run it as root: unshare --net node dist/test/e2e/support/hosts-main.js etcd
  */
 import assert from 'node:assert/strict'
-import { mkdirSync, symlinkSync } from 'node:fs'
+import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'dotenv'
 import { loadConfig } from '../../../src/platform/process/config.ts'
@@ -11,6 +11,7 @@ import { assertPrefixes, publicFilesIn } from './files.ts'
 import { assertHistory, assertSettled } from './history.ts'
 import { etcdOn, rabbitOn } from './host-logs.ts'
 import { createSite, DEPLOY, type Host } from './hosts.ts'
+import { plantKey, TEST_KEY } from './keys.ts'
 import { type Load, startLoad } from './load.ts'
 import { waitFor } from './wait.ts'
 
@@ -58,7 +59,7 @@ async function deploy(): Promise<void> {
   await log?.form()
   for (const host of hosts) {
     host.write('.env', envOf(host))
-    mkdirSync(join(host.home, 'data'))
+    plantKey(join(host.home, 'data', 'keys'))
     symlinkSync(join(dataDir, `server-${host.number}`), join(host.home, 'data', `server-${host.number}`))
     for (const role of [...(host.number === 1 ? ['ref'] : []), 'broker', 'proxy', 'server']) startRole(host, role)
   }
@@ -108,7 +109,7 @@ let load: Load | undefined
 try {
   await deploy()
   let victim = await whole()
-  load = await startLoad({ broker: config.brokerUrls, library: 6, plain: 0 })
+  load = await startLoad({ broker: config.brokerUrls, key: TEST_KEY.credentials, library: 6, plain: 0 })
   await load.more(10)
 
   await victim.plug(false)

@@ -3,7 +3,7 @@
  * are two kinds: the client library, which retries, and plain REQ sockets, which do not.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { CallError, connect, type Data } from '../../../src/client/client.ts'
+import { CallError, type ClientOptions, connect, type Data } from '../../../src/client/client.ts'
 import { type Ask, plainClient } from './clients.ts'
 import { random } from './garbage.ts'
 import type { Operation } from './history.ts'
@@ -13,6 +13,7 @@ import { waitFor } from './wait.ts'
 export type LoadOptions = {
   /** The endpoints of the brokers. */
   broker: string | string[]
+  key?: ClientOptions['key']
   /** The number of clients of each kind. */
   library?: number
   plain?: number
@@ -66,7 +67,7 @@ type Actor = { name: string; ask: Ask; next: () => number; shared: Shared; numbe
 export async function startLoad(options: LoadOptions): Promise<Load> {
   const { broker, library = 2, plain = 2, seed = 1, prefix = '', pauseMs = 10 } = options
   const [operations, violations]: [Operation[], string[]] = [[], []]
-  const client = connect({ broker })
+  const client = connect({ broker, key: options.key })
   const url = typeof broker === 'string' ? broker : broker[0]!
   const plainClients = Array.from({ length: plain }, () => plainClient(url, PLAIN_TIMEOUT_MS))
   const shared: Shared = {

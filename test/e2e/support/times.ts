@@ -1,7 +1,11 @@
 /** Reads and compares the clocks of a cluster's servers. */
-import { ask } from '../../../src/cli/cluster/ask.ts'
+
+import { dial } from '../../../src/platform/zmtp/zmtp.ts'
 import { type ClockStatus, readClockStatus } from '../../../src/protocol/clock-status.ts'
+import { decode, encode } from '../../../src/protocol/codec.ts'
+import type { Envelope } from '../../../src/protocol/envelope.ts'
 import type { Cluster } from './cluster.ts'
+import { ask, TEST_KEY } from './keys.ts'
 
 /** A server's clock when it was read. `at` is this process's time then, which may be wrong by `error`, ms. */
 export type ReadClock = ClockStatus & { rank: number; at: number; error: number }
@@ -11,15 +15,38 @@ type Listed = { rank: number; endpoint: { peer: string } }
 /** Reads the clocks of all servers that answer. */
 export async function readClocks({ config }: Cluster): Promise<ReadClock[]> {
   const { servers } = await ask(config.refUrl, 'status')
-  const read = async ({ rank, endpoint }: Listed): Promise<ReadClock[]> => {
-    const from = performance.now()
-    const status = await ask(endpoint.peer, 'status').catch(() => null)
-    const to = performance.now()
-    const time = readClockStatus(status?.time)
-    return time === null ? [] : [{ ...time, rank, at: (from + to) / 2, error: (to - from) / 2 }]
-  }
-  const clocks = await Promise.all((servers as Listed[]).map(read))
-  return clocks.flat().sort((a, b) => a.rank - b.rank)
+  const clocks: ReadClock[] = []
+  // One after the other, so that no handshake delays an answer.
+  for (const listed of servers as Listed[]) clocks.push(...(await readClock(listed)))
+  return clocks.sort((a, b) => a.rank - b.rank)
+}
+
+const STATUS = [Buffer.alloc(0), encode({ service: 'status', data: {} })]
+const LIMIT_MS = 2000
+
+/** The round trip is measured on the open connection, because the handshake would add to the error. */
+function readClock({ rank, endpoint }: Listed): Promise<ReadClock[]> {
+  return new Promise((resolve) => {
+    let from = 0
+    const finish = (frames?: Buffer[]): void => {
+      const to = performance.now()
+      clearTimeout(timer)
+      line.close()
+      const time = frames === undefined ? null : readClockStatus((decode(frames.at(-1)!) as Envelope).data.time)
+      resolve(time === null ? [] : [{ ...time, rank, at: (from + to) / 2, error: (to - from) / 2 }])
+    }
+    const onOpen = (): void => {
+      from = performance.now()
+      line.send(STATUS)
+    }
+    const line = dial(endpoint.peer, {
+      credentials: TEST_KEY.credentials,
+      heartbeats: false,
+      onOpen,
+      onMessage: finish,
+    })
+    const timer = setTimeout(finish, LIMIT_MS)
+  })
 }
 
 /** Whether all clocks are certainly within `ms` of each other, as measured by this process. */

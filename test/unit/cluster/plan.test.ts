@@ -34,7 +34,7 @@ test('what a process reads from its variables is what was planned for it', () =>
     assert.equal(config.logFormat, 'json')
     if (role !== 'server') continue
     assert.equal(config.name, name)
-    assert.deepEqual([config.peerPort, config.peerPubPort], [0, 0])
+    assert.equal(config.peerPort, 0)
   }
 })
 

@@ -6,7 +6,7 @@ import { createRefState, persistedOf, type RefState, readPersisted } from '../..
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { type Instance, type Rank, readReport } from '../../../src/protocol/replica.ts'
 
-const endpoint = { peer: 'tcp://host:1', pub: 'tcp://host:2' }
+const endpoint = { peer: 'tcp://host:1' }
 const EMPTY = {
   cluster: '',
   origin: null,

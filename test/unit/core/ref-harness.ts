@@ -12,7 +12,7 @@ import {
 } from '../../../src/protocol/replica.ts'
 
 export const rank = (n: number) => n as Rank
-const endpoint = { peer: 'tcp://127.0.0.1:1', pub: 'tcp://127.0.0.1:2' }
+const endpoint = { peer: 'tcp://127.0.0.1:1' }
 let nonce = 0
 
 /** Takes a step at a time, with the ticks that there are until then. */

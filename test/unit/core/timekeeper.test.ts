@@ -20,7 +20,7 @@ const memberOf = (rank: number): Member => ({
   rank: rank as Rank,
   instance: `i${rank}` as Instance,
   origin: `server-${rank}@1` as Member['origin'],
-  endpoint: { peer: '', pub: '' },
+  endpoint: { peer: '' },
 })
 const viewOf = (number: number, ranks: readonly number[]): View => ({
   number,

@@ -31,7 +31,6 @@ test('an offset moves every port and the addresses that follow from it, but not 
   assert.deepEqual(config.brokerUrls, ['tcp://127.0.0.1:7100'])
   assert.equal(config.refPort, 5659)
   assert.equal(config.peerPort, 0)
-  assert.equal(config.peerPubPort, 5661)
   assert.deepEqual(
     [...config.brokerRoutes],
     [

@@ -5,6 +5,7 @@ import { createServer } from 'node:http'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { seemingly } from '../../e2e/support/container.ts'
+import { testKeysDir } from '../../e2e/support/keys.ts'
 
 const roleModule = new URL('../../../src/platform/process/role.js', import.meta.url).href
 
@@ -17,7 +18,7 @@ function run(script: string, env: Record<string, string> = {}, ipc = false): Run
     const { StartError } = await import(new URL('start-error.js', process.argv[1]))
     runRole('broker', async (context) => { ${script} })`
   const child = spawn(process.execPath, ['--input-type=module', '-e', program, roleModule], {
-    env: { ...process.env, HEALTH_PORT: '0', LOG_FORMAT: 'json', ...env },
+    env: { ...process.env, HEALTH_PORT: '0', KEYS_DIR: testKeysDir(), LOG_FORMAT: 'json', ...env },
     stdio: ['ignore', 'pipe', 'pipe', ...(ipc ? ['ipc' as const] : [])],
   })
   const records: Record<string, unknown>[] = []
@@ -135,8 +136,8 @@ test('health: 503 until ready, 200 then, with the detail that was given and the 
 
 const PLACES = { 'in a container': true, 'on a machine': false }
 for (const [place, inContainer] of Object.entries(PLACES))
-  test(`listening beyond loopback ${place}: ${inContainer ? 'nothing is said' : 'one warning names the ports'}`, async () => {
-    const env = { ...seemingly(inContainer), BROKER_BACK_PORT: '7' }
+  test(`listening beyond loopback ${place}: ${inContainer ? 'nothing is said' : 'one warning'}`, async () => {
+    const env = { ...seemingly(inContainer), ACCESS: 'open' }
     const warnings = async (host: string): Promise<unknown[]> => {
       const started = run(`context.fatal('enough')`, { ...env, BIND_HOST: host })
       await started.closed
@@ -147,8 +148,15 @@ for (const [place, inContainer] of Object.entries(PLACES))
     const found = await warnings('0.0.0.0')
     assert.equal(found.length, inContainer ? 0 : 1)
     if (!inContainer)
-      assert.match(String(found[0]), /^BIND_HOST=0\.0\.0\.0 opens ports 7, 5555, and others chosen by the system/)
+      assert.match(String(found[0]), /^ACCESS=open lets everybody who reaches 0\.0\.0\.0 read and write/)
   })
+
+test('listening beyond loopback without ACCESS is one line that explains both choices', async () => {
+  const started = run(`context.fatal('started')`, { BIND_HOST: '0.0.0.0' })
+  assert.equal(await started.closed, 1)
+  assert.deepEqual(started.records, [])
+  assert.match(started.errors.join('\n'), /^BIND_HOST=0\.0\.0\.0 .* ACCESS=keys \(.*\) or ACCESS=open \(.*\)$/)
+})
 
 test('a port in use is one line that names it and says what helps', async () => {
   const server = createServer().listen(0, '127.0.0.1')

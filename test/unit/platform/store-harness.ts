@@ -125,7 +125,7 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
     const following = step(replica, now, [input]).map(carryOut)
     for (const next of await Promise.all(following)) if (next !== null) await feed(next)
   }
-  const endpoint = { peer: 'tcp://127.0.0.1:1', pub: 'tcp://127.0.0.1:2' }
+  const endpoint = { peer: 'tcp://127.0.0.1:1' }
   const learn = async (rank: Rank, member: Instance): Promise<number> => {
     const number = (replica.known?.number ?? 0) + 1
     const members = [{ rank, origin: makeOrigin(rank, number), instance: member, endpoint }]

@@ -4,7 +4,17 @@ import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { Peer } from '../../../src/platform/zmtp/peer.ts'
-import { GREETING, isPing, PING, pack, pongTo, readyAs, sizeOf } from '../../../src/platform/zmtp/wire.ts'
+import {
+  commandBody,
+  commandFrame,
+  greeting,
+  isPing,
+  PING,
+  pack,
+  pongTo,
+  sizeOf,
+  writeProperties,
+} from '../../../src/platform/zmtp/wire.ts'
 
 const MESSAGE = [Buffer.from('message')]
 
@@ -18,10 +28,10 @@ function connectPeer() {
     isPaused: () => false,
     write(bytes: Buffer, done?: () => void) {
       done?.()
-      if (!bytes.equals(PING)) return
+      if (!bytes.equals(commandFrame(PING))) return
       other.questions++
       assert.ok(isPing(bytes.subarray(2)))
-      if (other.answers) say(pongTo(bytes.subarray(2)))
+      if (other.answers) say(commandFrame(pongTo(bytes.subarray(2))))
     },
     destroy() {
       other.isCut = true
@@ -30,8 +40,8 @@ function connectPeer() {
   })
   const onReadable = (one: Peer): void => void one.receive()
   const peer = new Peer(socket as Socket, { kind: 'DEALER' }, { onOpen: () => peer.beat(), onReadable, onClose() {} })
-  say(GREETING)
-  say(readyAs('ROUTER', ''))
+  say(greeting('NULL'))
+  say(commandFrame(commandBody('READY', writeProperties('ROUTER'))))
   return { other, speak: () => say(pack([MESSAGE], sizeOf(MESSAGE))), close: () => peer.close() }
 }
 

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { Dealer, Reply, Request, Router } from 'zeromq'
-import { GREETING, readyAs } from '../../../src/platform/zmtp/wire.ts'
+import { commandBody, commandFrame, greeting, writeProperties } from '../../../src/platform/zmtp/wire.ts'
 import {
   dial,
   type Line,
@@ -176,8 +176,8 @@ test('nobody takes a name of those who have none', async (t) => {
   const socket = connect(portOf(listener), '127.0.0.1')
   socket.on('error', () => {})
   socket.resume()
-  socket.write(GREETING)
-  socket.write(readyAs('DEALER', '\0\0\0\0\x01'))
+  socket.write(greeting('NULL'))
+  socket.write(commandFrame(commandBody('READY', writeProperties('DEALER', '\0\0\0\0\x01'))))
   await once(socket, 'close')
   assert.deepEqual(peers, [])
 })

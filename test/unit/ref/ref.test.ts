@@ -28,6 +28,8 @@ function createTestRef(persisted: Persisted | null = null) {
   const ref = new Ref({
     state: createRefState(persisted, 3, 0),
     logger,
+    audit() {},
+    keysDir: null,
     persist(state) {
       events.push('persist')
       // What is written must be readable at the next start.
@@ -42,7 +44,7 @@ function createTestRef(persisted: Persisted | null = null) {
   const ask = (service: string, data: Record<string, unknown> = {}, now = 10_000): Reply => {
     sent.length = 0
     const identity = typeof data.instance === 'string' ? data.instance : 'client'
-    ref.receive([Buffer.from(identity), Buffer.alloc(0), Buffer.from(encode({ service, data }))], now)
+    ref.receive([Buffer.from(identity), Buffer.alloc(0), Buffer.from(encode({ service, data }))], now, true)
     ref.flush()
     const own = sent.findLast((frames) => frames[0]!.toString() === identity)
     assert.ok(own, `${service} was not answered`)
@@ -68,7 +70,7 @@ const report = (rank: number, instance: string) => ({
   silent: [],
   hears: [],
   clock: 7,
-  endpoint: { peer: 'tcp://127.0.0.1:1', pub: 'tcp://127.0.0.1:2' },
+  endpoint: { peer: 'tcp://127.0.0.1:1' },
 })
 
 test('a name has its rank for ever and no rank is given twice', () => {
@@ -122,7 +124,7 @@ test('garbage and unknown services get an error envelope', () => {
   const { ref, ask, sent } = createTestRef()
   const codeOf = (body: Buffer): unknown => {
     sent.length = 0
-    ref.receive([Buffer.from('client'), Buffer.alloc(0), body], 1)
+    ref.receive([Buffer.from('client'), Buffer.alloc(0), body], 1, true)
     ref.flush()
     return (decode(sent[0]!.at(-1)!) as Reply).data.code
   }
@@ -136,8 +138,8 @@ test('garbage and unknown services get an error envelope', () => {
   assert.equal(ask('forget', { rank: 'x' }).data.code, 'bad_request')
   assert.equal(ask('leave').data.code, 'bad_request')
   sent.length = 0
-  ref.receive([Buffer.from('client')], 1)
-  ref.receive([Buffer.from('client'), Buffer.from('x'), Buffer.from('y')], 1)
+  ref.receive([Buffer.from('client')], 1, true)
+  ref.receive([Buffer.from('client'), Buffer.from('x'), Buffer.from('y')], 1, true)
   ref.flush()
   assert.equal(sent.length, 0)
 })
@@ -147,6 +149,7 @@ test('a batch gets a batch', () => {
   ref.receive(
     [Buffer.from('c'), Buffer.alloc(0), Buffer.from(encode([{ service: 'list' }, { service: 'status', id: 'x' }]))],
     1,
+    true,
   )
   ref.flush()
   const replies = decode(sent[0]!.at(-1)!) as Reply[]
@@ -164,7 +167,7 @@ test('a flood is answered with one write to the disk', () => {
   const { ref, sent, events } = createTestRef()
   const flood = Array.from({ length: 500 }, (_, i) => ({ service: 'rank', data: { user: `stranger${i}` } }))
   for (const half of [flood.slice(0, 250), flood.slice(250)])
-    ref.receive([Buffer.from('client'), Buffer.alloc(0), Buffer.from(encode(half))], 1)
+    ref.receive([Buffer.from('client'), Buffer.alloc(0), Buffer.from(encode(half))], 1, true)
   ref.flush()
   assert.deepEqual(events, ['persist', 'send', 'send'])
   const ranks = sent.flatMap((frames) => (decode(frames.at(-1)!) as Reply[]).map(({ data }) => data.rank))
@@ -176,7 +179,7 @@ test('a server speaks for nobody else', () => {
   const say = (service: string): unknown => {
     sent.length = 0
     const body = encode({ service, data: report(1, 'i1') })
-    ref.receive([Buffer.from('i2'), Buffer.alloc(0), Buffer.from(body)], 1)
+    ref.receive([Buffer.from('i2'), Buffer.alloc(0), Buffer.from(body)], 1, true)
     ref.flush()
     return (decode(sent[0]!.at(-1)!) as Reply).data.description
   }
@@ -251,7 +254,6 @@ test('a heartbeat is refused for a view that has no number, a rank that has no o
     { instance: '' },
   ])
     assert.equal(codeOf(more), 'bad_request', JSON.stringify(more))
-  const { pub } = good.endpoint
   for (const peer of [
     'no endpoint',
     'tcp://',
@@ -262,9 +264,9 @@ test('a heartbeat is refused for a view that has no number, a rank that has no o
     'ipc://x',
     'tcp://a b:1',
   ])
-    assert.equal(codeOf({ endpoint: { peer, pub } }), 'bad_request', peer)
+    assert.equal(codeOf({ endpoint: { peer } }), 'bad_request', peer)
   for (const peer of ['tcp://server-1:5560', 'tcp://a_b.c:1', 'tcp://[::1]:65535'])
-    assert.equal(codeOf({ endpoint: { peer, pub } }), undefined, peer)
+    assert.equal(codeOf({ endpoint: { peer } }), undefined, peer)
 })
 
 test('once a minute, the log says whose heartbeats arrive', () => {

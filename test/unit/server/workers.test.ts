@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { createClock } from '../../../src/core/lamport.ts'
 import type { ClientRequest } from '../../../src/core/types.ts'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { clusterGate } from '../../../src/platform/keys/gates.ts'
 import { listen, type Peer } from '../../../src/platform/zmtp/zmtp.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Envelope } from '../../../src/protocol/envelope.ts'
@@ -37,8 +38,10 @@ test('what needs no replica is answered where it arrives, unless it takes long; 
   const passedOn: ClientRequest[] = []
   const replies: { stamp: Buffer; body: Envelope | Envelope[] }[] = []
   let server: Peer | null = null
+  const owner = { clusterKey: new ClusterKey(), audit() {} }
   const broker = await listen('tcp://127.0.0.1:*', {
     kind: 'DEALER',
+    gate: clusterGate(owner, 'the broker'),
     onOpen(peer) {
       server = peer
     },
@@ -47,8 +50,7 @@ test('what needs no replica is answered where it arrives, unless it takes long; 
   t.after(() => broker.close())
   let exchanged = 0
   const context: ServerContext = {
-    audit() {},
-    clusterKey: new ClusterKey(),
+    ...owner,
     name: 'server',
     instance: 'server-1' as Instance,
     logger: null as never,

@@ -36,7 +36,7 @@ export type Clocks = {
 
 /** Asks all processes. @throws {Failure} if ref does not answer */
 export async function readClocks(config: Config): Promise<Clocks> {
-  const { ref, rows } = await readStatus(config.refUrl)
+  const { ref, rows } = await readStatus(config)
   const others = await readOthers({ ...config, replicas: Math.min(99, Math.max(config.replicas, ref.total)) })
   const refClock: ProcessClocks = { name: 'ref', role: 'ref', clock: readClock(ref.clock) }
   const own: ProcessClocks = { name: 'this command', role: 'tool', clock: ownClock.now }

@@ -6,6 +6,7 @@ import { version } from '../../../platform/process/version.ts'
 import { readClockStatus } from '../../../protocol/clock-status.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { gatewayUrl, getJson } from '../../cluster/http.ts'
+import { clientCredentials } from '../../cluster/keys.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
 import { describePresence, isLocal, type Presence, probe } from '../../cluster/probe.ts'
 import { readStatus, stateOf } from '../status/read.ts'
@@ -65,7 +66,7 @@ async function probeHttp(url: string): Promise<Presence> {
 export async function checkCluster(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
   const servers = present.has('ref') ? await checkServers(config) : []
   if (!present.has('broker')) return servers
-  const client = connect({ broker: config.brokerUrls })
+  const client = connect({ broker: config.brokerUrls, key: clientCredentials(config) })
   try {
     return [...servers, ...(await checkAnswers(client))]
   } finally {
@@ -76,8 +77,8 @@ export async function checkCluster(config: Config, present: ReadonlySet<string>)
 /** A clock that is off by this many ms or more is reported. */
 const CLOCK_OFF_MS = 1000
 
-async function checkServers({ refUrl }: Config): Promise<Finding[]> {
-  const { ref, rows } = await readStatus(refUrl)
+async function checkServers(config: Config): Promise<Finding[]> {
+  const { ref, rows } = await readStatus(config)
   const followsLog = ref.engine === 'log'
   const members = ref.view?.members.length ?? rows.filter(({ member }) => member).length
   const counted = followsLog

@@ -1,7 +1,10 @@
 /** Reads the state of the cluster: ref reports which servers there are, and each server reports its own state. */
 // The current interface of zod has a hundred files. Loading them would be a third of this command's time.
 import { z } from 'zod/v3'
+import type { Credentials } from '../../../platform/keys/pair.ts'
+import type { Config } from '../../../platform/process/config.ts'
 import { AskError, ask } from '../../cluster/ask.ts'
+import { clusterCredentials } from '../../cluster/keys.ts'
 import { requireThere } from '../../cluster/probe.ts'
 
 // The objects are loose, so that --json also prints fields that are not listed here.
@@ -38,11 +41,13 @@ type ServerStatus = z.infer<typeof SERVER>
 export type Row = Listed & { status: ServerStatus | null }
 
 /** Asks ref, then all servers. @throws {Failure} if ref does not answer */
-export async function readStatus(refUrl: string): Promise<{ ref: RefStatus; rows: Row[] }> {
+export async function readStatus(config: Config): Promise<{ ref: RefStatus; rows: Row[] }> {
+  const { refUrl } = config
   await requireThere('ref', [refUrl])
-  const ref = parse(REF, refUrl, await ask(refUrl, 'status'))
+  const credentials = await clusterCredentials(config)
+  const ref = parse(REF, refUrl, await ask({ url: refUrl, credentials }, 'status'))
   const rows = await Promise.all(
-    withAbsent(ref).map(async (listed) => ({ ...listed, status: await askServer(listed) })),
+    withAbsent(ref).map(async (listed) => ({ ...listed, status: await askServer(listed, credentials) })),
   )
   return { ref, rows: rows.sort((a, b) => a.rank - b.rank) }
 }
@@ -53,10 +58,10 @@ function withAbsent({ servers, ranks }: RefStatus): Listed[] {
   return [...servers, ...absent.map((rank) => ({ name: `server-${rank}`, rank, alive: false, member: false }))]
 }
 
-async function askServer({ alive, endpoint }: Listed): Promise<ServerStatus | null> {
+async function askServer({ alive, endpoint }: Listed, credentials: Credentials): Promise<ServerStatus | null> {
   if (!alive || endpoint === null || endpoint === undefined) return null
   try {
-    return parse(SERVER, endpoint.peer, await ask(endpoint.peer, 'status'))
+    return parse(SERVER, endpoint.peer, await ask({ url: endpoint.peer, credentials }, 'status'))
   } catch (error) {
     if (error instanceof AskError) return null
     throw error

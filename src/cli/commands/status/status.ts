@@ -1,6 +1,6 @@
 /** `compasso status`: shows all servers with their state and position. */
 import type { Command } from 'commander'
-import { loadConfig } from '../../../platform/process/config.ts'
+import { type Config, loadConfig } from '../../../platform/process/config.ts'
 import { readInterval } from '../../cluster/numbers.ts'
 import { print, printJson, tableOf } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
@@ -39,9 +39,10 @@ export function addStatus(program: Command): void {
     .option('--json', 'print JSON; with --watch, one line per refresh')
     .addHelpText('after', HELP)
     .action(async ({ watch: every, json }: Options) => {
-      const { refUrl } = loadConfig()
-      if (every !== undefined) return watchStatus(refUrl, every === true ? 1 : every, json === true)
-      const { ref, rows } = await readStatus(refUrl)
+      const config = loadConfig()
+      const { refUrl } = config
+      if (every !== undefined) return watchStatus(config, every === true ? 1 : every, json === true)
+      const { ref, rows } = await readStatus(config)
       if (json === true) printJson(asJson(refUrl, ref, rows))
       else print(describeStatus(refUrl, ref, rows).join('\n'))
     })
@@ -50,11 +51,11 @@ export function addStatus(program: Command): void {
 type Seen = { ref: RefStatus; rows: Row[] }
 
 /** Continues whatever happens to the cluster: an error is shown in place of the table until the next refresh. */
-const watchStatus = (refUrl: string, seconds: number, json: boolean): Promise<never> =>
+const watchStatus = (config: Config, seconds: number, json: boolean): Promise<never> =>
   watch<Seen>(seconds, json, {
-    read: () => readStatus(refUrl),
-    lines: ({ ref, rows }) => describeStatus(refUrl, ref, rows),
-    json: (seen) => ('error' in seen ? { ref: refUrl, ...seen } : asJson(refUrl, seen.ref, seen.rows)),
+    read: () => readStatus(config),
+    lines: ({ ref, rows }) => describeStatus(config.refUrl, ref, rows),
+    json: (seen) => ('error' in seen ? { ref: config.refUrl, ...seen } : asJson(config.refUrl, seen.ref, seen.rows)),
   })
 
 function asJson(refUrl: string, ref: RefStatus, rows: readonly Row[]): Record<string, unknown> {

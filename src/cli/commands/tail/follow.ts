@@ -4,8 +4,9 @@ import type { Client, Data, Subscription } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
 import { endedBy, pause } from '../../../client/waiting.ts'
 import { loadConfig } from '../../../platform/process/config.ts'
-import { createSocket, watchPeers } from '../../../platform/sockets/sockets.ts'
+import { connectSocket, createSocket, watchPeers } from '../../../platform/sockets/sockets.ts'
 import { Failure } from '../../cluster/failure.ts'
+import { clientCredentials } from '../../cluster/keys.ts'
 import { probe } from '../../cluster/probe.ts'
 import { exists, namesAfter } from '../../names.ts'
 import { say } from '../../terminal/output.ts'
@@ -102,7 +103,8 @@ const WATCH_MS = 3000
 
 /** Reports when the proxy stops answering, and when it is back: in between, no messages arrive. */
 export async function watchProxy(signal: AbortSignal): Promise<void> {
-  const { proxyOutUrls } = loadConfig()
+  const config = loadConfig()
+  const { proxyOutUrls } = config
   let wasThere = true
   const report = (isThere: boolean): void => {
     if (isThere === wasThere || signal.aborted) return
@@ -112,7 +114,7 @@ export async function watchProxy(signal: AbortSignal): Promise<void> {
   // A connection notices a proxy that dies and is back at once. The probes notice one that hangs.
   const socket = createSocket('sub')
   watchPeers(socket, (count) => report(count > 0))
-  for (const url of proxyOutUrls) socket.connect(url)
+  connectSocket(socket, proxyOutUrls, clientCredentials(config))
   for (;;) {
     await pause(WATCH_MS, signal)
     if (signal.aborted) return socket.close()

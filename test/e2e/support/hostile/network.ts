@@ -95,13 +95,13 @@ export async function createNetwork(config: Config, processes: Promise<Processes
       servers.add(server)
       return server
     })
-  /** A server logs its endpoints as soon as it listens, before it asks for a view. */
-  const endpoints = new Map<ProcessName, Server[]>()
-  const learn = async ({ process: name, peer, pub }: LogRecord): Promise<void> => {
-    if (typeof name !== 'string' || typeof peer !== 'string' || typeof pub !== 'string') return
-    for (const old of endpoints.get(name) ?? []) stop(old)
-    const ports = [peer, pub].map((url) => Number(url.split(':').at(-1)))
-    endpoints.set(name, await Promise.all(ports.map((port) => relay(name, port, PEER_HOST, port))))
+  /** A server logs its endpoint as soon as it listens, before it asks for a view. */
+  const endpoints = new Map<ProcessName, Server>()
+  const learn = async ({ process: name, msg, peer }: LogRecord): Promise<void> => {
+    if (typeof name !== 'string' || msg !== 'waiting for a view') return
+    if (endpoints.has(name)) stop(endpoints.get(name)!)
+    const port = Number(String(peer).split(':').at(-1))
+    endpoints.set(name, await relay(name, port, PEER_HOST, port))
   }
   const stop = (server: Server): void => {
     servers.delete(server)

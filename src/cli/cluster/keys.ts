@@ -1,0 +1,30 @@
+/** Finds the key with which a command connects. */
+import { readClusterKey } from '../../platform/keys/cluster-key.ts'
+import { readKeyFile } from '../../platform/keys/key-file.ts'
+import type { Credentials } from '../../platform/keys/pair.ts'
+import type { Config } from '../../platform/process/config.ts'
+import { AskError, ask } from './ask.ts'
+import { EXIT } from './failure.ts'
+import { isLocal } from './probe.ts'
+
+/** For the broker and the proxy. Undefined if they are expected to be open. */
+export function clientCredentials({ keyFile, access, keysDir }: Config): Credentials | undefined {
+  if (keyFile !== null) return readKeyFile(keyFile).credentials
+  return access === 'keys' ? readClusterKey(keysDir).credentials : undefined
+}
+
+/** For ref and the servers. @throws {StartError} if this user cannot read the cluster's key */
+export const clusterCredentials = async (config: Config): Promise<Credentials> =>
+  readClusterKey(await findKeysDir(config)).credentials
+
+/** A ref on this machine says where its key is, so PORT_OFFSET alone is enough to select a cluster. */
+async function findKeysDir({ refUrl, access, keysDir }: Config): Promise<string> {
+  if (access === 'keys' || !isLocal(refUrl)) return keysDir
+  try {
+    const { directory } = await ask({ url: refUrl }, 'keys')
+    return typeof directory === 'string' ? directory : keysDir
+  } catch (error) {
+    if (error instanceof AskError && error.exitCode !== EXIT.unreachable) return keysDir
+    throw error
+  }
+}

@@ -1,0 +1,137 @@
+/** `compasso keys`: manages the keys of clients and workers. It changes files, which broker and proxy watch. */
+import { existsSync, writeFileSync } from 'node:fs'
+import { type Command, InvalidArgumentError } from 'commander'
+import {
+  addClientKey,
+  type ClientKey,
+  isKeyName,
+  listClientKeys,
+  removeClientKey,
+} from '../../platform/keys/client-keys.ts'
+import { readClusterKey } from '../../platform/keys/cluster-key.ts'
+import { formatKeyFile, type KeyFile } from '../../platform/keys/key-file.ts'
+import { fingerprint, makePair } from '../../platform/keys/pair.ts'
+import { type Config, loadConfig } from '../../platform/process/config.ts'
+import { quote } from '../../protocol/errors.ts'
+import { EXIT, Failure } from '../cluster/failure.ts'
+import { isLocal } from '../cluster/probe.ts'
+import { print, printJson, say, tableOf } from '../terminal/output.ts'
+
+type AddOptions = { worker?: string; host?: string; out?: string; json?: true }
+
+const HELP = `
+With ACCESS=keys, clients, subscribers and workers need a key. Run these commands on the cluster's machine, with its
+DATA_DIR. A running cluster follows within a second. See docs/security.md.
+
+Examples:
+  npx compasso keys add ana
+  KEY_FILE=ana.key npx compasso channels
+  npx compasso keys list
+  npx compasso keys remove ana
+`
+
+const ADD_HELP = `
+The file contains the cluster's addresses and a secret key, of which the cluster keeps no copy.
+
+Examples:
+  npx compasso keys add ana
+  npx compasso keys add ana --host chat.example.org
+  npx compasso keys add calculator --worker mean
+`
+
+export function addKeys(program: Command): void {
+  const keys = program
+    .command('keys')
+    .description('Add, list and remove the keys of clients.')
+    .addHelpText('after', HELP)
+  keys
+    .command('add')
+    .description('Make a key, and write the file that its owner needs.')
+    .argument('<name>', 'whose key it is', readName)
+    .option('--worker <service>', 'make it for the workers of a service in BROKER_ROUTES')
+    .option('--host <host>', 'the name or address at which its owner reaches the cluster', readHost)
+    .option('-o, --out <file>', 'the file to write, or - for standard output (default: NAME.key)')
+    .option('--json', 'print JSON')
+    .addHelpText('after', ADD_HELP)
+    .action(add)
+  keys
+    .command('list')
+    .description('List the keys that may connect.')
+    .option('--json', 'print JSON')
+    .addHelpText('after', '\nExamples:\n  npx compasso keys list\n')
+    .action(({ json }: { json?: true }) => {
+      const all = openKeys().listed.map(describe)
+      const rows = all.map(({ name, key, worker }) => [
+        name,
+        key,
+        worker === null ? 'a client' : `workers of ${worker}`,
+      ])
+      if (json === true) printJson({ keys: all })
+      else if (all.length === 0) print('there are no keys; npx compasso keys add NAME makes one')
+      else print(tableOf(['name', 'key', 'for'], rows).join('\n'))
+    })
+  keys
+    .command('remove')
+    .description('Remove a key, and end its connections.')
+    .argument('<name>', 'whose key it is', readName)
+    .option('--json', 'print JSON')
+    .addHelpText('after', '\nExamples:\n  npx compasso keys remove ana\n')
+    .action((name: string, { json }: { json?: true }) => {
+      const { config, listed } = openKeys()
+      const found = listed.filter((key) => key.name === name)
+      if (found.length === 0) throw new Failure(`${name} has no key — npx compasso keys list shows who has`)
+      for (const key of found) removeClientKey(config.keysDir, key)
+      if (json === true) printJson(describe(found[0]!))
+      else print(`the key of ${name} has been removed`)
+    })
+}
+
+/** Reads the cluster's key too, so that a wrong DATA_DIR is an error and not an empty list. */
+function openKeys(): { config: Config; serverKey: Buffer; listed: ClientKey[] } {
+  const config = loadConfig()
+  const { serverKey } = readClusterKey(config.keysDir).credentials
+  return { config, serverKey, listed: listClientKeys(config.keysDir) }
+}
+
+function add(name: string, options: AddOptions): void {
+  const { worker = null, out = `${name}.key`, json } = options
+  const { config, serverKey, listed } = openKeys()
+  if (listed.some((key) => key.name === name))
+    throw new Failure(`${name} has a key already — to replace it, first run npx compasso keys remove ${name}`)
+  if (out !== '-' && existsSync(out)) throw new Failure(`${out} exists — delete it, or choose another file with --out`)
+  const pair = makePair()
+  const addresses = addressesFor(config, options)
+  const text = formatKeyFile(name, { ...addresses, credentials: { ...pair, serverKey } })
+  if (out === '-') process.stdout.write(text)
+  else writeFileSync(out, text, { mode: 0o600, flag: 'wx' })
+  const key = { name, publicKey: pair.publicKey, worker }
+  addClientKey(config.keysDir, key)
+  if (config.access !== 'keys') say('keys work only if the cluster runs with ACCESS=keys')
+  if (out === '-') return
+  if (json === true) return printJson({ ...describe(key), file: out })
+  print(`wrote ${out} for ${addresses.broker.join(', ')}; keep it secret`)
+  if (worker === null) print(`try it: KEY_FILE=${out} npx compasso channels`)
+}
+
+function addressesFor(config: Config, { worker, host }: AddOptions): Omit<KeyFile, 'credentials'> {
+  const workerPort = worker === undefined ? undefined : config.brokerRoutes.get(worker)
+  if (worker !== undefined && workerPort === undefined)
+    throw new Failure(`BROKER_ROUTES has no service ${quote(worker)} — set it as for the cluster`, EXIT.usage)
+  const fromOutside = (urls: string[], port?: number): string[] => {
+    const hostOf = (url: string): string => host ?? (isLocal(url) ? config.advertiseHost : new URL(url).hostname)
+    return [...new Set(urls.map((url) => `tcp://${hostOf(url)}:${port ?? new URL(url).port}`))]
+  }
+  return { broker: fromOutside(config.brokerUrls, workerPort), proxy: fromOutside(config.proxyOutUrls) }
+}
+
+const describe = ({ name, publicKey, worker }: ClientKey) => ({ name, key: fingerprint(publicKey), worker })
+
+function readName(text: string): string {
+  if (isKeyName(text)) return text
+  throw new InvalidArgumentError('a name has 1 to 64 of a-z, A-Z, 0-9, _, . and -, and does not begin with . or -')
+}
+
+function readHost(text: string): string {
+  if (/^[\w.-]+$/.test(text)) return text
+  throw new InvalidArgumentError('a host is a name or an IPv4 address, without a port')
+}

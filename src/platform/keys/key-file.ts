@@ -1,0 +1,50 @@
+/**
+ * The file that `compasso keys add` writes for a client: addresses and credentials, as JSON. The keys are hex, because
+ * ZeroMQ's own notation contains characters that break shells.
+ */
+import { readFileSync } from 'node:fs'
+import { isMap } from '../../protocol/envelope.ts'
+import type { Credentials } from './pair.ts'
+
+export type KeyFile = { broker: string[]; proxy: string[]; credentials: Credentials }
+
+export function formatKeyFile(name: string, { broker, proxy, credentials }: KeyFile): string {
+  const fields = {
+    name,
+    broker,
+    proxy,
+    serverkey: credentials.serverKey.toString('hex'),
+    publickey: credentials.publicKey.toString('hex'),
+    secretkey: credentials.secretKey.toString('hex'),
+  }
+  return `${JSON.stringify(fields, null, 2)}\n`
+}
+
+/** @throws the error of the file system, or a TypeError that never quotes the content */
+export function readKeyFile(path: string): KeyFile {
+  const file = parseKeyFile(readFileSync(path, 'utf8'))
+  if (file === null) throw new TypeError(`${path} is not a key file; compasso keys add NAME writes one`)
+  return file
+}
+
+export function parseKeyFile(text: string): KeyFile | null {
+  let value: unknown
+  try {
+    value = JSON.parse(text)
+  } catch {
+    return null
+  }
+  if (!isMap(value)) return null
+  const { broker, proxy } = value
+  const [serverKey, publicKey, secretKey] = [value.serverkey, value.publickey, value.secretkey].map(readKey)
+  if (!areEndpoints(broker) || !areEndpoints(proxy) || !serverKey || !publicKey || !secretKey) return null
+  return { broker, proxy, credentials: { serverKey, publicKey, secretKey } }
+}
+
+const readKey = (value: unknown): Buffer | null =>
+  typeof value === 'string' && /^[0-9a-f]{64}$/.test(value) ? Buffer.from(value, 'hex') : null
+
+const areEndpoints = (value: unknown): value is string[] =>
+  Array.isArray(value) &&
+  value.length > 0 &&
+  value.every((url) => typeof url === 'string' && /^tcp:\/\/[\w.-]+:\d{1,5}$/.test(url) && URL.canParse(url))

@@ -1,0 +1,104 @@
+/**
+ * Sockets of ZeroMQ's library that require a key. The library does the CURVE handshake, and asks a ZAP handler
+ * (rfc.zeromq.org/spec/27) whether the key may enter. If there is no handler, it lets every key in, unless
+ * `zapEnforceDomain` is set.
+ */
+import type { Reply } from 'zeromq'
+import type { Gate } from '../keys/gates.ts'
+import { StartError } from '../process/start-error.ts'
+import { watchPeers } from './peers.ts'
+import {
+  bindSocket,
+  createSocket,
+  keyOption,
+  type SocketKind,
+  type SocketKinds,
+  type SocketOptions,
+  zeromq,
+} from './sockets.ts'
+
+export type BindOptions = SocketOptions & {
+  url: string
+  /** Undefined if the port is open to everybody. */
+  gate: Gate | undefined
+  /** Called with the number of peers after every change. */
+  onPeers?(count: number): void
+}
+
+export type Bound<K extends SocketKind> = {
+  socket: SocketKinds[K]
+  /** The address with the actual port. */
+  endpoint: string
+  /** Null without a gate. While it does not answer, no handshake succeeds. */
+  handler: Reply | null
+  close(): void
+}
+
+const BIND_AGAIN_MS = 20
+
+/** @throws {StartError} unless this build of the library can keep a port closed */
+export function requireEnforcement({ curve, draft }: { curve?: boolean; draft?: boolean }): void {
+  if (curve && draft) return
+  throw new StartError(
+    'this build of zeromq cannot enforce keys: it needs CURVE and the draft API; npm ci installs one',
+  )
+}
+
+/** Creates a socket and binds it behind a gate. @throws as `bindSocket` and `requireEnforcement` */
+export async function bindGuarded<K extends SocketKind>(
+  kind: K,
+  { url, gate, onPeers, ...options }: BindOptions,
+): Promise<Bound<K>> {
+  if (gate === undefined) {
+    const socket = createSocket(kind, options)
+    watchPeers(socket, onPeers)
+    return { socket, endpoint: await bindSocket(socket, url), handler: null, close: () => socket.close() }
+  }
+  const { capability, Context, Reply } = zeromq()
+  requireEnforcement(capability)
+  // A handler is asked about all sockets of its context, so each gate has a context of its own.
+  const context = new Context()
+  const handler = new Reply({ context, linger: 0 })
+  await handler.bind('inproc://zeromq.zap.01')
+  const entered = new Set<string>()
+  void answerAll(handler, gate, entered)
+
+  const socket = createSocket(kind, { ...options, context })
+  socket.zapEnforceDomain = true
+  socket.curveServer = true
+  socket.curveSecretKey = keyOption(gate.pair.secretKey)
+  watchPeers(socket, onPeers, () => gate.onRefused('it has no key of this cluster', null))
+  const endpoint = await bindSocket(socket, url)
+
+  // The library cannot end a single connection. Unbinding ends all, and those who still have a key connect again.
+  const bindAgain = (): void => {
+    try {
+      if (!socket.closed) socket.bindSync(endpoint)
+    } catch {
+      // The library releases the port in the background.
+      setTimeout(bindAgain, BIND_AGAIN_MS)
+    }
+  }
+  gate.onRemoved?.((publicKey) => {
+    if (socket.closed || !entered.has(publicKey.toString('hex'))) return
+    entered.clear()
+    // `disconnect` unbinds too. In zeromq 6.8.0, `unbindSync` fails, and `unbind` blocks sending meanwhile.
+    socket.disconnect(endpoint)
+    bindAgain()
+  })
+  const close = (): void => {
+    socket.close()
+    handler.close()
+  }
+  return { socket, endpoint, handler, close }
+}
+
+/** @param entered collects the keys that were let in, as hex */
+async function answerAll(handler: Reply, gate: Gate, entered: Set<string>): Promise<void> {
+  for await (const [version, id, , address, , mechanism, publicKey] of handler) {
+    const why = String(mechanism) === 'CURVE' ? gate.check(publicKey!) : 'it has no key'
+    if (why === null) entered.add(publicKey!.toString('hex'))
+    else gate.onRefused(why, String(address))
+    if (!handler.closed) await handler.send([version!, id!, why === null ? '200' : '400', why ?? 'OK', '', ''])
+  }
+}

@@ -1,0 +1,170 @@
+/** Our CURVE against ZeroMQ's library, against itself, and against somebody on the wire. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { test } from 'node:test'
+import { Dealer } from 'zeromq'
+import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { clusterGate } from '../../../src/platform/keys/gates.ts'
+import { type Credentials, makePair, sodium } from '../../../src/platform/keys/pair.ts'
+import { bindGuarded, requireEnforcement } from '../../../src/platform/sockets/guarded.ts'
+import { curveOptions } from '../../../src/platform/sockets/sockets.ts'
+import { seal, sharedKey, TAG_BYTES } from '../../../src/platform/zmtp/box.ts'
+import { exchange } from '../../../src/platform/zmtp/exchange.ts'
+import { type Side, shakeHands } from '../../../src/platform/zmtp/handshake.ts'
+import { Inlet, sizeOf } from '../../../src/platform/zmtp/wire.ts'
+import { dial, listen } from '../../../src/platform/zmtp/zmtp.ts'
+import { knock } from '../../e2e/support/knock.ts'
+import { waitFor } from '../../e2e/support/wait.ts'
+
+const clusterKey = new ClusterKey()
+const { credentials } = clusterKey
+const gate = clusterGate({ clusterKey, audit() {} }, 'the test')
+const url = 'tcp://127.0.0.1:*'
+const SIZES = [0, 1, 222, 223, 255, 256, 70_000, 1 << 20, 3]
+const echoServer = () => listen(url, { kind: 'ROUTER', gate, onMessage: (frames, peer) => peer.send(frames) })
+
+test('a box equals the one that libsodium makes from the two pairs', () => {
+  for (let size = 0; size < 100; size++) {
+    const [ana, rui, nonce, content] = [makePair(), makePair(), randomBytes(24), randomBytes(size)]
+    const expected = Buffer.alloc(TAG_BYTES + size)
+    sodium().crypto_box_easy(expected, content, nonce, rui.publicKey, ana.secretKey)
+    const box = Buffer.concat([Buffer.alloc(TAG_BYTES), content])
+    assert.deepEqual(seal(box, nonce, sharedKey(ana.publicKey, rui.secretKey)), expected)
+  }
+  assert.throws(() => sharedKey(Buffer.alloc(32), makePair().secretKey))
+})
+
+test("ZeroMQ's library connects to our listener, with PINGs between the messages", async (t) => {
+  const server = await echoServer()
+  t.after(() => server.close())
+  const pings = { heartbeatInterval: 1, heartbeatTimeout: 60_000 }
+  const socket = new Dealer({ ...curveOptions(credentials), ...pings, linger: 0, receiveTimeout: 30_000 })
+  t.after(() => socket.close())
+  socket.connect(server.endpoint)
+  const messages = SIZES.map((size) => [randomBytes(5), Buffer.alloc(0), randomBytes(size)])
+  for (const message of messages) await socket.send(message)
+  for (const message of messages) assert.deepEqual(await socket.receive(), message)
+})
+
+test("we connect to ZeroMQ's library", async (t) => {
+  const { socket, endpoint, close } = await bindGuarded('router', { url, gate, maxMessageSize: 2 << 20 })
+  t.after(close)
+  for (const body of SIZES.map((size) => randomBytes(size))) {
+    const reply = exchange({ url: endpoint, credentials }, body, 30_000)
+    await socket.send(await socket.receive())
+    assert.deepEqual(await reply, body)
+  }
+})
+
+test('packed messages arrive whole and in order', async (t) => {
+  const server = await echoServer()
+  t.after(() => server.close())
+  const sizes = [...Array.from({ length: 3000 }, (_, i) => i % 300), ...SIZES, ...SIZES]
+  const messages = sizes.map((size) => [Buffer.alloc(0), randomBytes(size)])
+  const received: Buffer[][] = []
+  const line = dial(server.endpoint, {
+    credentials,
+    heartbeats: false,
+    onOpen: () => messages.forEach(line.send),
+    onMessage: (frames) => received.push(frames),
+  })
+  t.after(() => line.close())
+  await waitFor(() => received.length === messages.length && line.unsent === 0, 'the echoes')
+  assert.deepEqual(received, messages)
+})
+
+/** One side in memory. `written` is everything that it has sent. */
+function begin(side: Side) {
+  const inlet = new Inlet()
+  const written: Buffer[] = []
+  return { inlet, written, steps: shakeHands({ inlet, write: (bytes) => written.push(bytes) }, side) }
+}
+
+/** Runs a whole handshake. @returns functions that encrypt as the client and decrypt as the server */
+function meet(ofClient: Credentials = credentials) {
+  const client = begin({ kind: 'DEALER', credentials: ofClient })
+  const server = begin({ kind: 'ROUTER', gate })
+  const step = (from: typeof client, to: typeof client) => {
+    const before = from.written.length
+    const { value } = from.steps.next()
+    to.inlet.add(Buffer.concat(from.written.slice(before)))
+    return value
+  }
+  let accepted: ReturnType<typeof step>
+  do {
+    step(client, server)
+    accepted = step(server, client)
+  } while (!accepted)
+  const [sending, receiving] = [step(client, server)!.framing, accepted.framing]
+  const packer = (framing: typeof sending) => (text: string) =>
+    framing.pack([[Buffer.from(text)]], sizeOf([Buffer.from(text)]))
+  const read = (bytes: Buffer): string => {
+    server.inlet.add(Buffer.from(bytes))
+    return String(receiving.frame(1000))
+  }
+  return { recorded: Buffer.concat(client.written), say: packer(sending), answer: packer(receiving), read }
+}
+
+test('on the wire, nobody can read, change, repeat, drop, reflect or transplant a message', () => {
+  const attacks: ((connection: ReturnType<typeof meet>, first: Buffer) => Buffer)[] = [
+    ({ say }) => Buffer.from(say('10').map((byte, at, all) => (at === all.length - 1 ? byte ^ 1 : byte))),
+    (_, first) => first,
+    ({ say }) => ['dropped', 'next'].map(say)[1]!,
+    ({ answer }) => ['two', 'three', 'four, like the next of the client'].map(answer)[2]!,
+    () => ['first', 'second'].map(meet().say)[1]!,
+  ]
+  for (const attack of attacks) {
+    const connection = meet()
+    const first = connection.say('a secret')
+    assert.ok(!first.includes('a secret'))
+    assert.equal(connection.read(first), 'a secret')
+    assert.throws(() => connection.read(attack(connection, first)), /not the next one/)
+  }
+})
+
+test('a recorded handshake does not work again', () => {
+  const server = begin({ kind: 'ROUTER', gate })
+  server.inlet.add(meet().recorded)
+  assert.throws(() => server.steps.next(), /does not belong to this connection/)
+})
+
+test("every client knows the cluster's public key, but cannot enter with it", () => {
+  assert.throws(() => meet({ ...credentials, secretKey: makePair().secretKey }), /secret key does not fit/)
+})
+
+test('who has a key never talks to a port without one, or to another cluster', async (t) => {
+  const open = await listen(url, { kind: 'ROUTER', onMessage: () => assert.fail('a message in the clear') })
+  const other = await echoServer()
+  t.after(() => Promise.all([open.close(), other.close()]))
+  const ask = (url: string) => exchange({ url, credentials: new ClusterKey().credentials }, Buffer.of(1), 30_000)
+  await assert.rejects(ask(open.endpoint), /takes keys only with ACCESS=keys/)
+  await assert.rejects(ask(other.endpoint), /belongs to another cluster/)
+})
+
+test('a gate whose check fails stays closed', async (t) => {
+  const server = await listen(url, { kind: 'ROUTER', gate: { ...gate, check: () => assert.fail() }, onMessage() {} })
+  t.after(() => server.close())
+  assert.equal(await knock('dealer', server.endpoint, credentials), 'closed')
+})
+
+for (const [kind, caller] of [
+  ['xpub', 'sub'],
+  ['xsub', 'pub'],
+] as const)
+  for (const fate of ['dies', 'hangs'])
+    test(`if the ZAP handler of an ${kind} ${fate}, no key enters`, async (t) => {
+      const { endpoint, handler, close } = await bindGuarded(kind, { url, gate })
+      t.after(close)
+      assert.equal(await knock(caller, endpoint, credentials), 'open')
+      if (fate === 'dies') {
+        handler!.disconnect('inproc://zeromq.zap.01')
+        handler!.close()
+      } else t.mock.method(Object.getPrototypeOf(handler), 'send', () => new Promise(() => {}))
+      const keys = [credentials, { ...credentials, ...makePair() }]
+      assert.deepEqual(await Promise.all(keys.map((key) => knock(caller, endpoint, key))), ['closed', 'closed'])
+    })
+
+test('a build of the library that cannot enforce keys is refused', () => {
+  for (const build of [{ curve: true }, { draft: true }])
+    assert.throws(() => requireEnforcement(build), /cannot enforce keys/)
+})
