@@ -1,4 +1,4 @@
-/** The routes for operators: `/metrics`, `/summary` and `/logs`. The console reads the processes only when it is asked. */
+/** The routes for operators: `/metrics`, `/summary`, `/audit` and `/logs`. The console reads the processes only when it is asked. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
@@ -30,6 +30,12 @@ export function addOperatorRoutes(app: FastifyInstance, processes: Processes): v
     return reply.type(type).send(text)
   })
   app.get('/summary', shared(createSummaries(gather)))
+  app.get('/audit', async () => {
+    const sums: Record<string, number> = {}
+    for (const { readings } of await gather())
+      for (const [event, count] of Object.entries(readings.security_events_total ?? {})) sums[event] = (sums[event] ?? 0) + count
+    return sums
+  })
 
   const gatherLines = shared(async () =>
     (await Promise.all((await processes.list()).map((one) => readLines(one, processes.token)))).flat(),

@@ -3,7 +3,7 @@
  * (rfc.zeromq.org/spec/27) whether the key may enter. If there is no handler, it lets every key in, unless
  * `zapEnforceDomain` is set.
  */
-import type { Reply } from 'zeromq'
+import type { Context, Reply } from 'zeromq'
 import type { Gate } from '../keys/gates.ts'
 import { StartError } from '../process/start-error.ts'
 import { watchPeers } from './peers.ts'
@@ -36,6 +36,9 @@ export type Bound<K extends SocketKind> = {
 
 const BIND_AGAIN_MS = 20
 
+/** If a context were collected before the monitor of its closed socket has ended, the process could never end. */
+const contexts: Context[] = []
+
 /** @throws {StartError} unless this build of the library can keep a port closed */
 export function requireEnforcement({ curve, draft }: { curve?: boolean; draft?: boolean }): void {
   if (curve && draft) return
@@ -58,6 +61,7 @@ export async function bindGuarded<K extends SocketKind>(
   requireEnforcement(capability)
   // A handler is asked about all sockets of its context, so each gate has a context of its own.
   const context = new Context()
+  contexts.push(context)
   const handler = new Reply({ context, linger: 0 })
   await handler.bind('inproc://zeromq.zap.01')
   const entered = new Set<string>()
