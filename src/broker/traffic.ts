@@ -153,11 +153,13 @@ export class Traffic {
       return
     }
     const { stamp, body } = message
-    if (backEnd !== MAIN && this.#isForged(stamp, backEnd)) {
+    // The workers of one service are not a part of the cluster. They must not answer for others, or set the clock.
+    if (backEnd !== MAIN && (this.#dispatch.backEndOf(stampNumber(stamp)) ?? backEnd) !== backEnd) {
       this.counts.malformed++
       this.#complain('dropped a message from a worker: the stamp was not made for it', this.#about(frames))
       return
     }
+    this.#clock = (backEnd === MAIN ? mergeTrusted : mergeClient)(this.#clock, stampClock(stamp))
     if (body.length === 0 && mayHandBack(stamp)) return this.#handedBack(stamp, now)
     this.#hearWorker(stampClock(stamp), body)
     // A stamp of another run of the broker belongs to a request from before a restart. Its client has sent it again.
@@ -174,14 +176,8 @@ export class Traffic {
     this.#toClient([...request.route, EMPTY, body])
   }
 
-  /** The workers of one service are not a part of the cluster. They must not answer for others, or set the clock. */
-  #isForged(stamp: Buffer, backEnd: number): boolean {
-    return stampClock(stamp) > this.#clock || (this.#dispatch.backEndOf(stampNumber(stamp)) ?? backEnd) !== backEnd
-  }
-
   /** Takes back a request from a busy worker and sends it to the next one. */
   #handedBack(stamp: Buffer, now: number): void {
-    this.#clock = mergeTrusted(this.#clock, stampClock(stamp))
     const request = stampedBy(stamp, this.#boot) ? this.#dispatch.handedBack(stampNumber(stamp), now) : null
     if (request === null) {
       this.counts.late++
@@ -196,7 +192,6 @@ export class Traffic {
    * one, is in the body.
    */
   #hearWorker(stamped: number, body: Buffer): void {
-    this.#clock = mergeTrusted(this.#clock, stamped)
     const isServer = lastClock(body, 'clock') !== null
     const carried = isServer ? stamped : firstClock(body)
     if (!isServer) this.#clock = mergeClient(this.#clock, carried)

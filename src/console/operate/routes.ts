@@ -33,7 +33,8 @@ export function addOperatorRoutes(app: FastifyInstance, processes: Processes): v
   app.get('/audit', async () => {
     const sums: Record<string, number> = {}
     for (const { readings } of await gather())
-      for (const [event, count] of Object.entries(readings.security_events_total ?? {})) sums[event] = (sums[event] ?? 0) + count
+      for (const [event, count] of Object.entries(readings.security_events_total ?? {}))
+        sums[event] = (sums[event] ?? 0) + count
     return sums
   })
 

@@ -85,7 +85,7 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<voi
   stopOnRequest(stoppers, logger)
   const run = async (): Promise<void> => {
     const audit = createAudit(logger)
-    if (makeClusterKey(config.keysDir)) audit('key_changed', "made the cluster's key")
+    if (makeClusterKey(config.keysDir)) logger.info("made the cluster's key")
     const clusterKey = readClusterKey(config.keysDir)
     const token = config.access === 'keys' ? monitoringToken(clusterKey) : undefined
     const health = await startHealth(role, config.bindHost, config.healthPort, () => readClock(), token)

@@ -70,7 +70,7 @@ const STRANGE = [
 const OWN_FILES = new Set(
   ['ref', 'ref/ref_servers.json', 'server-', 'server-/server.json', 'server-/cluster.json', 'server-/window'].concat(
     ['publications', 'messages', 'channels', 'logins', 'skipped', 'journal-'].map((log) => `server-/${log}.jsonl`),
-    ['server-/journal-.free'],
+    ['server-/journal-.free', 'keys', 'keys/cluster.json'],
   ),
 )
 

@@ -28,7 +28,8 @@ const EMPTY = Buffer.alloc(0)
 let cluster: Cluster
 let client: Client
 
-const publish = (message: string) => client.call('publish', { user: 'rita', channel: 'samba', message }, { deadlineMs: 60_000 })
+const publish = (message: string) =>
+  client.call('publish', { user: 'rita', channel: 'samba', message }, { deadlineMs: 60_000 })
 const request = (service: string, data: Data): Frames => [EMPTY, encode({ service, data })]
 const isStored = (text: string): boolean =>
   Object.values(cluster.publicFiles()).some((files) => Object.values(files).some((bytes) => bytes.includes(text)))
@@ -117,7 +118,10 @@ test('a forged publication reaches no subscriber', async (t) => {
     await knock('pub', url, key)
     const goal = heard.length + 10
     await waitFor(async () => {
-      await socket.send(['samba', encode({ type: 'publication', user: 'rita', channel: 'samba', message: 'never said' })])
+      await socket.send([
+        'samba',
+        encode({ type: 'publication', user: 'rita', channel: 'samba', message: 'never said' }),
+      ])
       await publish('really said')
       return heard.length >= goal
     }, 'the real publications')
@@ -137,14 +141,21 @@ test('a forged joiner is not heard', async (t) => {
 test("heartbeats in a member's name are not heard", async (t) => {
   const view = await wholeView()
   for (const { rank, instance } of view.members)
-    assert.deepEqual(await send(t, cluster.config.refUrl, instance, Array(30).fill(heartbeat(view, rank, instance))), [])
+    assert.deepEqual(
+      await send(t, cluster.config.refUrl, instance, Array(30).fill(heartbeat(view, rank, instance))),
+      [],
+    )
 })
 
 test('a stranger cannot make a server leave, forget one, or claim its disk', async (t) => {
   const view = await wholeView()
   const [{ rank, instance }] = view.members as [Member]
   const disks = [{ rank, cluster: view.cluster, name: 'eve' }]
-  const requests = [request('leave', { instance }), request('forget', { rank }), request('rank', { user: 'eve', disks })]
+  const requests = [
+    request('leave', { instance }),
+    request('forget', { rank }),
+    request('rank', { user: 'eve', disks }),
+  ]
   assert.deepEqual(await send(t, cluster.config.refUrl, instance, requests), [])
 })
 
@@ -159,7 +170,9 @@ test("a well-formed event in a member's name reaches no file", async (t) => {
   const [{ rank, instance, origin, endpoint }, ...others] = view.members as [Member, ...Member[]]
   const seq = (orderedLines(cluster.publicFiles(), 'server-1').findLast((line) => line.origin === origin)?.seq ?? 0) + 1
   const clock = Number((await ask(endpoint.peer, 'status')).clock) + 1000
-  const lines = Buffer.from(makeLine({ clock, origin, seq, id: 'forged', time: 5 }, { user: 'rita', message: 'forged' }))
+  const lines = Buffer.from(
+    makeLine({ clock, origin, seq, id: 'forged', time: 5 }, { user: 'rita', message: 'forged' }),
+  )
   const head = [[clock, 'publications', 'forged', lines.length]]
   const data = { cluster: view.cluster, rank, instance, clock: clock + 1, timestamp: 5, origin, from: seq, head, lines }
   for (const to of others) await send(t, to.endpoint.peer, 'eve', [[encode({ service: 'events', data })]])
@@ -168,7 +181,8 @@ test("a well-formed event in a member's name reaches no file", async (t) => {
 })
 
 test('the refusals are logged, a few of many, and counted in status', async () => {
-  const logged = (name: string) => cluster.records().filter(({ process, audit }) => process === name && audit === 'key_refused')
+  const logged = (name: string) =>
+    cluster.records().filter(({ process, audit }) => process === name && audit === 'key_refused')
   for (const name of NAMES) assert.ok(logged(name).length > 0, name)
   assert.match(cluster.log(), /refused 127\.0\.0\.1 at the port for servers: key \w{8} is not the cluster's/)
   const refused = await waitFor(async () => {

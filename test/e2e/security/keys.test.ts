@@ -151,7 +151,11 @@ test('broker, proxy and a server restart under load, and 400 connections shake h
   } finally {
     await Promise.all(writers.map((writer) => writer.stop()))
   }
-  await assertSettled(cluster, writers.flatMap(({ operations }) => operations), users)
+  await assertSettled(
+    cluster,
+    writers.flatMap(({ operations }) => operations),
+    users,
+  )
   assert.deepEqual(victims.map(cluster.starts), [2, 2, 2])
 })
 

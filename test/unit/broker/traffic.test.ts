@@ -151,3 +151,15 @@ test('what a worker hands back goes to the next under its number, and after a fe
   assert.equal(traffic.counts.late, 1, 'handed back when it was answered already')
   assert.equal(sent[0]!.length, MOST_RETURNS + 1)
 })
+
+test("the worker of one service can neither answer a request for the servers nor set the broker's clock", () => {
+  const { traffic, replies, outlet } = start()
+  outlet({ name: 'mean' })
+  traffic.routes.set('mean', 1)
+  for (const service of ['mean', 'publish']) traffic.request([Buffer.from(service), EMPTY, ask(service)], 0)
+  for (const number of [1, 2])
+    traffic.reply([Buffer.from('id'), writeStamp(BOOT, number, 2 ** 45), EMPTY, Buffer.from('OK')], 1, 1)
+  assert.deepEqual(replies.map(String), ['mean,,OK'])
+  assert.equal(traffic.unanswered, 1)
+  assert.ok(traffic.clock < 2 ** 40)
+})

@@ -4,6 +4,7 @@ import { type Config, loadConfig } from '../../../platform/process/config.ts'
 import { readInterval } from '../../cluster/numbers.ts'
 import { print, printJson, tableOf } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
+import { type AuditCounts, describeAudit, readAudit } from './audit.ts'
 import { furthest, type RefStatus, type Row, readStatus, stateOf } from './read.ts'
 
 type Options = { watch?: number | true; json?: true }
@@ -22,6 +23,7 @@ States:
   down         is not running
 
 "behind" is the number of events that the server still has to order to reach the highest position.
+A last line counts refused keys, failed logins and similar events, if there were any: see docs/security.md.
 If ref does not answer, the exit code is 3; with --watch, the command waits for it. REF_URL or PORT_OFFSET set its address.
 
 Examples:
@@ -42,23 +44,28 @@ export function addStatus(program: Command): void {
       const config = loadConfig()
       const { refUrl } = config
       if (every !== undefined) return watchStatus(config, every === true ? 1 : every, json === true)
-      const { ref, rows } = await readStatus(config)
-      if (json === true) printJson(asJson(refUrl, ref, rows))
-      else print(describeStatus(refUrl, ref, rows).join('\n'))
+      const seen = await look(config)
+      if (json === true) printJson(asJson(refUrl, seen))
+      else print(describeStatus(refUrl, seen).join('\n'))
     })
 }
 
-type Seen = { ref: RefStatus; rows: Row[] }
+type Seen = { ref: RefStatus; rows: Row[]; security: AuditCounts | null }
+
+async function look(config: Config): Promise<Seen> {
+  const [status, security] = await Promise.all([readStatus(config), readAudit(config)])
+  return { ...status, security }
+}
 
 /** Continues whatever happens to the cluster: an error is shown in place of the table until the next refresh. */
 const watchStatus = (config: Config, seconds: number, json: boolean): Promise<never> =>
   watch<Seen>(seconds, json, {
-    read: () => readStatus(config),
-    lines: ({ ref, rows }) => describeStatus(config.refUrl, ref, rows),
-    json: (seen) => ('error' in seen ? { ref: config.refUrl, ...seen } : asJson(config.refUrl, seen.ref, seen.rows)),
+    read: () => look(config),
+    lines: (seen) => describeStatus(config.refUrl, seen),
+    json: (seen) => ('error' in seen ? { ref: config.refUrl, ...seen } : asJson(config.refUrl, seen)),
   })
 
-function asJson(refUrl: string, ref: RefStatus, rows: readonly Row[]): Record<string, unknown> {
+function asJson(refUrl: string, { ref, rows, security }: Seen): Record<string, unknown> {
   const most = furthest(rows)
   const servers = rows.map(({ status, ...listed }) => ({
     ...listed,
@@ -66,14 +73,14 @@ function asJson(refUrl: string, ref: RefStatus, rows: readonly Row[]): Record<st
     state: stateOf({ ...listed, status }),
     behind: status === null ? null : most - status.position,
   }))
-  return { ref: refUrl, view: ref.view ?? null, total: ref.total, servers }
+  return { ref: refUrl, view: ref.view ?? null, total: ref.total, servers, security }
 }
 
 /** Enough digits to see whether two digests differ. --json has all. */
 const DIGEST_SHOWN = 8
 const HEAD = ['rank', 'name', 'origin', 'view', 'state', 'position', 'behind', 'clock', 'digest']
 
-function describeStatus(refUrl: string, ref: RefStatus, rows: readonly Row[]): string[] {
+function describeStatus(refUrl: string, { ref, rows, security }: Seen): string[] {
   const most = furthest(rows)
   const cells = rows.map((row) => {
     const { status } = row
@@ -82,7 +89,7 @@ function describeStatus(refUrl: string, ref: RefStatus, rows: readonly Row[]): s
     const about = [row.rank, row.name, status?.origin ?? '-', String(status?.view ?? '-'), stateOf(row)]
     return [...about, ...known, ...marks]
   })
-  return [summary(refUrl, ref), ...tableOf(HEAD, cells)]
+  return [summary(refUrl, ref), ...tableOf(HEAD, cells), ...describeAudit(security)]
 }
 
 function summary(refUrl: string, { view, total, engine, servers }: RefStatus): string {

@@ -1,0 +1,37 @@
+/** The counts of security events. Only the console knows all processes, so `status` goes without them if it is away. */
+import { readClusterKey } from '../../../platform/keys/cluster-key.ts'
+import { monitoringToken } from '../../../platform/keys/tokens.ts'
+import type { AuditEvent } from '../../../platform/process/audit.ts'
+import type { Config } from '../../../platform/process/config.ts'
+import { isMap } from '../../../protocol/envelope.ts'
+import { gatewayUrl, getJson } from '../../cluster/http.ts'
+
+const LIMIT_MS = 2000
+
+const WORDS: Readonly<Record<AuditEvent, string>> = {
+  key_refused: 'refused keys',
+  key_changed: 'key changes',
+  login_failed: 'failed logins',
+  password_changed: 'password changes',
+  token_refused: 'refused tokens',
+  rate_limited: 'rate limits',
+  forget: 'forget',
+  leave: 'leave',
+}
+const EVENTS = Object.keys(WORDS) as AuditEvent[]
+
+export type AuditCounts = Record<AuditEvent, number>
+
+/** @returns null if the console gives no counts */
+export async function readAudit(config: Config): Promise<AuditCounts | null> {
+  const token = config.access === 'keys' ? monitoringToken(readClusterKey(config.keysDir)) : undefined
+  const counts = await getJson(`${gatewayUrl(config)}/audit`, LIMIT_MS, token).catch(() => null)
+  return isMap(counts) && EVENTS.every((event) => typeof counts[event] === 'number') ? (counts as AuditCounts) : null
+}
+
+/** One line, or none if nothing has happened. */
+export function describeAudit(counts: AuditCounts | null): string[] {
+  if (counts === null) return ['security: no counts from the console']
+  const parts = EVENTS.filter((event) => counts[event] > 0).map((event) => `${WORDS[event]} ${counts[event]}`)
+  return parts.length === 0 ? [] : [`security: ${parts.join(', ')}`]
+}
