@@ -87,6 +87,7 @@ const ROUTES: Readonly<Record<string, string>> = {
   '/line': 'GET',
   '/metrics': 'GET',
   '/summary': 'GET',
+  '/audit': 'GET',
   '/logs': 'GET',
   '/past': 'GET',
   '/': 'GET, HEAD',

@@ -19,6 +19,10 @@ import { needsKey, readRequest } from './requests.ts'
 /** The requests that only servers send. They contain the server's instance. */
 const SERVERS_ASK: ReadonlySet<string> = new Set(['rank', 'heartbeat', 'join', 'leave'])
 
+/** Limits for guests, who have no key. The time to assign a rank grows with the number of leases. */
+const GUEST_BYTES = 4096
+const MOST_LEASES = 100
+
 /** Between two log records about heartbeats, ms. */
 const TELL_HEARTBEATS_MS = 60_000
 
@@ -63,8 +67,8 @@ export class Ref {
       this.#complain('dropped a message: an empty frame and a body were expected', { frames: frames.length })
       return
     }
-    const { requests, batch } = this.#read(body)
-    if (!hasKey) for (const request of requests.filter(needsKey)) request.wrong = this.#refuseGuest(request)
+    const { requests, batch } = this.#read(body, hasKey)
+    if (!hasKey) requests[0]!.wrong ??= this.#checkGuest(requests[0]!)
     const isServer = requests.some(({ service, data }) => SERVERS_ASK.has(service) || data.instance !== undefined)
     for (const request of requests) this.#hear(request)
     const carried = Math.max(...requests.map(({ clock }) => clock))
@@ -91,9 +95,13 @@ export class Ref {
     for (const frames of this.#unsent.splice(0)) this.#options.send(frames)
   }
 
-  #read(body: Buffer): { requests: Request[]; batch: boolean } {
+  #read(body: Buffer, hasKey: boolean): { requests: Request[]; batch: boolean } {
     try {
-      return readBody(decode(body))
+      // Guests get one small request at a time, so that they cannot delay the heartbeats of members.
+      if (!hasKey && body.length > GUEST_BYTES) throw new Error(`a request without a key may have ${GUEST_BYTES} bytes`)
+      const read = readBody(decode(body))
+      if (!hasKey && read.batch) throw new Error("a batch needs the cluster's key")
+      return read
     } catch (error) {
       const wrong = (error as Error).message
       this.#complain('a request could not be read', { wrong })
@@ -102,7 +110,16 @@ export class Ref {
     }
   }
 
-  #refuseGuest({ service }: Request): Refusal {
+  #checkGuest(request: Request): Refusal | null {
+    const { service, data } = request
+    const { leases, names, installed } = this.#options.state
+    const name = typeof data.user === 'string' ? data.user : ''
+    const isMember = leases.get(name)?.hasDisk === true || (names.has(name) && installed.has(names.get(name)!))
+    const asksForRank = SERVERS_ASK.has(service)
+    if (!needsKey(request) && !(asksForRank && isMember)) {
+      if (!asksForRank || leases.has(name) || leases.size < MOST_LEASES) return null
+      return refuse('unavailable', `${MOST_LEASES} servers have asked for a rank lately; try again later`)
+    }
     this.#options.audit('key_refused', `refused the request ${quote(service)}: it has no key`)
     return refuse('unauthorised', "this request needs the cluster's key; see docs/security.md")
   }

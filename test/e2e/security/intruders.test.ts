@@ -159,10 +159,13 @@ test('a stranger cannot make a server leave, forget one, or claim its disk', asy
   assert.deepEqual(await send(t, cluster.config.refUrl, instance, requests), [])
 })
 
-test("a thousand course servers get ranks without a key, but never a member's", async (t) => {
-  const batch = Array.from({ length: 1000 }, (_, i) => ({ service: 'rank', data: { user: `student-${i}` } }))
-  const replies = await send(t, cluster.config.refUrl, 'eve', [[EMPTY, encode(batch)]])
-  assert.equal(replies.filter(({ data }) => Number(data.rank) > 3).length, 1000)
+test("course servers get ranks without a key, but not a thousand, and never a member's", async (t) => {
+  const batch = Array.from({ length: 1000 }, (_, i) => ({ service: 'rank', data: { user: `server-${i + 1}` } }))
+  const messages = [batch, batch.slice(0, 3), ...batch].map((body) => [EMPTY, encode(body)])
+  const replies = await send(t, cluster.config.refUrl, 'eve', messages)
+  const ranks = replies.flatMap(({ data }) => (data.rank as number | undefined) ?? [])
+  assert.equal(Math.min(...ranks), 4)
+  assert.ok(ranks.length < 500, `${ranks.length} ranks`)
 })
 
 test("a well-formed event in a member's name reaches no file", async (t) => {
