@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import type { Readable } from '../../platform/files/lines.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
-import { exchange } from '../../platform/zmtp/exchange.ts'
+import { createExchanges } from '../../platform/zmtp/exchange.ts'
 import { decode, encode } from '../../protocol/codec.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 
@@ -19,17 +19,17 @@ export class AskError extends Error {
   }
 }
 
-let credentials: Credentials | undefined
+let exchange = createExchanges(undefined)
 
 /** Sets the key for all requests of this process. */
-export function askWith(ofCluster: Credentials): void {
-  credentials = ofCluster
+export function askWith(credentials: Credentials): void {
+  exchange = createExchanges(credentials)
 }
 
 /** Sends one request to ref, or to a server's peer port. @throws {AskError} */
 export async function ask(url: string, service: string, data: Data = {}, limitMs = LIMIT_MS): Promise<Data> {
   const request = encode({ service, data: { ...data, timestamp: Date.now() } })
-  const body = await exchange({ url, credentials }, request, limitMs).catch(({ message }: Error) => {
+  const body = await exchange(url, request, limitMs).catch(({ message }: Error) => {
     throw new AskError('key_refused', `${url}: ${message}`)
   })
   if (body === null) throw new AskError('timeout', `no answer from ${url} within ${limitMs} ms`)

@@ -1,32 +1,75 @@
 import type { Credentials } from '../keys/pair.ts'
 import { KeyRefusal } from './handshake.ts'
-import { dial } from './zmtp.ts'
+import { dial, type Frames, type Line } from './zmtp.ts'
 
 /** A port, and the key for it if it needs one. */
 export type Destination = { url: string; credentials?: Credentials | undefined }
+
+/** A connection for one request at a time. */
+class Conversation {
+  readonly line: Line
+  #unanswered: Frames | null = null
+  #settle: (outcome: Buffer | KeyRefusal | null) => void = () => {}
+
+  constructor({ url, credentials }: Destination) {
+    this.line = dial(url, {
+      credentials,
+      heartbeats: false,
+      onOpen: () => this.#send(),
+      onMessage: (frames) => this.#settle(frames.at(-1)!),
+      onRefused: (why) => this.#settle(new KeyRefusal(why)),
+    })
+  }
+
+  #send(): void {
+    if (this.#unanswered !== null) this.line.send(this.#unanswered)
+  }
+
+  /** Unless a reply comes, the connection is closed, so that a late one is not taken for that of the next request. */
+  async ask(body: Uint8Array, limitMs: number): Promise<Buffer | null> {
+    const timer = setTimeout(() => this.#settle(null), limitMs)
+    this.#unanswered = [Buffer.alloc(0), body]
+    this.#send()
+    const outcome = await new Promise<Buffer | KeyRefusal | null>((resolve) => {
+      this.#settle = resolve
+    })
+    clearTimeout(timer)
+    this.#unanswered = null
+    if (!Buffer.isBuffer(outcome)) this.line.close()
+    if (outcome instanceof KeyRefusal) throw outcome
+    return outcome
+  }
+}
 
 /**
  * Sends one request over a connection of its own.
  * @returns the body of the reply; null if none came in time
  * @throws {KeyRefusal}
  */
-export function exchange({ url, credentials }: Destination, body: Uint8Array, limitMs: number): Promise<Buffer | null> {
-  return new Promise((resolve, reject) => {
-    const finish = (frames: Buffer[] = []): void => {
-      clearTimeout(timer)
-      line.close()
-      resolve(frames.at(-1) ?? null)
-    }
-    const line = dial(url, {
-      credentials,
-      heartbeats: false,
-      onOpen: () => line.send([Buffer.alloc(0), body]),
-      onMessage: finish,
-      onRefused(why) {
-        reject(new KeyRefusal(why))
-        finish()
-      },
-    })
-    const timer = setTimeout(finish, limitMs)
-  })
+export function exchange(to: Destination, body: Uint8Array, limitMs: number): Promise<Buffer | null> {
+  const conversation = new Conversation(to)
+  return conversation.ask(body, limitMs).finally(() => conversation.line.close())
+}
+
+const KEEP_MS = 2000
+
+/** Like `exchange`, but keeps one connection to each port for a while, because a handshake costs more than a request. */
+export function createExchanges(credentials: Credentials | undefined) {
+  const kept = new Map<string, { conversation: Conversation; timer: NodeJS.Timeout }>()
+  const take = (url: string): Conversation | undefined => {
+    const found = kept.get(url)
+    kept.delete(url)
+    clearTimeout(found?.timer)
+    return found?.conversation
+  }
+  const discard = (url: string): void => take(url)?.line.close()
+  return async (url: string, body: Uint8Array, limitMs: number): Promise<Buffer | null> => {
+    if (!kept.get(url)?.conversation.line.isOpen) discard(url)
+    const conversation = take(url) ?? new Conversation({ url, credentials })
+    const reply = await conversation.ask(body, limitMs)
+    if (reply === null) return null
+    discard(url)
+    kept.set(url, { conversation, timer: setTimeout(discard, KEEP_MS, url) })
+    return reply
+  }
 }

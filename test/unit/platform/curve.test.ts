@@ -9,10 +9,10 @@ import { type Credentials, makePair, sodium } from '../../../src/platform/keys/p
 import { bindGuarded, requireEnforcement } from '../../../src/platform/sockets/guarded.ts'
 import { curveOptions } from '../../../src/platform/sockets/sockets.ts'
 import { seal, sharedKey, TAG_BYTES } from '../../../src/platform/zmtp/box.ts'
-import { exchange } from '../../../src/platform/zmtp/exchange.ts'
+import { createExchanges, exchange } from '../../../src/platform/zmtp/exchange.ts'
 import { type Side, shakeHands } from '../../../src/platform/zmtp/handshake.ts'
 import { Inlet, sizeOf } from '../../../src/platform/zmtp/wire.ts'
-import { dial, listen } from '../../../src/platform/zmtp/zmtp.ts'
+import { dial, listen, type Reading } from '../../../src/platform/zmtp/zmtp.ts'
 import { knock } from '../../e2e/support/knock.ts'
 import { waitFor } from '../../e2e/support/wait.ts'
 
@@ -71,6 +71,20 @@ test('packed messages arrive whole and in order', async (t) => {
   t.after(() => line.close())
   await waitFor(() => received.length === messages.length && line.unsent === 0, 'the echoes')
   assert.deepEqual(received, messages)
+})
+
+test('requests share a connection, but never one on which a reply is still due', async (t) => {
+  const peers = new Set()
+  const onMessage: Reading['onMessage'] = (frames, peer) => {
+    peers.add(peer)
+    if (String(frames[1]) !== 'ignored') peer.send([Buffer.from(`connection ${peers.size}`)])
+  }
+  const server = await listen(url, { kind: 'ROUTER', gate, onMessage })
+  t.after(() => server.close())
+  const exchanges = createExchanges(credentials)
+  const ask = async (text: string, limitMs = 30_000) => (await exchanges(server.endpoint, Buffer.from(text), limitMs))?.toString()
+  const replies = [await ask('a'), await ask('b'), await ask('ignored', 1), await ask('c')]
+  assert.deepEqual(replies, ['connection 1', 'connection 1', undefined, 'connection 2'])
 })
 
 /** One side in memory. `written` is everything that it has sent. */
