@@ -7,6 +7,7 @@ import type { Clock } from '../core/lamport.ts'
 import type { Credentials } from '../platform/keys/pair.ts'
 import type { MessageLog } from '../platform/process/message-log.ts'
 import type { Complain } from '../platform/sockets/complaints.ts'
+import { retryWhenRefused } from '../platform/sockets/retry.ts'
 import { connectSocket, createSocket, readLoop } from '../platform/sockets/sockets.ts'
 import { WELCOME_TOPIC } from '../platform/sockets/welcome.ts'
 import { firstClock, lastClock } from '../protocol/carried.ts'
@@ -53,8 +54,12 @@ export function createSubscriptions(
   const me = randomBytes(8).toString('hex')
   let asked = 0
   const socket = urls.length === 0 ? null : createSocket('sub', { receiveHighWaterMark: READ_AHEAD })
-  if (socket !== null) connectSocket(socket, urls, credentials)
-  if (socket !== null) void readLoop(socket, receive)
+  if (socket !== null) {
+    if (credentials !== undefined)
+      retryWhenRefused(socket, urls, (proxy) => complain('a proxy refused the key', { proxy }))
+    connectSocket(socket, urls, credentials)
+    void readLoop(socket, receive)
+  }
 
   function receive(frames: Buffer[]): void {
     const name = frames[0]!.toString()

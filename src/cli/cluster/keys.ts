@@ -10,7 +10,7 @@ import { isLocal } from './probe.ts'
 /** For the broker and the proxy. Undefined if they are expected to be open. */
 export function clientCredentials({ keyFile, access, keysDir }: Config): Credentials | undefined {
   if (keyFile !== null) return readKeyFile(keyFile).credentials
-  return access === 'keys' ? readClusterKey(keysDir).credentials : undefined
+  return access === 'keys' ? readClusterKey(keysDir).clientCredentials : undefined
 }
 
 /** For ref and the servers. @throws {StartError} if this user cannot read the cluster's key */

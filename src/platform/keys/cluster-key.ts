@@ -27,6 +27,14 @@ export class ClusterKey {
     return this.#credentials
   }
 
+  /**
+   * For the cluster's own clients: bots, gateways and commands. They send what users ask for, so their connections must
+   * be worthless if somebody on the network diverts them to another port.
+   */
+  get clientCredentials(): Credentials {
+    return { ...makePair(this.secretFor('curve client')), serverKey: this.credentials.serverKey }
+  }
+
   /** Returns 32 bytes that are the same in every process, and reveal nothing about those of another purpose. */
   secretFor(purpose: string): Buffer {
     return createHmac('sha256', this.#bytes).update(purpose).digest()
@@ -71,7 +79,7 @@ export function makeClusterKey(directory: string): boolean {
   if (kept.has(directory) || existsSync(path)) return false
   const temporary = `${path}.${randomBytes(8).toString('hex')}`
   try {
-    mkdirSync(directory, { recursive: true })
+    mkdirSync(directory, { recursive: true, mode: 0o755 })
     const text = `${JSON.stringify({ secret: randomBytes(KEY_BYTES).toString('hex') })}\n`
     writeFileSync(temporary, text, { mode: 0o600, flag: 'wx', flush: true })
     linkSync(temporary, path)

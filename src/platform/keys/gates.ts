@@ -1,7 +1,7 @@
 /**
  * Decides who may connect to which port. A port with a gate requires a key; the table is in docs/security.md.
  *
- * - K1: the cluster's key opens every gate, and no other key opens a port between the cluster's processes.
+ * - K1: only the cluster's own pair opens a port between its processes.
  * - K2: the decision depends on the key alone, never on the address of the other side.
  * - K3: whatever fails while a key is checked, the gate stays closed.
  * - K4: a key that is removed loses its open connections too.
@@ -51,6 +51,7 @@ export function clientGate(
   const { config, audit } = owner
   if (config.access !== 'keys') return undefined
   const gate = clusterGate(owner, port)
+  const ownClient = owner.clusterKey.clientCredentials.publicKey
   const listeners: ((publicKey: Buffer) => void)[] = []
   /** The list as it was last seen, by public key. */
   const known = new Map(listClientKeys(config.keysDir).map((key) => [key.publicKey.toString('hex'), key]))
@@ -58,8 +59,9 @@ export function clientGate(
     if (key.worker === worker) audit('key_changed', `key ${fingerprint(key.publicKey)} of ${key.name} was ${what}`)
   }
   const find = (hex: string): ClientKey | null => {
+    if (known.has(hex)) return known.get(hex)!
     const key = findClientKey(config.keysDir, Buffer.from(hex, 'hex'))
-    if (key === null || known.has(hex)) return key
+    if (key === null) return null
     known.set(hex, key)
     tell(key, 'added')
     return key
@@ -72,7 +74,7 @@ export function clientGate(
       // A flood of connections can use up the file descriptors. That must not disconnect those who have a key.
       return
     }
-    for (const hex of listed) if (!known.has(hex)) find(hex)
+    for (const hex of listed) find(hex)
     for (const [hex, key] of known) {
       if (listed.has(hex)) continue
       known.delete(hex)
@@ -83,7 +85,7 @@ export function clientGate(
   return {
     ...gate,
     check(publicKey) {
-      if (gate.check(publicKey) === null) return null
+      if (worker === null && publicKey.equals(ownClient)) return null
       const key = find(publicKey.toString('hex'))
       if (key === null) return `key ${fingerprint(publicKey)} is unknown or was removed`
       return key.worker === worker ? null : `key ${fingerprint(publicKey)} is for another port`

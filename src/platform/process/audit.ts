@@ -36,7 +36,8 @@ export function createAudit(logger: Pick<Logger, 'info' | 'warn'>): Audit {
       period = { until: now + PERIOD_MS, events: 0 }
       periods.set(event, period)
     }
-    if (++period.events > MOST_LINES) return
+    // Only the operator changes keys, and each change must be in the log.
+    if (event !== 'key_changed' && ++period.events > MOST_LINES) return
     logger[LEVELS[event]]({ audit: event, ...fields, ...(suppressed > 0 && { suppressed }) }, text)
   }
 }

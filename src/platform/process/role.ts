@@ -97,7 +97,7 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<voi
       logger,
       messages: createMessageLog(logger),
       clusterKey,
-      clientKey: config.access === 'keys' ? clusterKey.credentials : undefined,
+      clientKey: config.access === 'keys' ? clusterKey.clientCredentials : undefined,
       audit,
       onStop: (stopper) => stoppers.push(stopper),
       setHealth(ready, detail) {

@@ -71,21 +71,27 @@ export async function bindGuarded<K extends SocketKind>(
   socket.zapEnforceDomain = true
   socket.curveServer = true
   socket.curveSecretKey = keyOption(gate.pair.secretKey)
-  watchPeers(socket, onPeers, () => gate.onRefused('it has no key of this cluster', null))
+  watchPeers(socket, onPeers, ({ type }) => {
+    // The handler never hears of these: the mechanism or the server's key is wrong.
+    if (type === 'handshake:error:protocol') gate.onRefused('it has no key of this cluster', null)
+  })
   const endpoint = await bindSocket(socket, url)
 
   // The library cannot end a single connection. Unbinding ends all, and those who still have a key connect again.
+  let isBound = true
   const bindAgain = (): void => {
     try {
       if (!socket.closed) socket.bindSync(endpoint)
+      isBound = true
     } catch {
       // The library releases the port in the background.
       setTimeout(bindAgain, BIND_AGAIN_MS)
     }
   }
   gate.onRemoved?.((publicKey) => {
-    if (socket.closed || !entered.has(publicKey.toString('hex'))) return
+    if (socket.closed || !isBound || !entered.has(publicKey.toString('hex'))) return
     entered.clear()
+    isBound = false
     // `disconnect` unbinds too. In zeromq 6.8.0, `unbindSync` fails, and `unbind` blocks sending meanwhile.
     socket.disconnect(endpoint)
     bindAgain()

@@ -3,6 +3,10 @@ import type { Event, Socket } from 'zeromq'
 
 export type PeerCount = { readonly count: number }
 
+type Failure = Extract<Event, { type: `handshake:error:${string}` }>
+
+const isFailure = (event: Event): event is Failure => event.type.startsWith('handshake:error')
+
 /**
  * Counts peers whose handshake succeeded. Call it before binding or connecting.
  *
@@ -11,12 +15,12 @@ export type PeerCount = { readonly count: number }
  * a connection without one, such as a port scanner's. If all pending handshakes then succeed, the disconnect was a
  * peer's, and the count is corrected. That takes at most a handshake's time limit.
  * @param onChange called with the new number after every change
- * @param onStranger called if a handshake fails before a key is presented: the mechanism or the server's key is wrong
+ * @param onFailure called for each handshake that fails
  */
 export function watchPeers(
   socket: Socket,
   onChange: (count: number) => void = () => {},
-  onStranger?: () => void,
+  onFailure?: (failure: Failure) => void,
 ): PeerCount {
   const peers = { count: 0 }
   /** Connections whose handshake has neither succeeded nor failed. */
@@ -27,10 +31,11 @@ export function watchPeers(
     peers.count = Math.max(0, peers.count + by)
     onChange(peers.count)
   }
-  const observe = ({ type }: Event): void => {
-    if (type === 'handshake:error:protocol') onStranger?.()
+  const observe = (event: Event): void => {
+    const { type } = event
+    if (isFailure(event)) onFailure?.(event)
     if (type === 'accept' || type === 'connect') pending++
-    else if (type === 'handshake' || type.startsWith('handshake:error')) {
+    else if (type === 'handshake' || isFailure(event)) {
       if (pending > 0) pending--
       else change(-1)
       if (type === 'handshake') change(1)

@@ -62,11 +62,9 @@ export async function createFront({ url, gate, onMessage, onDrop, ...reading }: 
     ...reading,
     onMessage: (frames, { identity, publicKey }) => onMessage([identity, ...frames], publicKey !== null),
     onOpen(client) {
-      // Nobody may take the identity of a client with another key, and with it that client's replies.
-      const isGuest = gate !== undefined && client.publicKey === null
-      const holder = clients.get(keyOf(client.identity))
-      const isTaken = client.publicKey !== null && holder?.publicKey?.equals(client.publicKey) === false
-      if (client.identity.length === 0 || isGuest || isTaken) client.identity = nextIdentity()
+      // Who chooses an identity gets the replies for it. Behind a gate, only the cluster's processes may do that.
+      const mayChoose = gate === undefined || client.publicKey?.equals(gate.pair.publicKey)
+      if (client.identity.length === 0 || !mayChoose) client.identity = nextIdentity()
       const key = keyOf(client.identity)
       // A client that returns under its own identity replaces its old, half-open connection.
       clients.get(key)?.close()

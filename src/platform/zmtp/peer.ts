@@ -202,7 +202,8 @@ export class Peer {
   /** Takes received bytes. The caller must not use them afterwards. */
   take(chunk: Buffer): void {
     this.#silent = 0
-    if (this.#isDone) return
+    // After a violation, Node still delivers what it had buffered. That must not be read as if nothing were missing.
+    if (this.#isDone || this.#socket.destroyed) return
     this.#inlet.add(chunk)
     if (!this.isOpen && !this.#shakeHands()) return
     if (this.#next !== null) {

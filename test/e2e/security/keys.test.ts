@@ -88,6 +88,7 @@ test('a removed key loses its open connections, and the others go on', async (t)
   // The proxy sees rui's key again only if it has ended the old connection.
   await waitFor(() => /port for subscribers: key \w+ is unknown or was removed/.test(cluster.log()), 'the proxy')
   await waitFor(() => cluster.log().match(/key \w+ of rui was removed/g)?.length === 2, 'broker and proxy')
+  await waitFor(() => cluster.log().includes('of adder was removed'), 'the port for sum')
   await assert.rejects(rui.call('users', {}), { code: 'key_refused', description: /unknown or was removed/ })
   await sayUntil('after', () => heardByAna.filter((text) => text === 'after').length >= 5)
   assert.ok(!heardByRui.includes('after'))
@@ -95,11 +96,12 @@ test('a removed key loses its open connections, and the others go on', async (t)
 
 test('each port opens for the keys that are meant for it, and for no other', async () => {
   const { config } = cluster
-  const { credentials } = readClusterKey(config.keysDir)
+  const { credentials, clientCredentials } = readClusterKey(config.keysDir)
   const { members } = (await ask({ url: config.refUrl, credentials }, 'status')).view as View
   const of = (name: string) => readKeyFile(fileOf(name))
   const keys = {
     cluster: credentials,
+    bot: clientCredentials,
     client: of('ana').credentials,
     worker: of('calculator').credentials,
     none: undefined,
@@ -110,10 +112,10 @@ test('each port opens for the keys that are meant for it, and for no other', asy
     'public key only': { ...credentials, secretKey: makePair().secretKey },
   }
   const ports = [
-    ['dealer', config.brokerUrls[0]!, 'cluster, client'],
-    ['sub', config.proxyOutUrls[0]!, 'cluster, client'],
-    ['dealer', of('calculator').broker[0]!, 'cluster, worker'],
-    ['dealer', of('adder').broker[0]!, 'cluster'],
+    ['dealer', config.brokerUrls[0]!, 'bot, client'],
+    ['sub', config.proxyOutUrls[0]!, 'bot, client'],
+    ['dealer', of('calculator').broker[0]!, 'worker'],
+    ['dealer', of('adder').broker[0]!, ''],
     ['dealer', config.brokerBackUrls[0]!, 'cluster'],
     ['pub', config.proxyInUrls[0]!, 'cluster'],
     ['dealer', config.refUrl, 'cluster'],

@@ -109,7 +109,7 @@ let load: Load | undefined
 try {
   await deploy()
   let victim = await whole()
-  load = await startLoad({ broker: config.brokerUrls, key: TEST_KEY.credentials, library: 6, plain: 0 })
+  load = await startLoad({ broker: config.brokerUrls, key: TEST_KEY.clientCredentials, library: 6, plain: 0 })
   await load.more(10)
 
   await victim.plug(false)

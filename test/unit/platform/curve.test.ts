@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import { Dealer } from 'zeromq'
+import { connect } from '../../../src/client/client.ts'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { clusterGate } from '../../../src/platform/keys/gates.ts'
 import { type Credentials, makePair, sodium } from '../../../src/platform/keys/pair.ts'
@@ -10,6 +11,7 @@ import { bindGuarded, requireEnforcement } from '../../../src/platform/sockets/g
 import { curveOptions } from '../../../src/platform/sockets/sockets.ts'
 import { seal, sharedKey, TAG_BYTES } from '../../../src/platform/zmtp/box.ts'
 import { createExchanges, exchange } from '../../../src/platform/zmtp/exchange.ts'
+import { createFront } from '../../../src/platform/zmtp/front.ts'
 import { type Side, shakeHands } from '../../../src/platform/zmtp/handshake.ts'
 import { Inlet, sizeOf } from '../../../src/platform/zmtp/wire.ts'
 import { dial, listen, type Reading } from '../../../src/platform/zmtp/zmtp.ts'
@@ -82,7 +84,8 @@ test('requests share a connection, but never one on which a reply is still due',
   const server = await listen(url, { kind: 'ROUTER', gate, onMessage })
   t.after(() => server.close())
   const exchanges = createExchanges(credentials)
-  const ask = async (text: string, limitMs = 30_000) => (await exchanges(server.endpoint, Buffer.from(text), limitMs))?.toString()
+  const ask = async (text: string, limitMs = 30_000) =>
+    (await exchanges(server.endpoint, Buffer.from(text), limitMs))?.toString()
   const replies = [await ask('a'), await ask('b'), await ask('ignored', 1), await ask('c')]
   assert.deepEqual(replies, ['connection 1', 'connection 1', undefined, 'connection 2'])
 })
@@ -153,6 +156,38 @@ test('who has a key never talks to a port without one, or to another cluster', a
   const ask = (url: string) => exchange({ url, credentials: new ClusterKey().credentials }, Buffer.of(1), 30_000)
   await assert.rejects(ask(open.endpoint), /takes keys only with ACCESS=keys/)
   await assert.rejects(ask(other.endpoint), /belongs to another cluster/)
+})
+
+test('a client with a key cannot choose its identity, and with it the replies of another', async (t) => {
+  const identities: string[] = []
+  const onMessage = ([identity]: Buffer[]) => identities.push(String(identity))
+  const front = await createFront({ url, gate: { ...gate, check: () => null }, onMessage, onDrop() {} })
+  t.after(() => front.close(0))
+  const socket = new Dealer({ ...curveOptions({ ...credentials, ...makePair() }), routingId: 'ana', linger: 0 })
+  t.after(() => socket.close())
+  socket.connect(front.endpoint)
+  await socket.send('hello')
+  assert.notEqual(await waitFor(() => identities[0], 'the message'), 'ana')
+})
+
+test('a subscriber whose key was refused says so, and tries again', async (t) => {
+  let checks = 0
+  const late = { ...gate, check: () => (++checks > 2 ? null : 'unknown') }
+  const { socket, endpoint, close } = await bindGuarded('xpub', { url, gate: late })
+  t.after(close)
+  const warnings: string[] = []
+  const proxy = endpoint.replace('127.0.0.1', 'localhost')
+  const client = connect({
+    broker: 'tcp://127.0.0.1:9',
+    proxy,
+    key: credentials,
+    log: { warn: (_, text) => warnings.push(text) },
+  })
+  t.after(() => client.close(0))
+  client.subscribe('samba')
+  socket.receiveTimeout = 30_000
+  while (!String(await socket.receive()).endsWith('samba')) {}
+  assert.equal(warnings[0], 'a proxy refused the key')
 })
 
 test('a gate whose check fails stays closed', async (t) => {

@@ -1,0 +1,35 @@
+import { lookup } from 'node:dns/promises'
+import { watchPeers } from './peers.ts'
+import type { AnySocket } from './sockets.ts'
+
+const PAUSE_MS = 1000
+
+/**
+ * After a refused handshake, the library gives up that address for ever. But the key may only not have reached that
+ * machine yet. This makes a socket try again, without disturbing its other connections. Call it before connecting.
+ */
+export function retryWhenRefused(
+  socket: AnySocket,
+  urls: readonly string[],
+  onRefused: (address: string) => void,
+): void {
+  const connectAgain = async (address: string): Promise<void> => {
+    for (const url of urls) {
+      if (!(await leadsTo(url, address)) || socket.closed) continue
+      socket.disconnect(url)
+      socket.connect(url)
+    }
+  }
+  watchPeers(socket, undefined, ({ type, address }) => {
+    if (type === 'handshake:error:other') return
+    onRefused(address)
+    setTimeout(connectAgain, PAUSE_MS, address).unref()
+  })
+}
+
+/** The library reports an address as it was given, or with the name resolved. */
+async function leadsTo(url: string, address: string): Promise<boolean> {
+  const [, host, port] = /^tcp:\/\/(.+):(\d+)$/.exec(url) ?? []
+  const found = host === undefined ? [] : await lookup(host, { all: true }).catch(() => [])
+  return url === address || found.some((one) => `tcp://${one.address}:${port}` === address)
+}
