@@ -1,5 +1,7 @@
 # One image for every process of the cluster; what a container runs is its command: ref, broker, proxy, server, client, console, amqp.
-FROM node:24-bookworm-slim AS build
+# The digest is that of the index for all platforms. docs/security.md says how to update it.
+ARG BASE_IMAGE=node:24.21.0-bookworm-slim@sha256:d6aa754f16b3197301076f047b5def2f02ea1dbbc2ca920407d46d7ec7f87b20
+FROM $BASE_IMAGE AS build
 WORKDIR /app
 # A registry of your own, if you have one; empty means npm's default.
 ARG NPM_CONFIG_REGISTRY
@@ -12,7 +14,7 @@ COPY src src
 RUN npx tsc && npx tsc -p src/console/page \
   && find src/console/page \( -name '*.css' -o -name '*.svg' \) -exec cp --parents -t dist {} +
 
-FROM node:24-bookworm-slim
+FROM $BASE_IMAGE
 ENV NODE_ENV=production
 WORKDIR /app
 COPY package.json LICENSE ./

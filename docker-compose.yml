@@ -1,7 +1,7 @@
 # Start the cluster: docker compose up --build
 # Add servers while it runs: docker compose up -d --scale server=5 --no-recreate
 # With RabbitMQ, for its clients (docs/rabbitmq.md): docker compose --profile rabbitmq up --build
-# Variables, from the environment or .env: REPLICAS, BOTS, BOT_RATE, DATA_DIR, SERVICES_DIR, CLOCK_SKEW_MS, CLOCK_DRIFT_PPM,
+# Variables, from the environment or .env: REPLICAS, BOTS, BOT_RATE, DATA_DIR, DATA_MODE, SERVICES_DIR, CLOCK_SKEW_MS, CLOCK_DRIFT_PPM,
 # ACCESS, HTTP_CORS_ORIGIN, LOG_LEVEL, LOG_FORMAT, and the ports on this machine: BROKER_HOST_PORT, PROXY_OUT_HOST_PORT, HTTP_HOST_PORT,
 # AMQP_HOST_PORT, RABBITMQ_PAGE_HOST_PORT.
 #
@@ -56,6 +56,7 @@ x-environment: &environment
   REPLICAS: ${REPLICAS:-3}
   BOT_RATE: ${BOT_RATE:-1}
   DATA_DIR: /data
+  DATA_MODE: ${DATA_MODE:-}
   LOG_URL: ${LOG_URL:-}
   SERVICES_DIR: /services
   # For some servers, by rank: CLOCK_SKEW_MS=1:+3000,2:-2000 docker compose up
@@ -88,6 +89,8 @@ services:
     build:
       context: .
       args:
+        # Without this variable, the base is the image that the Dockerfile pins.
+        BASE_IMAGE:
         NPM_CONFIG_REGISTRY: ${NPM_CONFIG_REGISTRY:-}
     pull_policy: build
     command: [ref]

@@ -51,6 +51,12 @@ async function containers(service: string): Promise<Container[]> {
   return all.sort((a, b) => a.Name.localeCompare(b.Name))
 }
 
+const containerIds = async (): Promise<string[]> => (await compose('ps', '--quiet')).trim().split('\n')
+
+const KEY_FILE = '/keys/cluster.json'
+const clusterSecret = async (): Promise<string> =>
+  JSON.parse(await compose('exec', '-T', 'ref', 'cat', KEY_FILE)).secret
+
 /** Looks at the files, checks the promise about them, hands them back. */
 function look(): PublicFiles {
   const files = publicFilesIn(dataDir)
@@ -84,7 +90,7 @@ before(async () => {
 })
 
 after(async () => {
-  await compose('down', '--remove-orphans', '--timeout', '5').catch(() => {})
+  await compose('down', '--volumes', '--remove-orphans', '--timeout', '5').catch(() => {})
   await docker('image', 'rm', '--force', name).catch(() => {})
   rmSync(dataDir, { recursive: true, force: true })
 })
@@ -117,6 +123,25 @@ test('containers are confined: own user, no capability, nothing to write to, bou
   const [inspected] = JSON.parse(await docker('inspect', server!.Name))
   assert.ok(inspected.HostConfig.Memory > 0)
   assert.ok(inspected.HostConfig.PidsLimit > 0)
+})
+
+test('every container starts with three capabilities, and its process keeps none', async () => {
+  const [KILL, SETGID, SETUID] = [1 << 5, 1 << 6, 1 << 7]
+  for (const id of await containerIds()) {
+    const status = await docker('exec', id, 'sh', '-c', `grep ^Cap /proc/${ROLE_PID}/status`)
+    const sets = [...status.matchAll(/^Cap(\w+):\s*(\w+)$/gm)].map(([, set, bits]) => [set, Number(`0x${bits}`)])
+    assert.deepEqual(Object.fromEntries(sets), { Inh: 0, Prm: 0, Eff: 0, Bnd: KILL | SETGID | SETUID, Amb: 0 })
+  }
+})
+
+test("only root reads the cluster's key, and it is in no environment, log, image or data folder", async () => {
+  const secret = await clusterSecret()
+  assert.match(secret, /^[0-9a-f]{64}$/)
+  assert.equal(await compose('exec', '-T', 'broker', 'stat', '-c', '%a %U', KEY_FILE), '600 root\n')
+  assert.ok(!(await docker('inspect', name, ...(await containerIds()))).includes(secret))
+  assert.ok(!(await compose('logs', '--no-color')).includes(secret))
+  assert.equal(await docker('run', '--rm', '--entrypoint', 'find', name, '/', '-xdev', '-name', 'cluster.json'), '')
+  assert.ok(!readdirSync(dataDir).includes('keys'))
 })
 
 test('only the ports of clients are open, to this machine', async () => {
@@ -215,12 +240,14 @@ test('status, clocks and doctor work on the host too', async () => {
   }
 })
 
-test('down and up again keep all data', async () => {
+test('down and up again keep all data and the key', async () => {
+  const secret = await clusterSecret()
   await compose('down')
   const before = look()
   assert.equal(Object.keys(before).length, 5)
   assert.ok(areEqual(before), 'after a clean stop all servers have the same files')
   await compose('up', '--detach', '--wait', '--scale', 'server=5')
+  assert.equal(await clusterSecret(), secret)
   await chat(10)
   for (const [server, files] of Object.entries(before))
     for (const [file, bytes] of Object.entries(files))
@@ -233,7 +260,8 @@ test('everything under the data folder belongs to its owner, who can delete it',
   const entries = readdirSync(dataDir, { recursive: true, encoding: 'utf8' })
   assert.ok(entries.length > 10)
   for (const entry of entries) {
-    const { uid, gid } = lstatSync(join(dataDir, entry))
+    const { uid, gid, mode } = lstatSync(join(dataDir, entry))
+    if (!entry.includes('/lock-')) assert.equal(mode & 0o077, 0, `only the owner reads ${entry}`)
     assert.deepEqual({ uid, gid }, owner, entry)
   }
   const script = `require('fs').readdirSync('${dataDir}').forEach((n) => require('fs').rmSync('${dataDir}/' + n, { recursive: true }))`

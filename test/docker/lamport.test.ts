@@ -48,7 +48,7 @@ before(async () => {
 })
 
 after(async () => {
-  await compose('down', '--remove-orphans', '--timeout', '5').catch(() => {})
+  await compose('down', '--volumes', '--remove-orphans', '--timeout', '5').catch(() => {})
   await run('docker', ['image', 'rm', '--force', name]).catch(() => {})
   rmSync(dataDir, { recursive: true, force: true })
 })
