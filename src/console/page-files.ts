@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
-import { extname, join, sep } from 'node:path'
+import { extname, join, posix, sep } from 'node:path'
 
 const FOLDER = join(import.meta.dirname, 'page')
 const LIBRARIES = ['preact', 'preact/hooks', 'preact/jsx-runtime', '@preact/signals', '@preact/signals-core']
@@ -47,20 +47,21 @@ function load(): PageFiles {
 
   const imports = Object.fromEntries(LIBRARIES.map((name) => [name, `/page/lib/${name}.js`]))
   const importMap = JSON.stringify({ imports })
-  const links = (ending: string, relation: string): string =>
-    [...files.keys()]
-      .filter((path) => path.endsWith(ending))
-      .map((path) => `<link rel="${relation}" href="/page/${path}">`)
-      .join('\n')
+  // The browser's work for a request costs more than its bytes. So there is one stylesheet, and only the modules of the
+  // first screen are loaded at once.
+  const styles = [...files].flatMap(([path, { bytes }]) => (path.endsWith('.css') ? [bytes] : []))
+  files.set('all.css', { type: TYPES['.css']!, bytes: Buffer.concat(styles) })
+  const preloaded = [...importedBy('main.js', files).map((path) => `/page/${path}`), ...Object.values(imports)]
   const html = `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>Compasso</title>
 <link rel="icon" href="/page/icon.svg">
-${links('.css', 'stylesheet')}
 <script type="importmap">${importMap}</script>
-${links('.js', 'modulepreload')}
+<link rel="stylesheet" href="/page/all.css">
+<link rel="preload" href="/page/lib/serif-normal.woff2" as="font" crossorigin>
+${preloaded.map((url) => `<link rel="modulepreload" href="${url}">`).join('\n')}
 <script type="module" src="/page/main.js"></script>
 <body><noscript>The console needs JavaScript. Programs use POST /rpc and GET /events: see docs/http.md.</noscript></body>
 </html>
@@ -72,4 +73,13 @@ ${links('.js', 'modulepreload')}
     ...['base-uri', 'form-action', 'frame-ancestors'].map((directive) => `${directive} 'none'`),
   ].join('; ')
   return { html, policy, files }
+}
+
+/** A module, and all modules of the page that it imports statically, directly or not. */
+function importedBy(first: string, files: PageFiles['files']): string[] {
+  const paths = new Set([first])
+  for (const path of paths)
+    for (const [, relative] of String(files.get(path)?.bytes).matchAll(/^import .* from ["'](\..*)["']/gm))
+      paths.add(posix.join(posix.dirname(path), relative!))
+  return [...paths]
 }

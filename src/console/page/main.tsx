@@ -2,20 +2,22 @@
 
 import { effect } from '@preact/signals'
 import { render } from 'preact'
-import { Clocks } from './clocks/clocks.tsx'
-import { History } from './history/history.tsx'
 import { Countdown } from './lab/faults.tsx'
-import { Lab } from './lab/lab.tsx'
 import { acceptDroppedFiles } from './lab/recording.ts'
+import { later } from './later.tsx'
 import { startLive } from './live.ts'
-import { Messages } from './messages/messages.tsx'
 import { Now } from './now/now.tsx'
 import { linkTo, route } from './route.ts'
-import { Servers } from './servers/servers.tsx'
 import { Login, SessionButton, showsLogin, watchSession } from './session.tsx'
 import { language, theme } from './settings.ts'
 import { Differences, Verdict } from './verdict.tsx'
 import { locale, t } from './words.ts'
+
+const Messages = later(async () => (await import('./messages/messages.tsx')).Messages)
+const Servers = later(async () => (await import('./servers/servers.tsx')).Servers)
+const Clocks = later(async () => (await import('./clocks/clocks.tsx')).Clocks)
+const History = later(async () => (await import('./history/history.tsx')).History)
+const Lab = later(async () => (await import('./lab/lab.tsx')).Lab)
 
 const VIEWS = [
   { name: 'now', title: () => t('Now', 'Agora'), View: Now },

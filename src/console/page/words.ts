@@ -17,9 +17,9 @@ export function duration(ms: number): string {
   return `${number(ms, size > 0 && size < 10 ? 1 : 0)} ms`
 }
 
-/** "1, 2 and 3" */
+/** "1, 2 and 3". One item does without Intl, whose first use is slow. */
 export const list = (items: readonly (string | number)[]): string =>
-  new Intl.ListFormat(t('en-GB', 'pt-BR')).format(items.map(String))
+  items.length === 1 ? String(items[0]) : new Intl.ListFormat(t('en-GB', 'pt-BR')).format(items.map(String))
 
 /** "server 2", or "servers 1 and 3" */
 export const serversNamed = (...ranks: number[]): string =>
