@@ -1,7 +1,8 @@
 /** All targets. A new decoder gets one in the file where it belongs. */
 import type { Targets } from '../target.ts'
+import { CONNECTIONS } from './connections.ts'
 import { FILES } from './files.ts'
 import { MESSAGES } from './messages.ts'
 import { REQUESTS } from './requests.ts'
 
-export const TARGETS: Targets = { ...REQUESTS, ...MESSAGES, ...FILES }
+export const TARGETS: Targets = { ...CONNECTIONS, ...REQUESTS, ...MESSAGES, ...FILES }
