@@ -33,11 +33,15 @@ x-process: &process
     driver: json-file
     options: { max-size: 10m, max-file: '3' }
   healthcheck:
+    # Not Node: on a busy machine, starting it in every container took longer than the timeout.
     test:
       - CMD
-      - node
-      - -e
-      - "fetch('http://127.0.0.1:9100/healthz').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"
+      - bash
+      - -c
+      - >-
+        exec 3<>/dev/tcp/127.0.0.1/9100
+        && printf 'GET /healthz HTTP/1.0\r\nHost: 127.0.0.1:9100\r\n\r\n' >&3
+        && grep -q '^HTTP/1.1 200' <&3
     interval: 5s
     timeout: 4s
     retries: 3
