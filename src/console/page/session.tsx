@@ -25,7 +25,7 @@ export async function watchSession(): Promise<void> {
 async function logOut(): Promise<void> {
   await fetch('/session', { method: 'DELETE' })
   user.value = 'guest'
-  location.reload()
+  session.value = { ...session.value, user: null }
 }
 
 export function SessionButton() {
@@ -49,7 +49,7 @@ export function Login() {
       await request('/session', { user: name, password: form.get('password'), claim: form.has('claim') })
       user.value = name
       if (route.value[0] === 'login') location.replace(linkTo('messages'))
-      location.reload()
+      session.value = { user: name, required }
     } catch (error) {
       setProblem(error as ApiError)
     }
