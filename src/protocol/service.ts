@@ -106,7 +106,7 @@ type Base = {
   schema: Schema
 }
 
-type OfUser = {
+type WithActor = {
   /**
    * The field of the request, under each of its names, that says as which user it acts. If that user has a password,
    * the request needs the user's token. The field is checked as it was sent, so the schema must not change its value.
@@ -120,7 +120,7 @@ export type StatelessService = Base & {
 }
 
 export type ReadService<State> = Base &
-  OfUser & {
+  WithActor & {
     ack: 'read'
     /**
      * Set if a reply may be as large as a message can be, like a page of a public file. Callers then send only a few
@@ -131,7 +131,7 @@ export type ReadService<State> = Base &
   }
 
 export type WriteService<State> = Base &
-  OfUser & {
+  WithActor & {
     ack: 'durable' | 'ordered'
     /** The public file of its events, without `.jsonl`. Services with the same public file share one `apply`. */
     log: string

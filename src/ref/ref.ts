@@ -98,7 +98,8 @@ export class Ref {
   #read(body: Buffer, hasKey: boolean): { requests: Request[]; batch: boolean } {
     try {
       // Guests get one small request at a time, so that they cannot delay the heartbeats of members.
-      if (!hasKey && body.length > GUEST_BYTES) throw new Error(`a request without a key may have ${GUEST_BYTES} bytes`)
+      if (!hasKey && body.length > GUEST_BYTES)
+        throw new Error(`a request without a key may have at most ${GUEST_BYTES} bytes`)
       const read = readBody(decode(body))
       if (!hasKey && read.batch) throw new Error("a batch needs the cluster's key")
       return read

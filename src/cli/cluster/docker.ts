@@ -11,7 +11,7 @@ import { isWatching } from '../terminal/watch.ts'
 import { EXIT, Failure } from './failure.ts'
 import { isLocal, probe } from './probe.ts'
 
-const NEED_REF: ReadonlySet<string> = new Set(['status', 'clocks', 'doctor', 'forget'])
+const NEED_REF: ReadonlySet<string> = new Set(['status', 'clocks', 'doctor', 'forget', 'monitoring-token'])
 const LABEL = 'com.docker.compose'
 const LIMIT_MS = 10_000
 

@@ -1,5 +1,5 @@
 /** Finds the key with which a command connects. */
-import { readClusterKey } from '../../platform/keys/cluster-key.ts'
+import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { readKeyFile } from '../../platform/keys/key-file.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import type { Config } from '../../platform/process/config.ts'
@@ -13,9 +13,8 @@ export function clientCredentials({ keyFile, access, keysDir }: Config): Credent
   return access === 'keys' ? readClusterKey(keysDir).clientCredentials : undefined
 }
 
-/** For ref and the servers. @throws {StartError} if this user cannot read the cluster's key */
-export const clusterCredentials = async (config: Config): Promise<Credentials> =>
-  readClusterKey(await findKeysDir(config)).credentials
+/** The key of the cluster that the commands talk to. @throws {StartError} if this user cannot read it */
+export const findClusterKey = async (config: Config): Promise<ClusterKey> => readClusterKey(await findKeysDir(config))
 
 /** A ref on this machine says where its key is, so PORT_OFFSET alone is enough to select a cluster. */
 async function findKeysDir({ refUrl, access, keysDir }: Config): Promise<string> {

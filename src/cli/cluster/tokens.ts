@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { TokenStore } from '../../client/client.ts'
+import { say } from '../terminal/output.ts'
 
 function home(): string {
   try {
@@ -21,8 +22,13 @@ export function savedTokens(brokers: readonly string[]): TokenStore & { delete(u
   return {
     get: (user) => (existsSync(pathOf(user)) ? readFileSync(pathOf(user), 'utf8') : undefined),
     set(user, token) {
-      mkdirSync(folder, { recursive: true, mode: 0o700 })
-      writeFileSync(pathOf(user), token, { mode: 0o600 })
+      try {
+        mkdirSync(folder, { recursive: true, mode: 0o700 })
+        writeFileSync(pathOf(user), token, { mode: 0o600 })
+      } catch (error) {
+        // The request has taken effect, so the command must not fail.
+        say(`you are not logged in, because the token could not be saved: ${(error as Error).message}`)
+      }
     },
     delete: (user) => rmSync(pathOf(user), { force: true }),
   }

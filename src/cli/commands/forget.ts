@@ -2,7 +2,7 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { loadConfig } from '../../platform/process/config.ts'
 import { ask } from '../cluster/ask.ts'
-import { clusterCredentials } from '../cluster/keys.ts'
+import { findClusterKey } from '../cluster/keys.ts'
 import { requireThere } from '../cluster/probe.ts'
 import { print, printJson } from '../terminal/output.ts'
 
@@ -25,7 +25,7 @@ export function addForget(program: Command): void {
     .action(async (rank: number, { json }: { json?: true }) => {
       const config = loadConfig()
       await requireThere('ref', [config.refUrl])
-      const ref = { url: config.refUrl, credentials: await clusterCredentials(config) }
+      const ref = { url: config.refUrl, credentials: (await findClusterKey(config)).credentials }
       const { ranks } = await ask(ref, 'forget', { rank })
       if (json === true) printJson({ rank, ranks })
       else print(`server ${rank} has been removed`)

@@ -1,11 +1,11 @@
 /** The commands `login`, `logout` and `password`. */
 import type { Command } from 'commander'
 import { CallError } from '../../client/error.ts'
-import { readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { createTokens, OPERATOR } from '../../platform/keys/tokens.ts'
 import { loadConfig } from '../../platform/process/config.ts'
 import { escapeControls } from '../../platform/process/pretty.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
+import { findClusterKey } from '../cluster/keys.ts'
 import { request, setDefaultUser, withClient } from '../cluster/session.ts'
 import { savedTokens } from '../cluster/tokens.ts'
 import { JSON_OPTION, print, printJson } from '../terminal/output.ts'
@@ -80,7 +80,7 @@ async function setPassword(
   user: string,
   { operator, remove, json }: { operator?: true; remove?: true; json?: true },
 ): Promise<void> {
-  const tokens = operator ? createTokens(readClusterKey(loadConfig().keysDir)) : null
+  const tokens = operator ? createTokens(await findClusterKey(loadConfig())) : null
   const needsCurrent = !operator && (await request('account', { user }).catch(nullIfUnauthorised))?.protected !== false
   const questions = needsCurrent ? ['Current password'] : []
   if (!remove) questions.push('New password', ...(process.stdin.isTTY ? ['New password again'] : []))

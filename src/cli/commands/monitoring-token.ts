@@ -6,7 +6,7 @@ import { loadConfig } from '../../platform/process/config.ts'
 import { print, printJson } from '../terminal/output.ts'
 
 const HELP = `
-With ACCESS=keys, this bearer token opens /metrics, /summary and /logs of the console, and /trace and /logs of the
+With ACCESS=keys, this bearer token opens /metrics, /summary, /audit and /logs of the console, and /trace and /logs of the
 health ports. It is derived from the cluster's key, and cannot call services.
 
 Examples:

@@ -10,9 +10,9 @@ export const tokenOf = ({ headers }: FastifyRequest): string | undefined =>
   /^Bearer (\S+)$/i.exec(headers.authorization ?? '')?.[1] ?? COOKIE_VALUE.exec(headers.cookie ?? '')?.[1]
 
 /** Whether the request comes from this machine, and no reverse proxy says that it has passed it on. */
-export const isLocal = ({ socket, headers }: FastifyRequest): boolean =>
+export const isFromThisMachine = ({ socket, headers }: FastifyRequest): boolean =>
   socket.remoteAddress?.startsWith('127.') === true && PROXY_HEADERS.every((name) => headers[name] === undefined)
 
 /** Whose share a request uses. The programs of this machine have one address, so their names tell them apart. */
 export const callerOf = (request: FastifyRequest): string =>
-  isLocal(request) ? `${request.ip} ${request.headers['user-agent']}` : request.ip
+  isFromThisMachine(request) ? `${request.ip} ${request.headers['user-agent']}` : request.ip

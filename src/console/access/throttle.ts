@@ -4,7 +4,7 @@ import type { Audit } from '../../platform/process/audit.ts'
 import { createRate } from '../../platform/process/rate.ts'
 import { HttpError } from '../http-error.ts'
 import { HTTP_LIMITS } from '../limits.ts'
-import { isLocal } from './caller.ts'
+import { isFromThisMachine } from './caller.ts'
 
 export const TOO_FAST = 'too many requests from this address; slow down'
 
@@ -33,7 +33,7 @@ export function createThrottle(perSecond: number, audit: Audit): Throttle {
   return {
     take,
     admit(request, reply) {
-      if (perSecond === 0 || isLocal(request)) return
+      if (perSecond === 0 || isFromThisMachine(request)) return
       const address = request.ip ?? ''
       const open = posts.get(address) ?? 0
       addresses.set(request, address)

@@ -5,7 +5,7 @@ import type { Client } from '../../client/client.ts'
 import type { Config } from '../../platform/process/config.ts'
 import { FAULT_KINDS, type FaultKind, MOST_FAULT_SECONDS, USUAL_FAULT_SECONDS } from '../../protocol/faults.ts'
 import type { LabState } from '../../protocol/lab.ts'
-import { isLocal } from '../access/caller.ts'
+import { isFromThisMachine } from '../access/caller.ts'
 import { HttpError } from '../http-error.ts'
 import { readQuery } from '../query.ts'
 import { type Challenge, runChallenge } from './challenge.ts'
@@ -61,8 +61,8 @@ export function addLabRoutes(app: FastifyInstance, config: Config, client: Clien
     scope.removeContentTypeParser('text/plain')
     scope.addHook('onRequest', async (request) => {
       const { origin, host } = request.headers
-      // An nginx that is told nothing adds no header, but speaks HTTP/1.0.
-      if (!isLocal(request) || request.raw.httpVersion === '1.0')
+      // By default, nginx adds no header, but speaks HTTP/1.0.
+      if (!isFromThisMachine(request) || request.raw.httpVersion === '1.0')
         throw new HttpError(404, 'there is no Lab behind a reverse proxy')
       if (origin !== undefined && origin !== `http://${host}`)
         throw new HttpError(403, "only the console's own page may use the Lab")

@@ -59,7 +59,9 @@ export function readClusterKey(directory: string): ClusterKey {
     text = readFileSync(path, 'utf8')
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw unusable(path, error)
-    throw new StartError(`there is no cluster key at ${path}; set DATA_DIR or KEYS_DIR as for the cluster`)
+    throw new StartError(
+      `there is no cluster key at ${path}; set DATA_DIR or KEYS_DIR as for the cluster, or see "In Docker" in docs/security.md`,
+    )
   }
   // Not JSON.parse, whose errors quote the text.
   const hex = /^\s*\{\s*"secret"\s*:\s*"([0-9a-f]{64})"\s*\}\s*$/.exec(text)?.[1]

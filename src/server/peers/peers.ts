@@ -58,7 +58,7 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
   const listeners = new Set<Peer>()
   const listener = await listen(options.url, {
     kind: 'ROUTER',
-    gate: clusterGate(context, 'the port for servers'),
+    gate: clusterGate(context, 'the peer channel'),
     frameBytes: MESSAGE_BYTES,
     onOpen: (peer) => callers.set(peer.identity.toString(), peer),
     onClose(peer) {

@@ -45,7 +45,11 @@ test('broker, ref and servers answer every kind of invalid request with an error
 })
 
 test('thousands of invalid messages to every socket that takes requests', async (t) => {
-  await Promise.all(target.requestUrls.map((url, index) => sendTo(target.cluster.config, url, 100 + index, COUNT)))
+  await Promise.all(
+    target.requestUrls.map((url, index) => sendTo(url, 100 + index, COUNT, optionsFor(target.cluster.config, url))),
+  )
+  // ref also takes requests without a key.
+  await sendTo(target.cluster.config.refUrl, 99, COUNT)
   for (const name of ['ref', 'server-1', 'server-2', 'server-3'])
     assert.ok(complaints(name).length > 0, `${name} says what it dropped`)
   await target.assertUnharmed((line) => t.diagnostic(line))

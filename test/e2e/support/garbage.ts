@@ -1,9 +1,7 @@
 /** Invalid input of all kinds: bodies, frames and bytes. The same seed gives the same input. */
 import { type Socket as Connection, connect } from 'node:net'
 import { Dealer } from 'zeromq'
-import type { Config } from '../../../src/platform/process/config.ts'
 import { encode } from '../../../src/protocol/codec.ts'
-import { optionsFor } from './keys.ts'
 import { waitFor } from './wait.ts'
 
 /** A seeded generator of numbers in [0, 1) (mulberry32). */
@@ -139,8 +137,8 @@ export function frame(body: Buffer, next: () => number): Buffer[] {
 }
 
 /** Sends invalid messages to a socket that takes requests, and waits until all of them have been read. */
-export async function sendTo(config: Config, url: string, seed: number, count: number): Promise<void> {
-  const socket = new Dealer({ ...optionsFor(config, url), linger: 1000, sendTimeout: 20_000 })
+export async function sendTo(url: string, seed: number, count: number, options = {}): Promise<void> {
+  const socket = new Dealer({ ...options, linger: 1000, sendTimeout: 20_000 })
   socket.connect(url)
   const next = random(seed)
   let answered = false

@@ -43,7 +43,7 @@ export function packData(name: string, dataDir: string, known: Known): void {
   const contents: Buffer[] = []
   const files: Header['files'] = []
   for (const path of (readdirSync(dataDir, { recursive: true }) as string[]).sort()) {
-    if (!statSync(join(dataDir, path)).isFile()) continue
+    if (path.startsWith('keys') || !statSync(join(dataDir, path)).isFile()) continue
     const whole = readFileSync(join(dataDir, path))
     const stored = whole.subarray(0, whole.findLastIndex((byte) => byte !== 0) + 1)
     files.push({ path, bytes: whole.length, stored: stored.length })

@@ -6,7 +6,7 @@ import { prepareChat, retrying, startWriter } from './clients.ts'
 import { type Cluster, startCluster, waitFor } from './cluster.ts'
 import { sendTo } from './garbage.ts'
 import { assertSettled } from './history.ts'
-import { ask } from './keys.ts'
+import { ask, optionsFor } from './keys.ts'
 
 export const NAMES = ['ref', 'broker', 'proxy', 'server-1', 'server-2', 'server-3']
 const GROWTH_LIMIT_MB = 80
@@ -44,7 +44,7 @@ async function prepare(cluster: Cluster): Promise<Target> {
   assert.equal(endpoints.length, 3)
   const requestUrls = [cluster.config.brokerUrls[0]!, cluster.config.refUrl, ...endpoints.map(({ peer }) => peer)]
   await assertItWorks(cluster, 1000)
-  for (const url of requestUrls) await sendTo(cluster.config, url, 1, 200)
+  for (const url of requestUrls) await sendTo(url, 1, 200, optionsFor(cluster.config, url))
   const before = new Map(NAMES.map((name) => [name, memoryOf(cluster, name)]))
   const growth = (name: string): number => Math.round(memoryOf(cluster, name) - before.get(name)!)
   const describe = (): string => `memory grew, MB: ${NAMES.map((name) => `${name} ${growth(name)}`).join(', ')}`

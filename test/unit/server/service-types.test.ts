@@ -11,6 +11,8 @@ const request = <Name extends keyof ServiceTypes>(_: Name, __: ServiceTypes[Name
 
 test('requests and replies have the types of their schemas', () => {
   is<Equal<ServiceTypes['channel']['request'], { channel: string }>>()
+  is<Equal<ServiceTypes['login']['request']['user'], string>>()
+  is<Equal<NonNullable<ServiceTypes['login']['request']['password']>, string>>()
   is<Equal<ServiceTypes['register_user']['request'], ServiceTypes['login']['request']>>()
   is<Equal<ServiceTypes['publish']['reply'], { readonly status: 'OK'; timestamp: number; clock: number }>>()
   is<Equal<ServiceTypes['users']['reply']['users'], readonly string[]>>()

@@ -2,6 +2,7 @@
 
 import { type Client, connect } from '../../../client/client.ts'
 import type { Config } from '../../../platform/process/config.ts'
+import { StartError } from '../../../platform/process/start-error.ts'
 import { version } from '../../../platform/process/version.ts'
 import { readClockStatus } from '../../../protocol/clock-status.ts'
 import { isMap } from '../../../protocol/envelope.ts'
@@ -64,7 +65,7 @@ async function probeHttp(url: string): Promise<Presence> {
 
 /** @param present the processes that can be reached; the others have been reported and are not asked */
 export async function checkCluster(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
-  const servers = present.has('ref') ? await checkServers(config) : []
+  const servers = present.has('ref') ? await checkServers(config).catch(withoutKey) : []
   if (!present.has('broker')) return servers
   const client = connect({ broker: config.brokerUrls, key: clientCredentials(config) })
   try {
@@ -72,6 +73,11 @@ export async function checkCluster(config: Config, present: ReadonlySet<string>)
   } finally {
     await client.close(0)
   }
+}
+
+function withoutKey(error: unknown): Finding[] {
+  if (!(error instanceof StartError)) throw error
+  return [warning('servers', `not checked: ${error.message}`, 'run this as the user who runs the cluster')]
 }
 
 /** A clock that is off by this many ms or more is reported. */

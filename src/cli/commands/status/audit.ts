@@ -1,4 +1,4 @@
-/** The counts of security events. Only the console knows all processes, so `status` goes without them if it is away. */
+/** The counts of security events. Only the console knows all processes, so `status` omits them if it is down. */
 import { readClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { monitoringToken } from '../../../platform/keys/tokens.ts'
 import type { AuditEvent } from '../../../platform/process/audit.ts'

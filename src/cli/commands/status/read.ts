@@ -4,7 +4,7 @@ import { z } from 'zod/v3'
 import type { Credentials } from '../../../platform/keys/pair.ts'
 import type { Config } from '../../../platform/process/config.ts'
 import { AskError, ask } from '../../cluster/ask.ts'
-import { clusterCredentials } from '../../cluster/keys.ts'
+import { findClusterKey } from '../../cluster/keys.ts'
 import { requireThere } from '../../cluster/probe.ts'
 
 // The objects are loose, so that --json also prints fields that are not listed here.
@@ -44,7 +44,7 @@ export type Row = Listed & { status: ServerStatus | null }
 export async function readStatus(config: Config): Promise<{ ref: RefStatus; rows: Row[] }> {
   const { refUrl } = config
   await requireThere('ref', [refUrl])
-  const credentials = await clusterCredentials(config)
+  const { credentials } = await findClusterKey(config)
   const ref = parse(REF, refUrl, await ask({ url: refUrl, credentials }, 'status'))
   const rows = await Promise.all(
     withAbsent(ref).map(async (listed) => ({ ...listed, status: await askServer(listed, credentials) })),
