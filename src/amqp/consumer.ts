@@ -8,6 +8,7 @@ import { type Handler, keyOf } from './request.ts'
 
 export type ConsumerOptions = {
   queue: string
+  idSecret: Buffer
   handler: Handler
   sendReply: SendReply
   complain: Complain
@@ -49,7 +50,7 @@ async function serve(
 ): Promise<void> {
   const { queue, handler, sendReply, complain } = options
   const { content: body, properties } = message
-  const key = keyOf(properties.correlationId || properties.messageId, queue, body)
+  const key = keyOf(options.idSecret, properties.correlationId || properties.messageId, queue, body)
   const wantsReply = Boolean(properties.replyTo)
   try {
     const reply = await handler({ body, contentType: properties.contentType, wantsReply, key, signal })

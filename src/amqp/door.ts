@@ -16,6 +16,8 @@ import { createRpcHandler, RPC_QUEUE } from './rpc-handler.ts'
 
 export type DoorOptions = {
   url: string
+  /** For the ids of requests. It is the same in all doors. */
+  idSecret: Buffer
   client: Client
   methods: Methods
   logger: Logger
@@ -36,10 +38,10 @@ const SHORT_PAUSE_MS = 250
 
 /** Runs until `stopping`, and until the requests in progress are answered. */
 export function runDoor(options: DoorOptions): Promise<void> {
-  const { client, methods, logger, stopping, setProblem } = options
+  const { idSecret, client, methods, logger, stopping, setProblem } = options
   const complain = createComplaints(logger)
   const handlers = createDialectHandlers(client, complain).set(RPC_QUEUE, createRpcHandler(client, methods, complain))
-  const sendReply = createSendReply()
+  const sendReply = createSendReply(idSecret)
   const url = withoutPassword(options.url)
   // The old programs declare their queues as not durable, and fail if they exist as durable ones.
   let allDurable = false
@@ -48,7 +50,7 @@ export function runDoor(options: DoorOptions): Promise<void> {
     const consumers = [...handlers].map(([queue, handler]) =>
       keepRunning(options, `the queue ${queue}`, ended, async (onReady) => {
         await declareQueue(connection, queue, allDurable || queue === RPC_QUEUE, logger)
-        await consume(connection, { queue, handler, sendReply, complain, stopping, onReady })
+        await consume(connection, { queue, idSecret, handler, sendReply, complain, stopping, onReady })
       }),
     )
     const events = keepRunning(options, `the exchange ${EVENTS_EXCHANGE}`, ended, (onReady) =>

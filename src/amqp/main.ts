@@ -11,7 +11,7 @@ import { runDoor } from './door.ts'
 /** When the process stops, requests in progress get this long. RabbitMQ delivers the unfinished ones again. */
 const GRACE_MS = 1000
 
-runRole('amqp', async ({ config, logger, clientKey, onStop, setHealth, setClock, fatal }) => {
+runRole('amqp', async ({ config, logger, clientKey, clusterKey, onStop, setHealth, setClock, fatal }) => {
   const url = config.amqpUrl ?? fatal('AMQP_URL must be set, for example to amqp://guest:guest@127.0.0.1:5672')
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
   const client = connect({ broker: config.brokerUrls, key: clientKey, log: logger })
@@ -25,7 +25,8 @@ runRole('amqp', async ({ config, logger, clientKey, onStop, setHealth, setClock,
   }
   const stopping = new AbortController()
   const methods = createMethods(app.services)
-  const door = runDoor({ url, client, methods, logger, stopping: stopping.signal, setProblem })
+  const idSecret = clusterKey.secretFor('amqp ids')
+  const door = runDoor({ url, idSecret, client, methods, logger, stopping: stopping.signal, setProblem })
   setProblem('cluster', 'the cluster has not been asked yet')
   void watchCluster(client, stopping.signal, (_, why) => setProblem('cluster', why ?? null))
 

@@ -17,7 +17,7 @@ const MOST_SUSPECTS = 1000
 /** AMQP's limit for both properties. Bytes that are not UTF-8 grow when they are decoded, and may exceed it. */
 const PROPERTY_BYTES = 255
 
-export function createSendReply(): SendReply {
+export function createSendReply(idSecret: Buffer): SendReply {
   const alone = createTurns(1)
   const failuresOf = new Map<string, number>()
   return async (channel, closed, { content, fields, properties }, { text, contentType }) => {
@@ -31,7 +31,7 @@ export function createSendReply(): SendReply {
     }
     if (!fields.redelivered) return send()
 
-    const suspect = keyOf(`${replyTo} ${correlationId}`, fields.routingKey, content)
+    const suspect = keyOf(idSecret, `${replyTo} ${correlationId}`, fields.routingKey, content)
     return alone.take(async () => {
       const failures = failuresOf.get(suspect) ?? 0
       if (failures >= MOST_FAILURES) throw new Error('RabbitMQ closes the channel whenever it gets the reply')

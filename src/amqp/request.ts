@@ -1,5 +1,5 @@
 /** What the code that answers a queue gets and returns. It knows nothing of connections and acknowledgements. */
-import { createHash, randomUUID } from 'node:crypto'
+import { createHmac, randomUUID } from 'node:crypto'
 
 export type Request = {
   body: Buffer
@@ -29,11 +29,12 @@ const DIGEST_LENGTH = 20
  * Makes the idempotency key of a message. It begins with the sender's id, so that people find it in the public files. It
  * also depends on the content, because many clients count their ids from 1 or always send the same one. It does not depend
  * on `reply_to`, which changes when a client connects again.
+ * @param secret keeps the readers of ids from testing guesses at a private body
  * @param id if it is missing, a repetition cannot be told from a new request
  */
-export function keyOf(id: string | undefined, queue: string, body: Buffer): string {
+export function keyOf(secret: Buffer, id: string | undefined, queue: string, body: Buffer): string {
   if (!id) return randomUUID()
-  const digest = createHash('sha256')
+  const digest = createHmac('sha256', secret)
     .update(JSON.stringify([id, queue]))
     .update(body)
     .digest('base64url')

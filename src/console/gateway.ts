@@ -135,6 +135,9 @@ function addGuard(app: FastifyInstance, guard: GuardOptions): void {
       'x-content-type-options': 'nosniff',
       'content-security-policy': "default-src 'none'; connect-src 'self'; frame-ancestors 'none'",
     })
+    // A pipelined response has no socket yet, and may never emit the `close` on which routes give back their resources.
+    if (reply.raw.socket === null)
+      throw new HttpError(429, 'pipelining is not supported; wait for each response, or send a batch')
     const { host, origin, 'sec-fetch-site': site, 'sec-fetch-mode': mode } = request.headers
     const asked = { host, origin, site: text(site), mode: text(mode) }
     const refusal = refusalOf(asked, guard)

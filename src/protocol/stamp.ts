@@ -59,6 +59,9 @@ export function stampId(stamp: Uint8Array, index: number): string {
   return `~${boot}-${stampNumber(stamp).toString(36)}${index === 0 ? '' : `.${index}`}`
 }
 
+/** Whether an id has the form of `stampId`. Such ids are predictable, so a client could use up those of others. */
+export const isStampId = (id: string): boolean => id[0] === '~' && /^~[0-9a-f]{16}-/.test(id)
+
 function writeUint53(frame: Buffer, at: number, value: number): void {
   frame.writeUInt32BE(Math.floor(value / 2 ** 32), at)
   frame.writeUInt32BE(value % 2 ** 32, at + 4)

@@ -48,10 +48,11 @@ export function createAccess(
     }
     // The routes give back their resources on `close`, which they would have missed.
     if (request.socket.destroyed) throw new HttpError(400, 'the connection is closed')
-    // A stream ends with its token.
+    // A stream ends with its token. Other responses do not: the call may itself have changed the password.
     const timer = setInterval(async () => {
+      const isStream = response.headersSent && !response.writableEnded
       if (request.socket.destroyed) clearInterval(timer)
-      else if ((await identify(token).catch(() => null)) === null) response.destroy()
+      else if (isStream && (await identify(token).catch(() => null)) === null) response.destroy()
     }, RECHECK_MS).unref()
     response.once('close', () => clearInterval(timer))
   }

@@ -71,11 +71,16 @@ const SHORT_LENGTH = 6
 const END_BYTES = 64
 /** Brokers and proxies replace the clock in the last bytes of a body (protocol/carried.ts). */
 const CLOCK_BYTES = 8
+/** If even the longest password reaches into an end, the name of its field is within this many bytes of that end. */
+const SEARCHED_BYTES = 2048
+
+const hasPasswordAtEnd = (body: Uint8Array): boolean =>
+  [body.subarray(0, END_BYTES), body.subarray(-SEARCHED_BYTES)].some((end) => beforePassword(end) !== end)
 
 /** A cheap name: the FNV-1a hash of both ends, where the ids and times are. */
 function shortNameOf(whole: Message): string {
   if (typeof whole === 'string') return whole.slice(-SHORT_LENGTH)
-  const message = beforePassword(whole)
+  const message = hasPasswordAtEnd(whole) ? beforePassword(whole) : whole
   const end = message.length - CLOCK_BYTES
   let hash = message.length
   for (let at = 0; at < end; at = at === END_BYTES ? Math.max(at + 1, end - END_BYTES) : at + 1)

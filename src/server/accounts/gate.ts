@@ -27,7 +27,7 @@ export function createGate(
   engine: Engine,
 ): Engine['onRequests'] {
   const tokens = createTokens(clusterKey)
-  const logIn = createLogin(engine, tokens, audit)
+  const logIn = createLogin(engine, clusterKey, audit)
 
   const hasPassword = ({ service, data }: ClientRequest): boolean =>
     isAboutPassword(data) && app.services.get(service)?.name === 'login'

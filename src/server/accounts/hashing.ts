@@ -15,10 +15,10 @@ const GUESSES = { burst: 10, perSecond: 0.1 }
 const BUSY = refuse('unavailable', 'too many passwords are being checked; try again')
 const GUESSED = refuse('unauthorised', `too many wrong passwords for this name; wait ${1 / GUESSES.perSecond} seconds`)
 
-/** Both functions may throw `Refused`. */
+/** Both functions may throw `Refused`, but not for the operator, whom guessers must not lock out. */
 export type Hashing = {
-  hash(password: string): Promise<string>
-  matches(hash: string, password: string): Promise<boolean>
+  hash(password: string, isOperator: boolean): Promise<string>
+  matches(hash: string, password: string, isOperator: boolean): Promise<boolean>
 }
 
 /** Keyboards differ in how they write accents. */
@@ -28,26 +28,26 @@ export function createHashing(): Hashing {
   const guesses = createRate(GUESSES)
   let waiting = 0
   let last: Promise<unknown> = Promise.resolve()
-  const inTurn = <T>(work: (stored: Buffer) => Promise<T>): Promise<T> => {
-    if (waiting >= MOST_WAITING) throw new Refused(BUSY)
+  const inTurn = <T>(isOperator: boolean, work: (stored: Buffer) => Promise<T>): Promise<T> => {
+    if (!isOperator && waiting >= MOST_WAITING) throw new Refused(BUSY)
     waiting++
     const result = last.then(() => work(Buffer.alloc(sodium.crypto_pwhash_STRBYTES))).finally(() => waiting--)
     last = result.catch(() => {})
     return result
   }
   return {
-    hash: (password) =>
-      inTurn(async (stored) => {
+    hash: (password, isOperator) =>
+      inTurn(isOperator, async (stored) => {
         await promisify(sodium.crypto_pwhash_str_async)(stored, bytesOf(password), PASSES, MEMORY_BYTES)
         return stored.toString('latin1', 0, stored.indexOf(0))
       }),
-    matches: (hash, password) =>
-      inTurn(async (stored) => {
-        if (!guesses.allows(hash)) throw new Refused(GUESSED)
+    matches: (hash, password, isOperator) =>
+      inTurn(isOperator, async (stored) => {
+        if (!isOperator && !guesses.allows(hash)) throw new Refused(GUESSED)
         // The text must end with a zero byte.
         stored.write(hash, 0, stored.length - 1)
         const isRight = await promisify(sodium.crypto_pwhash_str_verify_async)(stored, bytesOf(password))
-        if (!isRight) guesses.spend(hash)
+        if (!isRight && !isOperator) guesses.spend(hash)
         return isRight
       }),
   }

@@ -1,7 +1,9 @@
 /** Logins that check, set or remove a password. Every step may be repeated, here or on another server. */
+import { createHmac } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClientRequest } from '../../core/types.ts'
-import { OPERATOR, type Tokens } from '../../platform/keys/tokens.ts'
+import type { ClusterKey } from '../../platform/keys/cluster-key.ts'
+import { createTokens, OPERATOR } from '../../platform/keys/tokens.ts'
 import type { Audit } from '../../platform/process/audit.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
@@ -22,16 +24,23 @@ const SPREAD_POLL_MS = 25
 const SPREAD_POLLS = 200
 
 /** @returns a function that returns the data of a login's reply, or throws `Refused`. The state must be up to date. */
-export function createLogin(engine: Engine, tokens: Tokens, audit: Audit): (request: ClientRequest) => Promise<Data> {
+export function createLogin(
+  engine: Engine,
+  clusterKey: ClusterKey,
+  audit: Audit,
+): (request: ClientRequest) => Promise<Data> {
+  const tokens = createTokens(clusterKey)
   const hashing = createHashing()
   const state = (): ChatState => {
     const current = engine.state()
     if (current === null) throw new Refused(UNCERTAIN)
     return current
   }
-  /** Null stands for no password. */
-  const matches = async (hash: string | null, password: string | null): Promise<boolean> =>
-    hash === null || password === null ? hash === password : hashing.matches(hash, password)
+  /** A7. The passwords stay out of it, or a backup with the key would allow guessing without the cost of Argon2. */
+  const changeId = ({ id }: ClientRequest, user: string): string =>
+    createHmac('sha256', clusterKey.secretFor('password changes'))
+      .update(JSON.stringify([id, user]))
+      .digest('base64url')
 
   let spreadChanges = 0
   /** A4. */
@@ -54,17 +63,21 @@ export function createLogin(engine: Engine, tokens: Tokens, audit: Audit): (requ
     const wrong = new Refused(refuse('unauthorised', `wrong password for ${quote(user)}`))
     const currentHash = (): string | null => state().passwords.get(user) ?? null
     const wanted = release === true ? null : (new_password ?? password)
+    /** Null stands for no password. */
+    const matches = async (hash: string | null, password: string | null): Promise<boolean> =>
+      hash === null || password === null ? hash === password : hashing.matches(hash, password, isOperator)
 
     let hash = currentHash()
     if (hash === null && claim === false) throw wrong
-    // This is true for an ordinary login, and for the retry of a change. Guessers must not hold up the operator.
-    const isSet = await matches(hash, wanted).catch((error) => (isOperator ? false : Promise.reject(error)))
-    const isAllowed = isSet || hash === null || isOperator || (wanted !== password && (await matches(hash, password)))
-    if (!isAllowed) throw wrong
-    const made = isSet || wanted === null ? null : await hashing.hash(wanted)
+    // The current password comes first, so that the owner's change does not count as a wrong guess.
+    const isOwnersChange = wanted !== password && hash !== null && (await matches(hash, password))
+    // This is true for an ordinary login, and for the retry of a change.
+    const isSet = !isOwnersChange && (await matches(hash, wanted))
+    if (!(isOwnersChange || isSet || hash === null || isOperator)) throw wrong
+    const made = isSet || wanted === null ? null : await hashing.hash(wanted, isOperator)
     await ask(engine, request, login.name, { user }, request.id)
     if (!isSet) {
-      await ask(engine, request, STORE_HASH, { user, hash: made, replaces: hash })
+      await ask(engine, request, STORE_HASH, { user, hash: made, replaces: hash }, changeId(request, user))
       hash = currentHash()
       if (hash === made) audit('password_changed', 'a password was set or removed', { user, byOperator: isOperator })
       // Another change came first. It may be a copy of this request.

@@ -15,7 +15,7 @@ import { decode } from '../../protocol/codec.ts'
 import { type Request, readBody } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { type Application, checkRequest } from '../../protocol/service.ts'
-import { isStamp, mayHandBack, restamp, stampClock, stampId } from '../../protocol/stamp.ts'
+import { isStamp, isStampId, mayHandBack, restamp, stampClock, stampId } from '../../protocol/stamp.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
 import { type Answer, answer, type Batch, encodeReply, type Token } from './replies.ts'
 import { createReplyLine, type ReplyLine } from './reply-line.ts'
@@ -33,6 +33,7 @@ const DRAIN_MS = 1000
 const LINGER_MS = 1000
 const LOOK_MS = 20
 const EMPTY = Buffer.alloc(0)
+const RESERVED_ID = refuse('bad_request', 'ids of this form are reserved for brokers; use a random id, such as a UUID')
 
 export type WorkersOptions = {
   urls: readonly string[]
@@ -230,7 +231,8 @@ function toRequests(batch: Batch, stamp: Buffer | null, here: Here): ClientReque
   for (let index = 0; index < batch.requests.length; index++) {
     const request = batch.requests[index]!
     const token: Token = { batch, index }
-    const answered = request.wrong === null ? here(request) : { refusal: request.wrong }
+    const wrong = request.id !== null && isStampId(request.id) ? RESERVED_ID : request.wrong
+    const answered = wrong === null ? here(request) : { refusal: wrong }
     if (answered !== null) answer(token, answered)
     else {
       const { service, data, clock } = request

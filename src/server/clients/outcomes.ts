@@ -11,6 +11,7 @@ import { createChat } from '../chat.ts'
 import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import type { Publisher } from '../peers/publisher.ts'
+import { account } from '../services/chat/account.ts'
 import type { ChatState } from '../services/chat/state.ts'
 import { createLookups, type Lookups } from './lookups.ts'
 import { answer, answerFound, hasRoom, type Token } from './replies.ts'
@@ -36,11 +37,17 @@ export function createOutcomes(
     if (query.log !== MESSAGES_LOG || proven.has(query)) return page
     return { ...page, items: (page.items as Data[]).map((item) => withoutPrivateText(item, state)) }
   })
-  /** Checks the reader of direct messages again, because the password may have changed while the read waited. */
+  /** Checks who reads an account or direct messages again, because the password may have changed while the read waited. */
   const checkReader = ({ batch, index }: Token, outcome: Outcome): Outcome => {
+    const { service, data } = batch.requests[index]!
+    if (service === account.name && 'data' in outcome) {
+      const user = data.user as string
+      const isCurrent = outcome.stale !== true && outcome.data.protected === state.passwords.has(user)
+      const refusal = isCurrent ? checkToken(tokens, state, user, data.token) : UNCERTAIN
+      return refusal === null ? outcome : { refusal }
+    }
     if (!('query' in outcome) || outcome.query.log !== MESSAGES_LOG) return outcome
     if (outcome.stale) return { refusal: UNCERTAIN }
-    const { service, data } = batch.requests[index]!
     if (service !== 'history' || !state.passwords.has(data.user as string)) return outcome
     const refusal = checkToken(tokens, state, data.user as string, data.token)
     if (refusal !== null) return { refusal }

@@ -46,7 +46,13 @@ async function killAndAwait(name: string): Promise<void> {
 /** Starts another door to the same cluster. */
 async function startDoor(t: TestContext, url: string) {
   const [port] = await freePorts(1)
-  const env = { AMQP_URL: url, BROKER_URL: cluster.config.brokerUrls[0], HEALTH_PORT: String(port), LOG_FORMAT: 'json' }
+  const env = {
+    AMQP_URL: url,
+    KEYS_DIR: cluster.config.keysDir,
+    BROKER_URL: cluster.config.brokerUrls[0],
+    HEALTH_PORT: String(port),
+    LOG_FORMAT: 'json',
+  }
   const child = spawn(process.execPath, [DOOR], { env, stdio: ['ignore', 'pipe', 'inherit', 'ipc'] })
   const exited = once(child, 'exit')
   const stop = async (): Promise<unknown> => {

@@ -31,7 +31,28 @@ async function send(path: string, headers: Headers = {}, body?: unknown): Promis
   return response
 }
 const statusOf = async (...asked: Parameters<typeof send>) => (await send(...asked)).destroy().statusCode
-const jsonOf = async (...asked: Parameters<typeof send>) => JSON.parse(await text(await send(...asked)))
+/** Asks again after 503, which a slow server causes. */
+const sendPatiently = (...asked: Parameters<typeof send>) =>
+  waitFor(
+    async () => {
+      const response = await send(...asked)
+      if (response.statusCode !== 503) return response
+      response.destroy()
+      return null
+    },
+    `an answer to ${asked[0]}`,
+    60_000,
+  )
+const finalStatusOf = async (...asked: Parameters<typeof send>) => (await sendPatiently(...asked)).destroy().statusCode
+const jsonOf = async (...asked: Parameters<typeof send>) => JSON.parse(await text(await sendPatiently(...asked)))
+async function logInAsRita(fields: object): Promise<void> {
+  const { token, error } = await jsonOf('/session', {}, { user: 'rita', ...fields })
+  assert.ok(token, error)
+  rita = bearer(token)
+}
+/** If the server is slow, a stream begins with 200 before its token is checked. */
+const assertStreamRefused = (headers: Headers) =>
+  waitFor(async () => (await statusOf('/events?user=rita&from=0', headers)) === 401, 'her stream to be refused')
 /** @returns the error code of a call, or `done` */
 async function call(method: string, params: object, headers: Headers = {}): Promise<string> {
   const { result, error } = await jsonOf('/rpc', headers, { jsonrpc: '2.0', method, params, id: 1 })
@@ -45,15 +66,15 @@ async function assertEndsWithToken(stream: IncomingMessage): Promise<void> {
   assert.equal(stream.resume().statusCode, 200)
   assert.equal(await call('login', { user: 'rita', password, new_password: 'hush-hush two' }, rita), 'done')
   await waitFor(() => stream.destroyed, 'the stream to end')
-  assert.equal(await statusOf('/events?user=rita&from=0', rita), 401)
-  rita = bearer((await jsonOf('/session', {}, { user: 'rita', password: 'hush-hush two' })).token)
+  await assertStreamRefused(rita)
+  await logInAsRita({ password: 'hush-hush two' })
 }
 
 suite('an open gateway', () => {
   before(async () => {
     cluster = await startCluster({ servers: 1, env: { HTTP_RATE: '1' } })
     await cluster.ready
-    rita = bearer((await jsonOf('/session', {}, { user: 'rita', password, claim: true })).token)
+    await logInAsRita({ password, claim: true })
     await call('channel', { channel: 'choro' })
   })
   afterEach(assertAnswers)
@@ -88,7 +109,7 @@ suite('an open gateway', () => {
     const hog = { 'user-agent': 'hog' }
     held.push(...(await Promise.all(Array.from({ length: HTTP_LIMITS.streams }, () => send(path, hog)))))
     assert.equal(await statusOf(path, hog), 503)
-    for (let i = 0; i < 900; i++) {
+    for (let i = 0; i <= HTTP_LIMITS.connections - HTTP_LIMITS.streams; i++) {
       const socket = connect(cluster.config.httpPort, '127.0.0.1').on('error', () => {})
       held.push(socket)
       await once(socket, 'connect')
@@ -105,7 +126,7 @@ suite('an open gateway', () => {
       seen += bytes
     })
     await waitFor(() => seen.includes('secret'), 'her message')
-    assert.equal(await statusOf('/events?user=rita&from=0'), 401)
+    await assertStreamRefused({})
     assert.equal(await writeAsRita({}), 'unauthorised')
     await assertEndsWithToken(stream)
   })
@@ -121,7 +142,7 @@ suite('with ACCESS=keys', () => {
     cluster = await startCluster({ servers: 1, env: { ACCESS: 'keys' } })
     await cluster.ready
     await run('password rita --operator', `${password}\n`)
-    rita = bearer((await jsonOf('/session', {}, { user: 'rita', password })).token)
+    await logInAsRita({ password })
   })
   afterEach(assertAnswers)
   after(() => cluster.stop())
@@ -131,14 +152,14 @@ suite('with ACCESS=keys', () => {
     const health = ['/trace', '/logs'].map((path) => new URL(path, cluster.healthUrl('server-1')).href)
     for (const headers of [{}, forged('rita'), forged('nobody')]) {
       for (const path of ['/events', '/live', '/line', '/past', '/%70ast', '/logs', '/summary', '/metrics', ...health])
-        assert.equal(await statusOf(path, headers), 401, path)
-      assert.equal(await statusOf('/rpc', headers, {}), 401)
+        assert.equal(await finalStatusOf(path, headers), 401, path)
+      assert.equal(await finalStatusOf('/rpc', headers, {}), 401)
     }
     assert.equal(await statusOf('/lab', rita), 404)
   })
 
   test('nobody claims a name', async () => {
-    assert.equal(await statusOf('/session', {}, { user: 'eva', password, claim: true }), 401)
+    assert.equal(await finalStatusOf('/session', {}, { user: 'eva', password, claim: true }), 401)
     assert.equal(
       await call('register_user', { user: 'eva', new_password: password, claim: true }, rita),
       'unauthorised',

@@ -10,6 +10,7 @@ import { type Client, connect, type Data } from '../../../src/client/client.ts'
 import { ClusterKey, readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { createTokens, OPERATOR } from '../../../src/platform/keys/tokens.ts'
 import { STORE_HASH } from '../../../src/protocol/names.ts'
+import { stampId, writeStamp } from '../../../src/protocol/stamp.ts'
 import { type Ask, prepareChat, retrying } from '../support/clients.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
 import { compasso } from '../support/command.ts'
@@ -111,8 +112,12 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       await refused('history', { user: 'rita' })
       const { items } = await accepted('history', { user: 'rui' })
       assert.equal((items as Data[])[0]!.private, true)
-      const past = await fetch(`http://127.0.0.1:${cluster.config.httpPort}/past`)
-      assert.doesNotMatch(seen + JSON.stringify(items) + (await past.text()), /secret|argon2/)
+      const past = await waitFor(async () => {
+        const response = await fetch(`http://127.0.0.1:${cluster.config.httpPort}/past`)
+        const text = await response.text()
+        return response.ok && text.includes('"eva"') && text
+      }, 'the past to have the last login')
+      assert.doesNotMatch(seen + JSON.stringify(items) + past, /secret|argon2/)
     })
 
     test('of racing claims with one id, one wins, and a replay of the id gives no token', async () => {
@@ -135,6 +140,16 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       assert.equal(await claim('hush-hush d'), undefined)
     })
 
+    test('a late copy of a removal leaves a later password alone', async () => {
+      const remove = () =>
+        stranger.call('login', { user: 'gil', password, release: true }, { id: 'removal', deadlineMs: 60_000 })
+      await accepted('login', { user: 'gil', password })
+      await remove()
+      await accepted('login', { user: 'gil', password })
+      await assert.rejects(remove(), { code: 'unauthorised' })
+      await refused('publish', say('gil'))
+    })
+
     if (engine.name === 'etcd')
       test('a server that has not read a claim yet accepts nothing without the token', async (t) => {
         // The broker prefers servers that answer, so only many requests at once reach the lagging one.
@@ -145,6 +160,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
         lagging!.cork()
         try {
           await accepted('login', { user: 'lia', password })
+          await waitFor(() => lagging!.writableLength > 0 || lagging!.destroyed, 'the claim to be held back')
           for (const { code } of await publishAs('lia')) assert.equal(code, 'unauthorised')
         } finally {
           lagging!.uncork()
@@ -178,6 +194,11 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       const { token } = await accepted('login', { user: 'bia', password, new_password: 'hush-hush two' })
       await refused('publish', say('bia', old))
       await accepted('publish', say('bia', token))
+    })
+
+    test("nobody uses up a broker's ids", async () => {
+      const id = stampId(writeStamp(Buffer.alloc(8, 0xab), 7, 0), 1)
+      await assert.rejects(stranger.call('login', { user: 'rui' }, { id, deadlineMs: 60_000 }), /reserved for brokers/)
     })
 
     test('names that look like hers are refused, and ordinary names are not', async () => {
@@ -230,7 +251,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       for (const name of readdirSync(join(dataDir, 'server-1')).filter((name) => name.includes('.json'))) {
         const text = readFileSync(join(dataDir, 'server-1', name), 'utf8')
         assert.doesNotMatch(text, secrets)
-        if (!name.startsWith('journal')) assert.equal(text.includes('argon2id'), name === 'passwords.jsonl', name)
+        if (!/^(journal|skipped)/.test(name)) assert.equal(text.includes('argon2id'), name === 'passwords.jsonl', name)
       }
       cluster = await startCluster({ dataDir, portOffset })
       await cluster.ready

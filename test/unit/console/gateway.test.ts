@@ -275,6 +275,17 @@ test('the results of a batch have a bound together; what has no room is an error
   assert.equal(replies.filter(({ result }) => result !== undefined).length, 4)
 })
 
+test('a pipelined request is refused before it takes anything', async () => {
+  const body = call('wait', { id: 1 })
+  const head = `POST /rpc HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n`
+  const { calls } = gateway.counts()
+  const responses = exchange((head + body).repeat(3))
+  await until(() => gateway.counts().calls > calls && letGo.length > 0)
+  finish()
+  assert.match(await responses, /^HTTP\/1.1 200 .*HTTP\/1.1 429 .*pipelining/s)
+  assert.equal(gateway.counts().calls, calls + 1)
+})
+
 test('a request that does not come, comes too large, or is no HTTP, is told so and cut off', async () => {
   assert.match(await exchange('garbage\r\n\r\n'), /^HTTP\/1.1 400 .*\{"error":/s)
   assert.match(await exchange(`GET / HTTP/1.1\r\nhost: x\r\nx: ${'y'.repeat(20_000)}\r\n\r\n`), /^HTTP\/1.1 431 /)

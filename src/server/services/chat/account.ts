@@ -7,7 +7,7 @@ import type { ChatState } from './state.ts'
 
 const user = name('user', "the user's name")
 
-/** Checks a token. For a name with a password, only a request with a valid token gets this far. */
+/** The token is checked when the answer leaves, in `clients/outcomes.ts`. */
 export const account = readService({
   name: 'account',
   summary: 'Checks the token of a user who has a password.',
@@ -26,7 +26,7 @@ export const storeHash = writeService({
   prepare: (body, _: ChatState) => ({ body }),
   apply({ body: { user, hash, replaces } }, state) {
     if (checkName(user, 'user') !== null || (hash !== null && typeof hash !== 'string')) return 'bad_request'
-    // The loser of a race gets no error code, which would put its hash into `skipped.jsonl`.
+    // The loser of a race gets no error code: its login looks at the hash that has won.
     if (!state.users.has(user) || (state.passwords.get(user) ?? null) !== replaces) return null
     if (hash === null) state.passwords.delete(user)
     else state.passwords.set(user, hash)

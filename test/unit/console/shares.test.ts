@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { type AddressInfo, connect, type Socket } from 'node:net'
+import { test } from 'node:test'
+import { shareConnections } from '../../../src/console/access/shares.ts'
+
+test('when all connections are taken, the oldest idle one makes room', async (t) => {
+  const server = createServer()
+  shareConnections(server, 2)
+  t.after(() => server.close().closeAllConnections())
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const accepted: Socket[] = []
+  while (accepted.length < 3) {
+    connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => {})
+    accepted.push((await once(server, 'connection'))[0])
+  }
+  assert.deepEqual(
+    accepted.map(({ destroyed }) => destroyed),
+    [true, false, false],
+  )
+})

@@ -1,0 +1,61 @@
+/** Orders of events that test/e2e/security cannot bring about at will. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { ClientRequest } from '../../../src/core/types.ts'
+import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { createTokens } from '../../../src/platform/keys/tokens.ts'
+import type { Data } from '../../../src/protocol/envelope.ts'
+import { STORE_HASH } from '../../../src/protocol/names.ts'
+import { createHashing } from '../../../src/server/accounts/hashing.ts'
+import { createLogin } from '../../../src/server/accounts/login.ts'
+import { createOutcomes } from '../../../src/server/clients/outcomes.ts'
+import { type Answer, answer, type Token } from '../../../src/server/clients/replies.ts'
+import { createChat } from '../../../src/server/services/chat/state.ts'
+
+const clusterKey = new ClusterKey()
+const password = 'hush-hush one'
+
+test('account confirms only a token that is valid when the answer leaves', () => {
+  const state = createChat()
+  const outcomes = createOutcomes({ clusterKey } as never, null as never, state, () => assert.fail())
+  const confirm = (token: string, stale = false): string => {
+    const answers: (Answer | null)[] = [null]
+    const batch = { requests: [{ service: 'account', data: { user: 'ana', token } }], answers }
+    outcomes.reply({ type: 'reply', token: { batch, index: 0 }, outcome: { data: { protected: true }, stale } }, 0)
+    const answered = answers[0]!
+    return 'refusal' in answered ? answered.refusal.code : 'confirmed'
+  }
+  const valid = createTokens(clusterKey).make('ana', 'hash', Date.now() + 3_600_000)
+  assert.equal(confirm('forged'), 'unavailable')
+  state.passwords.set('ana', 'hash')
+  assert.equal(confirm('forged'), 'unauthorised')
+  assert.equal(confirm(valid, true), 'unavailable')
+  assert.equal(confirm(valid), 'confirmed')
+})
+
+test('the last guess is enough to change a password', async (t) => {
+  t.mock.method(performance, 'now', () => 0)
+  const state = createChat()
+  const onRequests = ([{ service, data, token }]: [ClientRequest]): void => {
+    if (service === STORE_HASH) state.passwords.set('ana', data.hash as string)
+    answer(token as Token, { data: {} })
+  }
+  const logIn = createLogin(
+    { state: () => state, watchSpread: () => () => true, onRequests } as never,
+    clusterKey,
+    () => {},
+  )
+  const asAna = (fields: Data) => logIn({ id: 'id', data: { user: 'ana', ...fields } } as never)
+  await asAna({ password })
+  for (let i = 0; i < 9; i++) await assert.rejects(asAna({ password: 'hush-hush guess' }), /wrong password for/)
+  for (const attempt of ['the change', 'its retry'])
+    assert.ok((await asAna({ password, new_password: 'hush-hush two' })).token, attempt)
+})
+
+test('a full queue of hashes has room for the operator', async () => {
+  const hashing = createHashing()
+  assert.throws(() => {
+    for (let i = 0; i < 100; i++) hashing.matches('no hash', password, false).catch(() => {})
+  }, /too many passwords/)
+  assert.match(await hashing.hash(password, true), /argon2id/)
+})
