@@ -2,7 +2,7 @@
 # Add servers while it runs: docker compose up -d --scale server=5 --no-recreate
 # With RabbitMQ, for its clients (docs/rabbitmq.md): docker compose --profile rabbitmq up --build
 # Variables, from the environment or .env: REPLICAS, BOTS, BOT_RATE, DATA_DIR, DATA_MODE, SERVICES_DIR, CLOCK_SKEW_MS, CLOCK_DRIFT_PPM,
-# ACCESS, HTTP_CORS_ORIGIN, LOG_LEVEL, LOG_FORMAT, and the ports on this machine: BROKER_HOST_PORT, PROXY_OUT_HOST_PORT, HTTP_HOST_PORT,
+# ACCESS, BASE_IMAGE, HTTP_*, LOG_LEVEL, LOG_FORMAT, and the ports on this machine: BROKER_HOST_PORT, PROXY_OUT_HOST_PORT, HTTP_HOST_PORT,
 # AMQP_HOST_PORT, RABBITMQ_PAGE_HOST_PORT.
 #
 # Only the ports for clients are open to this machine. The other ports require the cluster's key (docs/security.md). Tools that need
@@ -93,8 +93,8 @@ services:
     build:
       context: .
       args:
-        # Without this variable, the base is the image that the Dockerfile pins.
-        BASE_IMAGE:
+        # A tag works with a local image too. For production, set the digest that the Dockerfile has.
+        BASE_IMAGE: ${BASE_IMAGE:-node:24-bookworm-slim}
         NPM_CONFIG_REGISTRY: ${NPM_CONFIG_REGISTRY:-}
     pull_policy: build
     command: [ref]
