@@ -7,6 +7,8 @@ export const RESERVED_PREFIXES = ['replica', 'servers'] as const
 
 /** The file of password hashes. It is replicated like a public file, but never exported or served. */
 export const PASSWORDS_LOG = 'passwords'
+/** The public file of direct messages. */
+export const MESSAGES_LOG = 'messages'
 /** The service that writes it. Clients cannot call it. */
 export const STORE_HASH = '(store hash)'
 

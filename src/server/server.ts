@@ -18,7 +18,7 @@ import type { StoreOptions } from '../platform/store/store.ts'
 import type { Data } from '../protocol/envelope.ts'
 import type { Endpoint, Instance } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
-import { createGate } from './accounts/gate.ts'
+import { createAuthoriser } from './accounts/authorise.ts'
 import { startBuiltinEngine } from './builtin/start.ts'
 import { createWorkers } from './clients/intake.ts'
 import type { ServerContext } from './context.ts'
@@ -68,7 +68,7 @@ export async function startServer({
 
   // Messages may arrive before the engine runs. Until then, they are ignored.
   let engine: Engine | null = null
-  let gate: Engine['onRequests'] | null = null
+  let authorise: Engine['onRequests'] | null = null
 
   // ref decides this server's rank, and with it the directory.
   const ref = connectLink(context, {
@@ -118,7 +118,7 @@ export async function startServer({
   const workers = createWorkers(context, {
     urls: config.brokerBackUrls,
     app,
-    onRequests: (requests) => gate?.(requests),
+    onRequests: (requests) => authorise?.(requests),
     onExchange: (count) => engine?.onExchange?.(count),
   })
   const disk: StoreOptions = {
@@ -157,7 +157,7 @@ export async function startServer({
     throw error
   })
   engine = running
-  gate = createGate(context, app, running)
+  authorise = createAuthoriser(context, app, running)
   tools = running
   onStop(async () => {
     await running.stop()

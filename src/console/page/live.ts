@@ -11,7 +11,8 @@ export const STRIP_MS = 30_000
 /** Bars that are closer together cannot be told apart. */
 const BAR_GAP_MS = 20
 const BEAT_MS = 250
-const BUSY_BEAT_MS = 1000
+/** Under load, the time moves with each status, so that both are drawn together. This is for when none comes. */
+const BUSY_BEAT_MS = 2000
 const BUSY_EVENTS_PER_SECOND = 500
 /** A console that hangs leaves its connections open, so the page counts this much silence as a loss. */
 const SILENT_MS = 10_000
@@ -54,6 +55,7 @@ function takeStatus(next: LiveStatus): void {
   batch(() => {
     connection.value = 'open'
     status.value = next
+    if (isBusy()) now.value = next.at
     statuses.value = [...statuses.value.filter(({ at }) => at > next.at - STATUS_KEPT_MS), next]
   })
 }

@@ -12,6 +12,9 @@ const ROUND_MS = 900
 /** A server that takes longer to answer is shown as unreachable. */
 const ANSWER_MS = 1500
 const COMPARE_MS = 1500
+/** If the files have grown by this much between two comparisons, the servers are busy, and are asked less often. */
+const BUSY_BYTES = 1 << 20
+const BUSY_COMPARE_MS = 8000
 /** A trace has several lines per second. After this much silence, its connection is made anew. */
 const SILENT_TRACE_MS = 70_000
 
@@ -53,8 +56,10 @@ export async function watch({ processes, roster, logs }: Watched, listener: List
       peer === null || ['down', 'unreachable'].includes(servers[index]!.state) ? [] : [{ rank, peer }],
     )
     compareAt = Number.POSITIVE_INFINITY
+    const before = comparison?.bytes ?? Number.POSITIVE_INFINITY
     comparison = answering.length === 0 ? null : await compareChecksums(answering, logs).catch(() => null)
-    compareAt = comparison === null ? 0 : performance.now() + COMPARE_MS
+    if (comparison === null) compareAt = 0
+    else compareAt = performance.now() + (comparison.bytes - before > BUSY_BYTES ? BUSY_COMPARE_MS : COMPARE_MS)
   }
 
   while (!signal.aborted) {

@@ -8,7 +8,7 @@
 import type { Writable } from 'node:stream'
 import { type Happening, MOST_RECORDS_PER_SECOND, type TraceBatch, type TraceRecord } from '../../protocol/trace.ts'
 
-const FLUSH_MS = 200
+const FLUSH_MS = 400
 /** A reader that has this many bytes waiting is disconnected. */
 const MOST_UNREAD = 2 << 20
 /** The most request ids in one record. */

@@ -43,7 +43,7 @@ export function createLogin(
       .digest('base64url')
 
   let spreadChanges = 0
-  /** A4. */
+  /** Waits until no server can accept a write without knowing the current hashes (A4). */
   const spread = async (request: ClientRequest): Promise<void> => {
     const changes = state().passwordChanges
     const hasSpread = engine.watchSpread()

@@ -1,10 +1,8 @@
 /** Keeps hashes, and the direct messages of users with a password, from those who may not see them (A6). */
 import type { Data } from '../../protocol/envelope.ts'
-import { PASSWORDS_LOG } from '../../protocol/names.ts'
+import { MESSAGES_LOG, PASSWORDS_LOG } from '../../protocol/names.ts'
 import type { ReplicaMessage } from '../../protocol/replica.ts'
 import type { ChatState } from '../services/chat/state.ts'
-
-export const MESSAGES_LOG = 'messages'
 
 /** Clients that know nothing of passwords show this in place of the text. */
 const WITHHELD = '(private: log in with a password to read it)'

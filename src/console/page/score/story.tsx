@@ -13,7 +13,7 @@ import { END, Player, type PlayerProps } from './player.tsx'
 import { Legend, Score, type ScoreProps } from './score.tsx'
 
 /** The traces of all processes reach the page within this time. */
-const SETTLE_MS = 500
+const SETTLE_MS = 700
 /** When a story is looked for again, in ms after it was chosen. A server that was away writes the event late. */
 const LOOKS_MS = [0, 500, 1000, 2000, 4000, 8000, 16_000, 32_000, 64_000]
 

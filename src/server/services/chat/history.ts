@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../../protocol/errors.ts'
+import { MESSAGES_LOG } from '../../../protocol/names.ts'
 import { type Query, readService } from '../../../protocol/service.ts'
 import { name, page, pageOf } from '../schema.ts'
 import type { ChatState } from './state.ts'
@@ -32,7 +33,7 @@ export const history = readService({
     }
     if (user === undefined || !state.users.has(user))
       return { refusal: refuse('unknown_user', `there is no user ${quote(user)}`) }
-    return { query: { log: 'messages', anyOf: between(user, other), ...pageOf(request) } }
+    return { query: { log: MESSAGES_LOG, anyOf: between(user, other), ...pageOf(request) } }
   },
 })
 

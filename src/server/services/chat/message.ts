@@ -1,5 +1,6 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../../protocol/errors.ts'
+import { MESSAGES_LOG } from '../../../protocol/names.ts'
 import { writeService } from '../../../protocol/service.ts'
 import { alsoNamed, name, text } from '../schema.ts'
 import type { ChatState } from './state.ts'
@@ -19,7 +20,7 @@ export const message = writeService({
   schema: alsoNamed(fields, { from: 'src', to: 'dst' }),
   actor: ['src', 'from'],
   ack: 'durable',
-  log: 'messages',
+  log: MESSAGES_LOG,
   prepare({ src, dst, message }, state: ChatState) {
     if (!state.users.has(dst)) return { refusal: refuse('unknown_user', missing(dst)) }
     return { body: { src, dst, message } }

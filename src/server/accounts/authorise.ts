@@ -21,7 +21,7 @@ export function checkToken(tokens: Tokens, { passwords }: ChatState, user: strin
   return refuse('unauthorised', `${quote(user)} has a password, and ${why}; log in with the password`)
 }
 
-export function createGate(
+export function createAuthoriser(
   { clusterKey, audit }: ServerContext,
   app: Application,
   engine: Engine,
@@ -49,7 +49,7 @@ export function createGate(
     return null
   }
 
-  /** A5. */
+  /** Decides again when the state is up to date, because a refusal is final (A5). */
   const decideLater = async (request: ClientRequest, caughtUp: Promise<void>): Promise<void> => {
     const token = request.token as Token
     // The engine cannot give back a message of which it has only a part.
