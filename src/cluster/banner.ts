@@ -37,6 +37,11 @@ export function banner(config: Config, hasEnter: boolean): string {
     ['', `${variables}npx compasso status`, 'the state of all servers'],
     ['', `npx compasso verify${where}`, "compare the servers' files"],
   ]
+  if (config.access === 'keys')
+    commands.push(
+      ['', `${variables}npx compasso keys add NAME`, 'a key for a client'],
+      ['', `${variables}npx compasso password NAME`, 'a login for the console'],
+    )
   const keys = `${hasEnter ? 'Enter shows this again. ' : ''}Ctrl-C stops the cluster.`
   const lines = [...table(rows), `data      ${data}`, '', ...table(commands), '', keys]
   return `\n${lines.map((line) => `  ${line}`.trimEnd()).join('\n')}\n\n`

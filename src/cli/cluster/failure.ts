@@ -41,7 +41,8 @@ export function fileError({ code, path }: NodeJS.ErrnoException): string | null 
 
 /** What to do about an error code of the cluster, if the error's description does not say it. */
 const HINTS: Readonly<Record<string, string>> = {
-  key_refused: "KEY_FILE names a file from npx compasso keys add; on the cluster's machine, ACCESS=keys is enough",
+  key_refused:
+    "KEY_FILE must be a current file from the operator's compasso keys add; the operator sets ACCESS=keys instead",
   unknown_channel: 'npx compasso channels lists all channels, npx compasso channel NAME creates one',
   unknown_user: 'npx compasso users lists all users; npx compasso login NAME adds one',
   unknown_service: 'npx compasso call lists all services',

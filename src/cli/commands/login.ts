@@ -15,6 +15,7 @@ const OPERATOR_TOKEN_MS = 60_000
 
 const LOGIN_HELP = `
 If the name has a password, the command asks for it, and keeps a token in ~/.compasso_tokens for seven days.
+While that token is valid, it does not ask again. It never prints the token; for curl, see docs/security.md.
 
 Examples:
   npx compasso login ana
@@ -67,13 +68,14 @@ function nullIfUnauthorised(error: unknown): null {
 
 async function logIn(user: string, { json }: { json?: true }): Promise<void> {
   let reply = await request('login', { user }).catch(nullIfUnauthorised)
+  const hadToken = reply !== null && savedTokens(loadConfig().brokerUrls).get(user) !== undefined
   if (reply === null) {
     const [password] = await askPasswords('Password')
     reply = await request('login', { user, password, claim: false })
   }
   setDefaultUser(user)
   if (json === true) printJson({ ...reply, token: undefined })
-  else print(`${escapeControls(user)} is logged in`)
+  else print(`${escapeControls(user)} is ${hadToken ? 'still ' : ''}logged in`)
 }
 
 async function setPassword(

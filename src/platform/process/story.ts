@@ -43,6 +43,8 @@ export class Story {
    * @returns null if the record has no place in the story; then only a warning or an error is shown, as it is
    */
   tell(record: LogRecord, who: string | null): string[] | null {
+    // The next view tells that a server has left.
+    if (record.audit !== undefined && record.audit !== 'leave') return [tellAudit(record)]
     switch (record.msg) {
       case 'starting':
         return [
@@ -171,3 +173,6 @@ function tellClocks({ correction_ms: corrections }: LogRecord): string[] {
 const count = (number: number, what: string): string =>
   `${number.toLocaleString('en')} ${what}${number === 1 ? '' : 's'}`
 const seconds = (ms: number): string => `${(Math.abs(ms) / 1000).toFixed(1)} s`
+
+const tellAudit = ({ msg, suppressed }: LogRecord): string =>
+  suppressed === undefined ? String(msg) : `${msg} (${suppressed} more were not logged)`

@@ -64,7 +64,10 @@ export function createAuthoriser(
       refusal = error.refusal
     }
     if (refusal === null) return engine.onRequests([request])
-    if (refusal.code === 'unauthorised')
+    // This is how a program finds out that it has to ask for a password.
+    const isInquiry =
+      ['login', 'account'].includes(request.service) && !hasPassword(request) && request.data.token == null
+    if (refusal.code === 'unauthorised' && !isInquiry)
       audit(
         hasPassword(request) ? 'login_failed' : 'token_refused',
         `refused ${request.service}: ${refusal.description}`,

@@ -79,7 +79,9 @@ export function createLogin(
     if (!isSet) {
       await ask(engine, request, STORE_HASH, { user, hash: made, replaces: hash }, changeId(request, user))
       hash = currentHash()
-      if (hash === made) audit('password_changed', 'a password was set or removed', { user, byOperator: isOperator })
+      const change = `${made === null ? 'removed' : 'set'}${isOperator ? ' by the operator' : ''}`
+      if (hash === made)
+        audit('password_changed', `the password of ${quote(user)} was ${change}`, { user, byOperator: isOperator })
       // Another change came first. It may be a copy of this request.
       else if (!(await matches(hash, wanted))) throw wrong
     }

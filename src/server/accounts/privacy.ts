@@ -5,7 +5,7 @@ import type { ReplicaMessage } from '../../protocol/replica.ts'
 import type { ChatState } from '../services/chat/state.ts'
 
 /** Clients that know nothing of passwords show this in place of the text. */
-const WITHHELD = '(private: log in with a password to read it)'
+const WITHHELD = '(private: to read it, give your name a password and log in)'
 
 /** A direct message as everybody may see it. */
 export function withoutPrivateText(map: Data, { passwords }: ChatState): Data {

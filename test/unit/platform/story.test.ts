@@ -106,3 +106,12 @@ test("a container's lines fit 100 columns after Docker's prefix, and do not repe
   assert.equal(lines[0], '19:54:50  heartbeats come from servers 1 and 3, but not from server 2')
   assert.ok(`client_auto-1  | ${lines[1]}`.length <= 100, lines[1])
 })
+
+test('security events are told, whatever their level', () => {
+  const [added, refused] = tell([
+    [0, 'broker', 'key 0123abcd of ana was added', { audit: 'key_changed' }],
+    [1, 'ref', 'refused a connection', { audit: 'key_refused', level: 40, suppressed: 7 }],
+  ])
+  assert.match(added!, /broker +key 0123abcd of ana was added$/)
+  assert.match(refused!, /WARN refused a connection \(7 more were not logged\)$/)
+})

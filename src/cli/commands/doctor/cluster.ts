@@ -18,9 +18,9 @@ export async function probeAll(config: Config): Promise<{ present: ReadonlySet<s
   const places: [who: string, urls: readonly string[]][] = [
     ['broker', config.brokerUrls],
     ['proxy', config.proxyOutUrls],
-    ['ref', [config.refUrl]],
-    ['gateway', gatewayUrls(config)],
   ]
+  // A client's key file says nothing about the other two.
+  if (config.keyFile === null) places.push(['ref', [config.refUrl]], ['gateway', gatewayUrls(config)])
   const all = places.flatMap(([who, urls]) => urls.map((url) => ({ who, url })))
   const found = await Promise.all(all.map(({ who, url }) => (who === 'gateway' ? probeHttp(url) : probe(url))))
   if (!found.includes('there') && found[0] === 'refused')

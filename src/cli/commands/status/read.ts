@@ -4,6 +4,7 @@ import { z } from 'zod/v3'
 import type { Credentials } from '../../../platform/keys/pair.ts'
 import type { Config } from '../../../platform/process/config.ts'
 import { AskError, ask } from '../../cluster/ask.ts'
+import { Failure } from '../../cluster/failure.ts'
 import { findClusterKey } from '../../cluster/keys.ts'
 import { requireThere } from '../../cluster/probe.ts'
 
@@ -43,6 +44,8 @@ export type Row = Listed & { status: ServerStatus | null }
 /** Asks ref, then all servers. @throws {Failure} if ref does not answer */
 export async function readStatus(config: Config): Promise<{ ref: RefStatus; rows: Row[] }> {
   const { refUrl } = config
+  if (config.keyFile !== null)
+    throw new Failure("this needs the cluster's own key — run it on the cluster's machine, without KEY_FILE")
   await requireThere('ref', [refUrl])
   const { credentials } = await findClusterKey(config)
   const ref = parse(REF, refUrl, await ask({ url: refUrl, credentials }, 'status'))
