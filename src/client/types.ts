@@ -25,7 +25,7 @@ export type ClientOptions = {
    * whenever it acts as that user. Leave it out if the client makes calls for strangers.
    */
   tokens?: TokenStore | undefined
-}
+} & ({ broker: string | string[] } | { key: string })
 
 export type TokenStore = { get(user: string): string | undefined; set(user: string, token: string): unknown }
 
