@@ -96,9 +96,9 @@ async function forgeEvent({ members, tell }: Forger, lives: Lives, log: string, 
   const clock = Number((await ask(two.endpoint.peer, 'status')).clock) + 1000
   const made = makeLine({ clock, origin: two.origin, seq, id: 'forged', time: 5 }, { user: 'eve' })
   const bytes = Buffer.from(line ?? made)
-  const head = [[clock, log, 'forged', bytes.length]]
+  const logs = [[log, 1]]
   for (const to of [one, three])
-    await tell(to, two, 'events', { clock: clock + 1, origin: two.origin, from: seq, head, lines: bytes })
+    await tell(to, two, 'events', { clock: clock + 1, origin: two.origin, from: seq, view: null, logs, lines: bytes })
 }
 
 const ATTACKS: [what: string, attack: (forger: Forger, lives: Lives) => Promise<void>][] = [

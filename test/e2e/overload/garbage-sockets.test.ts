@@ -136,7 +136,7 @@ function lie(next: () => number): Uint8Array {
     from: pick<unknown>(1, 10 ** 15, anything()),
     to: pick<unknown>(1, 10 ** 15, anything()),
     files: pick<unknown>([['../../x', lines]], [[]], anything()),
-    head: pick<unknown>([[1, 'publications', 'x', lines.length]], [[1, '../x', 'x', 2]], [], anything()),
+    logs: pick<unknown>([['publications', 1]], [['../x', 1]], [], anything()),
     lines,
   }
   const service = pick('events', 'ack', 'flush', 'hello', 'fetch', 'copy', 'copied', 'clock', 'election', 'x')

@@ -176,8 +176,8 @@ test("a well-formed event in a member's name reaches no file", async (t) => {
   const lines = Buffer.from(
     makeLine({ clock, origin, seq, id: 'forged', time: 5 }, { user: 'rita', message: 'forged' }),
   )
-  const head = [[clock, 'publications', 'forged', lines.length]]
-  const data = { cluster: view.cluster, rank, instance, clock: clock + 1, timestamp: 5, origin, from: seq, head, lines }
+  const events = { view: null, origin, from: seq, logs: [['publications', 1]], lines }
+  const data = { cluster: view.cluster, rank, instance, clock: clock + 1, timestamp: 5, ...events }
   for (const to of others) await send(t, to.endpoint.peer, 'eve', [[encode({ service: 'events', data })]])
   for (let i = 0; i < 10; i++) await publish(`afterwards ${i}`)
   assert.ok(!isStored('forged'))
