@@ -1,7 +1,8 @@
 /** The bytes of a ZeroMQ connection, with and without keys, and the credentials that people present. */
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
-import { ClusterKey } from '../../src/platform/keys/cluster-key.ts'
+import { parseClientKey } from '../../src/platform/keys/client-keys.ts'
+import { ClusterKey, parseClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import type { Gate } from '../../src/platform/keys/gates.ts'
 import { formatKeyFile, parseKeyFile } from '../../src/platform/keys/key-file.ts'
 import { KEY_BYTES, makePair } from '../../src/platform/keys/pair.ts'
@@ -22,6 +23,7 @@ import {
 } from '../../src/platform/zmtp/wire.ts'
 import { BYTES, JSON_TEXT } from '../formats.ts'
 import { type Targets, unless } from '../target.ts'
+import { json } from './samples.ts'
 
 const FRAME_BYTES = 300
 const secret = (fill: number): Buffer => Buffer.alloc(KEY_BYTES, fill)
@@ -148,6 +150,22 @@ export const CONNECTIONS: Targets = {
       Buffer.from(formatKeyFile('ana', { broker: ['tcp://a:1'], proxy: ['tcp://a:2'], credentials: CREDENTIALS })),
     ],
     read: (input) => parseKeyFile(input.toString()) !== null,
+  }),
+
+  'key-list': () => ({
+    format: JSON_TEXT,
+    samples: [json({ name: 'ana', worker: null }), json({ name: 'a.b', worker: 'mean' })],
+    read(input) {
+      const key = unless(Error, () => parseClientKey(input.toString(), CREDENTIALS.publicKey))
+      if (key) assert.match(key.name, /^[!-~]+$/, 'a name is not safe to print')
+      return Boolean(key)
+    },
+  }),
+
+  'cluster-key': () => ({
+    format: JSON_TEXT,
+    samples: [json({ secret: secret(5).toString('hex') })],
+    read: (input) => parseClusterKey(input.toString()) !== null,
   }),
 
   /** A token counts as accepted if it has the right form. None but the original may be valid. */

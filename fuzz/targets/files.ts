@@ -8,9 +8,10 @@ import { createRefState, readPersisted } from '../../src/core/ref/state.ts'
 import { createWindow, readWindow, rememberId, SUCCESS, showWindow } from '../../src/core/writes/window.ts'
 import { readChecked } from '../../src/platform/files/checked-json.ts'
 import { BlockSums, type FileState } from '../../src/platform/files/sums.ts'
+import { entryOf, readRange, readWatched } from '../../src/platform/logs/etcd-replies.ts'
 import { readSaved } from '../../src/platform/store/format.ts'
 import { isLogName } from '../../src/protocol/names.ts'
-import type { Origin } from '../../src/protocol/replica.ts'
+import { isCount, type Origin } from '../../src/protocol/replica.ts'
 import { readSaved as readFollower } from '../../src/server/follower/directory.ts'
 import { BYTES, JSON_TEXT } from '../formats.ts'
 import { type Target, type Targets, unless } from '../target.ts'
@@ -68,6 +69,29 @@ export const FILES: Targets = {
     ],
     read: (input) => readRecord(input) !== null,
   }),
+
+  etcd() {
+    const kv = { version: '7', mod_revision: '12', value: 'e30=' }
+    return {
+      format: JSON_TEXT,
+      samples: [
+        json({ header: { revision: '12' }, kvs: [kv] }),
+        json({ result: { events: [{ kv }] } }),
+        json({ result: { canceled: true, compact_revision: '5' }, error: { message: 'no leader' } }),
+      ],
+      read(input) {
+        const text = input.toString()
+        const entries = unless(Error, () =>
+          text.includes('header')
+            ? readRange(text).kvs?.map(entryOf)
+            : readWatched(text).result?.events?.map(({ kv }) => entryOf(kv)),
+        )
+        for (const { offset, cursor } of entries ?? [])
+          assert.ok(isCount(offset) && isCount(cursor), 'a place in the log is not a count')
+        return entries !== undefined
+      },
+    }
+  },
 
   window() {
     const sample = createWindow(WINDOW_SLOTS)

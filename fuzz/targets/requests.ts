@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict'
 import { createDialectHandlers } from '../../src/amqp/dialects/handlers.ts'
 import { CallError, type Client } from '../../src/client/client.ts'
+import { COOKIE, tokenOf } from '../../src/console/access/caller.ts'
 import { makeLine, readHead } from '../../src/core/records/lines.ts'
+import { readToken } from '../../src/platform/keys/tokens.ts'
+import { refusalOf } from '../../src/platform/process/http-guard.ts'
 import { decode, encode, MalformedError } from '../../src/protocol/codec.ts'
 import { type Data, readBody, readTimestamp } from '../../src/protocol/envelope.ts'
 import { type Refusal, refuse } from '../../src/protocol/errors.ts'
@@ -10,7 +13,7 @@ import type { Origin } from '../../src/protocol/replica.ts'
 import { checkRequest } from '../../src/protocol/service.ts'
 import { answer, readMessage } from '../../src/rpc/json-rpc.ts'
 import { createApplication } from '../../src/server/services/index.ts'
-import { JSON_TEXT, MESSAGEPACK } from '../formats.ts'
+import { BYTES, JSON_TEXT, MESSAGEPACK } from '../formats.ts'
 import { type Targets, unless } from '../target.ts'
 import { json, ORIGIN, ofOldClients, recorded } from './samples.ts'
 
@@ -85,6 +88,23 @@ export const REQUESTS: Targets = {
       return true
     },
   }),
+
+  /** Each line of the input is the value of one header. */
+  'http-headers'() {
+    const token = `YW5h.1.${'a'.repeat(43)}`
+    return {
+      format: BYTES,
+      samples: [
+        Buffer.from(`localhost:8080\nBearer ${token}`),
+        Buffer.from(`[::1]:80\n\na=b; ${COOKIE}=${token}\nhttp://[::1]:80\nsame-origin\ncors`),
+      ],
+      read(input) {
+        const [host, authorization, cookie, origin, site, mode] = input.toString('latin1').split('\n')
+        const claims = readToken(tokenOf({ headers: { authorization, cookie } }))
+        return refusalOf({ host, origin, site, mode }, { corsOrigin: null, ownNames: [] }) === null && claims !== null
+      },
+    }
+  },
 
   amqp() {
     const serve = createServices()

@@ -6,7 +6,7 @@ const COOKIE_VALUE = new RegExp(`(?:^|;\\s*)${COOKIE}=([^;]+)`)
 const PROXY_HEADERS = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host', 'x-forwarded-proto', 'x-real-ip']
 
 /** The bearer token, or else the cookie's. It has not been checked. */
-export const tokenOf = ({ headers }: FastifyRequest): string | undefined =>
+export const tokenOf = ({ headers }: Pick<FastifyRequest, 'headers'>): string | undefined =>
   /^Bearer (\S+)$/i.exec(headers.authorization ?? '')?.[1] ?? COOKIE_VALUE.exec(headers.cookie ?? '')?.[1]
 
 /** Whether the request comes from this machine, and no reverse proxy says that it has passed it on. */

@@ -22,11 +22,16 @@ const fileOf = (directory: string, publicKey: Buffer): string =>
 /** @returns null if the key is not in the list, or its file is unreadable or damaged */
 export function findClientKey(directory: string, publicKey: Buffer): ClientKey | null {
   try {
-    const { name, worker } = JSON.parse(readFileSync(fileOf(directory, publicKey), 'utf8'))
-    return isKeyName(name) && (worker === null || typeof worker === 'string') ? { name, publicKey, worker } : null
+    return parseClientKey(readFileSync(fileOf(directory, publicKey), 'utf8'), publicKey)
   } catch {
     return null
   }
+}
+
+/** @returns null if a field is wrong @throws if the text is not a JSON object */
+export function parseClientKey(text: string, publicKey: Buffer): ClientKey | null {
+  const { name, worker } = JSON.parse(text)
+  return isKeyName(name) && (worker === null || typeof worker === 'string') ? { name, publicKey, worker } : null
 }
 
 /** The public keys in the list, as hex. @throws if the folder exists but cannot be read */

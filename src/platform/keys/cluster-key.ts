@@ -63,11 +63,17 @@ export function readClusterKey(directory: string): ClusterKey {
       `there is no cluster key at ${path}; set DATA_DIR or KEYS_DIR as for the cluster, or see "In Docker" in docs/security.md`,
     )
   }
+  const key = parseClusterKey(text)
+  if (key === null)
+    throw new StartError(`${path} is damaged; restore it, or stop the cluster and delete it to get a new key`)
+  return key
+}
+
+/** @returns null if the text is damaged */
+export function parseClusterKey(text: string): ClusterKey | null {
   // Not JSON.parse, whose errors quote the text.
   const hex = /^\s*\{\s*"secret"\s*:\s*"([0-9a-f]{64})"\s*\}\s*$/.exec(text)?.[1]
-  if (hex === undefined)
-    throw new StartError(`${path} is damaged; restore it, or stop the cluster and delete it to get a new key`)
-  return new ClusterKey(Buffer.from(hex, 'hex'))
+  return hex === undefined ? null : new ClusterKey(Buffer.from(hex, 'hex'))
 }
 
 /**
