@@ -5,9 +5,10 @@ import { after, before, test } from 'node:test'
 import { Dealer, Publisher, XSubscriber } from 'zeromq'
 import { connect } from '../../../src/client/client.ts'
 import { encode } from '../../../src/protocol/codec.ts'
+import type { View } from '../../../src/protocol/replica.ts'
 import { waitFor } from '../support/cluster.ts'
 import { bodies, greetings, noise, random, writeRaw } from '../support/garbage.ts'
-import { INSIDER, optionsFor } from '../support/keys.ts'
+import { ask, INSIDER, optionsFor } from '../support/keys.ts'
 import { NAMES, startTarget, type Target } from '../support/target.ts'
 
 const COUNT = 3000
@@ -100,11 +101,13 @@ test('garbage to publishers and subscribers does not break a subscription', asyn
 
 test('forged messages between servers on the peer channel', async (t) => {
   const next = random(13)
+  // Without the cluster's name, no message would get past the first check.
+  const { cluster } = (await ask(target.cluster.config.refUrl, 'status')).view as View
   for (const { peer } of target.endpoints) {
     const socket = new Dealer({ ...INSIDER, linger: 1000, sendTimeout: 20_000 })
     t.after(() => socket.close())
     socket.connect(peer)
-    for (let i = 0; i < COUNT / 3; i++) await socket.send(lie(next))
+    for (let i = 0; i < COUNT / 3; i++) await socket.send(lie(next, cluster))
     await socket.send(['', encode({ service: 'status', data: {} })])
     for (;;) if ((await socket.receive()).length === 2) break
   }
@@ -112,7 +115,7 @@ test('forged messages between servers on the peer channel', async (t) => {
 })
 
 /** A message like those between servers, from an unknown sender and with wrong fields. */
-function lie(next: () => number): Uint8Array {
+function lie(next: () => number, cluster: string): Uint8Array {
   const pick = <T>(...from: T[]): T => from[Math.floor(next() * from.length)]!
   const anything = (): unknown =>
     pick<unknown>(0, -1, 1, 2 ** 60, 1e300, null, '', 'server-1@1', [], {}, [[]], true, 7.5)
@@ -120,6 +123,7 @@ function lie(next: () => number): Uint8Array {
   const view = (): unknown => pick<unknown>({ number: 10 ** 9, nonce: 'x' }, { number: 1 }, null, anything())
   const lines = Buffer.from('{"clock":1,"origin":"server-1@1","seq":1,"id":"x","time":1}\n')
   const data: Record<string, unknown> = {
+    cluster,
     rank: pick<unknown>(1, 2, 3, 9, 0, anything()),
     instance: pick<unknown>('nobody', '', 7),
     timestamp: anything(),
