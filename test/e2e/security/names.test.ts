@@ -15,6 +15,8 @@ import { type Ask, prepareChat, retrying } from '../support/clients.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
 import { compasso } from '../support/command.ts'
 import { ENGINES, type TestLog } from '../support/engines.ts'
+import { startHostile } from '../support/hostile/hostile.ts'
+import { isMissing } from '../support/hostile/tools.ts'
 import { temporaryFolder } from '../support/temporary.ts'
 
 const password = 'hush-hush one'
@@ -259,3 +261,30 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       await accepted('login', { user: 'rita', password })
     })
   })
+
+test('a member that cannot order a claim yet accepts nothing without the token', {
+  skip: isMissing('proc'),
+}, async (t) => {
+  const hostile = await startHostile({ network: true })
+  const clients = Array.from({ length: 9 }, () => connect({ broker: hostile.cluster.config.brokerUrls }))
+  t.after(async () => {
+    await Promise.all(clients.map((client) => client.close(0)))
+    await hostile.stop()
+  })
+  const asks = clients.map((client) => retrying(client))
+  const users = ['lia', 'max', 'ned']
+  await hostile.whole()
+  await prepareChat(asks[0]!, 'choro', users)
+  // Servers 1 and 2 hear everybody, so they order the claims. Server 3 cannot, but it still reaches a majority of disks.
+  hostile.network.cut([{ from: 'server-2', to: 'server-3' }])
+  await Promise.all(
+    users.map(async (user, index) => {
+      assert.ok((await asks[index]!('login', { user, password })).token)
+      for (const { code } of await Promise.all(asks.map((ask) => ask('publish', say(user)))))
+        assert.equal(code, 'unauthorised')
+    }),
+  )
+  hostile.network.mend()
+  await hostile.whole()
+  assert.deepEqual((await asks[0]!('history', { channel: 'choro' })).items, [])
+})
