@@ -10,10 +10,13 @@ import { connect } from '../src/client/client.ts'
 import { consoleUrl, hasNoBrowser, startBrowser } from '../test/e2e/support/browser.ts'
 import { startCluster } from '../test/e2e/support/cluster.ts'
 import { residentOf } from '../test/e2e/support/memory.ts'
+import { cpuSeconds } from './cpu.ts'
 import { spreadOf } from './statistics.ts'
 
 const IN_FLIGHT = 1000
 const ROUND_MS = 2000
+/** Loading the page is not part of the measurement of speed. Its other views are loaded after three seconds. */
+const LOADING_MS = 4000
 const BURSTS_PER_SECOND = 10
 const MESSAGE = { user: 'bench', channel: 'bench', message: 'x'.repeat(100) }
 
@@ -74,14 +77,25 @@ async function measureSpeed(rounds = 15): Promise<void> {
   }
   const names = Object.keys(watchers)
   const rates = new Map<string, number[]>(names.map((name) => [name, []]))
+  // Rates vary with the machine far more than CPU time does, so the cost of watching is also given in cores.
+  const cores = new Map(names.map((name) => [name, { console: 0, browser: 0 }]))
+  const tools = await browser.newBrowserCDPSession()
+  const readCpu = async () => ({
+    console: cpuSeconds({ console: cluster.pid('console')! }).console!,
+    browser: (await tools.send('SystemInfo.getProcessInfo')).processInfo.reduce((sum, { cpuTime }) => sum + cpuTime, 0),
+    seconds: performance.now() / 1000,
+  })
   await publishFor(3 * ROUND_MS)
   for (let round = 0; round < rounds; round++)
     for (let turn = 0; turn < names.length; turn++) {
       const name = names[(round + turn) % names.length]!
       const stop = await watchers[name]!()
-      // Loading the page is not part of the measurement.
-      await publishFor(ROUND_MS)
+      await publishFor(LOADING_MS)
+      const before = await readCpu()
       rates.get(name)!.push(await publishFor(ROUND_MS))
+      const after = await readCpu()
+      for (const who of ['console', 'browser'] as const)
+        cores.get(name)![who] += (after[who] - before[who]) / (after.seconds - before.seconds) / rounds
       await stop()
     }
   for (const [name, own] of rates) {
@@ -89,6 +103,8 @@ async function measureSpeed(rounds = 15): Promise<void> {
     const { median, low, high } = spreadOf(ratios)
     const [middle, least, most] = [median, low, high].map((one) => one.toFixed(3))
     console.log(`watched by ${name}: ${Math.round(spreadOf(own).median)}/s, ratio ${middle} (${least} to ${most})`)
+    const used = cores.get(name)!
+    console.log(`  cores: console ${used.console.toFixed(3)}, browser ${used.browser.toFixed(3)}`)
   }
 }
 
