@@ -1,11 +1,11 @@
 /**
- * `npm run sim:mutants` puts each error from mutants.ts into a copy of dist/, one at a time, and runs the simulator until it
+ * `npm run sim:mutants` puts each error from mutants.ts into its own copy of dist/, and runs the simulator until it
  * finds the error. `npm run sim:mutants -- TEXT` tries only the mutants whose names contain the text.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Mutant } from './mutants/mutant.ts'
@@ -31,7 +31,16 @@ function makeCopy(base: string, folder: string, mutant: Mutant): void {
 
 /** @returns the seed that failed and why, or null if all seeds passed */
 async function hunt(folder: string, { profile, seeds }: Mutant): Promise<{ seed: number; why: string } | null> {
-  const args = [join(folder, 'dist/sim/main.js'), '--seeds', String(seeds), '--profile', profile, '--first']
+  const args = [
+    join(folder, 'dist/sim/main.js'),
+    '--seeds',
+    String(seeds),
+    '--profile',
+    profile,
+    '--first',
+    '--jobs',
+    '1',
+  ]
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
   let output = ''
   child.stdout.on('data', (chunk: Buffer) => {
@@ -52,16 +61,22 @@ async function main(filter: string): Promise<number> {
   try {
     const base = join(work, 'base')
     makeBase(base)
-    for (const [index, mutant] of chosen.entries()) {
-      const folder = join(work, String(index))
-      makeCopy(base, folder, mutant)
-      const found = await hunt(folder, mutant)
-      rmSync(folder, { recursive: true })
-      if (found === null) missed++
-      const verdict =
-        found === null ? `NOT CAUGHT in ${mutant.seeds} seeds` : `caught by seed ${found.seed}: ${found.why}`
-      console.log(`${found === null ? '✖' : '✔'} ${mutant.name} (${mutant.profile}): ${verdict}`)
+    // Most mutants are caught by their first seeds, so the cores share the mutants and not the seeds.
+    const waiting = chosen.entries()
+    const huntWaiting = async (): Promise<void> => {
+      for (const [index, mutant] of waiting) {
+        const folder = join(work, String(index))
+        makeCopy(base, folder, mutant)
+        const found = await hunt(folder, mutant)
+        rmSync(folder, { recursive: true })
+        if (found === null) missed++
+        const verdict =
+          found === null ? `NOT CAUGHT in ${mutant.seeds} seeds` : `caught by seed ${found.seed}: ${found.why}`
+        console.log(`${found === null ? '✖' : '✔'} ${mutant.name} (${mutant.profile}): ${verdict}`)
+      }
     }
+    const hunts = await Promise.allSettled(Array.from({ length: availableParallelism() }, huntWaiting))
+    for (const ended of hunts) if (ended.status === 'rejected') throw ended.reason
   } finally {
     rmSync(work, { recursive: true, force: true })
   }
