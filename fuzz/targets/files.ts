@@ -9,7 +9,9 @@ import { createWindow, readWindow, rememberId, SUCCESS, showWindow } from '../..
 import { readChecked } from '../../src/platform/files/checked-json.ts'
 import { BlockSums, type FileState } from '../../src/platform/files/sums.ts'
 import { entryOf, readRange, readWatched } from '../../src/platform/logs/etcd-replies.ts'
+import { StartError } from '../../src/platform/process/start-error.ts'
 import { readSaved } from '../../src/platform/store/format.ts'
+import { MalformedError } from '../../src/protocol/codec.ts'
 import { isLogName } from '../../src/protocol/names.ts'
 import { isCount, type Origin } from '../../src/protocol/replica.ts'
 import { readSaved as readFollower } from '../../src/server/follower/directory.ts'
@@ -81,11 +83,10 @@ export const FILES: Targets = {
       ],
       read(input) {
         const text = input.toString()
-        const entries = unless(Error, () =>
-          text.includes('header')
-            ? readRange(text).kvs?.map(entryOf)
-            : readWatched(text).result?.events?.map(({ kv }) => entryOf(kv)),
+        const pairs = unless(MalformedError, () =>
+          text.includes('header') ? readRange(text).kvs : readWatched(text).result?.events?.map(({ kv }) => kv),
         )
+        const entries = unless(StartError, () => pairs?.map(entryOf))
         for (const { offset, cursor } of entries ?? [])
           assert.ok(isCount(offset) && isCount(cursor), 'a place in the log is not a count')
         return entries !== undefined

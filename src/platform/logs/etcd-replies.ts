@@ -1,6 +1,7 @@
 /** Checks the replies of etcd's JSON gateway. It writes numbers as text and bytes as base64, and leaves out empty fields. */
 import { z } from 'zod'
 import type { Entry } from '../../core/follower/state.ts'
+import { MalformedError } from '../../protocol/codec.ts'
 import { StartError } from '../process/start-error.ts'
 import { LOG_NAME } from './log.ts'
 
@@ -18,10 +19,10 @@ const RESULT = z.object({
 })
 const WATCHED = z.object({ result: RESULT.partial(), error: z.object({ message: z.string() }) }).partial()
 
-/** @throws if the text is not the reply to `kv/range` */
+/** @throws {MalformedError} if the text is not the reply to `kv/range` */
 export const readRange = (text: string): z.output<typeof RANGE> => read(RANGE, text)
 
-/** @throws if the text is not a line of the reply to `watch` */
+/** @throws {MalformedError} if the text is not a line of the reply to `watch` */
 export const readWatched = (text: string): z.output<typeof WATCHED> => read(WATCHED, text)
 
 /** @throws {StartError} if the pair stands for the deletion of the key */
@@ -31,8 +32,15 @@ export function entryOf({ version, mod_revision, value }: z.output<typeof PAIR>)
 }
 
 function read<T>(schema: z.ZodType<T>, text: string): T {
-  const result = schema.safeParse(JSON.parse(text))
+  const malformed = (how: string): Error => new MalformedError(`its reply is malformed, so it may not be etcd (${how})`)
+  let value: unknown
+  try {
+    value = JSON.parse(text)
+  } catch {
+    throw malformed('not JSON')
+  }
+  const result = schema.safeParse(value)
   if (result.success) return result.data
   const { path, message } = result.error.issues[0]!
-  throw new Error(`its reply is malformed, so it may not be etcd (${[...path, message].join(': ')})`)
+  throw malformed([...path, message].join(': '))
 }
