@@ -26,9 +26,9 @@ The first password claims the name. A change ends all tokens of the user. Withou
 current password, if it needs one, and then the new one from standard input.
 
 Examples:
-  npx compasso password ana
-  npx compasso password ana --operator
-  npx compasso password ana --remove
+  npx compasso password rita
+  npx compasso password rita --operator
+  npx compasso password rita --remove
 `
 
 export function addLogin(program: Command): void {

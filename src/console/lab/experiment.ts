@@ -40,13 +40,13 @@ export async function beginExperiment(
   const look = (among: readonly number[] = servers): Promise<ServerStatus[]> =>
     until('the servers to answer', () => readServers(config.refUrl, among))
 
-  /** Tries something until it gives a result. @param what completes "waited in vain for …" */
+  /** Tries something until it gives a result. @param what completes "waiting for …" */
   async function until<T>(what: string, attempt: () => Promise<T | false | undefined>): Promise<T> {
     for (const end = performance.now() + PATIENCE_MS; performance.now() < end; await wait(POLL_MS)) {
       const result = await attempt()
       if (result !== false && result !== undefined) return result
     }
-    throw new Error(`waited ${PATIENCE_MS / 1000} s in vain for ${what}`)
+    throw new Error(`timed out after ${PATIENCE_MS / 1000} s waiting for ${what}`)
   }
 
   async function call(service: string, data: Record<string, string>, options: SayOptions = {}) {
@@ -57,6 +57,8 @@ export async function beginExperiment(
       await client.call(service, data, { id, deadlineMs, signal })
     } catch (error) {
       if (!(error instanceof CallError)) throw error
+      if (error.code === 'unauthorised')
+        throw new Error(`the Lab writes as ${data.user}, but that name has a password; use DATA_DIR=/tmp/lab npm start`)
       answer = error.code
     }
     return { id, answer, ms: Math.round(performance.now() - from) }

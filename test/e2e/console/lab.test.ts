@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
+import { connect } from '../../../src/client/client.ts'
 import type { ChallengeState } from '../../../src/protocol/lab.ts'
 import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../support/browser.ts'
 import { areEqual, type Cluster, startCluster, waitFor } from '../support/cluster.ts'
@@ -126,6 +127,17 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
     await press(page, 'Conferir os arquivos agora')
     assert.equal(await page.locator('.grade h2').textContent(), 'A promessa se mantém')
     await waitFor(() => areEqual(cluster.publicFiles()), 'equal files')
+  })
+
+  test('a lesson says so if one of its names has a password', async (t) => {
+    const client = connect({ broker: cluster.config.brokerUrls })
+    t.after(() => client.close())
+    const account = { user: 'ana', password: 'hush-hush one' }
+    await client.call('login', account)
+    const page = await openConsole(t, browser, cluster, 'lab/5')
+    await page.locator('.lesson button').click()
+    await page.getByText('writes as ana, but that name has a password').waitFor()
+    await client.call('login', { ...account, release: true })
   })
 
   // This test damages a file, so it comes last.

@@ -122,6 +122,22 @@ test('Messages pages through a channel, searches it, shows new messages, and say
   await shows(page, '.story', String((await lineWith('publications.jsonl', 'Águas de Março')).id))
 })
 
+test('a message keeps its id if its answer is lost and the gateway refuses the retry', { skip }, async (t) => {
+  const page = await openConsole(t, browser, cluster, 'messages/channel/encore')
+  let sends = 0
+  await page.route('**/rpc', async (route) => {
+    if (route.request().postDataJSON().method !== 'publish' || ++sends > 2) return route.continue()
+    if (sends === 2) return route.fulfill({ status: 429, json: { error: 'too many requests' } })
+    await route.fetch()
+    await route.abort()
+  })
+  for (const outcome of ['it will appear only once', 'too many requests', 'OK reached this browser']) {
+    await say(page, 'Once')
+    await shows(page, '.composer output', outcome)
+  }
+  assert.equal((await client.call('history', { channel: 'encore' })).items.length, 1)
+})
+
 test('a direct message can be sent from the page, and no feed has its text', { skip }, async (t) => {
   await client.call('login', { user: 'rui' })
   let live = ''
@@ -143,6 +159,12 @@ test('a direct message can be sent from the page, and no feed has its text', { s
   assert.equal((await line('log=messages&n=99999')).status, 404)
   for (const wrong of ['log=../server&n=1', 'log=messages', 'log=messages&n=-1'])
     assert.equal((await line(wrong)).status, 400, wrong)
+
+  await client.call('login', { user: 'rita', password: 'hush-hush one' })
+  await page.fill('.composer label input', 'rita')
+  await page.press('.composer label input', 'Tab')
+  await shows(page, '.conversation .notice', 'password')
+  assert.equal(await page.locator('.conversation li').count(), 0, "another user's messages are shown as hers")
 })
 
 test('Clocks has the offsets of `compasso clocks`, and by wrong clocks arrows run backwards', { skip }, async (t) => {
@@ -166,6 +188,8 @@ test('Clocks has the offsets of `compasso clocks`, and by wrong clocks arrows ru
       told.every(({ rawOffsetMs, errorMs }, index) => Math.abs(rawOffsetMs - shown[index]!) <= errorMs + 2)
     )
   }, 'the same offsets on the page and on the command line')
+  await say(page, 'Once more')
+  await shows(page, '.story h2', 'Once more')
 })
 
 test('the page says when a server is down or cut off, when a file is damaged, and when all is well again', {
@@ -178,7 +202,10 @@ test('the page says when a server is down or cut off, when a file is damaged, an
   await useLab(cluster, '/faults', { kind: 'cut', servers: [1], seconds: 60 })
   await shows(page, '.strip-row[data-rank="1"]', 'cut off')
   await shows(page, '.verdict', 'No majority')
+  await page.evaluate(`location.hash = 'messages/channel/choro'`)
+  await page.locator('.conversation .notice').waitFor()
   await useLab(cluster, '/heal')
+  await page.locator('.conversation .dot.good').waitFor()
   await shows(page, '.verdict', SAME)
 
   const path = join(cluster.dataDir, 'server-3', 'channels.jsonl')

@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { LiveServer } from '../../../protocol/live.ts'
 import { isAnswering, now, status } from '../live.ts'
-import { Composer } from '../messages/composer.tsx'
+import { Composer, findPosition } from '../messages/composer.tsx'
 import { linkTo } from '../route.ts'
 import { arrowsOf, type Note, ownTime } from '../score/notes.ts'
 import { type Choice, newestFinished, Story } from '../score/story.tsx'
@@ -116,6 +116,11 @@ function TwoWays() {
     () => (shown?.log === 'publications' ? undefined : now.subscribe(() => setShown(newestFinished()))),
     [shown?.log],
   )
+  const place = { channel: 'lobby' }
+  const show = async (id: string): Promise<void> => {
+    const position = await findPosition(place, id)
+    if (position !== null) setShown({ log: 'publications', position })
+  }
   return (
     <>
       <h2>{t('One message, drawn in two ways', 'Uma mensagem, desenhada de dois jeitos')}</h2>
@@ -123,15 +128,16 @@ function TwoWays() {
         <input type="checkbox" checked={byClocks} onChange={(event) => setByClocks(event.currentTarget.checked)} />
         {t('Draw by the machines’ own clocks', 'Desenhar pelos relógios das máquinas')}
       </label>
-      {shown === null ? (
-        <Composer place={{ channel: 'lobby' }} />
-      ) : (
+      {shown !== null && (
         <Story {...shown} byClocks={byClocks} explain={(notes) => <Explanation notes={notes} byClocks={byClocks} />}>
           <button type="button" onClick={() => setShown(newestFinished() ?? shown)}>
             {t('Show the newest', 'Mostrar a mais nova')}
           </button>
         </Story>
       )}
+      <div class="say">
+        <Composer place={place} onSent={show} />
+      </div>
     </>
   )
 }
@@ -146,14 +152,13 @@ function Explanation({ notes, byClocks }: { notes: readonly Note[]; byClocks: bo
         )}
       </p>
     )
-  const skews = notes.map(({ skewMs }) => skewMs)
-  const apart = Math.max(...skews) - Math.min(...skews)
-  if (arrowsOf(notes).some(({ from, to }) => ownTime(to) < ownTime(from)))
+  const apart = Math.max(...arrowsOf(notes).map(({ from, to }) => ownTime(from) - ownTime(to)))
+  if (apart > 0)
     return (
       <p class="lead">
         {t(
-          `The machines’ clocks were ${duration(apart)} apart, so the dashed arrows run backwards: they arrive before they were sent. The numbers are Lamport times. They never fall along an arrow, and that is why they order the events.`,
-          `Os relógios das máquinas diferiam em ${duration(apart)}, por isso as setas tracejadas andam para trás: chegam antes de sair. Os números são tempos de Lamport. Nunca diminuem ao longo de uma seta, e por isso são eles que ordenam os eventos.`,
+          `The machines’ clocks were at least ${duration(apart)} apart, so the dashed arrows run backwards: they arrive before they were sent. The numbers are Lamport times. They never fall along an arrow, and that is why they order the events.`,
+          `Os relógios das máquinas diferiam em pelo menos ${duration(apart)}, por isso as setas tracejadas andam para trás: chegam antes de sair. Os números são tempos de Lamport. Nunca diminuem ao longo de uma seta, e por isso são eles que ordenam os eventos.`,
         )}
       </p>
     )

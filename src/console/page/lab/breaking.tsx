@@ -78,6 +78,18 @@ export function Commands() {
           </div>
         ))}
       </dl>
+      <p class="notice warn">
+        {t(
+          <>
+            <code>docker compose up</code> applies all settings again. Repeat the variables that you started with, such
+            as <code>ACCESS=keys</code>, or keep them in <code>.env</code>.
+          </>,
+          <>
+            <code>docker compose up</code> aplica de novo todas as configurações. Repita as variáveis com que você
+            iniciou, como <code>ACCESS=keys</code>, ou guarde-as em <code>.env</code>.
+          </>,
+        )}
+      </p>
     </>
   )
 }

@@ -14,7 +14,7 @@ import { type LessonText, lessonTexts } from './lesson-texts.ts'
 import { Observed } from './observations.tsx'
 import { lab, order } from './state.ts'
 
-/** The numbers of the lessons that were predicted rightly, separated by spaces. */
+/** The numbers of the lessons that were predicted correctly, separated by spaces. */
 const passed = remembered('lessons', '')
 export const isPassed = (lesson: number): boolean => passed.value.split(' ').includes(String(lesson))
 const isRight = ({ phase, prediction, outcome }: LessonState): boolean => phase === 'graded' && prediction === outcome
@@ -24,7 +24,9 @@ let predictedHere = 0
 
 effect(() => {
   const run = lab.value?.lesson
-  if (run?.number === predictedHere && isRight(run) && !isPassed(run.number)) passed.value += ` ${run.number}`
+  if (run?.number !== predictedHere || run.phase !== 'graded') return
+  predictedHere = 0
+  if (isRight(run) && !isPassed(run.number)) passed.value += ` ${run.number}`
 })
 
 export function Lesson({ lesson, state }: { lesson: number; state: LabState }) {
@@ -188,7 +190,7 @@ function Grade({ run, text }: { run: LessonState; text: LessonText }) {
           {!isRight(run) && (
             <p>
               {t(
-                'A right prediction ticks this lesson off. You can try again, or go on.',
+                'A correct prediction ticks this lesson off. You can try again, or go on.',
                 'Um palpite certo marca esta lição como feita. Você pode tentar de novo ou seguir adiante.',
               )}
             </p>

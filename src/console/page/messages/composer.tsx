@@ -8,7 +8,7 @@ import { duration, t } from '../words.ts'
 export type Place = { channel: string } | { user: string; with: string }
 
 export type Message = { n: number; id: string; timestamp: number; message: string; user?: string; src?: string }
-export type MessagePage = { items: Message[]; next: number | null }
+export type MessagePage = { items: Message[]; next: number | null; stale?: boolean }
 
 /** The position of a message that was just sent; null if it cannot be read now. */
 export async function findPosition(place: Place, id: string): Promise<number | null> {
@@ -57,7 +57,8 @@ export function Composer({ place, onSent }: { place: Place; onSent?(id: string):
       onSent?.(id)
     } catch (error) {
       if (!(error instanceof ApiError)) throw error
-      if (!UNCERTAIN.includes(error.code)) attempt.current = null
+      // A refusal by the gateway says nothing about an earlier attempt.
+      if (!UNCERTAIN.includes(error.code) && !error.code.startsWith('http_')) attempt.current = null
       // The cluster may have been started again with empty disks.
       prepared.clear()
       setOutcome(error)

@@ -1,6 +1,7 @@
 /** The messages of one channel, or between two users: live, in pages, or searched. */
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { type ApiError, call } from '../api.ts'
+import { connection } from '../live.ts'
 import { usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
 import { locale, number, t } from '../words.ts'
@@ -9,13 +10,15 @@ import { Composer, type Message, type MessagePage, type Place } from './composer
 const PAGE = 50
 /** The newest page is polled. A stream would bring every message of a busy channel, and nobody can read that many. */
 const LIVE_MS = 700
-const STILL_MS = 30_000
+/** Other pages are read again only until a current answer has come. */
+const RETRY_MS = 3000
 const TYPING_MS = 250
 /** One page of a search reads at most this many pieces of the history. "Older" goes on from there. */
 const SEARCH_PIECES = 20
 const SEARCH_PIECE = 1000
 
 const authorOf = (message: Message): string => message.user ?? message.src ?? ''
+const lastOf = ({ items }: MessagePage): number => items.at(-1)?.n ?? 0
 const plain = (text: string): string => text.normalize('NFD').replace(/\p{M}/gu, '').toLowerCase()
 
 /** The newest messages before a position that contain a text, ignoring case and accents. */
@@ -29,14 +32,16 @@ async function readPage(
   const wanted = plain(search)
   let items: Message[] = []
   let next = before
+  let stale = false
   for (let piece = 0; piece < SEARCH_PIECES && !signal.aborted; piece++) {
     const page = await call<MessagePage>('history', { ...place, before: next, limit: SEARCH_PIECE })
+    stale ||= page.stale === true
     items = [...page.items.filter((item) => plain(`${authorOf(item)} ${item.message}`).includes(wanted)), ...items]
-    if (items.length > PAGE) return { items: items.slice(-PAGE), next: items.at(-PAGE)!.n }
+    if (items.length > PAGE) return { items: items.slice(-PAGE), next: items.at(-PAGE)!.n, stale }
     next = page.next
     if (next === null) break
   }
-  return { items, next }
+  return { items, next, stale }
 }
 
 export function Conversation({ place }: { place: Place }) {
@@ -55,16 +60,24 @@ export function Conversation({ place }: { place: Place }) {
     const timer = setTimeout(() => setQuery({ search: typed.trim(), befores: [] }), TYPING_MS)
     return () => clearTimeout(timer)
   }, [typed, search])
+  // A new search, page or user must not show the messages of the previous one.
+  useLayoutEffect(() => setPage(null), [search, befores.at(-1), JSON.stringify(place)])
   usePoll(
-    isLive ? LIVE_MS : STILL_MS,
+    isLive ? LIVE_MS : RETRY_MS,
     async (signal) => {
-      const read = await readPage(place, befores.at(-1) ?? null, search, signal).catch((error: ApiError) =>
-        // The channel or the user will exist with the first message.
-        error.code.startsWith('unknown_') ? { items: [], next: null } : error,
+      const read: MessagePage | ApiError = await readPage(place, befores.at(-1) ?? null, search, signal).catch(
+        (error: ApiError) =>
+          // The channel or the user will exist with the first message.
+          error.code.startsWith('unknown_') ? { items: [], next: null } : error,
       )
       if (signal.aborted) return
       setProblem(read instanceof Error ? read.message : '')
-      if (!(read instanceof Error)) setPage(read)
+      if (read instanceof Error) return
+      // A server that is cut off may lack messages that another one has already shown.
+      setPage((shown) =>
+        shown !== null && read.stale && lastOf(shown) > lastOf(read) ? { ...shown, stale: true } : read,
+      )
+      return isLive || read.stale ? undefined : 'done'
     },
     [query, JSON.stringify(place)],
   )
@@ -82,13 +95,18 @@ export function Conversation({ place }: { place: Place }) {
     setQuery({ search: '', befores: [] })
   }
   const older = page?.next ?? null
+  const staleText = t(
+    'The server that answered may lack the newest messages.',
+    'O servidor que respondeu pode não ter as mensagens mais novas.',
+  )
+  const warning = problem || (page?.stale ? staleText : '')
   const isDirect = 'with' in place
   const searchLabel = t('Search the history', 'Buscar no histórico')
   return (
     <div class="conversation">
       <div class="row">
         <h2>{isDirect ? `${place.user} ${t('and', 'e')} ${place.with}` : `#${place.channel}`}</h2>
-        {isLive && problem === '' && (
+        {isLive && warning === '' && connection.value !== 'lost' && (
           <span class="faint">
             <i class="dot good" /> {t('live', 'ao vivo')}
           </span>
@@ -115,12 +133,12 @@ export function Conversation({ place }: { place: Place }) {
           {t('Newer', 'Seguintes')}
         </button>
       </div>
-      {problem && <p class="notice warn">{problem}</p>}
+      {warning && <p class="notice warn">{warning}</p>}
       <section ref={scroller} tabIndex={0} aria-label={t('Messages', 'Mensagens')} onScroll={onScroll}>
         <ol>
           {page?.items.map((item) => (
             <li key={item.n}>
-              <time>{new Date(item.timestamp).toLocaleTimeString(locale(), { hourCycle: 'h23' })}</time>
+              <time>{describeTime(new Date(item.timestamp))}</time>
               <b>{authorOf(item)}</b>
               <p>{item.message}</p>
               <a href={linkTo('now', isDirect ? 'messages' : 'publications', item.n)}>
@@ -129,11 +147,21 @@ export function Conversation({ place }: { place: Place }) {
             </li>
           ))}
         </ol>
+        {page === null && problem === '' && <p class="empty">{t('Reading…', 'Lendo…')}</p>}
         {page?.items.length === 0 && <p class="empty">{describeNothing(search, older)}</p>}
       </section>
       <Composer place={place} onSent={showNewest} />
     </div>
   )
+}
+
+function describeTime(time: Date): string {
+  const isToday = time.toDateString() === new Date().toDateString()
+  return time.toLocaleString(locale(), {
+    hourCycle: 'h23',
+    timeStyle: 'medium',
+    dateStyle: isToday ? undefined : 'short',
+  })
 }
 
 function describeNothing(search: string, older: number | null): string {

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import type { LogLine } from '../../../protocol/summary.ts'
 import { request } from '../api.ts'
 import { usePoll } from '../poll.ts'
-import { processNamed, t } from '../words.ts'
+import { capitalised, processNamed, t } from '../words.ts'
 
 const POLL_MS = 2000
 
@@ -11,14 +11,16 @@ export function Log({ processes }: { processes: string[] }) {
   const [filter, setFilter] = useState({ process: '', level: 'info', text: '' })
   const [isPaused, setPaused] = useState(false)
   const [lines, setLines] = useState<LogLine[] | null>(null)
+  const [problem, setProblem] = useState('')
   usePoll(
     POLL_MS,
     async (signal) => {
       if (isPaused) return
       const query = new URLSearchParams(Object.entries(filter).filter(([, value]) => value !== ''))
-      // If the console is away, the view as a whole says so.
-      const answer = await request<{ lines: LogLine[] }>(`/logs?${query}`).catch(() => null)
-      if (answer !== null && !signal.aborted) setLines(answer.lines.reverse())
+      const answer = await request<{ lines: LogLine[] }>(`/logs?${query}`).catch((error: Error) => error)
+      if (signal.aborted) return
+      setProblem(answer instanceof Error ? answer.message : '')
+      if (!(answer instanceof Error)) setLines(answer.lines.reverse())
     },
     [filter, isPaused],
   )
@@ -57,6 +59,7 @@ export function Log({ processes }: { processes: string[] }) {
           {isPaused ? t('Follow', 'Acompanhar') : t('Pause', 'Pausar')}
         </button>
       </div>
+      {problem && <p class="notice warn">{capitalised(problem)}</p>}
       <section
         class="log-lines"
         tabIndex={0}

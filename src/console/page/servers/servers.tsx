@@ -2,6 +2,7 @@
 import { useState } from 'preact/hooks'
 import type { Summary } from '../../../protocol/summary.ts'
 import { request } from '../api.ts'
+import { connection } from '../live.ts'
 import { usePoll } from '../poll.ts'
 import { capitalised, duration, list, processNamed, t } from '../words.ts'
 import { ProcessCard, ServerCard } from './cards.tsx'
@@ -21,16 +22,19 @@ export function Servers() {
       setSummaries((all) => [...all.filter(({ at }) => at > next.at - TREND_MS && at < next.at), next])
       setFailure(null)
     } catch (error) {
-      setSummaries([])
       setFailure((error as Error).message)
     }
   }, [])
   const summary = summaries.at(-1)
   if (summary === undefined) return <h1>{capitalised(failure ?? t('measuring…', 'medindo…'))}</h1>
   const { servers, others, coordinator } = summary
+  const isOutOfDate = failure !== null || connection.value === 'lost'
   return (
     <div class="servers">
-      <h1 aria-live="polite">{headlineOf(summary)}</h1>
+      <h1 aria-live="polite">
+        {isOutOfDate ? t('These figures are out of date', 'Estes números estão desatualizados') : headlineOf(summary)}
+      </h1>
+      {failure !== null && <p class="notice warn">{capitalised(failure)}</p>}
       <p class="lead">
         {viewOf(summary)}
         {t('Rates and times cover the last few seconds.', 'Taxas e tempos cobrem os últimos segundos.')}
@@ -58,7 +62,7 @@ export function Servers() {
 function headlineOf({ servers, others }: Summary): string {
   const troubled = [...servers, ...others].filter(({ role, trouble }) => role !== 'client' && trouble !== null)
   if (servers.length === 0) return t('No server was found', 'Nenhum servidor foi encontrado')
-  if (troubled.length === 0) return t('Every server keeps up', 'Todos os servidores estão em dia')
+  if (troubled.length === 0) return t('All servers are keeping up', 'Todos os servidores estão em dia')
   const isStalled = servers.every(({ trouble }) => trouble !== null)
   if (isStalled && servers.some(({ trouble }) => trouble === 'no_majority'))
     return t('No majority: writes wait', 'Sem maioria: as escritas esperam')

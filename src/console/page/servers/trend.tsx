@@ -20,20 +20,30 @@ export function Trend({ title, remark, tone, points, show }: Props) {
   const span = Math.max(LEAST_SPAN_MS, last.at - points[0]!.at)
   const peak = Math.max(...points.map(({ value }) => value ?? 0))
   const xOf = (at: number): number => 1 - (last.at - at) / span
-  const line = points.map(({ at, value }) => `${xOf(at)},${1 - (value ?? 0) / (peak || 1)}`).join(' ')
+  // An unknown value is a gap in the line. Drawn as zero, an outage would look like the best latency.
+  const pieces: [x: number, y: number][][] = []
+  for (const [index, { at, value }] of points.entries()) {
+    if (value === null) continue
+    if (index === 0 || points[index - 1]!.value === null) pieces.push([])
+    pieces.at(-1)!.push([xOf(at), 1 - value / (peak || 1)])
+  }
   return (
     <figure class="trend">
       <figcaption>{title}</figcaption>
       <strong>{last.value === null ? '–' : show(last.value)}</strong>
       <p>{remark}</p>
       <svg class={tone} viewBox="0 0 1 1" preserveAspectRatio="none" aria-hidden="true">
-        <polygon points={`${xOf(points[0]!.at)},1 ${line} 1,1`} />
-        <polyline points={line} />
+        {pieces.map((piece, index) => (
+          <g key={index}>
+            <polygon points={`${piece[0]![0]},1 ${piece.join(' ')} ${piece.at(-1)![0]},1`} />
+            <polyline points={piece.join(' ')} />
+          </g>
+        ))}
       </svg>
       <small>
         <span>{t(`last ${age(span / 1000)}`, `últimos ${age(span / 1000)}`)}</span>
         <span>
-          {t('peak', 'pico')} {show(peak)}
+          {t('peak', 'pico')} {pieces.length === 0 ? '–' : show(peak)}
         </span>
       </small>
     </figure>
