@@ -77,7 +77,8 @@ for (const { habit, requests } of sessions) {
       last = Number(data.clock)
     }
     await waitFor(() => heard.length === 2, `two publications, have ${JSON.stringify(heard)}`)
-    const [publication, direct] = heard as [Data, Data]
+    // Different servers may have sent the two, so they can arrive in either order. Their clocks give the real one.
+    const [publication, direct] = heard.toSorted((a, b) => Number(a.clock) - Number(b.clock)) as [Data, Data]
     const said = requests[6]!.fields.message
     const { user, friend, channel } = names
     assert.deepEqual([publication.user, publication.channel, publication.message], [user, channel, said])
