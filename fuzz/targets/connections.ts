@@ -134,12 +134,38 @@ export const CONNECTIONS: Targets = {
       read(input) {
         const inlet = new Inlet()
         inlet.add(message(Buffer.concat([head, seal(Buffer.concat([tag, input]), sending.advance(), key)])))
-        const framing = new EncryptedFraming(inlet, { key, sending, receiving, packs: true })
+        const framing = new EncryptedFraming(inlet, { key, sending, receiving, isBulk: true })
         for (;;) {
           const frame = unless(Error, () => framing.frame(FRAME_BYTES))
           if (!frame) return frame === null
           assert.ok(frame.length <= FRAME_BYTES, 'a frame is too large')
         }
+      },
+    }
+  },
+
+  /** A box that is large enough for AES is damaged. The input has triples: a place in two bytes, and bits to flip. */
+  'curve-large'() {
+    const data = Buffer.alloc(13_000, 'data')
+    const open = (inlet: Inlet) =>
+      new EncryptedFraming(inlet, {
+        key: secret(3),
+        sending: new Direction('C', 0),
+        receiving: new Direction('C', 0),
+        isBulk: true,
+      })
+    const original = open(new Inlet()).pack([[data]], sizeOf([data]))
+    return {
+      format: BYTES,
+      samples: [7, 8, 30, 200].map((place) => Buffer.of(0, place, 0)),
+      read(input) {
+        const bytes = Buffer.from(original)
+        for (let at = 2; at < input.length; at += 3) bytes[input.readUInt16BE(at - 2) % bytes.length]! ^= input[at]!
+        const inlet = new Inlet()
+        inlet.add(bytes)
+        const frame = unless(Error, () => open(inlet).frame(data.length))
+        if (frame) assert.ok(frame.equals(data), 'changed data was accepted')
+        return Boolean(frame)
       },
     }
   },

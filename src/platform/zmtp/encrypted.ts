@@ -2,10 +2,12 @@
  * The messages of a CURVE connection (rfc.zeromq.org/spec/26). Each frame travels in a numbered box, so nobody can
  * read, change, repeat or drop one unnoticed.
  *
- * A box costs far more than the few bytes of a typical frame. So if both sides announce the property `X-Packed`, as
- * Compasso's processes do, all messages that are written together share one box.
+ * If both sides announce the property `X-Bulk`, as Compasso's processes do, two things differ from the standard:
+ * - All messages that are written together share one box, because a box costs far more than a typical frame's bytes.
+ * - Large boxes use AES-256-GCM, which takes longer to set up than CURVE's cipher, but much less time per byte.
  */
-import { seal, TAG_BYTES, unseal } from './box.ts'
+import type { KeyObject } from 'node:crypto'
+import { aesKeyOf, seal, sealWithAes, TAG_BYTES, unseal, unsealWithAes } from './box.ts'
 import { COMMAND, type Frames, type Framing, Inlet, LONG_HEAD, MORE, pack, writeLongHead } from './wire.ts'
 
 /** Flags in the first byte of a box's content, besides MORE. */
@@ -19,11 +21,14 @@ const BOX_AT = NAME.length + 8
 const BEFORE_DATA = LONG_HEAD + BOX_AT + TAG_BYTES + 1
 /** By how much a box may exceed the limit for one frame. A peer packs less than half of this before the last message. */
 const PACKED_BYTES = 512 * 1024
+/** The size of the smallest box that uses AES, including its tag. Both sides must agree on it. */
+const AES_FROM_BYTES = 12 * 1024
 
 /** The boxes that one side sends. */
 export class Direction {
   readonly nonce = Buffer.alloc(24)
   #number: number
+  #aesKey: KeyObject | null = null
 
   /** @param last the number of the side's last box in the handshake */
   constructor(sender: 'C' | 'S', last: number) {
@@ -36,11 +41,21 @@ export class Direction {
     this.#number++
     this.nonce.writeUInt32BE(Math.floor(this.#number / 2 ** 32), 16)
     this.nonce.writeUInt32BE(this.#number >>> 0, 20)
+    if (this.#number % 2 ** 16 === 0) this.#aesKey = null
     return this.nonce
+  }
+
+  /**
+   * The AES key of the current box. It is derived from the connection's key and all but the last two bytes of the nonce.
+   * So the two directions never share a key, and a key protects at most 65,536 boxes, however long a connection lasts.
+   */
+  aesKey(key: Buffer): KeyObject {
+    this.#aesKey ??= aesKeyOf(key, this.nonce.subarray(0, -2))
+    return this.#aesKey
   }
 }
 
-export type Cipher = { key: Buffer; sending: Direction; receiving: Direction; packs: boolean }
+export type Cipher = { key: Buffer; sending: Direction; receiving: Direction; isBulk: boolean }
 
 export class EncryptedFraming implements Framing {
   flags = 0
@@ -59,7 +74,7 @@ export class EncryptedFraming implements Framing {
       const frame = this.#received.frame(most + PACKED_BYTES)
       if (frame === null) return null
       // The number in the frame is not read: a box that is not the next one fails to open.
-      const content = unseal(frame.subarray(BOX_AT), this.#cipher.receiving.advance(), this.#cipher.key)
+      const content = this.#unseal(frame.subarray(BOX_AT))
       if (content === null || content.length === 0) throw new Error('a box that is not the next one of this connection')
       const flags = content[0]!
       const data = content.subarray(1)
@@ -77,7 +92,7 @@ export class EncryptedFraming implements Framing {
   }
 
   pack(messages: readonly Frames[], size: number): Buffer {
-    if (this.#cipher.packs) return this.#seal(pack(messages, size, BEFORE_DATA), PACKED)
+    if (this.#cipher.isBulk) return this.#seal(pack(messages, size, BEFORE_DATA), PACKED)
     return Buffer.concat(
       messages.flatMap((frames) =>
         frames.map((frame, index) => this.#box(frame, index < frames.length - 1 ? MORE : 0)),
@@ -97,12 +112,25 @@ export class EncryptedFraming implements Framing {
 
   /** Completes a frame whose data is in place. */
   #seal(out: Buffer, flags: number): Buffer {
-    const nonce = this.#cipher.sending.advance()
+    const { key, sending } = this.#cipher
+    const nonce = sending.advance()
     writeLongHead(out, 0, 0, out.length - LONG_HEAD)
     out.set(NAME, LONG_HEAD)
     for (let i = 1; i <= 8; i++) out[LONG_HEAD + BOX_AT - i] = nonce[nonce.length - i]!
     out[BEFORE_DATA - 1] = flags
-    seal(out.subarray(LONG_HEAD + BOX_AT), nonce, this.#cipher.key)
+    const box = out.subarray(LONG_HEAD + BOX_AT)
+    if (this.#usesAes(box)) sealWithAes(box, nonce, sending.aesKey(key))
+    else seal(box, nonce, key)
     return out
+  }
+
+  #unseal(box: Buffer): Buffer | null {
+    const { key, receiving } = this.#cipher
+    const nonce = receiving.advance()
+    return this.#usesAes(box) ? unsealWithAes(box, nonce, receiving.aesKey(key)) : unseal(box, nonce, key)
+  }
+
+  #usesAes(box: Buffer): boolean {
+    return this.#cipher.isBulk && box.length >= AES_FROM_BYTES
   }
 }

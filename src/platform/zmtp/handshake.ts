@@ -104,7 +104,7 @@ function* asClient(connection: Connection, { kind, identity }: Side, credentials
   const theirs = readProperties(open('CurveZMQREADY---', ready, key), kind)
   const cipher = {
     key,
-    packs: theirs.packs,
+    isBulk: theirs.isBulk,
     sending: new Direction('C', 2),
     receiving: new Direction('S', numberOf(ready)),
   }
@@ -137,7 +137,7 @@ function* asServer(connection: Connection, { kind, identity }: Side, gate: Gate)
   send(connection, 'READY', box('CurveZMQREADY---', numbered(1), key, writeProperties(kind, identity, true)))
   const cipher = {
     key,
-    packs: theirs.packs,
+    isBulk: theirs.isBulk,
     sending: new Direction('S', 1),
     receiving: new Direction('C', numberOf(initiate)),
   }

@@ -43,21 +43,21 @@ export const hasPing = (greeting: Buffer): boolean => greeting[VERSION_AT]! > 3 
 /**
  * What a side says about itself at the end of the handshake.
  * @param identity at most 255 characters of Latin-1
- * @param packs see encrypted.ts
+ * @param isBulk see encrypted.ts
  */
-export const writeProperties = (kind: Kind, identity = '', packs = false): Buffer =>
+export const writeProperties = (kind: Kind, identity = '', isBulk = false): Buffer =>
   Buffer.concat([
     property('Socket-Type', kind),
     property('Identity', identity),
-    packs ? property('X-Packed', '1') : EMPTY,
+    isBulk ? property('X-Bulk', '1') : EMPTY,
   ])
 
 const property = (name: string, value: string): Buffer => Buffer.concat([text(name), Buffer.of(0, 0, 0), text(value)])
 
 /** Reads the other side's properties. @throws if they are malformed, or its kind of socket does not fit */
-export function readProperties(body: Buffer, kind: Kind): { identity: Buffer; packs: boolean } {
+export function readProperties(body: Buffer, kind: Kind): { identity: Buffer; isBulk: boolean } {
   let at = 0
-  let packs = false
+  let isBulk = false
   let type = ''
   let identity = body.subarray(0, 0)
   while (at < body.length) {
@@ -67,12 +67,12 @@ export function readProperties(body: Buffer, kind: Kind): { identity: Buffer; pa
     const property = body.toString('latin1', name, value - 4).toLowerCase()
     if (property === 'socket-type') type = body.toString('latin1', value, at)
     else if (property === 'identity') identity = Buffer.from(body.subarray(value, at))
-    else if (property === 'x-packed') packs = true
+    else if (property === 'x-bulk') isBulk = true
   }
   if (!PEERS[kind].includes(type)) throw new Error(`a ${kind} does not talk to a ${type || 'stranger'}`)
   // Identities that begin with a zero byte are reserved for clients that choose none (front.ts).
   if (identity.length > LONGEST_IDENTITY || identity[0] === 0) throw new Error('an invalid identity')
-  return { identity, packs }
+  return { identity, isBulk }
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Our CURVE against ZeroMQ's library, against itself, and against somebody on the wire. */
 import assert from 'node:assert/strict'
-import { randomBytes } from 'node:crypto'
+import { createDecipheriv, hkdfSync, randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import { Dealer } from 'zeromq'
 import { connect } from '../../../src/client/client.ts'
@@ -10,6 +10,7 @@ import { type Credentials, makePair, sodium } from '../../../src/platform/keys/p
 import { bindGuarded, requireEnforcement } from '../../../src/platform/sockets/guarded.ts'
 import { curveOptions } from '../../../src/platform/sockets/sockets.ts'
 import { seal, sharedKey, TAG_BYTES } from '../../../src/platform/zmtp/box.ts'
+import { Direction, EncryptedFraming } from '../../../src/platform/zmtp/encrypted.ts'
 import { createExchanges, exchange } from '../../../src/platform/zmtp/exchange.ts'
 import { createFront } from '../../../src/platform/zmtp/front.ts'
 import { type Side, shakeHands } from '../../../src/platform/zmtp/handshake.ts'
@@ -117,25 +118,49 @@ function meet(ofClient: Credentials = credentials) {
     framing.pack([[Buffer.from(text)]], sizeOf([Buffer.from(text)]))
   const read = (bytes: Buffer): string => {
     server.inlet.add(Buffer.from(bytes))
-    return String(receiving.frame(1000))
+    return String(receiving.frame(100_000))
   }
   return { recorded: Buffer.concat(client.written), say: packer(sending), answer: packer(receiving), read }
 }
 
-test('on the wire, nobody can read, change, repeat, drop, reflect or transplant a message', () => {
-  const attacks: ((connection: ReturnType<typeof meet>, first: Buffer) => Buffer)[] = [
-    ({ say }) => Buffer.from(say('10').map((byte, at, all) => (at === all.length - 1 ? byte ^ 1 : byte))),
-    (_, first) => first,
-    ({ say }) => ['dropped', 'next'].map(say)[1]!,
-    ({ answer }) => ['two', 'three', 'four, like the next of the client'].map(answer)[2]!,
-    () => ['first', 'second'].map(meet().say)[1]!,
-  ]
-  for (const attack of attacks) {
-    const connection = meet()
-    const first = connection.say('a secret')
-    assert.ok(!first.includes('a secret'))
-    assert.equal(connection.read(first), 'a secret')
-    assert.throws(() => connection.read(attack(connection, first)), /not the next one/)
+for (const size of [10, 20_000])
+  test(`on the wire, nobody can read, change, repeat, drop, reflect or transplant a message of ${size} bytes`, () => {
+    const secret = 'a secret'.padEnd(size)
+    const attacks: ((connection: ReturnType<typeof meet>, first: Buffer) => Buffer)[] = [
+      ({ say }) => Buffer.from(say(secret).map((byte, at, all) => (at === all.length - 1 ? byte ^ 1 : byte))),
+      (_, first) => first,
+      ({ say }) => [secret, secret].map(say)[1]!,
+      // The server's third box has the same number as the client's second.
+      ({ answer }) => [secret, secret, secret].map(answer)[2]!,
+      () => [secret, secret].map(meet().say)[1]!,
+    ]
+    for (const attack of attacks) {
+      const connection = meet()
+      const first = connection.say(secret)
+      assert.ok(!first.includes('a secret'))
+      assert.equal(connection.read(first), secret)
+      assert.throws(() => connection.read(attack(connection, first)), /not the next one/)
+    }
+  })
+
+test('messages arrive at every size around the change of cipher', () => {
+  const { say, read } = meet()
+  for (let size = 12_200; size < 12_300; size++) assert.equal(read(say('x'.repeat(size))), 'x'.repeat(size))
+})
+
+test('a large box is what docs/protocol.md describes, before and after a change of key', () => {
+  const key = randomBytes(32)
+  const [sending, receiving] = [new Direction('C', 65_533), new Direction('S', 0)]
+  const framing = new EncryptedFraming(new Inlet(), { key, sending, receiving, isBulk: true })
+  const data = randomBytes(12_288 - TAG_BYTES - 1)
+  for (let number = 65_534n; number < 65_538n; number++) {
+    const box = framing.command(data).subarray(-12_288)
+    const nonce = Buffer.concat([Buffer.from('CurveZMQMESSAGEC')], 24)
+    nonce.writeBigUInt64BE(number, 16)
+    const aesKey = Buffer.from(hkdfSync('sha256', key, '', nonce.subarray(0, 22), 32))
+    const decipher = createDecipheriv('aes-256-gcm', aesKey, nonce.subarray(12)).setAuthTag(box.subarray(0, TAG_BYTES))
+    const content = Buffer.concat([decipher.update(box.subarray(TAG_BYTES)), decipher.final()])
+    assert.deepEqual(content.subarray(1), data)
   }
 })
 
