@@ -61,7 +61,8 @@ function run(files) {
   const limit = Math.max(...suites.map((suite) => LIMIT_MS[kindOf(suite)]))
   const runner = ['--test', '--test-reporter=spec', `--test-concurrency=${atOnce}`, `--test-timeout=${limit}`]
   const stuck = ['--import', pathToFileURL(join(root, 'scripts', 'stuck.mjs')).href]
-  const env = { ...process.env, TEST_LIMIT_MS: String(limit) }
+  // Each of the tests' many processes would parse the extra certificates at its start, and none of them needs any.
+  const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined, TEST_LIMIT_MS: String(limit) }
   const done = spawnSync(process.execPath, [...stuck, ...runner, ...options, ...files], {
     cwd: root,
     env,
