@@ -98,8 +98,8 @@ export type SubscribeOptions = LiveOptions | OrderedOptions
 /** A subscription is read with `for await`, in one loop. Leaving the loop closes it. */
 export type Subscription<Item = Data> = AsyncIterable<Item> & {
   /**
-   * Live: resolves when a proxy has confirmed the subscription and the publishers know of it. A message arrives if its request
-   * is sent after that.
+   * Live: resolves when a proxy has confirmed the subscription and has passed it on to the servers. Delivery remains
+   * best effort.
    * With `from`: resolves when the starting position is known. Every message after it arrives. Rejects with the same error as
    * the first read (`unknown_channel`, `unknown_user`).
    * Also resolves when the subscription is closed.

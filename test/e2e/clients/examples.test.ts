@@ -89,6 +89,8 @@ test('a subscriber in C prints publications and direct messages, and matches who
   assert.equal((await client('publish', 'lia', 'samba2', 'not for her')).code, 0)
   assert.equal((await client('message', 'lia', 'lia2', 'nor this')).code, 0)
   assert.equal((await client('publish', 'lia2', 'samba', 'olá, açaí\u0007')).code, 0)
+  // Otherwise the next message, which another server takes, could overtake this one.
+  await until(() => subscriber.output().includes('[samba]'), 'the publication')
   assert.equal((await client('message', 'lia2', 'lia', 'psst')).code, 0)
   await until(() => subscriber.output().split('\n').length === 4, 'two lines')
   assert.equal(subscriber.output(), 'subscribed\n[samba] lia2: olá, açaí.\nlia2 to lia: psst\n')

@@ -60,8 +60,10 @@ test('login, channel, lists, publish, direct message; a subscriber receives both
   const isThere = (): boolean =>
     linesOf(cluster.publicFiles(), 'server-3', 'messages.jsonl').some(({ src }) => src === 'ana')
   await waitFor(isThere, 'the message in the files of server 3')
-  const publications = linesOf(cluster.publicFiles(), 'server-3', 'publications.jsonl')
-  assert.equal(publications.filter((line) => line.channel === 'samba').length, 1)
+  const published = () =>
+    linesOf(cluster.publicFiles(), 'server-3', 'publications.jsonl').filter(({ channel }) => channel === 'samba')
+  await waitFor(() => published().length > 0, 'the publication in the files of server 3')
+  assert.equal(published().length, 1)
 })
 
 test('invalid requests are refused with a code and a description', { skip }, async () => {

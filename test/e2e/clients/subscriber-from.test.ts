@@ -94,7 +94,7 @@ test('subscribers get every event once and in order while servers, proxy and bro
     }
   for (const writer of writers) await writer.stop()
   const operations = writers.flatMap((writer) => writer.operations)
-  await assertSettled(cluster, [], [])
+  await assertSettled(cluster, operations, users)
 
   const lines = published(cluster, 'publications', ({ channel }) => channel === 'samba')
   const messages = published(cluster, 'messages', ({ dst }) => dst === 'ana')

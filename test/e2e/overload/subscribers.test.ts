@@ -83,9 +83,11 @@ test('subscribers that pause or never read: the others get everything, and one t
     stopped.child.kill('SIGCONT')
     // It receives only messages that are published from now on; the missed ones are in the history.
     let last = MESSAGES
+    const later: string[] = []
     await waitFor(async () => {
+      later.push(textOf('ana', last).trimEnd())
       await publish(client, last, ++last)
-      return stopped.heard.has(textOf('ana', last - 2).trimEnd())
+      return later.some((text) => stopped.heard.has(text))
     }, 'the subscriber that was stopped to hear something again')
     const history = await readHistory(client)
     for (let number = 0; number < last; number++) {

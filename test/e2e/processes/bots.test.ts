@@ -46,7 +46,9 @@ test('bots go on when a server, the broker or the proxy dies; a bot that dies co
     const count = file(cluster, 'publications').length
     await waitFor(() => file(cluster, 'publications').length >= count + 20, `20 publications after ${name} died`)
   }
-  assert.equal(new Set(file(cluster, 'logins').map(({ user }) => user)).size, 3)
+  const names = (): number => new Set(file(cluster, 'logins').map(({ user }) => user)).size
+  await waitFor(() => names() >= 3, 'the new bot to log in')
+  assert.equal(names(), 3)
   const received = (): number => cluster.records().filter(({ msg }) => msg === 'received').length
   const before = received()
   await waitFor(() => received() > before, 'bots to print what they receive')

@@ -58,9 +58,10 @@ test('the lowest rank is the coordinator, and announces it on the topic "servers
   const { clock, timestamp, ...said } = announcements.find((one) => one.term === term)!
   assert.deepEqual(said, { coordinator: 'server-1', rank: 1, term })
   assert.ok(Number.isSafeInteger(clock) && Number.isSafeInteger(timestamp))
-  const told = cluster.records().filter(({ msg, term: of }) => msg === 'new coordinator' && of === term)
+  const told = () => cluster.records().filter(({ msg, term: of }) => msg === 'new coordinator' && of === term)
+  await waitFor(() => told().length >= 3, 'all servers to log the coordinator')
   assert.deepEqual(
-    told.map((record) => record.coordinator),
+    told().map((record) => record.coordinator),
     [1, 1, 1],
   )
 })

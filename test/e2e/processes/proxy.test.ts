@@ -34,7 +34,7 @@ test('publications reach subscribers of the whole topic, also from arrays, in or
   })
 })
 
-test('a subscription receives publications as soon as it is ready', async () => {
+test('each new subscription becomes ready and receives its publications', async () => {
   await withCleanup(async (atEnd) => {
     const { ports } = await startProxy(atEnd)
     const source = publisher(ports.in, atEnd)

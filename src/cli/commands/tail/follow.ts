@@ -18,7 +18,7 @@ export type Follow = {
   client: Client
   from: From
   show(event: Data): void
-  /** Called once, when every message published from then on will be received. */
+  /** Called once, when the subscription is ready. */
   onReady(): void
   signal: AbortSignal
 }
