@@ -53,11 +53,12 @@ export function sealWithAes(box: Buffer, nonce: Buffer, key: KeyObject): void {
   box.set(cipher.getAuthTag())
 }
 
-/** Like `unseal`, for a box from `sealWithAes`. */
+/** Opens a box from `sealWithAes`. @returns its content in a new buffer; null in the same cases as `unseal` */
 export function unsealWithAes(box: Buffer, nonce: Buffer, key: KeyObject): Buffer | null {
   const decipher = createDecipheriv(AES, key, nonce.subarray(-AES_NONCE_BYTES), { authTagLength: TAG_BYTES })
   try {
     const content = decipher.setAuthTag(box.subarray(0, TAG_BYTES)).update(box.subarray(TAG_BYTES))
+    // This checks the tag.
     decipher.final()
     return content
   } catch {

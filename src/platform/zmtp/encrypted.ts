@@ -4,7 +4,8 @@
  *
  * If both sides announce the property `X-Bulk`, as Compasso's processes do, two things differ from the standard:
  * - All messages that are written together share one box, because a box costs far more than a typical frame's bytes.
- * - Large boxes use AES-256-GCM, which takes longer to set up than CURVE's cipher, but much less time per byte.
+ * - Large boxes use AES-256-GCM, which takes longer to set up than CURVE's cipher, but less time per byte on
+ *   processors with AES instructions.
  */
 import type { KeyObject } from 'node:crypto'
 import { aesKeyOf, seal, sealWithAes, TAG_BYTES, unseal, unsealWithAes } from './box.ts'
@@ -21,8 +22,10 @@ const BOX_AT = NAME.length + 8
 const BEFORE_DATA = LONG_HEAD + BOX_AT + TAG_BYTES + 1
 /** By how much a box may exceed the limit for one frame. A peer packs less than half of this before the last message. */
 const PACKED_BYTES = 512 * 1024
-/** The size of the smallest box that uses AES, including its tag. Both sides must agree on it. */
+/** The size of the smallest box that uses AES, including its tag. It is part of what `X-Bulk` means. */
 const AES_FROM_BYTES = 12 * 1024
+/** Boxes share an AES key if their nonces differ only in this many bytes at the end. */
+const AES_COUNTER_BYTES = 2
 
 /** The boxes that one side sends. */
 export class Direction {
@@ -41,16 +44,17 @@ export class Direction {
     this.#number++
     this.nonce.writeUInt32BE(Math.floor(this.#number / 2 ** 32), 16)
     this.nonce.writeUInt32BE(this.#number >>> 0, 20)
-    if (this.#number % 2 ** 16 === 0) this.#aesKey = null
+    if (this.#number % 256 ** AES_COUNTER_BYTES === 0) this.#aesKey = null
     return this.nonce
   }
 
   /**
-   * The AES key of the current box. It is derived from the connection's key and all but the last two bytes of the nonce.
+   * The AES key of the current box. It is derived from the connection's key and the start of the nonce.
    * So the two directions never share a key, and a key protects at most 65,536 boxes, however long a connection lasts.
+   * @param key the connection's key, which is the same in every call
    */
   aesKey(key: Buffer): KeyObject {
-    this.#aesKey ??= aesKeyOf(key, this.nonce.subarray(0, -2))
+    this.#aesKey ??= aesKeyOf(key, this.nonce.subarray(0, -AES_COUNTER_BYTES))
     return this.#aesKey
   }
 }

@@ -203,8 +203,14 @@ export class Inlet {
     this.#at += head + size
     if (size === 0) return EMPTY
     const frame = this.#bytes.subarray(this.#at - size, this.#at)
+    const { length } = this.#bytes
+    // An idle connection must not keep its last message in memory.
+    if (this.#at === length) {
+      this.#bytes = EMPTY
+      this.#at = 0
+    }
     // A small frame is copied, so that keeping it does not keep everything that arrived with it.
-    return this.#bytes.length > MOST_KEPT && size < this.#bytes.length >> 1 ? Buffer.from(frame) : frame
+    return length > MOST_KEPT && size < length >> 1 ? Buffer.from(frame) : frame
   }
 
   #has(size: number): boolean {

@@ -9,12 +9,12 @@ import { clusterGate } from '../../../src/platform/keys/gates.ts'
 import { type Credentials, makePair, sodium } from '../../../src/platform/keys/pair.ts'
 import { bindGuarded, requireEnforcement } from '../../../src/platform/sockets/guarded.ts'
 import { curveOptions } from '../../../src/platform/sockets/sockets.ts'
-import { seal, sharedKey, TAG_BYTES } from '../../../src/platform/zmtp/box.ts'
+import { seal, sharedKey, TAG_BYTES, unseal } from '../../../src/platform/zmtp/box.ts'
 import { Direction, EncryptedFraming } from '../../../src/platform/zmtp/encrypted.ts'
 import { createExchanges, exchange } from '../../../src/platform/zmtp/exchange.ts'
 import { createFront } from '../../../src/platform/zmtp/front.ts'
 import { type Side, shakeHands } from '../../../src/platform/zmtp/handshake.ts'
-import { Inlet, sizeOf } from '../../../src/platform/zmtp/wire.ts'
+import { Inlet, sizeOf, writeProperties } from '../../../src/platform/zmtp/wire.ts'
 import { dial, listen, type Reading } from '../../../src/platform/zmtp/zmtp.ts'
 import { knock } from '../../e2e/support/knock.ts'
 import { waitFor } from '../../e2e/support/wait.ts'
@@ -120,7 +120,13 @@ function meet(ofClient: Credentials = credentials) {
     server.inlet.add(Buffer.from(bytes))
     return String(receiving.frame(100_000))
   }
-  return { recorded: Buffer.concat(client.written), say: packer(sending), answer: packer(receiving), read }
+  return {
+    recorded: Buffer.concat(client.written),
+    say: packer(sending),
+    answer: packer(receiving),
+    read,
+    framings: [sending, receiving],
+  }
 }
 
 for (const size of [10, 20_000])
@@ -143,6 +149,15 @@ for (const size of [10, 20_000])
     }
   })
 
+test('our processes agree on X-Bulk, and then put several messages into one box', () => {
+  assert.ok(writeProperties('DEALER', '', true).includes('\x06X-Bulk'))
+  const message = [Buffer.from('one')]
+  for (const framing of meet().framings) {
+    const bytes = framing.pack([message, message], 2 * sizeOf(message))
+    assert.deepEqual(bytes.toString('latin1').match(/MESSAGE/g), ['MESSAGE'])
+  }
+})
+
 test('messages arrive at every size around the change of cipher', () => {
   const { say, read } = meet()
   for (let size = 12_200; size < 12_300; size++) assert.equal(read(say('x'.repeat(size))), 'x'.repeat(size))
@@ -162,6 +177,8 @@ test('a large box is what docs/protocol.md describes, before and after a change 
     const content = Buffer.concat([decipher.update(box.subarray(TAG_BYTES)), decipher.final()])
     assert.deepEqual(content.subarray(1), data)
   }
+  const smaller = framing.command(data.subarray(1)).subarray(-12_287)
+  assert.ok(unseal(smaller, sending.nonce, key), 'a box with one byte less is standard CURVE')
 })
 
 test('a recorded handshake does not work again', () => {
