@@ -51,6 +51,9 @@ async function comeAndGo(connectAgain: () => Client, items: Item[], signal: Abor
 }
 
 test('subscribers get every event once and in order while servers, proxy and broker are killed', async (t) => {
+  // The visitor must leave first. Otherwise, after a failure, it would replace each client that a hook closes, for ever.
+  const leave = new AbortController()
+  t.after(() => leave.abort())
   const cluster = await startCluster()
   t.after(() => cluster.stop())
   await cluster.ready
@@ -74,7 +77,6 @@ test('subscribers get every event once and in order while servers, proxy and bro
   await latest.ready
   const begun = first.operations.length
   const tail = collect(latest)
-  const leave = new AbortController()
   const visitor: Item[] = []
   const visits = comeAndGo(open, visitor, leave.signal)
   const writers = [
