@@ -10,6 +10,7 @@ import { createLogger, type Logger } from '../platform/process/logger.ts'
 import { requireAccess, warnIfOpen } from '../platform/process/open-ports.ts'
 import { onParentGone } from '../platform/process/parent.ts'
 import type { Readiness } from '../platform/process/role.ts'
+import { STOPPING } from '../platform/process/story.ts'
 import { addresses, banner } from './banner.ts'
 import { prepare } from './checks.ts'
 import { type Child, type ChildEvents, createChild } from './child.ts'
@@ -111,7 +112,7 @@ function announce(config: Config, running: Running, plans: readonly ProcessPlan[
 
 async function bringDown(running: Running, lock: DirectoryLock): Promise<string | null> {
   const { children, logger } = running
-  if (running.failure === null) logger.info('stopping: bots and console, servers, broker and proxy, ref')
+  if (running.failure === null) logger.info(STOPPING)
   let clean = true
   for (const roles of STOP_ORDER) {
     const group = children.filter(({ plan }) => roles.includes(plan.role))

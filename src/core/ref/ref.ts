@@ -7,7 +7,7 @@ import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { Endpoint, Instance, Rank, Report, View } from '../../protocol/replica.ts'
 import { DEAD_MS, hear } from './detector.ts'
 import { followsLog, keepFollowers, wrongEngine } from './followers.ts'
-import { nextView, quorumOf } from './next-view.ts'
+import { GRACE_MS, nextView, quorumOf } from './next-view.ts'
 import { assignRank, forgetLeases, keepRank, mayBeSame, type RankRequest } from './ranks.ts'
 import {
   isFresh,
@@ -256,7 +256,9 @@ function tellView(state: RefState, before: View | null, view: View, now: number)
     return [{ rank, away_ms: Math.round(now - away.since), copied: position - (away.position ?? position) }]
   })
   const known = new Set([...(before?.members ?? []), ...back].map(({ rank }) => rank))
-  const joined = members.filter((rank) => !known.has(rank))
+  const hasSurvivor = before?.members.some(({ instance }) => view.members.some((one) => one.instance === instance))
+  const hasRestarted = !hasSurvivor && back.length === 0 && missing.length === 0
+  const joined = hasRestarted ? members : members.filter((rank) => !known.has(rank))
   for (const rank of members) state.away.delete(rank)
   for (const { rank } of missing) state.away.set(rank, { since: now, position: null })
   const fields = { view: view.number, members, quorum: view.quorum, left_out, stopped, back, joined }
@@ -265,6 +267,8 @@ function tellView(state: RefState, before: View | null, view: View, now: number)
 
 /** Says once when there are too few servers for a view, and when there are enough again. */
 function tellMajority(state: RefState, now: number, effects: RefEffect[]): void {
+  // After its own start, `ref` has heard nobody yet, and the servers may be starting too.
+  if (now < state.startedAt + GRACE_MS + STALLED_MS) return
   const isMissing = state.view !== null && state.stalledSince !== null && now - state.stalledSince >= STALLED_MS
   if (state.isStallTold === isMissing || (state.stalledSince !== null && !isMissing)) return
   state.isStallTold = isMissing

@@ -6,6 +6,9 @@ import type { FaultKind } from '../../protocol/faults.ts'
 
 export type LogRecord = Record<string, unknown>
 
+/** What `npm start` logs when it begins to stop. From then on, servers that leave get no line. */
+export const STOPPING = 'stopping: bots and console, servers, broker and proxy, ref'
+
 /** Between two lines about replicated events, ms. */
 const REPLICATED_MS = 10_000
 /** The same if every server has a log of its own, as under Docker: three of them together keep that pace. */
@@ -34,6 +37,7 @@ export class Story {
   /** Of the newest messages: one that was sent again may have been taken by two servers. */
   readonly #said = new Set<unknown>()
   #isStalled = false
+  #isStopping = false
   #events = 0
   #toldAt = Number.NEGATIVE_INFINITY
 
@@ -52,6 +56,9 @@ export class Story {
         ]
       case 'cluster ready':
         return ['cluster ready']
+      case STOPPING:
+        this.#isStopping = true
+        return []
       case 'stopped':
         return record.role === 'cluster' ? ['all processes have stopped'] : []
       case 'ended unexpectedly':
@@ -65,9 +72,10 @@ export class Story {
       case 'new view':
         // A server that has left must not count among those that have the next events.
         this.#positions.clear()
-        return tellView(record)
+        return this.#isStopping ? [] : tellView(record)
       case 'no majority':
         this.#isStalled = true
+        if (this.#isStopping) return []
         return [`no majority: writes wait until ${record.quorum} of ${record.total} servers are there`]
       case 'a majority again':
         this.#isStalled = false

@@ -88,6 +88,29 @@ test('the log says once that there is no majority, and once that there is one ag
   )
 })
 
+test('a ref that has just started gives the servers time before it says that there is no majority', () => {
+  const ref = createRefState(persistedOf(settled().ref), 3, 0)
+  const ticks = (from: number, to: number): RefEffect[] => {
+    const effects: RefEffect[] = []
+    for (let now = from; now < to; now += 100) effects.push(...run(ref, now, { type: 'tick' }))
+    return effects
+  }
+  assert.deepEqual(told(ticks(0, 3000), /majority/), [])
+  assert.equal(told(ticks(3000, 4000), /no majority/).length, 1)
+})
+
+test('when a stopped cluster starts again, the log names all its servers', () => {
+  const { ref: stopped, servers } = settled()
+  run(stopped, 100, { type: 'leave', instance: servers[2]!.instance as Instance })
+  assert.deepEqual(members(stopped.view), [1, 2])
+  const ref = createRefState(persistedOf(stopped), 3, 0)
+  const effects = [1, 2, 3].flatMap((n) => beat(ref, 10, { ...fresh(n, 'b'), fresh: false, known: 1 }))
+  assert.deepEqual(
+    told(effects, /^new view$/).map(({ fields }) => fields.joined),
+    [[1, 2, 3]],
+  )
+})
+
 test('nobody joins before the newest view is installed by all its members', () => {
   const { ref, servers } = settled()
   const [first, second] = servers as [Server, Server, Server]

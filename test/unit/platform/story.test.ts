@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { createTeller } from '../../../src/platform/process/pretty.ts'
-import type { LogRecord } from '../../../src/platform/process/story.ts'
+import { type LogRecord, STOPPING } from '../../../src/platform/process/story.ts'
 
 const at = (seconds: number): number => Date.parse('2026-12-22T19:54:50') + seconds * 1000
 
@@ -69,6 +69,16 @@ test('without a majority there is one warning, and one line when it is back', ()
       'console   WARN no server answers',
     ],
   )
+})
+
+test('while the whole cluster stops, the log does not say that some servers go on', () => {
+  const lines = tell([
+    [0, 'cluster', STOPPING],
+    [0, 'ref', 'new view', view([1, 2], { left_out: [3], stopped: [3] })],
+    [1, 'ref', 'no majority', { level: 40, quorum: 2, total: 3 }],
+    [2, 'cluster', 'stopped', { role: 'cluster' }],
+  ])
+  assert.deepEqual(lines, ['19:54:52  cluster   all processes have stopped'])
 })
 
 test('replicated events are one line for all servers every few seconds', () => {
