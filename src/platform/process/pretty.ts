@@ -9,7 +9,7 @@ import type { PrettyOptions } from 'pino-pretty'
 import { escapeJson, escapeUnit } from '../../protocol/escape.ts'
 import { isColorSupported } from './colours.ts'
 import { type LogRecord, Story } from './story.ts'
-import { wrapAt } from './wrap.ts'
+import { terminalWidth, wrapAt } from './wrap.ts'
 
 type Colors = { gray(text: string): string; red(text: string): string; reset(text: string): string }
 
@@ -81,23 +81,24 @@ function stackOf(error: unknown): string {
 
 /** As wide as `server-1`. */
 const WHO_WIDTH = 8
+const TIME_WIDTH = '19:54:52  '.length
 
 /**
  * Creates the formatter for people, who want to know what happens. Most records have no line. Without `who`, a line does not
  * name its process: the log has only one, and Docker puts the container's name in front.
  */
-export function createTeller(colors: boolean = isColorSupported): PrettyLine {
+export function createTeller(colors: boolean = isColorSupported, width = terminalWidth): PrettyLine {
   const story = new Story()
   const full = createPretty(colors)
   const yellow = (text: string): string => (colors ? `\u001b[33m${text}\u001b[39m` : text)
   return (record, who) => {
-    const lines = story.tell(record, who ?? null)
+    const name = who === undefined ? '' : `${who.padEnd(WHO_WIDTH)}  `
+    const lines = story.tell(record, who ?? null, width() - TIME_WIDTH - stripVTControlCharacters(name).length)
     if (lines === null) return full(record, who)
     const time = new Date(Number(record.time)).toLocaleTimeString('en-GB')
-    const name = who === undefined ? '' : `${who.padEnd(WHO_WIDTH)}  `
     const mark = Number(record.level) >= 40 ? yellow('WARN ') : ''
     const head = `${time}  ${name}${mark}`
     const column = stripVTControlCharacters(head).length
-    return lines.map((line) => `${head}${wrapAt(column, escapeControls(line))}\n`).join('')
+    return lines.map((line) => `${head}${wrapAt(column, escapeControls(line), width())}\n`).join('')
   }
 }

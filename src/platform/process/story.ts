@@ -44,9 +44,10 @@ export class Story {
   /**
    * Tells what a record means, in no, one or several lines.
    * @param who the process that wrote it; null if the log has only one process
+   * @param room the columns that the terminal has for a line
    * @returns null if the record has no place in the story; then only a warning or an error is shown, as it is
    */
-  tell(record: LogRecord, who: string | null): string[] | null {
+  tell(record: LogRecord, who: string | null, room: number): string[] | null {
     // The next view tells that a server has left.
     if (record.audit !== undefined && record.audit !== 'leave') return [tellAudit(record)]
     switch (record.msg) {
@@ -83,7 +84,7 @@ export class Story {
       case 'following the log':
         return [`server ${record.rank} follows the log at ${record.log}`]
       case 'said':
-        return this.#isNew(record.id) ? [tellMessage(record)] : []
+        return this.#isNew(record.id) ? [tellMessage(record, Math.min(room, CHAT_COLUMNS))] : []
       case 'said more':
         return [`… and ${count(Number(record.messages), 'more message')} in that second`]
       case 'replicated':
@@ -158,10 +159,10 @@ function servers(ranks: readonly number[]): string {
   return `servers ${ranks.slice(0, -1).join(', ')} and ${ranks.at(-1)}`
 }
 
-function tellMessage({ user, channel, to, text }: LogRecord): string {
+function tellMessage({ user, channel, to, text }: LogRecord, columns: number): string {
   if (to !== undefined) return `${user} has sent a direct message to ${to}`
   const line = `#${channel}  ${user}: ${text}`
-  return line.length > CHAT_COLUMNS ? `${line.slice(0, CHAT_COLUMNS - 1)}…` : line
+  return line.length > columns ? `${line.slice(0, columns - 1)}…` : line
 }
 
 function tellHeartbeats({ heard, silent }: LogRecord): string {

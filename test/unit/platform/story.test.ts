@@ -81,6 +81,15 @@ test('while the whole cluster stops, the log does not say that some servers go o
   assert.deepEqual(lines, ['19:54:52  cluster   all processes have stopped'])
 })
 
+test('in a narrow terminal, a chat message is cut to one line', () => {
+  const text = 'Does anybody know Brasileirinho, on a seven-string guitar'
+  const record = { level: 30, time: at(0), msg: 'said', id: 'a', user: 'iara-pj17', channel: 'samba-1y', text }
+  assert.equal(
+    createTeller(false, () => 80)(record, 'server-1'),
+    '19:54:50  server-1  #samba-1y  iara-pj17: Does anybody know Brasileirinho, on a…\n',
+  )
+})
+
 test('replicated events are one line for all servers every few seconds', () => {
   const of = (events: number, position: number): LogRecord => ({ events, position, clock: 7 * position })
   const lines = tell([
