@@ -10,7 +10,7 @@ import { gatewayUrl, getJson } from '../../cluster/http.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
 import { describePresence, isLocal, type Presence, probe } from '../../cluster/probe.ts'
-import { readStatus, stateOf } from '../status/read.ts'
+import { lacksMajority, type RefStatus, type Row, readStatus, stateOf } from '../status/read.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 
 /** @returns the findings, and which of broker, proxy, ref and gateway can be reached */
@@ -65,7 +65,7 @@ async function probeHttp(url: string): Promise<Presence> {
 
 /** @param present the processes that can be reached; the others have been reported and are not asked */
 export async function checkCluster(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
-  const servers = present.has('ref') ? await checkServers(config).catch(withoutKey) : []
+  const servers = present.has('ref') ? await readStatus(config).then(checkServers, withoutKey) : []
   if (!present.has('broker')) return servers
   const client = connect({ broker: config.brokerUrls, key: clientCredentials(config) })
   try {
@@ -83,8 +83,7 @@ function withoutKey(error: unknown): Finding[] {
 /** A clock that is off by this many ms or more is reported. */
 const CLOCK_OFF_MS = 1000
 
-async function checkServers(config: Config): Promise<Finding[]> {
-  const { ref, rows } = await readStatus(config)
+export function checkServers({ ref, rows }: { ref: RefStatus; rows: Row[] }): Finding[] {
   const followsLog = ref.engine === 'log'
   const members = ref.view?.members.length ?? rows.filter(({ member }) => member).length
   const counted = followsLog
@@ -103,11 +102,11 @@ async function checkServers(config: Config): Promise<Finding[]> {
     findings.push(
       wrong('servers', 'no server reaches the log', 'check LOG_URL, and that most nodes of the log are running'),
     )
-  if (!followsLog && (ref.view === null || ref.view === undefined))
+  if (!followsLog && (ref.view === null || ref.view === undefined || lacksMajority(ref)))
     findings.push(
       wrong(
         'servers',
-        'no majority of the servers is running, so requests are not answered',
+        'no majority of the servers is running, so writes are refused',
         'start the missing servers; npx compasso status lists them',
       ),
     )

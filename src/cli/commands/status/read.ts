@@ -84,3 +84,10 @@ export const stateOf = ({ status, alive }: Row): string => status?.state ?? (ali
 /** The highest position of any server. */
 export const furthest = (rows: readonly Row[]): number =>
   Math.max(0, ...rows.map(({ status }) => status?.position ?? 0))
+
+/**
+ * Whether too few servers are running for a write. The last view does not show this: without a majority, ref cannot
+ * issue a new one.
+ */
+export const lacksMajority = ({ view, servers }: RefStatus): boolean =>
+  servers.filter(({ alive }) => alive).length < (view?.quorum ?? 0)

@@ -5,7 +5,7 @@ import { readInterval } from '../../cluster/numbers.ts'
 import { print, printJson, tableOf } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
 import { type AuditCounts, describeAudit, readAudit } from './audit.ts'
-import { furthest, type RefStatus, type Row, readStatus, stateOf } from './read.ts'
+import { furthest, lacksMajority, type RefStatus, type Row, readStatus, stateOf } from './read.ts'
 
 type Options = { watch?: number | true; json?: true }
 
@@ -80,7 +80,7 @@ function asJson(refUrl: string, { ref, rows, security }: Seen): Record<string, u
 const DIGEST_SHOWN = 8
 const HEAD = ['rank', 'name', 'origin', 'view', 'state', 'position', 'behind', 'clock', 'digest']
 
-function describeStatus(refUrl: string, { ref, rows, security }: Seen): string[] {
+export function describeStatus(refUrl: string, { ref, rows, security }: Seen): string[] {
   const most = furthest(rows)
   const cells = rows.map((row) => {
     const { status } = row
@@ -89,7 +89,10 @@ function describeStatus(refUrl: string, { ref, rows, security }: Seen): string[]
     const about = [row.rank, row.name, status?.origin ?? '-', String(status?.view ?? '-'), stateOf(row)]
     return [...about, ...known, ...marks]
   })
-  return [summary(refUrl, ref), ...tableOf(HEAD, cells), ...describeAudit(security)]
+  const stalled = lacksMajority(ref)
+    ? [`no majority: writes wait until ${ref.view?.quorum} of ${ref.total} servers are there`]
+    : []
+  return [summary(refUrl, ref), ...tableOf(HEAD, cells), ...stalled, ...describeAudit(security)]
 }
 
 function summary(refUrl: string, { view, total, engine, servers }: RefStatus): string {

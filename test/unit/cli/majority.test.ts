@@ -1,0 +1,28 @@
+/** What `status` and `doctor` say when the last view lists servers that are no longer running. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { checkServers } from '../../../src/cli/commands/doctor/cluster.ts'
+import { describeStatus } from '../../../src/cli/commands/status/status.ts'
+
+/** A cluster of three servers whose last view has servers 1 and 2. */
+function withRunning(running: readonly number[]) {
+  const ranks = [1, 2, 3]
+  const rows = ranks.map((rank) => {
+    const alive = running.includes(rank)
+    return { name: `server-${rank}`, rank, alive, member: alive, status: null }
+  })
+  const view = { number: 4, quorum: 2, members: [{ rank: 1 }, { rank: 2 }] }
+  return { ref: { view, total: 3, ranks, servers: rows.filter(({ alive }) => alive) }, rows, security: null }
+}
+
+test('doctor reports an error only if no majority is running', () => {
+  const errors = (running: number[]) => checkServers(withRunning(running)).filter(({ state }) => state === 'wrong')
+  assert.deepEqual(errors([1, 2]), [])
+  assert.match(errors([2])[0]!.found, /^no majority/)
+})
+
+test('status says when no majority is running', () => {
+  const text = (running: number[]) => describeStatus('tcp://ref:5559', withRunning(running)).join('\n')
+  assert.doesNotMatch(text([1, 2]), /majority/)
+  assert.match(text([2]), /^no majority: writes wait until 2 of 3 servers are there$/m)
+})
