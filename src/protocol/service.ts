@@ -6,16 +6,6 @@ import type { Data } from './envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from './errors.ts'
 import { STORE_HASH } from './names.ts'
 
-/**
- * When and from what a request is answered:
- *
- * - `stateless`: at once, from the request alone.
- * - `read`: from the replicated state, once it is known to hold everything up to the request's Lamport time.
- * - `durable`: when a quorum of servers has the event on disk.
- * - `ordered`: when the event has its position, with the result of applying it there.
- */
-export type Acknowledgement = 'stateless' | 'read' | 'durable' | 'ordered'
-
 /** An ordered event as `apply` sees it: the body that `prepare` made, and when it was made. */
 export type AppliedEvent<Body = Data> = { time: number; clock: number; body: Body }
 
@@ -164,6 +154,14 @@ export type WriteService<State> = Base &
     publication?: { topic(body: Data): string; map(body: Data): Data }
   }
 
+/**
+ * `ack` says when and from what a request is answered:
+ *
+ * - `stateless`: at once, from the request alone.
+ * - `read`: from the replicated state, once it is known to hold everything up to the request's Lamport time.
+ * - `durable`: when a quorum of servers has the event on disk.
+ * - `ordered`: when the event has its position, with the result of applying it there.
+ */
 export type Service<State = unknown> = StatelessService | ReadService<State> | WriteService<State>
 
 /**

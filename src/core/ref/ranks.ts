@@ -9,7 +9,7 @@ import { type Cluster, NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
 import type { RefState } from './state.ts'
 
 /**
- * A directory `server-<rank>` that a server finds in the folder of its own one, with the cluster and the name of its
+ * A directory `server-<rank>` that a server finds in its data folder, with the cluster and the name of its
  * owner, if known.
  */
 export type FoundDisk = { rank: Rank; cluster: Cluster; name: string }

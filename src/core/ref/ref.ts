@@ -24,7 +24,7 @@ const FORGIVEN_MS = 60_000
 /** If a process has not been heard for this long, another process may take over its rank, ms. */
 const REPLACED_MS = 1250
 const MOST_RIVALS = 100
-/** A majority that is missing for less is not worth a word, ms. */
+/** A missing majority is logged only after this time, ms. */
 const STALLED_MS = 500
 /** The time between two ticks, ms. */
 const TICK_MS = 100

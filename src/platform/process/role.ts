@@ -80,7 +80,7 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<voi
   process.on('uncaughtException', fail)
   process.on('unhandledRejection', fail)
 
-  const tellLauncher = createTeller()
+  const tellLauncher = createReadinessReporter()
   const stoppers: (() => Promise<void> | void)[] = []
   stopOnRequest(stoppers, logger)
   const run = async (): Promise<void> => {
@@ -119,7 +119,7 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<voi
 /** What a process tells the launcher that started it, whenever its readiness changes. */
 export type Readiness = { ready: boolean; clock: number }
 
-function createTeller(): (ready: boolean, clock: number) => void {
+function createReadinessReporter(): (ready: boolean, clock: number) => void {
   let told = false
   return (ready, clock) => {
     if (ready === told || !process.connected) return

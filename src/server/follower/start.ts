@@ -18,8 +18,9 @@ import { register } from './registration.ts'
 import { type Session, startSession } from './session.ts'
 
 /**
- * A server may lag behind the log without anybody knowing. So it trusts its passwords only for this long after it made
- * a batch that has come back. Whoever waits for all leases to end adds a margin for clocks that run at different rates.
+ * A server may lag behind the log without knowing it. So it trusts its passwords only for this long, counted from when
+ * it made the last batch that it has read back. A server that waits for all leases to end adds a margin, because clocks
+ * run at different rates.
  */
 const LEASE_MS = 1000
 const LEASE_MARGIN_MS = 50

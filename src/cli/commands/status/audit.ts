@@ -1,4 +1,4 @@
-/** The counts of security events. Only the console knows all processes, so `status` omits them if it is down. */
+/** The counts of security events. Only the console knows all processes, so `status` asks it. */
 import { readClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { monitoringToken } from '../../../platform/keys/tokens.ts'
 import type { AuditEvent } from '../../../platform/process/audit.ts'
@@ -31,7 +31,7 @@ export async function readAudit(config: Config): Promise<AuditCounts | null> {
 
 /** One line, or none if nothing has happened. */
 export function describeAudit(counts: AuditCounts | null): string[] {
-  if (counts === null) return ['security: no counts from the console']
+  if (counts === null) return ['security events: unknown, because the console did not answer']
   const parts = EVENTS.filter((event) => counts[event] > 0).map((event) => `${WORDS[event]} ${counts[event]}`)
   return parts.length === 0 ? [] : [`security: ${parts.join(', ')}`]
 }
