@@ -132,6 +132,7 @@ export type Replica = {
   state: unknown
   now: number
   time: number
+  /** The Lamport clock. It also changes between steps, because every message of the process moves it. */
   clock: number
   /** The cluster that this server's disk belongs to. */
   cluster: Cluster

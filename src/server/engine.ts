@@ -6,7 +6,7 @@ import type { StoreOptions } from '../platform/store/store.ts'
 import type { Data } from '../protocol/envelope.ts'
 import type { Endpoint, Rank } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
-import type { Workers } from './clients/intake.ts'
+import type { Intake } from './clients/intake.ts'
 import type { Peers } from './peers/peers.ts'
 import type { Publisher } from './peers/publisher.ts'
 import type { Receivers } from './peers/receive.ts'
@@ -25,7 +25,7 @@ export type ServerParts = Pick<RoleContext, 'config' | 'setHealth' | 'fatal'> & 
   ref: PeerLink
   peers: Peers
   publisher: Publisher
-  workers: Workers
+  intake: Intake
   /** Moves the Lamport clock into an engine's state, so that the process and its core count together. */
   keepClockIn(holder: { clock: number }): void
 }

@@ -21,15 +21,15 @@ export type Readiness = {
   look(now: number): void
 }
 
-export function createReadiness({ workers, setHealth }: ServerParts, condition: Condition): Readiness {
+export function createReadiness({ intake, setHealth }: ServerParts, condition: Condition): Readiness {
   let told = ''
   let toldAt = Number.NEGATIVE_INFINITY
   return {
     look(now) {
       const takesRequests = condition.takesRequests()
-      if (takesRequests && !workers.connected) workers.connect()
-      if (!takesRequests && workers.connected) void workers.disconnect()
-      const ready = condition.isActive() && workers.connected
+      if (takesRequests && !intake.connected) intake.connect()
+      if (!takesRequests && intake.connected) void intake.disconnect()
+      const ready = condition.isActive() && intake.connected
       const state = condition.state()
       if (`${ready} ${state}` === told && now - toldAt < UPDATE_MS) return
       told = `${ready} ${state}`

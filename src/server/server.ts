@@ -20,7 +20,7 @@ import type { Endpoint, Instance } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { createAuthoriser } from './accounts/authorise.ts'
 import { startBuiltinEngine } from './builtin/start.ts'
-import { createWorkers } from './clients/intake.ts'
+import { createIntake } from './clients/intake.ts'
 import type { ServerContext } from './context.ts'
 import type { Engine, ServerParts } from './engine.ts'
 import { listenForFaults } from './faults.ts'
@@ -115,7 +115,7 @@ export async function startServer({
   })
   const endpoint: Endpoint = { peer: advertised(peers.endpoint) }
 
-  const workers = createWorkers(context, {
+  const intake = createIntake(context, {
     urls: config.brokerBackUrls,
     app,
     onRequests: (requests) => authorise?.(requests),
@@ -149,7 +149,7 @@ export async function startServer({
     ref,
     peers,
     publisher,
-    workers,
+    intake,
     keepClockIn,
   }
   const running = await startEngine(context, parts).catch(async (error) => {

@@ -31,7 +31,7 @@ import {
 } from '../records/lines.ts'
 import { eventsOf, orderedSeqs, type Restored } from '../state.ts'
 import type { Checkpoint } from '../types.ts'
-import { absorbLine, foldEvent, nextLog, type Ordering, takePlace } from '../writes/ordering.ts'
+import { absorbLine, foldEvent, nextOrigin, type Ordering, takePlace } from '../writes/ordering.ts'
 import { appendEvent, cutAt, eventAt, type OriginEvents, releaseUpTo } from '../writes/origin-events.ts'
 import { createWindow, type Window } from '../writes/window.ts'
 import { findLine, linesOf, putLine, readTails, type Tails } from './tails.ts'
@@ -138,7 +138,7 @@ function absorb(r: Replay, record: Extract<JournalRecord, { type: 'copied' }>): 
 function orderWhile(r: Replay, last: number, isDecided: (n: number, events: OriginEvents) => boolean): void {
   let open: [log: OriginEvents, seq: number][] = []
   for (let n = r.position + 1; n <= last; n++) {
-    const events = nextLog(r)
+    const events = nextOrigin(r)
     if (events === null) break
     open.push([events, ++events.ordered])
     if (!isDecided(n, events)) continue

@@ -5,7 +5,7 @@
  */
 import type { Rank } from '../../protocol/replica.ts'
 import type { Peer, Replica } from '../state.ts'
-import { nextLog } from '../writes/ordering.ts'
+import { nextOrigin } from '../writes/ordering.ts'
 import { eventAt, oldest, roughBytes } from '../writes/origin-events.ts'
 
 const SILENT_MS = 1000
@@ -48,7 +48,7 @@ function keepsWaiting(r: Replica, peer: Peer, wanted: number): boolean {
 
 /** The clock that every other member must promise before the next event or read can go on; 0 if nothing waits. */
 function wantedPromise(r: Replica): number {
-  const events = nextLog(r)
+  const events = nextOrigin(r)
   const event = events === null ? 0 : eventAt(events, events.ordered + 1).clock
   const read = r.requests.reads[0]?.c ?? 0
   return event === 0 ? read : read === 0 ? event : Math.min(event, read)

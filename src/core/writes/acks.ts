@@ -7,7 +7,7 @@ import { showDigest } from '../hash.ts'
 import { merge } from '../lamport.ts'
 import { type Peer, promisingView, type Replica, say, stamp } from '../state.ts'
 import { hearOfView } from '../views/view-change.ts'
-import { nextLog, updateStable } from './ordering.ts'
+import { nextOrigin, updateStable } from './ordering.ts'
 import { lacksEvents, noteGaps } from './repair.ts'
 
 /** The time between two acks while an event is not ordered yet or a read is waiting, ms. */
@@ -49,7 +49,7 @@ export function sendAck(r: Replica): void {
 }
 
 /** Whether something here waits for the acks of other members. */
-export const isBusy = (r: Replica): boolean => r.requests.reads.length > 0 || nextLog(r) !== null
+export const isBusy = (r: Replica): boolean => r.requests.reads.length > 0 || nextOrigin(r) !== null
 
 /** How long until the next tick, ms. If nothing is waiting, only an ack can be due. */
 export function pauseOf(r: Replica): number {

@@ -38,7 +38,7 @@ export function orderEvents(r: Replica): void {
   if (!r.active) return
   const bound = promiseOfAll(r)
   for (;;) {
-    const events = nextLog(r)
+    const events = nextOrigin(r)
     if (events === null) break
     const seq = events.ordered + 1
     const event = eventAt(events, seq)
@@ -59,7 +59,7 @@ export function promiseOfAll(r: Replica): number {
 }
 
 /** The origin with the next event in the total order, of all events held here; null if all are ordered. */
-export function nextLog(r: Pick<Replica, 'origins'>): OriginEvents | null {
+export function nextOrigin(r: Pick<Replica, 'origins'>): OriginEvents | null {
   let best: OriginEvents | null = null
   let bestEvent: HeldEvent | null = null
   for (const events of r.origins.values()) {

@@ -7,7 +7,7 @@
 import { refuse } from '../../protocol/errors.ts'
 import type { Replica, Waiting, WriteItem } from '../state.ts'
 import { reply } from './answers.ts'
-import { nextLog, promiseOfAll } from './ordering.ts'
+import { nextOrigin, promiseOfAll } from './ordering.ts'
 import { eventAt } from './origin-events.ts'
 import { answerRefused } from './refusals.ts'
 import { takeWrite } from './requests.ts'
@@ -47,7 +47,7 @@ function readLevel(r: Replica): number {
   // Events of this step are not in `origins` yet.
   const made = r.batch.head[0]
   if (made !== undefined) level = Math.min(level, made[0] - 1)
-  const events = nextLog(r)
+  const events = nextOrigin(r)
   return events === null ? level : Math.min(level, eventAt(events, events.ordered + 1).clock - 1)
 }
 

@@ -24,7 +24,7 @@ const ASKING_TICK_MS = 50
 
 export async function startBuiltinEngine(context: ServerContext, parts: ServerParts): Promise<Engine> {
   const { name, instance, logger, messages, complain, clock, time } = context
-  const { config, app, rank, disk, endpoint, ref, peers, publisher, workers, fatal } = parts
+  const { config, app, rank, disk, endpoint, ref, peers, publisher, intake, fatal } = parts
   const { directory } = disk
 
   // Load the directory. If it is damaged, the other servers help to repair it.
@@ -100,7 +100,7 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
       post({ type: 'message', message })
     },
     async stop() {
-      await stopServer({ replica, steps, workers, membership, ref, store, name, logger })
+      await stopServer({ replica, steps, intake, membership, ref, store, name, logger })
       ticker.stop()
     },
   }

@@ -9,7 +9,7 @@ import { isQuiet } from '../../core/views/report.ts'
 import { lastCheckpoint } from '../../core/writes/checkpoint.ts'
 import type { Logger } from '../../platform/process/logger.ts'
 import type { Store } from '../../platform/store/store.ts'
-import type { Workers } from '../clients/intake.ts'
+import type { Intake } from '../clients/intake.ts'
 import type { PeerLink } from '../ref/asking.ts'
 import type { Steps } from '../steps.ts'
 import type { Membership } from './membership.ts'
@@ -24,7 +24,7 @@ const LEAVE_LIMIT_MS = 500
 export type Stopping = {
   replica: Replica
   steps: Steps<Input>
-  workers: Workers
+  intake: Intake
   membership: Membership
   ref: PeerLink
   store: Store
@@ -33,15 +33,15 @@ export type Stopping = {
 }
 
 export async function stopServer(stopping: Stopping): Promise<void> {
-  const { replica, steps, workers, membership, ref, store, name, logger } = stopping
-  workers.drain()
+  const { replica, steps, intake, membership, ref, store, name, logger } = stopping
+  intake.drain()
   steps.post({ type: 'drain' })
   const from = performance.now()
-  const isDone = (): boolean => isQuiet(replica) && workers.unanswered === 0
+  const isDone = (): boolean => isQuiet(replica) && intake.unanswered === 0
   while (!isDone() && performance.now() - from < QUIET_LIMIT_MS) await sleep(LOOK_MS)
   const quiet = isDone()
   if (quiet && replica.origin !== null) await sleep(LAST_ROUND_MS)
-  await workers.disconnect()
+  await intake.disconnect()
   // From here on, no heartbeat may tell ref that this server is alive.
   membership.stop()
   const { instance, position } = replica

@@ -35,7 +35,7 @@ const LOOK_MS = 20
 const EMPTY = Buffer.alloc(0)
 const RESERVED_ID = refuse('bad_request', 'ids of this form are reserved for brokers; use a random id, such as a UUID')
 
-export type WorkersOptions = {
+export type IntakeOptions = {
   urls: readonly string[]
   app: Application
   /** Receives the requests that need the replica. */
@@ -44,7 +44,7 @@ export type WorkersOptions = {
   onExchange(messages: number): void
 }
 
-export type Workers = {
+export type Intake = {
   /** Whether there are connections to the brokers. */
   readonly connected: boolean
   /** The number of unanswered requests. */
@@ -58,7 +58,7 @@ export type Workers = {
 
 type Link = { line: Line; replies: ReplyLine }
 
-export function createWorkers(context: ServerContext, options: WorkersOptions): Workers {
+export function createIntake(context: ServerContext, options: IntakeOptions): Intake {
   const { time, complain, clock, messages } = context
   const { urls } = options
   let links: Link[] = []

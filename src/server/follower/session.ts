@@ -42,7 +42,7 @@ export type SessionOptions = {
 
 export function startSession(context: ServerContext, parts: ServerParts, options: SessionOptions): Session {
   const { logger, complain, time } = context
-  const { app, rank, config, disk, space, publisher, workers, fatal } = parts
+  const { app, rank, config, disk, space, publisher, intake, fatal } = parts
   const { address, directory } = options
   const limits = {
     requestTimeoutMs: config.requestTimeoutMs,
@@ -133,7 +133,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
     async drain() {
       steps.post({ type: 'drain' })
       const until = performance.now() + QUIET_LIMIT_MS
-      const isBusy = (): boolean => workers.unanswered > 0 || follower.batch !== null
+      const isBusy = (): boolean => intake.unanswered > 0 || follower.batch !== null
       do await sleep(LOOK_MS)
       while (stateOf(follower) === 'following' && isBusy() && performance.now() < until)
     },

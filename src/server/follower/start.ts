@@ -27,7 +27,7 @@ const LEASE_MARGIN_MS = 50
 
 export async function startLogEngine(context: ServerContext, parts: ServerParts, address: LogAddress): Promise<Engine> {
   const { name, instance, logger, clock } = context
-  const { rank, disk, workers } = parts
+  const { rank, disk, intake } = parts
   const before = await loadSaved(disk.directory)
   /** Null while the directory is being loaded or copied. */
   let session: Session | null = null
@@ -149,9 +149,9 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     async stop() {
       isStopping = true
       stopTelling()
-      workers.drain()
+      intake.drain()
       await session?.drain()
-      await workers.disconnect()
+      await intake.disconnect()
       await registration.leave()
       await session?.close()
       logger.info({ position: position() }, 'stopped')

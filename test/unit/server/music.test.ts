@@ -5,7 +5,7 @@ import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
 import { createApplication, type State } from '../../../src/server/services/index.ts'
-import { CATALOGUE, GENRES, TRACKS } from '../../../src/server/services/music/catalogue.ts'
+import { CATALOGUE, GENRES, TRACKS } from '../../../src/server/services/music/tracks.ts'
 
 const app = createApplication()
 let time = 1000

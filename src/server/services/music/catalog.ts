@@ -2,7 +2,7 @@ import { z } from 'zod'
 import { statelessService } from '../../../protocol/service.ts'
 import { oneOf, optional, optionalText } from '../schema.ts'
 import { wordsOf } from '../words.ts'
-import { CATALOGUE, GENRES } from './catalogue.ts'
+import { CATALOGUE, GENRES } from './tracks.ts'
 
 const schema = z.object({
   query: optionalText(200, 'words of title and artist, ignoring case and accents'),

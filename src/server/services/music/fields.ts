@@ -4,7 +4,7 @@ import { quote, refuse } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { checkName } from '../../../protocol/names.ts'
 import { checked, name, optionalText } from '../schema.ts'
-import { EXTERNAL, TRACKS } from './catalogue.ts'
+import { EXTERNAL, TRACKS } from './tracks.ts'
 
 export const user = name('user', "the user's name")
 const playlistName = name('name', "the playlist's name")

@@ -1,8 +1,8 @@
 import { z } from 'zod'
 import { writeService } from '../../../protocol/service.ts'
-import { EXTERNAL } from './catalogue.ts'
 import { note, noted, track, user } from './fields.ts'
 import type { MusicState } from './state.ts'
+import { EXTERNAL } from './tracks.ts'
 
 /** Records that a user plays a track. Clients need not wait for the answer, which is always the same. */
 export const play = writeService({

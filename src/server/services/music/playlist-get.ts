@@ -1,9 +1,9 @@
 import { refuse } from '../../../protocol/errors.ts'
 import { readService } from '../../../protocol/service.ts'
-import { describeTrack } from './catalogue.ts'
 import { noted, ofPlaylist } from './fields.ts'
 import { describePlaylist } from './playlists.ts'
 import type { MusicState } from './state.ts'
+import { describeTrack } from './tracks.ts'
 
 /** Returns a playlist with its tracks. */
 export const getPlaylist = readService({

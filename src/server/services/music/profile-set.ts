@@ -2,9 +2,9 @@ import { z } from 'zod'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { writeService } from '../../../protocol/service.ts'
 import { oneOf, optionalText } from '../schema.ts'
-import { GENRES } from './catalogue.ts'
 import { user } from './fields.ts'
 import type { MusicState, Profile } from './state.ts'
+import { GENRES } from './tracks.ts'
 
 const schema = z.object({
   user,

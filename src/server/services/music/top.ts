@@ -1,8 +1,8 @@
 import { z } from 'zod'
 import { readService } from '../../../protocol/service.ts'
 import { optional } from '../schema.ts'
-import { describeTrack } from './catalogue.ts'
 import type { MusicState } from './state.ts'
+import { describeTrack } from './tracks.ts'
 
 /** Returns the most played tracks. Among tracks with equal counts, the one with the smaller id comes first. */
 export const top = readService({

@@ -10,7 +10,7 @@ import type { Envelope } from '../../../src/protocol/envelope.ts'
 import type { Instance } from '../../../src/protocol/replica.ts'
 import { type Application, statelessService } from '../../../src/protocol/service.ts'
 import { stampClock, writeStamp } from '../../../src/protocol/stamp.ts'
-import { createWorkers } from '../../../src/server/clients/intake.ts'
+import { createIntake } from '../../../src/server/clients/intake.ts'
 import { answer, type Token } from '../../../src/server/clients/replies.ts'
 import type { ServerContext } from '../../../src/server/context.ts'
 import { createApplication } from '../../../src/server/services/index.ts'
@@ -59,7 +59,7 @@ test('what needs no replica is answered where it arrives, unless it takes long; 
     clock,
     time: createTime(),
   }
-  const workers = createWorkers(context, {
+  const intake = createIntake(context, {
     urls: [broker.endpoint],
     app: { ...app, services },
     onRequests: (requests) => passedOn.push(...requests),
@@ -67,8 +67,8 @@ test('what needs no replica is answered where it arrives, unless it takes long; 
       exchanged += messages
     },
   })
-  t.after(() => workers.disconnect())
-  workers.connect()
+  t.after(() => intake.disconnect())
+  intake.connect()
   await waitFor(() => server !== null, 'the server')
   const ask = (body: unknown, at: number): void =>
     server!.send([Buffer.from('client'), writeStamp(Buffer.alloc(8), 1, at), EMPTY, Buffer.from(encode(body))])
@@ -78,7 +78,7 @@ test('what needs no replica is answered where it arrives, unless it takes long; 
   const { stamp, body } = replies[0]!
   const { data, id } = body as Envelope
   assert.deepEqual([id, data.result, data.clock, stampClock(stamp)], ['one', 3, 42, 42])
-  assert.deepEqual([passedOn.length, workers.unanswered, exchanged], [0, 0, 2])
+  assert.deepEqual([passedOn.length, intake.unanswered, exchanged], [0, 0, 2])
 
   // A clock that the broker did not believe is judged by the replica.
   ask({ service: 'sum', data: { a: 1, b: 2, clock: 2 ** 40 } }, 50)
@@ -88,12 +88,12 @@ test('what needs no replica is answered where it arrives, unless it takes long; 
     passedOn.map(({ service }) => service),
     ['sum', 'slow', 'users'],
   )
-  assert.deepEqual([replies.length, workers.unanswered], [1, 4])
+  assert.deepEqual([replies.length, intake.unanswered], [1, 4])
   for (const { token } of passedOn) answer(token as Token, { data: { status: 'late' } })
   await waitFor(() => replies.length === 3, 'the other replies')
   assert.deepEqual(
     (replies[2]!.body as Envelope[]).map((reply) => reply.data.status),
     ['sucesso', 'late', 'late'],
   )
-  assert.equal(workers.unanswered, 0)
+  assert.equal(intake.unanswered, 0)
 })
