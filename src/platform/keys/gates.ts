@@ -5,6 +5,8 @@
  * - K2: the decision depends on the key alone, never on the address of the other side.
  * - K3: whatever fails while a key is checked, the gate stays closed.
  * - K4: a key that is removed loses its open connections too.
+ * - K5: a handshake proves that a port belongs to the cluster, but not which port it is. The broker passes on what clients
+ *   write, always after a route and a stamp. So whoever connects to ref or to a server must count the frames it gets.
  */
 import type { Audit } from '../process/audit.ts'
 import type { Config } from '../process/config.ts'

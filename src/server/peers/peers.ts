@@ -52,7 +52,9 @@ type Channel = { url: string; line: Line }
 export async function createPeers(context: ServerContext, options: PeersOptions): Promise<Peers> {
   const { instance, time, complain } = context
   const receiveBody = overNetwork((body) => receiveMessage(body, options, complain))
-  const receive = (frames: Buffer[]): void => receiveBody(frames.at(-1)!)
+  /** A connection that was diverted to the broker brings the requests of clients. They have more frames (K5). */
+  const receive = (frames: Buffer[]): void =>
+    frames.length === 1 ? receiveBody(frames[0]!) : complain('dropped a message that does not come from a server')
   /** The connections made by others, by identity, and those of them that want broadcasts. */
   const callers = new Map<string, Peer>()
   const listeners = new Set<Peer>()

@@ -62,7 +62,9 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
     ...withClusterKey(context, url),
     identity,
     heartbeats: true,
-    onMessage: (frames) => receive(frames.at(-1)!),
+    // A connection that was diverted to the broker brings the requests of clients. They have more frames (K5).
+    onMessage: (frames) =>
+      frames.length === 2 ? receive(frames[1]!) : complain(`dropped a message that does not come from ${peer}`),
     onOpen() {
       for (const frames of waiting) line.send(frames)
       waiting = []
