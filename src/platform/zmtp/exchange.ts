@@ -16,7 +16,10 @@ class Conversation {
       credentials,
       heartbeats: false,
       onOpen: () => this.#send(),
-      onMessage: (frames) => this.#settle(frames.at(-1)!),
+      onMessage: (frames) => {
+        // A connection that was diverted to the broker brings the requests of clients. They have more frames (K5).
+        if (frames.length === 2) this.#settle(frames[1]!)
+      },
       onRefused: (why) => this.#settle(new KeyRefusal(why)),
     })
   }

@@ -7,6 +7,7 @@ import { type TestContext, test } from 'node:test'
 import { createClock } from '../../../src/core/lamport.ts'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { clusterGate } from '../../../src/platform/keys/gates.ts'
+import { exchange } from '../../../src/platform/zmtp/exchange.ts'
 import { type Frames, listen } from '../../../src/platform/zmtp/zmtp.ts'
 import { encode } from '../../../src/protocol/codec.ts'
 import type { Instance } from '../../../src/protocol/replica.ts'
@@ -69,4 +70,10 @@ test("a client's request does not pass for a message of ref", async (t) => {
     t.after(() => link.close())
   })
   assert.equal(sender, 'genuine')
+})
+
+test("a client's request does not pass for the answer to a command or to the console", async (t) => {
+  const url = await sendAfterForgery(t, Buffer.from('forged'), [EMPTY, Buffer.from('genuine')])
+  const answer = await exchange({ url, credentials: context.clusterKey.credentials }, EMPTY, 60_000)
+  assert.equal(String(answer), 'genuine')
 })
