@@ -9,6 +9,8 @@ const HIGHEST_OFFSET = 22_000
 const STEP = 200
 /** A port that no cluster uses. The process that has bound it at some offset has reserved that offset. */
 const GUARD = 5554
+/** Browsers and `fetch` refuse to connect to this port, which the console would get at the offset 2000. */
+const BLOCKED_HTTP_PORT = 10_080
 
 /** Returns a PORT_OFFSET at which every port of such a cluster is free. It stays reserved until this process ends. */
 export async function freeOffset(env: Record<string, string>): Promise<number> {
@@ -16,6 +18,7 @@ export async function freeOffset(env: Record<string, string>): Promise<number> {
     const offset = randomInt(1, HIGHEST_OFFSET / STEP) * STEP
     const variables = { ...env, PORT_OFFSET: String(offset) }
     const config = loadConfig(variables)
+    if (config.httpPort === BLOCKED_HTTP_PORT) continue
     if (!(await bind(GUARD + offset, true))) continue
     const free = await Promise.all(portsOf(config, planCluster(config, variables)).map(({ port }) => bind(port, false)))
     if (free.every(Boolean)) return offset
