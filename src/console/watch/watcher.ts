@@ -1,7 +1,7 @@
 /** Watches the cluster for all open pages together: it reads every process's trace, and asks for its status each second. */
 import { createInterface } from 'node:readline'
 import { z } from 'zod'
-import { createBell, endedBy } from '../../client/waiting.ts'
+import { createBell, endedBy, onAbort } from '../../client/waiting.ts'
 import { readClockStatus } from '../../protocol/clock-status.ts'
 import type { Comparison, LiveServer, LiveStatus } from '../../protocol/live.ts'
 import { compareChecksums } from './comparison.ts'
@@ -40,16 +40,24 @@ export type Listener = {
 export async function watch({ processes, roster, logs }: Watched, listener: Listener, signal: AbortSignal) {
   const bell = createBell(signal)
   const traced = new Set<string>()
+  /** By the name of a process: aborted if its trace has ended during this round. */
+  const ends = new Map<string, AbortController>()
   let servers: LiveServer[] = []
   let comparison: Comparison | null = null
   let compareAt = 0
 
+  const endOf = (name: string): AbortController => {
+    if (!ends.has(name)) ends.set(name, new AbortController())
+    return ends.get(name)!
+  }
   const follow = async ({ name, url }: Process): Promise<void> => {
     traced.add(url)
     const wasOpen = await readTrace(url, processes.token, (batch) => listener.trace(name, batch), signal)
     traced.delete(url)
+    if (!wasOpen) return
     // A trace ends when its process dies, and the pages should learn that at once.
-    if (wasOpen) bell.ring()
+    endOf(name).abort()
+    bell.ring()
   }
   const compare = async (listed: Roster['servers']): Promise<void> => {
     const answering = listed.flatMap(({ rank, peer }, index) =>
@@ -64,6 +72,7 @@ export async function watch({ processes, roster, logs }: Watched, listener: List
 
   while (!signal.aborted) {
     bell.hush()
+    ends.clear()
     const all = await processes.list()
     const stateOf = (name: string) => all.find((process) => process.name === name)?.state
     for (const process of all) if (mayAnswer(process.state) && !traced.has(process.url)) void follow(process)
@@ -71,7 +80,8 @@ export async function watch({ processes, roster, logs }: Watched, listener: List
     servers = await Promise.all(
       known.servers.map((listed) => {
         const before = servers.find(({ rank }) => rank === listed.rank)
-        return readServer(listed, stateOf(`server-${listed.rank}`), before)
+        const name = `server-${listed.rank}`
+        return readServer(listed, stateOf(name), before, endOf(name).signal)
       }),
     )
     if (signal.aborted) return
@@ -85,14 +95,20 @@ export async function watch({ processes, roster, logs }: Watched, listener: List
 /** @param state undefined if the process's health port is not known */
 const mayAnswer = (state: Process['state'] | undefined): boolean => state !== 'down' && state !== 'silent'
 
+/** @param ended aborted if the server may have died since `health` was read */
 async function readServer(
   { rank, alive, peer }: Roster['servers'][number],
   health: Process['state'] | undefined,
   before: LiveServer | undefined,
+  ended: AbortSignal,
 ): Promise<LiveServer> {
   const isDown = health === undefined ? !alive : health === 'down'
   if (!isDown && mayAnswer(health) && peer !== null) {
-    const { data } = STATUS.safeParse(await ask(peer, 'status', {}, ANSWER_MS).catch(() => null))
+    const givenUp = new Promise<null>((resolve) => onAbort(ended, () => resolve(null)))
+    const answer = await Promise.race([ask(peer, 'status', {}, ANSWER_MS).catch(() => null), givenUp])
+    // The next round begins at once, and finds out what has happened.
+    if (answer === null && ended.aborted && before !== undefined) return before
+    const { data } = STATUS.safeParse(answer)
     if (data !== undefined)
       return {
         rank,

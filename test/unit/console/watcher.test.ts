@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer as createHttpServer } from 'node:http'
+import { type AddressInfo, createServer, type Server } from 'node:net'
+import { test } from 'node:test'
+import type { Process } from '../../../src/console/watch/processes.ts'
+import { watch } from '../../../src/console/watch/watcher.ts'
+
+async function listen(server: Server): Promise<string> {
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+test('a server that dies while it is asked for its status is shown as down without a timeout', {
+  timeout: 30_000,
+}, async (t) => {
+  // No timer fires, so only the end of the trace can move the watcher on.
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  const health = createHttpServer()
+  const peer = createServer()
+  const url = `http://${await listen(health)}`
+  const server: Process = { name: 'server-1', role: 'server', state: 'ready', clock: 0, url }
+  const last = { view: null, servers: [{ rank: 1, alive: true, peer: `tcp://${await listen(peer)}` }] }
+  const watched = {
+    processes: { token: '', list: async () => [{ ...server }] },
+    roster: { last, refresh: async () => last },
+    logs: [],
+  }
+  const watching = new AbortController()
+  t.after(() => {
+    watching.abort()
+    t.mock.timers.tick(60_000)
+    health.close()
+    peer.close()
+  })
+
+  const states: string[] = []
+  const done = watch(
+    watched,
+    {
+      status({ servers }) {
+        states.push(servers[0]!.state)
+        if (states.includes('down')) watching.abort()
+      },
+      trace() {},
+    },
+    watching.signal,
+  )
+  const [[, trace], [asking]] = await Promise.all([once(health, 'request'), once(peer, 'connection')])
+  server.state = 'down'
+  asking.destroy()
+  trace.end()
+  await done
+  assert.equal(states.at(-1), 'down')
+})
