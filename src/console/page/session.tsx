@@ -22,18 +22,34 @@ export async function watchSession(): Promise<void> {
   setTimeout(watchSession, CHECK_MS)
 }
 
-async function logOut(): Promise<void> {
-  await fetch('/session', { method: 'DELETE' })
+/** Only the console can delete the cookie. @returns whether it has done so */
+async function logOut(): Promise<boolean> {
+  const response = await fetch('/session', { method: 'DELETE' }).catch(() => null)
+  if (!response?.ok) return false
   user.value = 'guest'
   session.value = { ...session.value, user: null }
+  return true
 }
 
 export function SessionButton() {
+  const [hasFailed, setFailed] = useState(false)
   const name = session.value.user
+  const press = async (): Promise<void> => {
+    setFailed(false)
+    if (name === null) location.assign(linkTo('login'))
+    else setFailed(!(await logOut()))
+  }
   return (
-    <button type="button" class="quiet" onClick={name === null ? () => location.assign(linkTo('login')) : logOut}>
-      {name === null ? t('Log in', 'Entrar') : t(`Log out ${name}`, `Sair (${name})`)}
-    </button>
+    <>
+      {hasFailed && name !== null && (
+        <span class="bad" role="alert">
+          {t('You are still logged in. Try again.', 'Você ainda não saiu. Tente de novo.')}
+        </span>
+      )}
+      <button type="button" class="quiet" onClick={press}>
+        {name === null ? t('Log in', 'Entrar') : t(`Log out ${name}`, `Sair (${name})`)}
+      </button>
+    </>
   )
 }
 
