@@ -167,7 +167,7 @@ test('a direct message can be sent from the page, and no feed has its text', { s
   assert.equal(await page.locator('.conversation li').count(), 0, "another user's messages are shown as hers")
 })
 
-test('the page says so if logging out fails', { skip }, async (t) => {
+test('the page says so if logging out fails, and writes as guest once it has worked', { skip }, async (t) => {
   const page = await openConsole(t, browser, cluster, 'login')
   await page.getByLabel('Name', { exact: true }).fill('nara')
   await page.getByLabel('Password', { exact: true }).fill('hush-hush two')
@@ -175,6 +175,7 @@ test('the page says so if logging out fails', { skip }, async (t) => {
   await page.getByLabel('Password', { exact: true }).press('Enter')
   const logOut = page.getByRole('button', { name: 'Log out nara' })
   await logOut.waitFor()
+  await page.fill('.composer label input', 'rui')
 
   await page.route('**/session', (route) => route.fulfill({ status: 429, json: { error: 'too many requests' } }))
   await logOut.click()
@@ -183,6 +184,7 @@ test('the page says so if logging out fails', { skip }, async (t) => {
   await logOut.click()
   await page.getByRole('button', { name: 'Log in' }).waitFor()
   assert.deepEqual(await page.context().cookies(), [])
+  assert.equal(await page.inputValue('.composer label input'), 'guest')
 })
 
 test('Clocks has the offsets of `compasso clocks`, and by wrong clocks arrows run backwards', { skip }, async (t) => {

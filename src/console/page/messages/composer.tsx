@@ -1,5 +1,5 @@
 /** The box in which somebody publishes a message or sends a direct message. */
-import { useRef, useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { ApiError, call, newId } from '../api.ts'
 import { lastChannel, user } from '../settings.ts'
 import { duration, t } from '../words.ts'
@@ -35,6 +35,11 @@ export function Composer({ place, onSent }: { place: Place; onSent?(id: string):
   const [outcome, setOutcome] = useState<'sending' | { ms: number } | ApiError | null>(null)
   /** A message that is sent again keeps its id, so it cannot appear twice. */
   const attempt = useRef<{ request: string; id: string } | null>(null)
+  const nameField = useRef<HTMLInputElement>(null)
+  // Logging out changes the user too. The field is set only then, so that rendering does not overwrite what is being typed.
+  useLayoutEffect(() => {
+    nameField.current!.value = user.value
+  }, [user.value])
 
   const send = async (event: Event): Promise<void> => {
     event.preventDefault()
@@ -86,7 +91,7 @@ export function Composer({ place, onSent }: { place: Place; onSent?(id: string):
           required
           size={9}
           maxLength={64}
-          defaultValue={user.value}
+          ref={nameField}
           onChange={(event) => rename(event.currentTarget.value)}
         />
       </label>
