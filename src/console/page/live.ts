@@ -2,6 +2,7 @@
 import { batch, signal } from '@preact/signals'
 import type { LiveServer, LiveStatus, LiveTrace } from '../../protocol/live.ts'
 import type { Note } from './score/notes.ts'
+import { needsLogin } from './session.tsx'
 
 /** About ten minutes of a quiet process, or ten seconds under load. */
 const MOST_NOTES = 20_000
@@ -93,7 +94,7 @@ export function startLive(): void {
     const time = Date.now() + aheadMs
     if (!isBusy() || Math.abs(time - now.peek()) >= BUSY_BEAT_MS) now.value = time
     if (!document.hidden) seenAt = Date.now()
-    if (Date.now() - seenAt > HIDDEN_MS) return disconnect('connecting')
+    if (needsLogin() || Date.now() - seenAt > HIDDEN_MS) return disconnect('connecting')
     if (connection.peek() === 'open' && now.peek() - status.peek()!.at > SILENT_MS) connection.value = 'lost'
     if (source !== null || Date.now() < retryAt) return
     source = new EventSource('/live')

@@ -13,8 +13,9 @@ const CHECK_MS = 15_000
 
 const session = signal<Session>({ user: null, required: false })
 
-export const showsLogin = (): boolean =>
-  session.value.user === null && (session.value.required || route.value[0] === 'login')
+export const needsLogin = (): boolean => session.value.user === null && session.value.required
+
+export const showsLogin = (): boolean => needsLogin() || (session.value.user === null && route.value[0] === 'login')
 
 export async function watchSession(): Promise<void> {
   const next = await request<Session>('/session').catch(() => session.value)

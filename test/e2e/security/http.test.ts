@@ -185,8 +185,11 @@ suite('with ACCESS=keys', () => {
     await page.getByText('secret').first().waitFor()
     const [cookie] = await page.context().cookies()
     assert.deepEqual([cookie?.httpOnly, cookie?.sameSite], [true, 'Strict'])
+    const isLive = () => page.evaluate(`import('/page/live.js').then(({ connection }) => connection.value === 'open')`)
+    await waitFor(isLive, 'the live stream')
     await page.getByRole('button', { name: 'Log out rita' }).click()
     await page.getByLabel('Password').waitFor()
+    await waitFor(async () => !(await isLive()), 'the page to close the live stream')
   })
 
   test('a stream ends with its token', async () => assertEndsWithToken(await send('/live', rita)))
