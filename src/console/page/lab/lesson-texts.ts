@@ -84,8 +84,8 @@ const whatOkMeans = (): LessonText => ({
     safe: t('The others have it, even while that server is dead', 'Os outros a têm, mesmo com o servidor morto'),
   },
   why: t(
-    'A server says OK only when the message is on the disks of more than half of the servers: a majority. So when Ana heard OK, at least one other server had it already. That server makes sure that the rest get it too.',
-    'Um servidor só diz OK quando a mensagem está nos discos de mais da metade dos servidores: a maioria. Quando Ana ouviu OK, pelo menos outro servidor já a tinha. Ele garante que os demais também a recebam.',
+    'A server says OK only when the message is on the disks of more than half of the servers: a majority. So when Ana heard OK, at least one other server had it already. The survivors pass it on to any server that lacks it.',
+    'Um servidor só diz OK quando a mensagem está nos discos de mais da metade dos servidores: a maioria. Quando Ana ouviu OK, pelo menos outro servidor já a tinha. Os sobreviventes a repassam a qualquer servidor que não a tenha.',
   ),
 })
 

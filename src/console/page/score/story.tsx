@@ -125,7 +125,9 @@ function Traced({ line, journey, servers, byClocks = false, ...props }: StoryPro
               {t('Answered after', 'Respondida após')} <b>{duration(answered.at - began)}</b>.{' '}
             </>
           )}
-          {t('This was its path, from left to right.', 'Este foi o caminho, da esquerda para a direita.')}
+          {byClocks
+            ? t('This was its path, by the machines’ own clocks.', 'Este foi o caminho, pelo relógio de cada máquina.')
+            : t('This was its path, from left to right.', 'Este foi o caminho, da esquerda para a direita.')}
         </Title>
         <div class="row">
           {props.children}
