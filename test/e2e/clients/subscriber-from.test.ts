@@ -65,7 +65,7 @@ test('subscribers get every event once and in order while servers, proxy and bro
   }
   const [writing, reading] = [open(), open()]
   const ask = retrying(writing)
-  const users = ['ana', 'rui', 'eva']
+  const users = ['ana', 'rui', 'eva', 'lia']
   await prepareChat(ask, 'samba', users)
   await prepareChat(ask, 'sambaqui', users)
   const first = startWriter({ ask, user: 'ana', channel: 'samba' })
@@ -83,7 +83,7 @@ test('subscribers get every event once and in order while servers, proxy and bro
     first,
     startWriter({ ask: retrying(open()), user: 'rui', channel: 'samba' }),
     startWriter({ ask: retrying(open()), user: 'eva', channel: 'samba', to: 'ana' }),
-    startWriter({ ask: retrying(open()), user: 'eva', channel: 'sambaqui', orderedWith: 'eva elsewhere' }),
+    startWriter({ ask: retrying(open()), user: 'lia', channel: 'sambaqui' }),
   ]
   const more = (count: number) => Promise.all(writers.map((writer) => writer.more(count)))
   for (let round = 0; round < ROUNDS; round++)
