@@ -36,6 +36,12 @@ async function prepare(started: Cluster): Promise<void> {
     if (i % 20 === 0) await Promise.all(writes)
   }
   await Promise.all(writes)
+  await settle()
+}
+
+/** Equal files may still lack the newest publications. After an up-to-date read, one server has them, and the others follow. */
+async function settle(): Promise<void> {
+  await waitFor(async () => (await client.call('channels', {})).stale !== true, 'an up-to-date read')
   await assertSettled(cluster, [], [])
 }
 
@@ -134,7 +140,7 @@ onEachEngine(prepare, () => {
     // One after the other, because the broker then gives them to the servers in turn.
     for (let copy = 0; copy < 6; copy++) assert.equal(await publish('copied'), refused)
     assert.equal(await publish('another'), 'OK')
-    await assertSettled(cluster, [], [])
+    await settle()
     assert.deepEqual(
       inFile('publications', ({ channel }) => channel === 'later').map(({ id }) => id),
       ['another'],
@@ -178,7 +184,7 @@ onEachEngine(prepare, () => {
     await client.call('channel', { channel: 'large' })
     for (let i = 0; i < 30; i++)
       await client.call('publish', { user: 'eva', channel: 'large', message: `${i} ${'ã'.repeat(30_000)}` })
-    await assertSettled(cluster, [], [])
+    await settle()
     const lines = inFile('publications', ({ channel }) => channel === 'large')
     assert.equal(lines.length, 30)
     const [back, forth] = [
