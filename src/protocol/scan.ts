@@ -5,6 +5,12 @@
 import { LIMITS } from './limits.ts'
 
 /**
+ * How many values are still to come at each level. All scans share this array, because allocating it takes longer than
+ * scanning a small document. A scan writes each level before it reads it.
+ */
+const left = new Int32Array(LIMITS.depth + 1)
+
+/**
  * Why a document is refused, or null. A valid document is complete, with nothing after it. Its only extensions are
  * timestamps, its texts are UTF-8, it is not nested too deeply, and it declares no more elements than it has bytes.
  */
@@ -12,8 +18,6 @@ export function scan(bytes: Uint8Array): string | null {
   const length = bytes.length
   if (length === 0) return 'the frame is empty'
   if (length > LIMITS.frameBytes) return `the frame has ${length} bytes, at most ${LIMITS.frameBytes} are allowed`
-  // How many values are still to come at each level. It is a flat array, so a deeply nested document costs nothing.
-  const left = new Int32Array(LIMITS.depth + 1)
   let depth = 0
   let declared = 0
   let at = 0

@@ -52,8 +52,8 @@ export function readHead(text: string, origin: Origin, seq: number): { clock: nu
   const [, clock, from, number, id] = plain
   // PLAIN allows only printable ids.
   if (from !== origin || Number(number) !== seq || id!.length > LIMITS.idLength) return null
-  // A substring would keep the whole text in memory, so the id is copied.
-  return { clock: Number(clock), id: Buffer.from(id!, 'latin1').toString('latin1') }
+  // A substring would keep the whole text in memory, so the id is copied. Slicing a joined text makes V8 do that.
+  return { clock: Number(clock), id: ` ${id}`.slice(1) }
 }
 
 function parseHead(text: string, origin: Origin, seq: number): { clock: number; id: string } | null {
@@ -163,9 +163,9 @@ function writePosition(bytes: Buffer, start: number, n: number): number {
 
 const N = Buffer.from('{"n":')
 
-/** Returns the collected lines in a buffer of their own, and empties the writer. */
+/** Returns a copy of the collected lines, and empties the writer. */
 export function takeLines(writer: LineWriter): Uint8Array {
-  const lines = Buffer.allocUnsafeSlow(writer.used)
+  const lines = Buffer.allocUnsafe(writer.used)
   writer.bytes.copy(lines, 0, 0, writer.used)
   writer.used = 0
   writer.first = 0
