@@ -80,7 +80,7 @@ test('requests share a connection, but never one on which a reply is still due',
   const peers = new Set()
   const onMessage: Reading['onMessage'] = (frames, peer) => {
     peers.add(peer)
-    if (String(frames[1]) !== 'ignored') peer.send([Buffer.from(`connection ${peers.size}`)])
+    if (String(frames[1]) !== 'ignored') peer.send([frames[0]!, Buffer.from(`connection ${peers.size}`)])
   }
   const server = await listen(url, { kind: 'ROUTER', gate, onMessage })
   t.after(() => server.close())
