@@ -101,7 +101,7 @@ const mistakes: [what: string, args: string[], env: Record<string, string>, code
   [
     'an invalid rank',
     ['forget', 'x'],
-    {},
+    { REF_URL: 'tcp://127.0.0.1:9' },
     2,
     /^compasso: .*a rank is a whole number, 1 or more — npx compasso forget --help\n$/,
   ],
