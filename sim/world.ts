@@ -18,6 +18,8 @@ export type World = {
   cuts: Set<string>
   /** How often links were cut. */
   timesCut: number
+  /** The virtual time until which a server is mute (weather/half-installed.ts). */
+  muteUntil: number
   /** The messages of each link, by sender and receiver, to detect when one overtakes another. */
   links: Map<string, Map<string, Link>>
   /** The number of requests and replies on their way, repeated ones included. */
@@ -38,6 +40,7 @@ export function createWorld(schedule: Schedule, random: Random, weather: Weather
     raging: true,
     cuts: new Set(),
     timesCut: 0,
+    muteUntil: 0,
     links: new Map(),
     underway: 0,
     faults: new Map(),

@@ -6,8 +6,8 @@
  * - the core's memory is bounded.
  *
  * It also reports errors that would do harm only with more bad luck: a server.json that lists bytes which are not durable,
- * damage that goes unnoticed, and a view that lacks a whole quorum of the last one. Invariants 2, 3 and 5, about answers, are
- * in operations.ts; the sixth, convergence, is in cluster.ts.
+ * damage that goes unnoticed, a view that lacks a whole quorum of the last one, and a seal that cuts off a durable event.
+ * Invariants 2, 3 and 5, about answers, are in operations.ts; the sixth, convergence, is in cluster.ts.
  */
 import { type ParsedLine, parseLine, spans, textOf } from '../../src/core/records/lines.ts'
 import { type Origin, readOrigin } from '../../src/protocol/replica.ts'
@@ -15,6 +15,7 @@ import { append, contents, createFile, durable, type SimFile } from '../cluster/
 import type { Check } from '../cluster/types.ts'
 import { addedTooMuch, type Kept, keptOf, overgrown } from './memory.ts'
 import { createQuorums, onTooFewDisks } from './quorums.ts'
+import { createSeals } from './seals.ts'
 
 /** The core's memory is checked once in this many steps. */
 const LOOK_EVERY = 32
@@ -22,6 +23,8 @@ const LOOK_EVERY = 32
 export function createCheck(note: (text: string) => void): Check {
   const truth = new Map<string, SimFile>()
   const lines = new Map<number, ParsedLine>()
+  /** The positions of each origin's events, by seq − 1. */
+  const positions = new Map<Origin, number[]>()
   const asked = new Set<string>()
   const failures: string[] = []
   /** How long files were when a process was killed, per rank and log. */
@@ -53,6 +56,8 @@ export function createCheck(note: (text: string) => void): Check {
       }
       if (lines.has(line.n)) fail(`position ${line.n} is in two lines (${lines.get(line.n)!.id}, ${line.id})`)
       lines.set(line.n, line)
+      if (!positions.has(line.origin)) positions.set(line.origin, [])
+      positions.get(line.origin)![line.seq - 1] = line.n
       if (!asked.has(line.id)) fail(`${log} ${line.n}: no client requested ${line.id}`)
     }
     if (whole !== bytes.length) fail(`${log}: a write does not end with a line`)
@@ -71,10 +76,9 @@ export function createCheck(note: (text: string) => void): Check {
     file.unsynced = []
   }
 
-  const orderedOf = (origin: Origin, position: number): number => {
-    for (let n = position; n > 0; n--) if (lines.get(n)?.origin === origin) return lines.get(n)!.seq
-    return 0
-  }
+  const orderedOf = (origin: Origin, position: number): number =>
+    (positions.get(origin) ?? []).findLastIndex((n) => n <= position) + 1
+  const seals = createSeals(orderedOf)
 
   return {
     failures,
@@ -88,6 +92,8 @@ export function createCheck(note: (text: string) => void): Check {
       if (clock < (clocks.get(instance) ?? 0)) fail(`server ${rank}: its Lamport clock went back to ${clock}`)
       clocks.set(instance, clock)
       quorums.stepped(replica)
+      const cutOff = seals.stepped(replica)
+      if (cutOff !== null) fail(cutOff)
       const added = addedTooMuch(replica, kept.get(instance))
       kept.set(instance, keptOf(replica))
       const wrong = added ?? (++steps % LOOK_EVERY === 0 ? overgrown(replica) : null)
@@ -130,7 +136,7 @@ export function createCheck(note: (text: string) => void): Check {
       if (wrong !== null) fail(wrong)
     },
     told(servers, replica, seq) {
-      const wrong = onTooFewDisks(servers, replica, seq)
+      const wrong = onTooFewDisks(servers, replica, seq) ?? seals.told(replica, seq)
       if (wrong !== null) fail(`server ${replica.rank} reports an event as durable too early: ${wrong}`)
     },
     finish: () => checkOrder(lines, fail),

@@ -16,6 +16,7 @@ import {
   readReplicaMessage,
   replicaEnvelope,
 } from '../../src/protocol/replica.ts'
+import { checkpointStall } from '../weather/half-installed.ts'
 import { carry } from '../weather/network.ts'
 import { countFault, note } from '../world.ts'
 import { markFiles, publicFile, rotate, syncGroup, type Written, writeGroup } from './disk.ts'
@@ -191,7 +192,10 @@ function checkpoint(cluster: Cluster, server: SimServer, effect: CheckpointEffec
     // Replacing a file takes two fsyncs: of the new file, and of the folder with its name.
     afterFsync(cluster, server, next === 'server' ? () => afterFsync(cluster, server, act) : act)
   }
-  go(0)
+  const { life } = server
+  const stall = checkpointStall(cluster.world)
+  if (stall === 0) go(0)
+  else cluster.world.schedule.after(stall, () => server.life === life && go(0))
 }
 
 /** Sends public lines, as a server reads them from its files. */

@@ -33,6 +33,22 @@ export const MUTANTS: readonly Mutant[] = [
     seeds: 300,
   },
   {
+    name: 'R8: an ack from another view counts',
+    file: 'core/writes/acks.js',
+    find: 'if (isOfOurView(r, ack))',
+    replace: '',
+    profile: 'half installed',
+    seeds: 20,
+  },
+  {
+    name: 'R8: an ack does not name the view that is being installed',
+    file: 'core/writes/acks.js',
+    find: 'if (view === null)',
+    replace: 'if (false)',
+    profile: 'half installed',
+    seeds: 20,
+  },
+  {
     name: 'ordered before it is durable here',
     file: 'core/writes/ordering.js',
     find: ' || events.committed < seq)',

@@ -4,6 +4,7 @@ import { crashServer, feed, restartLater, startServer } from '../cluster/server.
 import { type Cluster, isUp, type SimServer } from '../cluster/types.ts'
 import { countFault, note } from '../world.ts'
 import { type Trouble, troubleAlone } from './alone.ts'
+import { mute } from './half-installed.ts'
 import { cutLinks } from './network.ts'
 import { isWatched, split, watchSplits } from './split.ts'
 import { PLANNED, type Planned } from './weather.ts'
@@ -12,7 +13,7 @@ import { PLANNED, type Planned } from './weather.ts'
 export const FAULT_KINDS: readonly string[] = [
   ...['message lost', 'message doubled', 'message late', 'message overtaken', 'message cut off', 'slow link'],
   ...['cut', 'cut, one way', 'isolation', 'isolation, one way', 'cut from ref', 'cut from ref, one way'],
-  ...['split', 'split, one way'],
+  ...['split', 'split, one way', 'mute server', 'stalled checkpoint', 'view installed by some'],
   ...[
     'cut from broker',
     'cut from broker, one way',
@@ -157,6 +158,7 @@ const FAULTS: Record<Planned, (cluster: Cluster) => void> = {
   },
   cut: (cluster) => cut(cluster, 'cut', (_, others) => [cluster.world.random.pick(others)], 0.6),
   split: (cluster) => split(cluster),
+  mute,
   isolation: (cluster) => cut(cluster, 'isolation', (_, others) => [...others, 'broker'], 0.7),
   'cut from ref': (cluster) => cut(cluster, 'cut from ref', () => ['ref'], 0.7),
   'cut from broker': (cluster) => cut(cluster, 'cut from broker', () => ['broker'], 0.7),

@@ -86,11 +86,16 @@ export function cutLinks(
   const links = others.flatMap((b) =>
     both ? [`${a}>${b}`, `${b}>${a}`] : [world.random.chance(0.5) ? `${a}>${b}` : `${b}>${a}`],
   )
-  world.timesCut++
-  for (const link of links) world.cuts.add(link)
   countFault(world, both ? kind : `${kind}, one way`)
   note(world, a, `cut off: ${links.join(' ')}`)
-  world.schedule.after(world.random.between(100, most), () => {
+  cutFor(world, links, world.random.between(100, most))
+}
+
+/** Cuts directed links, each `from>to`, for some ms. */
+export function cutFor(world: World, links: readonly string[], ms: number): void {
+  world.timesCut++
+  for (const link of links) world.cuts.add(link)
+  world.schedule.after(ms, () => {
     for (const link of links) world.cuts.delete(link)
   })
 }

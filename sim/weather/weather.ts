@@ -9,7 +9,7 @@ import type { Random } from '../random.ts'
 export const PLANNED = [
   ...(['kill', 'power cut', 'several down', 'all down', 'crash point', 'ref restart', 'ref state lost'] as const),
   ...(['broker restart', 'proxy restart', 'cut', 'isolation', 'cut from ref', 'cut from broker', 'pause'] as const),
-  ...(['split', 'ref pause'] as const),
+  ...(['split', 'ref pause', 'mute'] as const),
   ...(['lost disk', 'damage', 'old backup', 'full disk', 'clock jump'] as const),
 ]
 export type Planned = (typeof PLANNED)[number]
@@ -138,6 +138,17 @@ const PROFILES: Record<string, (random: Random) => Drawn> = {
   // promises from events that a third one forwards.
   splits: (r) => ({ every: { split: 5000 }, rage: 60_000, think: r.pick([200, 6000]) }),
   'splits and kills': () => ({ every: { split: 3000, kill: 30_000 }, repair: 1500, rage: 90_000, think: 200 }),
+  // With fewer than five servers, the holders of an event cannot be missing from a view while their server goes on.
+  'half installed': () => ({
+    servers: 5,
+    every: { mute: 1500 },
+    rage: 50_000,
+    topic: 50_000,
+    clients: 5,
+    publishers: 2,
+    think: 60,
+    options: { ...CALM.options, checkpointBytes: 200_000 },
+  }),
   flapping: () => ({ every: { cut: 400, 'cut from ref': 700, isolation: 900 }, repair: 1500, delay: 10 }),
   'one at a time': () => ({
     alone: ['cut from ref', 'cut from ref', 'ref pause', 'ref restart', 'kill', 'pause', 'cut'],

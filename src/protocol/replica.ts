@@ -58,6 +58,8 @@ export type AckMessage = From & {
   origin: Origin
   /** The installed view in which `clock` and `made` are a promise, or null if there is none. */
   view: ViewId | null
+  /** R8: the newest view that the sender knows, while `view` is null. Older servers do not send it. */
+  known?: ViewId
   made: number
   have: Seqs
   /** R10: how far the sender holds events in memory, for origins with refusals that are not on its disk yet. */
@@ -213,8 +215,9 @@ export function countOf(logs: Runs): number {
   return count
 }
 
-function isAck({ rank, clock, origin, view, made, have, held, ordered, digest, ask }: Data & From): boolean {
+function isAck({ rank, clock, origin, view, known, made, have, held, ordered, digest, ask }: Data & From): boolean {
   if (!isOriginOf(rank, origin) || !(view === null || isViewId(view))) return false
+  if (known !== undefined && !isViewId(known)) return false
   if (!isCount(made) || !isSeqs(have) || !isSeqs(held) || !isCount(ordered) || !isDigest(digest)) return false
   return ask === null || (isCount(ask) && ask <= clock)
 }

@@ -3,7 +3,8 @@
  * network that delivers everything at once and disks that are instantly durable, so that a person can follow.
  *
  * Commands: `start N` · `start N, S with another service` · `request S service {json} as id` · `view N: 1 2 …` (as ref would issue it) · `down S` · `up S` ·
- * `hold A>B` (its messages wait; A may be `ref`) · `release A>B` · `stall S` (its fsyncs do not end) · `resume S` · `wait ms` · `files`
+ * `hold A>B` (its messages wait; A may be `ref`) · `release A>B` · `stall S` (its fsyncs do not end) · `stall checkpoints of S` ·
+ * `resume S` · `wait ms` · `files`
  */
 import { createReplica, type Replica, step } from '../../src/core/replica.ts'
 import { emptyFound, recover } from '../../src/core/restart/recovery.ts'
@@ -66,6 +67,7 @@ export function createWorld(overtake: (message: ReplicaMessage) => ReplicaMessag
   const servers = new Map<number, Server>()
   const held = new Map<string, Sent[]>()
   const stalled = new Map<number, Input[]>()
+  const stalledCheckpoints = new Map<number, Input[]>()
   const queue: Sent[] = []
   let happened: string[] = []
   let now = 0
@@ -97,7 +99,11 @@ export function createWorld(overtake: (message: ReplicaMessage) => ReplicaMessag
       if (stalled.has(rank)) stalled.get(rank)!.push(committed)
       else feed(server, committed)
     }
-    if (effect.type === 'checkpoint') feed(server, { type: 'checkpointed', token: effect.token })
+    if (effect.type === 'checkpoint') {
+      const checkpointed: Input = { type: 'checkpointed', token: effect.token }
+      if (stalledCheckpoints.has(rank)) stalledCheckpoints.get(rank)!.push(checkpointed)
+      else feed(server, checkpointed)
+    }
     if (effect.type === 'write')
       server.files.set(effect.log, (server.files.get(effect.log) ?? '') + Buffer.from(effect.lines))
     if (effect.type === 'reply') happened.push(`server ${rank} answers ${effect.token}: ${show(effect.outcome)}`)
@@ -195,11 +201,13 @@ export function createWorld(overtake: (message: ReplicaMessage) => ReplicaMessag
       },
     ],
     [/^stall (\d+)$/, (rank) => stalled.set(Number(rank), [])],
+    [/^stall checkpoints of (\d+)$/, (rank) => stalledCheckpoints.set(Number(rank), [])],
     [
       /^resume (\d+)$/,
       (rank) => {
-        const inputs = stalled.get(Number(rank)) ?? []
+        const inputs = [stalled, stalledCheckpoints].flatMap((waiting) => waiting.get(Number(rank)) ?? [])
         stalled.delete(Number(rank))
+        stalledCheckpoints.delete(Number(rank))
         for (const input of inputs) feed(servers.get(Number(rank))!, input)
       },
     ],

@@ -42,7 +42,8 @@ export function sendAck(r: Replica): void {
   const made = r.own?.held ?? 0
   const ask = r.acks.asks ? r.acks.asked : null
   const digest = showDigest(r.digest)
-  const ack = stamp(r, { type: 'ack', origin, view, made, have, held, ordered, digest, ask })
+  const ack = stamp(r, { type: 'ack', origin, view, made, have, held, ordered, digest, ask }) as AckMessage
+  if (view === null) ack.known = { number: r.known!.number, nonce: r.known!.nonce }
   r.effects.push({ type: 'broadcast', message: ack })
   r.acks.asks = false
   r.acks.promised = r.clock
@@ -62,15 +63,7 @@ export function takeAck(r: Replica, ack: AckMessage): void {
   if (ack.view !== null) hearOfView(r, ack.view.number, ack.instance)
   const peer = r.peers.get(ack.rank)
   if (peer === undefined || peer.member.origin !== ack.origin || peer.member.instance !== ack.instance) return
-  for (const key in ack.have) {
-    const origin = key as Origin
-    const seq = ack.have[origin]!
-    if (seq <= (peer.have.get(origin) ?? 0)) continue
-    peer.have.set(origin, seq)
-    const events = r.origins.get(origin)
-    if (events !== undefined) updateStable(r, events)
-  }
-  if (r.own !== null) peer.heldOfOurs = Math.max(peer.heldOfOurs, ack.held[r.own.origin] ?? 0)
+  if (isOfOurView(r, ack)) takeHoldings(r, peer, ack)
   if (ack.ordered >= peer.ordered) Object.assign(peer, { ordered: ack.ordered, digest: ack.digest })
   // If the newest view is not installed here yet, the promise counts as soon as it is.
   if (sameView(ack.view, r.known)) {
@@ -86,6 +79,28 @@ export function takeAck(r: Replica, ack: AckMessage): void {
     if (r.acks.promised < ack.ask || r.now - r.acks.sentAt >= PROMISE_AGAIN_MS) r.acks.due = true
   }
   if (ack.ordered === r.position && ack.view !== null && r.active) compareDigest(r, ack)
+}
+
+/**
+ * R8: whether the sender's newest view is this server's known or installed one. In any other view, the sender may have
+ * fetched events of an origin that is closed there. A later view can still seal those away, so they prove nothing.
+ */
+function isOfOurView(r: Replica, ack: AckMessage): boolean {
+  const theirs = ack.view ?? ack.known
+  return theirs === undefined || sameView(theirs, r.known) || sameView(theirs, r.installed?.view ?? null)
+}
+
+/** Notes which events the sender of an ack holds. */
+function takeHoldings(r: Replica, peer: Peer, ack: AckMessage): void {
+  for (const key in ack.have) {
+    const origin = key as Origin
+    const seq = ack.have[origin]!
+    if (seq <= (peer.have.get(origin) ?? 0)) continue
+    peer.have.set(origin, seq)
+    const events = r.origins.get(origin)
+    if (events !== undefined) updateStable(r, events)
+  }
+  if (r.own !== null) peer.heldOfOurs = Math.max(peer.heldOfOurs, ack.held[r.own.origin] ?? 0)
 }
 
 /** A promise counts once this server holds all events that its sender had made by then. */
