@@ -24,7 +24,7 @@ export const openEtcd: OpenLog = async ({ node, from, onEntry, onFailure, signal
     const [response] = (await once(sent, 'response')) as [IncomingMessage]
     if (response.statusCode === 200) return response
     const said = /"message":\s*"([^"]*)"/.exec(await text(response))?.[1]
-    throw new Error(explain(said ?? `it answers with HTTP status ${response.statusCode}, so it may not be etcd`))
+    throw new Error(said === undefined ? explainStatus(response.statusCode) : explain(said))
   }
   const call = async (path: string, body: object): Promise<string> => text(await post(path, body))
 
@@ -57,6 +57,12 @@ function unlessCompacted(error: Error): null {
   if (error.message.includes('has been compacted')) return null
   throw error
 }
+
+/** etcd 3.4 has its JSON gateway off if it is started with a configuration file that does not mention it. */
+const explainStatus = (status: number | undefined): string =>
+  status === 404
+    ? 'it answers with HTTP status 404; if it is etcd, its JSON gateway is off: set "enable-grpc-gateway: true" in its configuration file'
+    : `it answers with HTTP status ${status}, so it may not be etcd`
 
 const explain = (said: string): string =>
   said.includes('no leader') ? 'it has no leader, so its cluster may have no quorum' : said

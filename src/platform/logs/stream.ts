@@ -44,14 +44,15 @@ async function open({ address, node, from, onEntry, onFailure, signal }: Reading
   const consume = (start: number | 'last'): Promise<unknown> => {
     let isWanted: boolean | undefined
     const take = (message: ConsumeMessage | null): void => {
-      if (signal.aborted || isWanted === false) return
+      if (signal.aborted) return
+      // An unwanted entry is acknowledged too, or RabbitMQ would close the channel after its `consumer_timeout`.
+      if (message !== null) channel.ack(message)
+      if (isWanted === false) return
       if (message === null) return onFailure(new Error('it has cancelled the reading of the stream'))
       const cursor = Number(message.properties.headers?.['x-stream-offset'])
       isWanted ??= start !== 'last' || cursor <= from.cursor
-      if (isWanted) {
-        channel.ack(message)
-        onEntry({ offset: offsetOf(cursor), cursor, bytes: message.content })
-      } else
+      if (isWanted) onEntry({ offset: offsetOf(cursor), cursor, bytes: message.content })
+      else
         channel
           .cancel(message.fields.consumerTag)
           .then(() => consume(from.cursor))
