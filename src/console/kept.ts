@@ -12,7 +12,7 @@ export type Kept = {
 }
 
 const MOST_ITEMS = 1000
-const MOST_CHARACTERS = 256 << 10
+const MOST_BYTES = 256 << 10
 
 /** @param from every item after this position will be added */
 export function createKept(from: number): Kept {
@@ -25,10 +25,10 @@ export function createKept(from: number): Kept {
     },
     add(item) {
       items.push(item)
-      held += item.text.length
-      while (items.length > 1 && (items.length > MOST_ITEMS || held > MOST_CHARACTERS)) {
+      held += Buffer.byteLength(item.text)
+      while (items.length > 1 && (items.length > MOST_ITEMS || held > MOST_BYTES)) {
         const oldest = items.shift()!
-        held -= oldest.text.length
+        held -= Buffer.byteLength(oldest.text)
         base = oldest.n
       }
     },

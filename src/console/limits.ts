@@ -21,14 +21,14 @@ export const HTTP_LIMITS = {
   bodyBytes: 16 << 20,
   /** The JSON values in these bodies. Two bytes of text may become a value that takes a hundred bytes of memory. */
   values: 1_000_000,
-  /** Results that have not been sent yet, of all requests and of one batch, in characters. */
+  /** Results that have not been sent yet, of all requests and of one batch, in bytes. */
   replies: 16 << 20,
   batchReplies: 4 << 20,
   /** Pages of history in memory, of up to half a megabyte each, for event streams that are behind. */
   streamPages: 16,
   /** The same for calls with large replies. */
   callPages: 8,
-  /** Results of up to this many characters are always sent, even if `replies` is used up. */
+  /** Results of up to this many bytes are always sent, even if `replies` is used up. */
   smallReply: 4096,
   /** The longest idempotency key. In a batch, up to four characters are added (`.999`), and an id may have 64. */
   keyLength: 60,

@@ -69,7 +69,7 @@ export function addRpcRoute(app: FastifyInstance, { invokeFor, onCalls }: RpcRou
     ticket.holders++
     onCalls(count)
     const invoke = invokeFor(key, () => ticket.noRoom, request)
-    const { response, done } = answer(message, invoke, (length) => admitResult(shares.replies, ticket, length))
+    const { response, done } = answer(message, invoke, (bytes) => admitResult(shares.replies, ticket, bytes))
     void done.then(() => release(shares, ticket))
     const text = await response
     if (text === null) return reply.code(204).send()
@@ -87,9 +87,10 @@ export function addRpcRoute(app: FastifyInstance, { invokeFor, onCalls }: RpcRou
 /** Refuses bodies that are not JSON. A page of another site can post a form without CORS, but not this content type. */
 function checkBodyHeaders({ headers }: FastifyRequest): void {
   const type = headers['content-type'] ?? ''
-  if (!/^application\/json\s*(;\s*charset="?utf-8"?\s*)?$/i.test(type))
+  const charset = /;\s*charset\s*=([^;]*)/i.exec(type)?.[1] ?? 'utf-8'
+  if (!/^application\/json\s*(;|$)/i.test(type) || !/^\s*["']?(utf[-_]?8|(us-)?ascii)["']?\s*$/i.test(charset))
     throw new HttpError(415, 'the content type must be application/json, in UTF-8')
-  if ((headers['content-encoding'] ?? 'identity') !== 'identity')
+  if ((headers['content-encoding'] || 'identity').toLowerCase() !== 'identity')
     throw new HttpError(415, 'the body must not be compressed')
   if (Number(headers['content-length'] ?? 0) > LIMITS.frameBytes) throw tooLarge()
 }
@@ -119,11 +120,11 @@ function readKey(header: string | string[] | undefined): string | null {
  * Decides whether there is room for a result. Small results are always sent, so that clients learn the outcome of their writes.
  * The limit on calls also limits the memory for them.
  */
-function admitResult(replies: Budget, ticket: Ticket, length: number): RpcError | null {
-  const isSmall = length <= HTTP_LIMITS.smallReply
-  if (!isSmall && ticket.replies + length > HTTP_LIMITS.batchReplies)
+function admitResult(replies: Budget, ticket: Ticket, bytes: number): RpcError | null {
+  const isSmall = bytes <= HTTP_LIMITS.smallReply
+  if (!isSmall && ticket.replies + bytes > HTTP_LIMITS.batchReplies)
     return refuseResult(ticket, 'too_large', 'the results of this batch are too large together; send smaller batches')
-  if (replies.take(length)) ticket.replies += length
+  if (replies.take(bytes)) ticket.replies += bytes
   else if (!isSmall) return refuseResult(ticket, 'unavailable', 'too many results are waiting to be sent; try again')
   return null
 }

@@ -4,6 +4,7 @@
  */
 import { LIMITS } from '../protocol/limits.ts'
 import { RPC_ERRORS } from '../protocol/rpc-errors.ts'
+import { decodeBody, describeNotUtf8 } from './body-text.ts'
 import { firstOf, scanJson } from './json-scan.ts'
 import { toJson } from './to-json.ts'
 
@@ -14,8 +15,8 @@ export type Params = Record<string, unknown> | unknown[]
 export type Invocation = { method: string; params: Params | undefined; index: number | null }
 export type Invoke = (invocation: Invocation) => Promise<{ result: unknown } | { error: RpcError }>
 
-/** Called before a result becomes part of the response. @param length in characters @returns an error to send instead, or null */
-export type Admit = (length: number) => RpcError | null
+/** Called before a result becomes part of the response. @returns an error to send instead, or null */
+export type Admit = (bytes: number) => RpcError | null
 
 export type Answered = {
   /** The body of the response, or null if only notifications were sent. Never rejects. */
@@ -53,10 +54,10 @@ export function readMessage(body: Uint8Array, hasRoom = (_: number): boolean => 
   const { depth, values } = scanJson(body, deepest)
   if (depth > deepest) return refused(invalid(`the body is nested more than ${deepest} deep`))
   if (!hasRoom(values)) return null
-  let text: string
+  const text = decodeBody(body)
+  if (typeof text !== 'string') return refused(described(RPC_ERRORS.parse, describeNotUtf8(text)))
   let message: unknown
   try {
-    text = new TextDecoder('utf-8', { fatal: true }).decode(body)
     message = JSON.parse(text)
   } catch {
     return refused(RPC_ERRORS.parse)
@@ -100,10 +101,7 @@ function readEntry(value: unknown, index: number | null, isWhole: (params: unkno
 
 /** The error for text with half a character. For a notification it is not sent. */
 const notText = (id: Id | undefined): Entry => ({
-  wrong: {
-    ...RPC_ERRORS.invalidParams,
-    data: { code: 'bad_request', description: 'a text is not well-formed Unicode', retriable: false },
-  },
+  wrong: described(RPC_ERRORS.invalidParams, 'a text is not well-formed Unicode'),
   id,
 })
 
@@ -122,7 +120,7 @@ async function respond(entry: Entry, invoke: Invoke, admit: Admit): Promise<stri
     if (entry.id === undefined) return ''
     if ('error' in outcome) return responseOf('error', outcome.error, id)
     const text = responseOf('result', outcome.result ?? null, id)
-    const noRoom = admit(text.length)
+    const noRoom = admit(Buffer.byteLength(text))
     return noRoom === null ? text : responseOf('error', noRoom, id)
   } catch {
     return responseOf('error', RPC_ERRORS.internal, id)
@@ -133,7 +131,9 @@ async function respond(entry: Entry, invoke: Invoke, admit: Admit): Promise<stri
 const responseOf = (kind: 'result' | 'error', value: unknown, id: Id): string =>
   `{"jsonrpc":"2.0","${kind}":${toJson(value)},"id":${toJson(id)}}`
 
-const invalid = (description: string): RpcError => ({
-  ...RPC_ERRORS.invalidRequest,
+const invalid = (description: string): RpcError => described(RPC_ERRORS.invalidRequest, description)
+
+const described = (error: RpcError, description: string): RpcError => ({
+  ...error,
   data: { code: 'bad_request', description, retriable: false },
 })

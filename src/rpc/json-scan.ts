@@ -40,8 +40,8 @@ function endOfString(text: Uint8Array, from: number): number {
   return at
 }
 
-/** The first byte that is not white space, as a character. */
+/** The first ASCII character that is not white space. So a byte order mark is skipped. */
 export function firstOf(text: Uint8Array): string {
-  for (const byte of text) if (byte > 0x20) return String.fromCharCode(byte)
+  for (const byte of text) if (byte > 0x20 && byte < 0x80) return String.fromCharCode(byte)
   return ''
 }

@@ -4,6 +4,7 @@ import { pause } from '../../client/waiting.ts'
 import type { Complain } from '../../platform/sockets/complaints.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { decodeBody } from '../../rpc/body-text.ts'
 import { type Handler, MOST_LOGGED, type Request } from '../request.ts'
 import { type Context, Refused } from './action.ts'
 import { dumps, loads } from './python.ts'
@@ -24,7 +25,7 @@ export function createDialectHandlers(client: Client, complain: Complain): Map<s
       try {
         if (request.body.length > LIMITS.frameBytes)
           throw new Refused(`payload deve ter no máximo ${LIMITS.frameBytes} bytes`)
-        if (value === undefined) throw new Refused('JSON inválido')
+        if (value === undefined) throw new Refused(whyNotJson(request.body))
         if (!isMap(value)) throw new Refused('payload deve ser um objeto JSON')
         return reply(await inOrder(body.user_id, () => action(body, contextOf(client, request))))
       } catch (failure) {
@@ -36,6 +37,14 @@ export function createDialectHandlers(client: Client, complain: Complain): Map<s
       }
     }
   return new Map(DIALECTS.flatMap((dialect) => dialect.rows.map(([queue]) => [queue, handlerOf(queue, dialect)])))
+}
+
+/** The old clients print errors to people who read Portuguese. */
+function whyNotJson(body: Buffer): string {
+  const text = decodeBody(body)
+  if (typeof text === 'string') return 'JSON inválido'
+  if (text.cause === 'utf-16') return 'JSON inválido: o payload está em UTF-16; envie-o em UTF-8'
+  return `JSON inválido: a linha ${text.line} do payload não está em UTF-8`
 }
 
 /** The old clients never ask again and rarely look at errors. So a call waits for an answer that is final and up to date. */

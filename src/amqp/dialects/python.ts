@@ -4,6 +4,7 @@
  */
 import { isInteger, parse } from 'lossless-json'
 import { LIMITS } from '../../protocol/limits.ts'
+import { decodeBody } from '../../rpc/body-text.ts'
 import { scanJson } from '../../rpc/json-scan.ts'
 
 /** Python's own limit. Converting longer integers takes too much time. */
@@ -12,8 +13,9 @@ const MOST_DIGITS = 4300
 /** Like `json.loads`. @returns undefined if the bytes are not JSON, or exceed the limits of the protocol */
 export function loads(bytes: Uint8Array): unknown {
   if (bytes.length > LIMITS.frameBytes || scanJson(bytes, LIMITS.depth).depth > LIMITS.depth) return undefined
+  const text = decodeBody(bytes)
+  if (typeof text !== 'string') return undefined
   try {
-    const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes)
     return parse(text, null, { parseNumber, onDuplicateKey: ({ newValue }) => newValue })
   } catch {
     return undefined

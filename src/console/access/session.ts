@@ -8,7 +8,9 @@ import { COOKIE, tokenOf } from './caller.ts'
 import type { Identify } from './identify.ts'
 import { TOO_FAST } from './throttle.ts'
 
-const LOGIN = z.strictObject({ user: z.string(), password: z.string(), claim: z.boolean().default(false) })
+/** An escape in JSON can stand for half a character, which MessagePack cannot encode. */
+const TEXT = z.string().refine((text) => text.isWellFormed(), 'is not well-formed Unicode')
+const LOGIN = z.strictObject({ user: TEXT, password: TEXT, claim: z.boolean().default(false) })
 const BODY_BYTES = 4096
 
 type Options = { isClosed: boolean; identify: Identify; clientFor(request: FastifyRequest): Pick<Client, 'call'> }

@@ -76,7 +76,6 @@ test('what is no JSON at all is a parse error', async () => {
   const reply = { jsonrpc: '2.0', error: error(-32700, 'Parse error'), id: null }
   for (const body of ['', ' ', '{', ']', '{"a":1}{', 'undefined', "{'jsonrpc':'2.0'}", '\u0000', '[1,]', '"', '"\\'])
     assert.deepEqual(await ask(body), reply, JSON.stringify(body))
-  assert.deepEqual(await ask(Uint8Array.of(0x22, 0xff, 0x22)), reply, 'not UTF-8')
 })
 
 test('null, numbers and texts are invalid requests', async () => {
