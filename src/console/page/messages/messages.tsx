@@ -1,32 +1,48 @@
 /** The view Messages: channels and users, and what was said. */
 import { useState } from 'preact/hooks'
-import { call } from '../api.ts'
+import { type ApiError, call } from '../api.ts'
 import { usePoll } from '../poll.ts'
 import { linkTo, route } from '../route.ts'
 import { lastChannel, user } from '../settings.ts'
 import { number, t } from '../words.ts'
 import { type Place, prepare } from './composer.tsx'
 import { Conversation } from './conversation.tsx'
+import { followNames, MOST_NAMES, type Names, type NamesPage } from './names.ts'
 
 const NAMES_MS = 2000
-const MOST_NAMES = 1000
+const PAGE = 1000
 const MOST_SHOWN = 40
 
-type Names = { channels: string[]; users: string[] }
+type Service = 'channels' | 'users'
+type Reply = Record<Service, string[]> & { next: string | null; stale?: boolean }
+
+const askFor =
+  (service: Service) =>
+  async (after: string | null): Promise<NamesPage | null> => {
+    try {
+      const reply = await call<Reply>(service, { after, limit: PAGE })
+      return { names: reply[service], next: reply.next, stale: reply.stale === true }
+    } catch (error) {
+      if (after !== null && (error as ApiError).code.startsWith('unknown_')) return null
+      throw error
+    }
+  }
 
 export function Messages() {
   const [, kind, name] = route.value
-  const [names, setNames] = useState<Names | null>(null)
+  const [names, setNames] = useState<Record<Service, Names> | null>(null)
+  const [readers] = useState(() => [followNames(askFor('channels')), followNames(askFor('users'))])
+  const [hasFailed, setHasFailed] = useState(false)
   const [firstChannel, setFirstChannel] = useState(lastChannel.peek() || undefined)
   const [filter, setFilter] = useState('')
   const [problem, setProblem] = useState('')
 
   usePoll(NAMES_MS, async () => {
-    const read = (service: keyof Names) => call<Names>(service, { limit: MOST_NAMES }).catch(() => null)
-    const [channels, users] = await Promise.all([read('channels'), read('users')])
-    if (channels === null || users === null) return
-    setNames({ channels: channels.channels, users: users.users })
-    setFirstChannel((first) => first ?? channels.channels[0] ?? 'lobby')
+    const [channels, users] = await Promise.all(readers.map((read) => read().catch(() => null)))
+    setHasFailed(!channels || !users)
+    if (!channels || !users) return
+    setNames({ channels, users })
+    setFirstChannel((first) => first ?? channels.names[0] ?? 'lobby')
   }, [name])
 
   const channel = kind === 'channel' && name ? name : firstChannel
@@ -58,6 +74,9 @@ export function Messages() {
           value={filter}
           onInput={(event) => type(event.currentTarget.value)}
         />
+        {names !== null && (hasFailed || names.channels.stale || names.users.stale) && (
+          <p class="faint">{t('The newest names may be missing.', 'Os nomes mais novos podem estar faltando.')}</p>
+        )}
         <h2>{t('Channels', 'Canais')}</h2>
         <NameList
           kind="channel"
@@ -65,7 +84,7 @@ export function Messages() {
           filter={wanted}
           current={kind === 'user' ? undefined : channel}
         />
-        {wanted !== '' && !names?.channels.includes(wanted) && (
+        {wanted !== '' && !names?.channels.names.includes(wanted) && (
           <button type="button" onClick={create}>
             {t('Create', 'Criar')} #{wanted}
           </button>
@@ -85,13 +104,15 @@ export function Messages() {
 
 type NameListProps = {
   kind: 'channel' | 'user'
-  names: string[] | undefined
+  names: Names | undefined
   filter: string
   current: string | undefined
 }
 
-function NameList({ kind, names = [], filter, current }: NameListProps) {
-  const matching = names.filter((name) => name.toLowerCase().includes(filter.toLowerCase()))
+function NameList({ kind, names, filter, current }: NameListProps) {
+  if (names === undefined) return null
+  const most = number(MOST_NAMES)
+  const matching = names.names.filter((name) => name.toLowerCase().includes(filter.toLowerCase()))
   const more = number(matching.length - MOST_SHOWN)
   return (
     <ul>
@@ -104,6 +125,7 @@ function NameList({ kind, names = [], filter, current }: NameListProps) {
       ))}
       {matching.length === 0 && <li class="faint">{t('none', 'nenhum')}</li>}
       {matching.length > MOST_SHOWN && <li class="faint">{t(`and ${more} more`, `e mais ${more}`)}</li>}
+      {names.isCut && <li class="faint">{t(`among the first ${most} names`, `entre os primeiros ${most} nomes`)}</li>}
     </ul>
   )
 }
