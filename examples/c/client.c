@@ -55,6 +55,11 @@ static int show(const char *service, const msgpack_object *data) {
     const msgpack_object *list = compasso_get(data, strcmp(service, "history") == 0 ? "items" : service);
     if (list != NULL && list->type == MSGPACK_OBJECT_ARRAY) {
         for (uint32_t i = 0; i < list->via.array.size; i++) print_item(&list->via.array.ptr[i]);
+        /* A page may be short, or even empty, and still not the last. */
+        const msgpack_object *next = compasso_get(data, "next");
+        if (next != NULL && next->type != MSGPACK_OBJECT_NIL)
+            fprintf(stderr, "this is one page; `npx compasso %s` reads further\n", service);
+        if (compasso_get(data, "stale") != NULL) fputs("the server that answered may lack the newest entries\n", stderr);
     } else {
         compasso_print(stdout, compasso_get(data, "status"));
         fputs("\n", stdout);

@@ -86,6 +86,27 @@ def failed(data):
     return data.get("status") == "erro"
 
 
+def read_pages(client, service, fields):
+    """Calls a service. If its answer comes in pages, joins them: a page may be short, or even empty, and still not the last."""
+    data = page = client.call(service, **fields)
+    key = "items" if service == "history" else service
+    while not failed(page) and page.get("next") is not None:
+        if service != "history":
+            page = client.call(service, after=page["next"])
+            data[key] += page.get(key, [])
+        elif len(data[key]) < fields["limit"]:
+            page = client.call(service, **dict(fields, before=page["next"], limit=fields["limit"] - len(data[key])))
+            data[key] = page.get(key, []) + data[key]
+        else:
+            break
+        data["next"] = page.get("next")
+        if page.get("stale"):
+            data["stale"] = True
+    if service == "channels" and "users" in data:
+        data["users"] = data["channels"]  # The reply has the names under both keys.
+    return page if failed(page) else data
+
+
 def show(data):
     """Prints a reply. Returns the exit code: 1 for an error reply."""
     if failed(data):
@@ -151,7 +172,7 @@ def main():
     client = Client(fields.pop("broker"), fields.pop("deadline"))
     service = fields.pop("service")
     try:
-        return demo(client) if service == "demo" else show(client.call(service, **fields))
+        return demo(client) if service == "demo" else show(read_pages(client, service, fields))
     except TimeoutError as error:
         print(f"{error}; is the cluster running?", file=sys.stderr)
         return 1

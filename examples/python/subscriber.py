@@ -79,6 +79,7 @@ class History:
         self.client = Client(broker)
         self.start = position
         self.positions = {}
+        self.reported = set()
 
     def news(self, topic):
         """What is new in the channel of this name, and in the direct messages to the user of this name."""
@@ -86,7 +87,12 @@ class History:
             while True:
                 after = self.positions.get((kind, topic), self.start)
                 page = self.client.call("history", **{kind: topic}, after=after, limit=1000)
-                if failed(page):  # There is no channel or user of this name yet.
+                if failed(page):
+                    # A channel or user of this name may not exist yet. Any other refusal is reported, once.
+                    problem = f"cannot read the history of the {kind} {topic}: {page['description']}"
+                    if page.get("code") != f"unknown_{kind}" and problem not in self.reported:
+                        self.reported.add(problem)
+                        print(problem, file=sys.stderr)
                     break
                 for item in page["items"]:
                     if kind == "channel" or item["dst"] == topic:
