@@ -38,6 +38,18 @@ function withRoster(all: Measured[]): Measured[] {
   ]
 }
 
+/**
+ * Stands in for the processes that have never answered, so that an alert can miss them. Each is named after its address.
+ * Its role is known only if the host is named after one, as the services of Docker Compose are.
+ */
+export const unseenOf = (processes: Processes): Measured[] =>
+  processes.unseen().map((address) => ({
+    name: address,
+    role: /^(ref|broker|proxy|server|amqp|client)(?![a-z])/.exec(address)?.[1] ?? 'unknown',
+    state: 'down',
+    readings: { up: 0 },
+  }))
+
 /** Lets all who call a function while it runs share its result, so that many readers cost the cluster no more than one. */
 export function shared<T>(read: () => Promise<T>): () => Promise<T> {
   let running: Promise<T> | null = null

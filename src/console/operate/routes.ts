@@ -6,7 +6,7 @@ import { toPrometheus } from '../../platform/metrics/prometheus.ts'
 import type { LogLine, Summary } from '../../protocol/summary.ts'
 import { readQuery } from '../query.ts'
 import type { Process, Processes } from '../watch/processes.ts'
-import { gatherMetrics, type Measured, readFrom, shared } from './gather.ts'
+import { gatherMetrics, type Measured, readFrom, shared, unseenOf } from './gather.ts'
 import { type Sample, summarise } from './summary.ts'
 
 /** Rates cover at most this time, and samples are at least that far apart. */
@@ -20,12 +20,13 @@ const LOG_QUERY = z.strictObject({
   level: z.enum(LEVELS).default('info'),
   text: z.string().default(''),
 })
-const RECORDS = z.array(z.looseObject({ level: z.number(), time: z.number(), msg: z.string().catch('') })).catch([])
+const RECORDS = z.array(z.looseObject({ level: z.number(), time: z.number(), msg: z.string().catch('') }))
 
 export function addOperatorRoutes(app: FastifyInstance, processes: Processes): void {
   const gather = shared(() => gatherMetrics(processes))
   app.get('/metrics', async (_, reply) => {
-    const all = (await gather()).map(({ name, role, readings }) => ({ labels: { process: name, role }, readings }))
+    const measured = [...(await gather()), ...unseenOf(processes)]
+    const all = measured.map(({ name, role, readings }) => ({ labels: { process: name, role }, readings }))
     const { type, text } = await toPrometheus(all)
     return reply.type(type).send(text)
   })
@@ -39,15 +40,22 @@ export function addOperatorRoutes(app: FastifyInstance, processes: Processes): v
   })
 
   const gatherLines = shared(async () =>
-    (await Promise.all((await processes.list()).map((one) => readLines(one, processes.token)))).flat(),
+    Promise.all(
+      (await processes.list()).map(async (one) => ({ ...one, lines: await readLines(one, processes.token) })),
+    ),
   )
   app.get('/logs', async (request) => {
     const { process, level, text } = readQuery(LOG_QUERY, request.query)
-    const lines = (await gatherLines())
-      .filter((line) => (process === undefined ? line.role !== 'client' : line.process === process))
+    const asked = (await gatherLines()).filter(({ name, role }) =>
+      process === undefined ? role !== 'client' : name === process,
+    )
+    const unread = asked.filter(({ lines }) => lines === null).map(({ name }) => name)
+    if (process !== undefined && asked.length === 0) unread.push(process)
+    const lines = asked
+      .flatMap(({ lines }) => lines ?? [])
       .filter((line) => LEVELS.indexOf(line.level) >= LEVELS.indexOf(level))
       .filter((line) => `${line.text} ${JSON.stringify(line.fields)}`.toLowerCase().includes(text.toLowerCase()))
-    return { lines: lines.sort((a, b) => a.time - b.time).slice(-MOST_LINES) }
+    return { lines: lines.sort((a, b) => a.time - b.time).slice(-MOST_LINES), ...(unread.length > 0 && { unread }) }
   })
 }
 
@@ -65,16 +73,17 @@ function createSummaries(gather: () => Promise<Measured[]>): () => Promise<Summa
   }
 }
 
-async function readLines(process: Process, token: string): Promise<LogLine[]> {
-  return RECORDS.parse(await readFrom(process, '/logs', token)).map(
-    ({ level, time, msg, pid: _, role: __, ...fields }) => ({
-      time,
-      process: process.name,
-      role: process.role,
-      // pino's levels are 30, 40, 50, and 60 for fatal errors.
-      level: LEVELS[level / 10 - 3] ?? 'error',
-      text: msg,
-      fields,
-    }),
-  )
+/** @returns null if the process does not give its lines */
+async function readLines(process: Process, token: string): Promise<LogLine[] | null> {
+  const records = RECORDS.safeParse(await readFrom(process, '/logs', token))
+  if (!records.success) return null
+  return records.data.map(({ level, time, msg, pid: _, role: __, ...fields }) => ({
+    time,
+    process: process.name,
+    role: process.role,
+    // pino's levels are 30, 40, 50, and 60 for fatal errors.
+    level: LEVELS[level / 10 - 3] ?? 'error',
+    text: msg,
+    fields,
+  }))
 }

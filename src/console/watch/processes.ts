@@ -16,6 +16,8 @@ export type Process = LiveProcess & { url: string }
 export type Processes = {
   /** Asks all processes. A process that no longer answers stays in the list, with its last name. Never rejects. */
   list(): Promise<Process[]>
+  /** The addresses at which no process has answered any `list` so far. */
+  unseen(): string[]
   /** Opens `/trace` and `/logs` on their health ports. */
   readonly token: string
 }
@@ -71,6 +73,7 @@ export function findProcesses(addresses: readonly string[], token: string): Proc
   let round: Promise<unknown> | null = null
   return {
     token,
+    unseen: () => [...found].flatMap(([address, known]) => (known.size === 0 ? address : [])),
     async list() {
       round ??= Promise.all([...found].map(([address, known]) => visit(address, known))).finally(() => {
         round = null

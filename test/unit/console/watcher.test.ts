@@ -22,7 +22,7 @@ test('a server that dies while it is asked for its status is shown as down witho
   const server: Process = { name: 'server-1', role: 'server', state: 'ready', clock: 0, url }
   const last = { view: null, servers: [{ rank: 1, alive: true, peer: `tcp://${await listen(peer)}` }] }
   const watched = {
-    processes: { token: '', list: async () => [{ ...server }] },
+    processes: { token: '', unseen: () => [], list: async () => [{ ...server }] },
     roster: { last, refresh: async () => last },
     logs: [],
   }

@@ -17,9 +17,11 @@ export function Log({ processes }: { processes: string[] }) {
     async (signal) => {
       if (isPaused) return
       const query = new URLSearchParams(Object.entries(filter).filter(([, value]) => value !== ''))
-      const answer = await request<{ lines: LogLine[] }>(`/logs?${query}`).catch((error: Error) => error)
+      const answer = await request<{ lines: LogLine[]; unread?: string[] }>(`/logs?${query}`).catch(
+        (error: Error) => error,
+      )
       if (signal.aborted) return
-      setProblem(answer instanceof Error ? answer.message : '')
+      setProblem(answer instanceof Error ? answer.message : describeUnread(answer.unread))
       if (!(answer instanceof Error)) setLines(answer.lines.reverse())
     },
     [filter, isPaused],
@@ -76,6 +78,11 @@ export function Log({ processes }: { processes: string[] }) {
       </section>
     </>
   )
+}
+
+function describeUnread(unread: string[] = []): string {
+  const names = unread.map(processNamed).join(', ')
+  return names && t(`these lines lack the log of: ${names}`, `nestas linhas falta o log de: ${names}`)
 }
 
 const TIME = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' })
