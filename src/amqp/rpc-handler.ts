@@ -14,7 +14,7 @@ export const RPC_QUEUE = 'compasso.rpc'
 
 /** How many calls with large replies run at the same time. */
 const LARGE_CALLS = 8
-/** The results of one batch, in characters. Small results are sent beyond that, so that clients learn the outcome of writes. */
+/** The results of one batch, in bytes. Small results are sent beyond that, so that clients learn the outcome of writes. */
 const BATCH_RESULTS = 4 << 20
 const SMALL_RESULT = 4096
 const NO_ROOM = new CallError(
@@ -26,6 +26,7 @@ const TOO_LARGE = refused(refusal('too_large', `the body must have at most ${LIM
 
 export function createRpcHandler(cluster: Client, methods: Methods, complain: Complain): Handler {
   const openRpc = openRpcOf(methods, version())
+  const discover = (): unknown => openRpc
   const turns = createTurns(LARGE_CALLS)
   return async ({ body, key, wantsReply, signal }) => {
     const message = body.length > LIMITS.frameBytes ? TOO_LARGE : readMessage(body)
@@ -34,12 +35,12 @@ export function createRpcHandler(cluster: Client, methods: Methods, complain: Co
     const call: Client['call'] = (service, data, options) =>
       cluster.call(service, data, { deadlineMs: isReported ? undefined : Infinity, ...options, signal })
     let room = BATCH_RESULTS
-    const admit: Admit = (length) => {
-      room -= length
-      if (room >= 0 || length <= SMALL_RESULT) return null
+    const admit: Admit = (bytes) => {
+      room -= bytes
+      if (room >= 0 || bytes <= SMALL_RESULT) return null
       return refusal('too_large', `the call was carried out, but ${NO_ROOM.description}`)
     }
-    const invoke = createInvoke({ client: { call }, methods, openRpc, turns }, key, () => (room < 0 ? NO_ROOM : null))
+    const invoke = createInvoke({ client: { call }, methods, discover, turns }, key, () => (room < 0 ? NO_ROOM : null))
     const logIfUnreported = (index: number, error: RpcError): void => {
       // An aborted request is not refused: RabbitMQ delivers it again.
       if (signal.aborted || (wantsReply && message.entries[index]!.id !== undefined)) return

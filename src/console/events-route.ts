@@ -25,7 +25,8 @@ const KEEP_ALIVE_MS = 15_000
 const RETRY_MS = 1000
 /** A new stream waits up to this long before it responds, so that an unknown channel can be answered with status 404. */
 const FIRST_BYTE_MS = 5000
-const STOPPING = 'the gateway is stopping'
+export const STOPPING = 'the gateway is stopping'
+const STREAM_TYPE = 'text/event-stream; charset=utf-8'
 
 type Of = string | OfUser
 
@@ -128,13 +129,28 @@ async function stream(
   }
 }
 
+/**
+ * Whether the request is that of an EventSource. It gives up for good at any status but 200, so it gets `askToReconnect`
+ * for a fault that will pass.
+ */
+export const isEventSource = ({ method, headers }: FastifyRequest): boolean =>
+  method === 'GET' && headers.accept?.toLowerCase().includes('text/event-stream') === true
+
+/** Answers with a stream that ends at once. Its comment has the reason. It has no id, so the reader keeps its position. */
+export const askToReconnect = (reply: FastifyReply, reason: string): FastifyReply =>
+  reply
+    .code(200)
+    .header('connection', 'close')
+    .type(STREAM_TYPE)
+    .send(`: ${reason.replace(/[\r\n]/g, ' ')}\nretry: ${RETRY_MS}\n\n`)
+
 /** Sends the response's headers. From then on, the caller writes the response, not Fastify. */
 export function startEventStream(reply: FastifyReply): ServerResponse {
   reply.hijack()
   const { raw } = reply
   for (const [name, value] of Object.entries(reply.getHeaders())) if (value !== undefined) raw.setHeader(name, value)
   // The header x-accel-buffering tells HTTP proxies such as nginx to pass on each event at once.
-  raw.writeHead(200, { 'content-type': 'text/event-stream; charset=utf-8', 'x-accel-buffering': 'no' })
+  raw.writeHead(200, { 'content-type': STREAM_TYPE, 'x-accel-buffering': 'no' })
   raw.on('error', () => {})
   return raw
 }

@@ -9,16 +9,18 @@ import type { Client } from '../client/client.ts'
 import { type GuardOptions, refusalOf } from '../platform/process/http-guard.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import { shareConnections } from './access/shares.ts'
-import { addEventsRoute } from './events-route.ts'
+import { addEventsRoute, askToReconnect, isEventSource, STOPPING } from './events-route.ts'
 import { frontPage } from './front-page.ts'
 import { endsConnection, errorBody, HttpError } from './http-error.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import { servedAt } from './openrpc-server.ts'
 import { pageFiles } from './page-files.ts'
+import { decodeRequests } from './request-text.ts'
 import { addRpcRoute, type RpcRouteOptions } from './rpc-route.ts'
 
 export type GatewayOptions = {
   client: Client
-  openRpc: unknown
+  openRpc: object
   logger: Logger
   guard: GuardOptions
   /** The address of the reverse proxy whose X-Forwarded-For is believed. */
@@ -44,7 +46,12 @@ export function createGateway(options: GatewayOptions): Gateway {
   const { client, openRpc, logger, guard, health, invokeFor } = options
   const app = createApp(logger, options.trustedProxy)
   let calls = 0
+  let isStopping = false
   addGuard(app, guard)
+  app.addHook('onRequest', async () => {
+    if (isStopping) throw new HttpError(503, STOPPING)
+  })
+  decodeRequests(app)
   addRpcRoute(app, {
     invokeFor,
     onCalls: (count) => {
@@ -58,7 +65,7 @@ export function createGateway(options: GatewayOptions): Gateway {
   }
   read('/', showFrontPage)
   read('/page/*', sendPageFile)
-  read('/openrpc.json', () => openRpc)
+  read('/openrpc.json', (request) => servedAt(openRpc, request))
   read('/healthz', (_, reply) => {
     const state = health()
     reply.code(state.ready ? 200 : 503)
@@ -72,6 +79,7 @@ export function createGateway(options: GatewayOptions): Gateway {
     },
     counts: () => ({ calls, streams: events.streams }),
     close: async () => {
+      isStopping = true
       events.close()
       await app.close()
     },
@@ -95,12 +103,18 @@ const ROUTES: Readonly<Record<string, string>> = {
   '/healthz': 'GET, HEAD',
 }
 
+const STREAMS = ['/events', '/live']
+/** The statuses of faults that will pass. */
+const PASSING = [429, 503]
+
 function createApp(logger: Logger, trustedProxy: string | undefined): FastifyInstance {
   const { headersMs, requestMs, silenceMs, idleMs, connections } = HTTP_LIMITS
   const app = Fastify({
     logger: false,
     trustProxy: trustedProxy ?? false,
     exposeHeadRoutes: false,
+    // Fastify's own refusal would bypass the error handler, and so stop an EventSource for good.
+    return503OnClosing: false,
     connectionTimeout: silenceMs,
     requestTimeout: requestMs,
     keepAliveTimeout: idleMs,
@@ -115,6 +129,8 @@ function createApp(logger: Logger, trustedProxy: string | undefined): FastifyIns
     const status = isGone ? 400 : (error.statusCode ?? 500)
     if (status >= 500 && !(error instanceof HttpError))
       logger.error({ err: error, url: request.url }, 'a request failed')
+    if (PASSING.includes(status) && STREAMS.includes(request.routeOptions.url ?? '') && isEventSource(request))
+      return askToReconnect(reply, error.message)
     const isOurs = error instanceof HttpError || status < 500
     return sendError(reply, status, isOurs ? error.message : 'an error in the gateway; its log output says more')
   })
@@ -177,7 +193,7 @@ function sendPageFile(request: FastifyRequest, reply: FastifyReply): unknown {
 function sendError(reply: FastifyReply, status: number, message: string): FastifyReply {
   if (endsConnection(status)) reply.header('connection', 'close')
   if (status === 401) reply.header('www-authenticate', 'Bearer')
-  if (status === 429 || status === 503) reply.header('retry-after', '1')
+  if (PASSING.includes(status)) reply.header('retry-after', '1')
   return reply.code(status).type('application/json; charset=utf-8').send(errorBody(message))
 }
 
@@ -187,10 +203,15 @@ function refuseConnection(error: Error & { code?: string }, socket: Socket): voi
     socket.destroy()
     return
   }
-  const status = STATUS_OF[error.code ?? ''] ?? 400
-  const body = errorBody(status === 408 ? 'the request arrived too slowly' : 'the request is not valid HTTP')
+  const [status, why] = REFUSALS[error.code ?? ''] ?? [400, 'the request is not valid HTTP']
+  const body = errorBody(why)
   const head = [`HTTP/1.1 ${status} ${STATUS_CODES[status]}`, 'content-type: application/json; charset=utf-8']
   socket.end([...head, `content-length: ${Buffer.byteLength(body)}`, 'connection: close', '', body].join('\r\n'))
 }
 
-const STATUS_OF: Readonly<Record<string, number>> = { ERR_HTTP_REQUEST_TIMEOUT: 408, HPE_HEADER_OVERFLOW: 431 }
+const REFUSALS: Readonly<Record<string, [status: number, why: string]>> = {
+  ERR_HTTP_REQUEST_TIMEOUT: [408, 'the request arrived too slowly'],
+  HPE_HEADER_OVERFLOW: [431, 'the headers are too large'],
+  // curl sends the bytes of `?channel=baião` as they are.
+  HPE_INVALID_URL: [400, 'the URL has a character that needs an escape; write ã as %C3%A3'],
+}

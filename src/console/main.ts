@@ -20,6 +20,7 @@ import { createAccess } from './access/access.ts'
 import { createGateway, type Gateway } from './gateway.ts'
 import { addLabRoutes } from './lab/routes.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import { servedAt } from './openrpc-server.ts'
 import { addOperatorRoutes } from './operate/routes.ts'
 import { addPastRoute } from './past/route.ts'
 import { findProcesses } from './watch/processes.ts'
@@ -49,8 +50,10 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
     client,
     logger,
     openRpc,
-    invokeFor: (key, noRoom, request) =>
-      createInvoke({ client: access.clientFor(request), methods, openRpc, turns }, key, noRoom),
+    invokeFor: (key, noRoom, request) => {
+      const discover = (): object => servedAt(openRpc, request)
+      return createInvoke({ client: access.clientFor(request), methods, discover, turns }, key, noRoom)
+    },
     routes: [
       access.addTo,
       (http) => addLiveRoute(http, watched),

@@ -14,8 +14,8 @@ const DISCOVER = 'rpc.discover'
 export type CallsOptions = {
   client: Pick<Client, 'call'>
   methods: Methods
-  /** The answer to `rpc.discover`. */
-  openRpc: unknown
+  /** Makes the answer to `rpc.discover`. */
+  discover(): unknown
   /** Limits how many calls with large replies run at the same time. */
   turns: Turns
 }
@@ -36,11 +36,11 @@ const TOO_MANY = new CallError('unavailable', 'too many calls with large replies
  * @param noRoom returns an error if there is no room for another large result, otherwise null
  */
 export function createInvoke(options: CallsOptions, key: string | null, noRoom: NoRoom): Invoke {
-  const { client, methods, openRpc } = options
+  const { client, methods, discover } = options
   const largeCall = createLargeCall(options, noRoom)
   return async (invocation) => {
     const { method, params, index } = invocation
-    if (method === DISCOVER) return { result: openRpc }
+    if (method === DISCOVER) return { result: discover() }
     if (!isServiceName(method)) return { error: RPC_ERRORS.methodNotFound }
     const named = dataOf(methods, method, params)
     if ('wrong' in named) return { error: refusal('bad_request', named.wrong) }

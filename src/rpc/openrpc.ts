@@ -6,7 +6,7 @@ import type { Method, Methods } from './methods.ts'
 /** The oldest version that has all fields used here, so that as many tools as possible can read it. */
 const VERSION = '1.2.6'
 
-/** @param version of this package */
+/** The document has no `servers`, because only a transport knows its address. @param version of this package */
 export function openRpcOf(methods: Methods, version: string): Record<string, unknown> {
   return {
     openrpc: VERSION,
@@ -17,7 +17,6 @@ export function openRpcOf(methods: Methods, version: string): Record<string, unk
         'The services of the cluster. docs/http.md describes batches, notifications and the header Idempotency-Key.',
       license: { name: 'MIT' },
     },
-    servers: [{ name: 'gateway', url: '/rpc' }],
     methods: [...methods.values()].map(methodObject),
   }
 }

@@ -177,7 +177,10 @@ test('healthz says whether requests would succeed, HEAD without a body', async (
   assert.deepEqual([response.status, await response.json()], [200, { ready: true }])
   const head = await fetch(`${base}/healthz`, { method: 'HEAD' })
   assert.deepEqual([head.status, await head.text()], [200, ''])
-  assert.deepEqual(await (await fetch(`${base}/openrpc.json`)).json(), { openrpc: '1.2.6' })
+  assert.deepEqual(await (await fetch(`${base}/openrpc.json`)).json(), {
+    openrpc: '1.2.6',
+    servers: [{ name: 'gateway', url: `${base}/rpc` }],
+  })
 })
 
 test('pages elsewhere are refused before anything is done, but for the one that is allowed', async () => {

@@ -18,7 +18,7 @@ function createGateway(most: number) {
   const call = (service: string, _: Data, { deadlineMs }: CallOptions = {}): Promise<Data> =>
     new Promise((resolve) => asked.push({ service, deadlineMs, answer: resolve }))
   const turns = createTurns(most)
-  const options = { client: { call } as Pick<Client, 'call'>, methods, openRpc: {}, turns }
+  const options = { client: { call } as Pick<Client, 'call'>, methods, discover: () => ({}), turns }
   return {
     asked,
     turns,

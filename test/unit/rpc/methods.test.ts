@@ -54,7 +54,7 @@ test('every service is in the OpenRPC document, which has what the meta-schema r
   assert.match(document.openrpc, /^1\.\d+\.\d+$/)
   assert.equal(document.info.version, '1.2.3')
   assert.ok(document.info.title.length > 0)
-  assert.deepEqual(new Set(Object.keys(document)), new Set(['openrpc', 'info', 'servers', 'methods']))
+  assert.deepEqual(new Set(Object.keys(document)), new Set(['openrpc', 'info', 'methods']))
   assert.deepEqual(
     document.methods.map(({ name }) => name),
     [...services.keys()].sort(),

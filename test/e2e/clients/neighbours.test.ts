@@ -1,0 +1,122 @@
+/** Compasso beside real programs of others: a browser, Python, etcd and RabbitMQ. */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, describe, test } from 'node:test'
+import { type Client, connect } from '../../../src/client/client.ts'
+import { openEtcd } from '../../../src/platform/logs/etcd.ts'
+import type { Reading } from '../../../src/platform/logs/log.ts'
+import { openStream } from '../../../src/platform/logs/stream.ts'
+import { readLogUrl } from '../../../src/platform/process/log-url.ts'
+import { pythonIsMissing } from '../processes/broker-harness.ts'
+import { consoleUrl, hasNoBrowser, openConsole, startBrowser } from '../support/browser.ts'
+import { endProcess, startProcess } from '../support/child.ts'
+import { type Cluster, startCluster, waitFor } from '../support/cluster.ts'
+import { isMissing } from '../support/hostile/tools.ts'
+import { freePorts } from '../support/ports.ts'
+import { runExample } from '../support/python.ts'
+import { rabbitIsMissing, startRabbit } from '../support/rabbitmq.ts'
+import { temporaryFolder } from '../support/temporary.ts'
+
+/** Reads a log from its beginning into `cursors`. */
+function readingOf(url: string, signal: AbortSignal, cursors: number[] = []): Reading {
+  const address = readLogUrl(url)
+  const onEntry: Reading['onEntry'] = ({ cursor }) => void cursors.push(cursor)
+  return { address, node: address.nodes[0]!, from: { offset: 0, cursor: 0 }, onEntry, onFailure: () => {}, signal }
+}
+
+describe('the programs of others', { concurrency: true }, () => {
+  let cluster: Cluster
+  let client: Client
+  before(async () => {
+    cluster = await startCluster({ servers: 1 })
+    await cluster.ready
+    client = connect({ broker: cluster.config.brokerUrls })
+  })
+  after(async () => {
+    await client?.close()
+    await cluster?.stop()
+  })
+
+  test('the console finds a channel beyond the first page of names', { skip: hasNoBrowser() }, async (t) => {
+    await Promise.all(Array.from({ length: 1000 }, (_, i) => client.call('channel', { channel: `room-${i}` })))
+    await client.call('channel', { channel: 'xote' })
+    const browser = await startBrowser()
+    const opening = openConsole(t, browser, cluster, 'messages')
+    const page = await opening.finally(() => t.after(() => browser.close()))
+    await page.fill('nav input[type=search]', 'xot')
+    await page.locator('nav a', { hasText: '#xote' }).waitFor()
+  })
+
+  test('rpc.discover names the gateway with an absolute URL', async () => {
+    const url = `${consoleUrl(cluster)}/rpc`
+    const body = '{"jsonrpc":"2.0","method":"rpc.discover","id":1}'
+    const response = await fetch(url, { method: 'POST', body, headers: { 'content-type': 'application/json' } })
+    assert.equal(JSON.parse(await response.text()).result.servers[0].url, url)
+  })
+
+  test('the Python client joins the pages of a history', { skip: pythonIsMissing() }, async () => {
+    await client.call('login', { user: 'ana' })
+    await client.call('channel', { channel: 'long' })
+    for (let i = 0; i < 14; i++)
+      await client.call('publish', { user: 'ana', channel: 'long', message: `<${i}>${'x'.repeat(60_000)}` })
+    const command = ['--broker', cluster.config.brokerUrls[0]!, 'history', 'long', '--limit', '12']
+    const { stdout } = await runExample('client.py', command)
+    assert.deepEqual(
+      stdout.match(/<\d+>/g),
+      Array.from({ length: 12 }, (_, i) => `<${i + 2}>`),
+    )
+  })
+
+  test('an etcd without its JSON gateway is told which setting it needs', { skip: isMissing('etcd') }, async (t) => {
+    const ending = new AbortController()
+    let etcd: ReturnType<typeof startProcess> | null = null
+    t.after(() => {
+      ending.abort()
+      return endProcess(etcd)
+    })
+    const folder = temporaryFolder(t)
+    const [port, peerPort] = await freePorts(2)
+    const [url, peer] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${peerPort}`]
+    const config = {
+      'data-dir': join(folder, 'data'),
+      'enable-grpc-gateway': false,
+      'listen-client-urls': url,
+      'advertise-client-urls': url,
+      'listen-peer-urls': peer,
+      'initial-advertise-peer-urls': peer,
+      'initial-cluster': `default=${peer}`,
+    }
+    writeFileSync(join(folder, 'etcd.yml'), JSON.stringify(config))
+    etcd = startProcess(['etcd', '--config-file', join(folder, 'etcd.yml')], { PATH: process.env.PATH })
+    await waitFor(() => fetch(`${url}/version`).catch(() => null), 'etcd to listen', 60_000)
+    await assert.rejects(openEtcd(readingOf(`etcd://127.0.0.1:${port}`, ending.signal)), /enable-grpc-gateway: true/)
+  })
+
+  test('a reader that goes back in a stream leaves nothing unacknowledged', { skip: rabbitIsMissing() }, async (t) => {
+    const rabbit = await startRabbit()
+    const ending = new AbortController()
+    t.after(() => {
+      ending.abort()
+      return rabbit.stop()
+    })
+    const written: number[] = []
+    const log = await openStream(readingOf(rabbit.url, ending.signal, written))
+    // One at a time, so that each entry is a chunk of its own, and the last chunk does not begin with the first entry.
+    for (let count = 1; count <= 3; count++) {
+      log.append(Buffer.from('entry'))
+      await waitFor(() => written.length === count, 'the entry to be read back')
+    }
+    const read: number[] = []
+    await openStream(readingOf(rabbit.url, ending.signal, read))
+    await waitFor(() => read.length === 3, 'the second reader to have all entries')
+    assert.deepEqual(read, written)
+    const unacknowledged = () =>
+      rabbit.nodes[0]!.control('list_channels', '--no-table-headers', 'messages_unacknowledged')
+    await waitFor(
+      async () => (await unacknowledged()) === '0\n0\n',
+      'both channels to have acknowledged everything',
+      60_000,
+    )
+  })
+})
