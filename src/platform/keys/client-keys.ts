@@ -2,9 +2,10 @@
  * The list of clients and workers that may connect: one file for each in the folder `clients`, named after its public
  * key. The list contains no secrets.
  */
-import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { chmodSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { replaceFileSync, syncPathSync } from '../files/atomic.ts'
+import { readText } from '../text/decode.ts'
 
 export type ClientKey = {
   name: string
@@ -22,7 +23,7 @@ const fileOf = (directory: string, publicKey: Buffer): string =>
 /** @returns null if the key is not in the list, or its file is unreadable or damaged */
 export function findClientKey(directory: string, publicKey: Buffer): ClientKey | null {
   try {
-    return parseClientKey(readFileSync(fileOf(directory, publicKey), 'utf8'), publicKey)
+    return parseClientKey(readText(fileOf(directory, publicKey)), publicKey)
   } catch {
     return null
   }

@@ -3,10 +3,11 @@
  * are never used directly; each purpose derives a secret of its own.
  */
 import { createHmac, randomBytes } from 'node:crypto'
-import { existsSync, linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, linkSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { syncPathSync } from '../files/atomic.ts'
 import { StartError, unusable } from '../process/start-error.ts'
+import { readText, TextError } from '../text/decode.ts'
 import { type Credentials, KEY_BYTES, makePair } from './pair.ts'
 
 /** The bytes are private, so that logging or printing this object shows nothing. */
@@ -56,8 +57,9 @@ export function readClusterKey(directory: string): ClusterKey {
   const path = clusterKeyFile(directory)
   let text: string
   try {
-    text = readFileSync(path, 'utf8')
+    text = readText(path)
   } catch (error) {
+    if (error instanceof TextError) throw new StartError(`${path} is damaged; restore it (${error.message})`)
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw unusable(path, error)
     throw new StartError(
       `there is no cluster key at ${path}; set DATA_DIR or KEYS_DIR as for the cluster, or see "In Docker" in docs/security.md`,

@@ -2,8 +2,8 @@
  * The file that `compasso keys add` writes for a client: addresses and credentials, as JSON. The keys are hex, because
  * ZeroMQ's own notation contains characters that break shells.
  */
-import { readFileSync } from 'node:fs'
 import { isMap } from '../../protocol/envelope.ts'
+import { readText } from '../text/decode.ts'
 import type { Credentials } from './pair.ts'
 
 export type KeyFile = { broker: string[]; proxy: string[]; credentials: Credentials }
@@ -20,9 +20,9 @@ export function formatKeyFile(name: string, { broker, proxy, credentials }: KeyF
   return `${JSON.stringify(fields, null, 2)}\n`
 }
 
-/** @throws the error of the file system, or a TypeError that never quotes the content */
+/** @throws the error of the file system, or a TypeError (such as a TextError) that never quotes the content */
 export function readKeyFile(path: string): KeyFile {
-  const file = parseKeyFile(readFileSync(path, 'utf8'))
+  const file = parseKeyFile(readText(path))
   if (file === null) throw new TypeError(`${path} is not a key file; compasso keys add NAME writes one`)
   return file
 }
@@ -42,7 +42,7 @@ export function parseKeyFile(text: string): KeyFile | null {
 }
 
 const readKey = (value: unknown): Buffer | null =>
-  typeof value === 'string' && /^[0-9a-f]{64}$/.test(value) ? Buffer.from(value, 'hex') : null
+  typeof value === 'string' && /^[0-9a-f]{64}$/i.test(value) ? Buffer.from(value, 'hex') : null
 
 const areEndpoints = (value: unknown): value is string[] =>
   Array.isArray(value) &&

@@ -1,10 +1,10 @@
 /** `compasso lamport`: checks Lamport's rule in the log output of all processes of a run. */
 import { createReadStream } from 'node:fs'
-import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { stripVTControlCharacters } from 'node:util'
 import type { Command } from 'commander'
 import { escapeControls } from '../../../platform/process/pretty.ts'
+import { type DecodeOptions, decodeLines } from '../../../platform/text/decode.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
 import { wholeBetween } from '../../cluster/numbers.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
@@ -46,7 +46,7 @@ export function addLamport(program: Command): void {
       let records = 0
       for (const file of files) {
         const input = file === '-' ? process.stdin : createReadStream(file)
-        records += await readLog(input, files.length === 1 ? '' : file, checker)
+        records += await readLog(input, files.length === 1 ? '' : file, checker, file === '-' ? undefined : file)
       }
       if (records === 0)
         throw new Failure('there are no JSON records in the input — run the cluster with LOG_FORMAT=json')
@@ -60,10 +60,18 @@ export function addLamport(program: Command): void {
 /** A line of `docker compose logs`: the container's name, then the record. The colour codes have been removed before. */
 const COMPOSE_LINE = /^(\S+)\s+\| (\{.*)$/
 
-/** Passes every record of a log to the checker. @returns the number of records */
-export async function readLog(input: Readable, source: string, checker: LamportChecker): Promise<number> {
+/** Other programs write into the same log. Only the lines that may be records must be proper text. */
+const LOG_TEXT: DecodeOptions = { mostBytes: 16 << 20, isHarmlessAfter: (beginning) => !beginning.includes('{') }
+
+/** Passes every record of a log to the checker. @param name names the log in errors @returns the number of records */
+export async function readLog(
+  input: Readable,
+  source: string,
+  checker: LamportChecker,
+  name = 'standard input',
+): Promise<number> {
   let records = 0
-  for await (const line of createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY })) {
+  for await (const line of decodeLines(input, name, LOG_TEXT)) {
     const [, container, rest] = COMPOSE_LINE.exec(stripVTControlCharacters(line)) ?? []
     const record = parse(rest ?? line)
     if (record === null) continue
