@@ -1,6 +1,15 @@
 /** The command `start`, which runs a cluster. */
 import type { Command } from 'commander'
-import { type Config, ConfigError, type Environment, loadConfig, readEnvironment } from '../platform/process/config.ts'
+import {
+  type Config,
+  ConfigError,
+  type Environment,
+  envWarnings,
+  loadConfig,
+  readEnvironment,
+} from '../platform/process/config.ts'
+import { pluginWarnings } from '../platform/process/plugin-sources.ts'
+import { escapeControls } from '../platform/process/pretty.ts'
 import { StartError } from '../platform/process/start-error.ts'
 
 type Options = { servers?: string; bots?: string }
@@ -38,6 +47,10 @@ export function addStart(command: Command): Command {
     })
 }
 
+function say(line: string): void {
+  process.stderr.write(`compasso: ${escapeControls(line)}\n`)
+}
+
 function fail(line: string, exitCode: number): never {
   process.stderr.write(`compasso: ${line}\n`)
   process.exit(exitCode)
@@ -48,7 +61,10 @@ async function start(options: Options): Promise<void> {
   try {
     const env: Environment = { ...readEnvironment() }
     env.LOG_FORMAT ||= 'pretty'
-    const failure = await runCluster(readOptions(options, env), env)
+    for (const line of envWarnings()) say(line)
+    const config = readOptions(options, env)
+    for (const line of pluginWarnings(config.servicesDir)) say(line)
+    const failure = await runCluster(config, env)
     if (failure !== null) fail(failure, FAILED)
   } catch (error) {
     if (error instanceof ConfigError) fail(error.message, INVALID)

@@ -2,17 +2,19 @@
  * The configuration, read from environment variables and from `.env` in the working directory. The environment takes
  * precedence. This is the only file that knows the variables' names; `.env.example` lists them all.
  */
-import { readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { isIPv4 } from 'node:net'
-import { hostname } from 'node:os'
-import { resolve } from 'node:path'
-import { parse } from 'dotenv'
+import { homedir, hostname } from 'node:os'
+import { join, resolve } from 'node:path'
 import { quote } from '../../protocol/errors.ts'
 import { PORTS } from '../../protocol/ports.ts'
 import { readKeyFile } from '../keys/key-file.ts'
+import { TextError } from '../text/decode.ts'
+import { hasReplacedBytes, NOT_UTF8 } from '../text/replaced.ts'
+import { type EnvFile, type Names, readEnvFile } from './env-file.ts'
 import { type LogAddress, readLogUrl } from './log-url.ts'
 import { type PerRank, perRank } from './per-rank.ts'
-import { demand, matching, type Variable, variable, WrongValue } from './variable.ts'
+import { demand, itemsOf, matching, type Variable, variable, WrongValue, withLowerScheme } from './variable.ts'
 
 export type Config = {
   /** Added to every port except 0. */
@@ -92,31 +94,50 @@ export function loadConfig(env: Environment = readEnvironment()): Config {
   // An empty variable counts as missing, because compose files pass on `${NAME:-}`.
   const given = Object.fromEntries(Object.entries(env).filter(([, value]) => value !== undefined && value !== ''))
   const values = Object.entries<Variable<unknown>>(VARIABLES).map(([name, read]) => {
+    if (hasReplacedBytes(given[name] ?? '')) throw new ConfigError(`${name} ${NOT_UTF8}`)
     try {
       return [name, read(given[name])]
     } catch (error) {
       if (!(error instanceof WrongValue)) throw error
-      throw new ConfigError(`${name} must be ${error.message}, got ${quote(withoutPassword(given[name] ?? ''))}`)
+      throw new ConfigError(`${name} must be ${error.message}${shown(name, given[name] ?? '')}`)
     }
   })
   return assemble(Object.fromEntries(values) as Given)
+}
+
+/** In a malformed URL, nobody can tell where the password is. */
+function shown(name: string, value: string): string {
+  if (!NAMES.secrets.includes(name)) return `, got ${quote(withoutPassword(value))}`
+  return '; in a password, write # as %23, / as %2F, ? as %3F and @ as %40'
 }
 
 /**
  * The variables of `.env`, overridden by those of the process.
  * @throws {ConfigError} if `.env` exists but cannot be read
  */
-export function readEnvironment(): Environment {
-  const path = resolve('.env')
-  let text: string
+export const readEnvironment = (): Environment => ({ ...envFile().values, ...process.env })
+
+/** One line for each line of `.env` that does not do what it seems to. Empty if the file is refused: `loadConfig` says why. */
+export function envWarnings(): string[] {
   try {
-    text = readFileSync(path, 'utf8')
+    return envFile().warnings
   } catch (error) {
-    const code = (error as NodeJS.ErrnoException).code
-    if (code === 'ENOENT') return process.env
-    throw new ConfigError(`${path} could not be read (${code})`)
+    if (error instanceof ConfigError) return []
+    throw error
   }
-  return { ...parse(text), ...process.env }
+}
+
+function envFile(): EnvFile {
+  const path = resolve('.env')
+  try {
+    return readEnvFile(path, NAMES, process.env)
+  } catch (error) {
+    if (error instanceof TextError) throw new ConfigError(error.message)
+    const code = (error as NodeJS.ErrnoException).code
+    if (code !== 'ENOENT') throw new ConfigError(`${path} could not be read (${code})`)
+    // Notepad adds this extension, and Windows hides it.
+    return { values: {}, warnings: existsSync('.env.txt') ? ['.env.txt is not read; did you mean .env?'] : [] }
+  }
 }
 
 const whole = (least: number, most: number, fallback: number): Variable<number> =>
@@ -133,34 +154,32 @@ const oneOf = <const T extends string, F extends T | undefined>(
   takes: string,
   values: readonly T[],
   fallback: F,
+  synonyms: Readonly<Record<string, T>> = {},
 ): Variable<T | F> =>
   variable((text) => {
-    const value = values.find((one) => one === text)
+    const word = text.toLowerCase()
+    const value = values.find((one) => one === word || one === synonyms[word])
     demand(value !== undefined, takes)
     return value
   }, fallback)
 
 const URL_FORM = /^tcp:\/\/[A-Za-z0-9._-]+:\d{1,5}$/
-const urls = variable((text) => {
-  const all = text.split(',').map((one) => one.trim())
-  demand(
-    all.every((one) => URL_FORM.test(one)),
-    'tcp://host:port, or several separated by commas',
-  )
-  return all
-}, undefined)
+function readUrl(text: string, takes: string): string {
+  const url = `tcp://${text.replace(/^tcp:\/\/|\/$/gi, '')}`
+  demand(URL_FORM.test(url), takes)
+  return url
+}
+const urls = variable(
+  (text) => itemsOf(text).map((one) => readUrl(one, 'tcp://host:port, or several separated by commas')),
+  undefined,
+)
 
-const addresses = variable((text) => {
-  const all = text.split(',').map((one) => one.trim())
-  demand(
-    all.every((one) => URL_FORM.test(`tcp://${one}`)),
-    'host:port, or several separated by commas',
-  )
-  return all
-}, [])
+const listOf = (form: RegExp, takes: string): Variable<string[]> =>
+  variable((text) => itemsOf(text).map(matching(form, `${takes}, or several separated by commas`)), [])
 
 const AMQP_FORM = /^amqps?:\/\/([^/?#@]*@)?([\w.-]+|\[[\da-f:]+\])(:\d+)?([/?][^@]*)?$/
-const amqpUrl = variable((text) => {
+const amqpUrl = variable((given) => {
+  const text = withLowerScheme(given)
   demand(AMQP_FORM.test(text) && URL.canParse(text), 'amqp://user:password@host:port/vhost, or the same with amqps')
   return text
 }, null)
@@ -168,34 +187,58 @@ const amqpUrl = variable((text) => {
 /** Hides the password of a URL, even of a malformed one, so that the URL can be shown. */
 export const withoutPassword = (url: string): string => url.replace(/^((?:\w+:\/\/)?[^:]*:).*@/s, '$1***@')
 
-// The form that browsers send: lower case, no path.
-const ORIGIN_FORM = /^https?:\/\/[a-z0-9.-]+(:\d{1,5})?$/
-const ROUTES_FORM = /^[^=,\s]{1,64}=\d{1,5}(,[^=,\s]{1,64}=\d{1,5})*$/
+const origin = variable((text) => {
+  const isOrigin = /^https?:\/\/[a-z0-9.-]+(:\d{1,5})?\/?$/i.test(text) && URL.canParse(text)
+  demand(isOrigin, 'one origin, as http://host or https://host:port')
+  // This is the form that browsers send: lower case, without a slash or a default port.
+  return new URL(text).origin
+}, null)
 const routes = variable((text) => {
-  demand(ROUTES_FORM.test(text), 'service=port, or several separated by commas')
-  return text.split(',').map((one) => one.split('=') as [string, string])
+  const all = itemsOf(text.replace(/\s*=\s*/g, '='))
+  demand(
+    all.every((one) => /^[^=]{1,64}=\d{1,5}$/.test(one)),
+    'service=port, or several separated by commas',
+  )
+  return all.map((one) => one.split('=') as [string, string])
 }, [])
-const rate = variable((text) => {
-  const isRate = /^\d{1,6}(\.\d{1,6})?$/.test(text) && Number(text) > 0
+const rate = variable((given) => {
+  // Before three digits, a comma may also separate thousands.
+  const text = given.replace(/,(?=\d{1,2}$)/, '.')
+  const isRate = /^\d{0,6}(\.\d{1,6})?$/.test(text) && Number(text) > 0
   demand(isRate, 'a number of messages per second above 0 and at most 1000')
   demand(Number(text) <= 1000, 'at most 1000 messages per second')
   return Number(text)
 }, 1)
 
 const ipAddress = variable((text) => {
+  if (text.toLowerCase() === 'localhost') return '127.0.0.1'
   demand(isIPv4(text), 'an IPv4 address')
   return text
 }, '127.0.0.1')
 
+/** A path, in which `~` is the home folder, as it is for Compose. Its spaces count. */
+const path: Variable<string | undefined> = (text) => {
+  if (text === undefined || !text.startsWith('~')) return text
+  demand(/^~(\/|$)/.test(text), 'a path that begins with ~/ for the home folder, or with ./~ for a name with a ~')
+  demand(
+    text === '~/' || !existsSync(text),
+    'a full path, or begin with ./~, because a folder named ~ here has this path too',
+  )
+  return join(homedir(), text.slice(1))
+}
+
 /** Only the addresses become a part of the configuration, so that it never contains a key. */
-const keyFile = variable((path) => {
+const keyFile: Variable<{ path: string; broker: string[]; proxy: string[] } | null> = (text) => {
+  const file = path(text)
+  if (file === undefined) return null
   try {
-    const { broker, proxy } = readKeyFile(path)
-    return { path, broker, proxy }
-  } catch {
+    const { broker, proxy } = readKeyFile(file)
+    return { path: file, broker, proxy }
+  } catch (error) {
+    if (error instanceof TextError) throw new ConfigError(`KEY_FILE: ${error.message}`)
     throw new WrongValue('the path of a readable file that compasso keys add has written')
   }
-}, null)
+}
 
 const DAY_MS = 86_400_000
 /** At 500 ppm, slewing can still correct this much, in addition to the real drift of the machines' clocks. */
@@ -205,7 +248,7 @@ const VARIABLES = {
   PORT_OFFSET: whole(0, 55_000, 0),
   BIND_HOST: ipAddress,
   ACCESS: oneOf('keys or open', ['keys', 'open'], undefined),
-  KEYS_DIR: variable((text) => text, undefined),
+  KEYS_DIR: path,
   KEY_FILE: keyFile,
   ADVERTISE_HOST: text(/^[A-Za-z0-9._-]+$/, 'a host name or IPv4 address'),
   BROKER_PORT: port(PORTS.brokerFront),
@@ -215,10 +258,10 @@ const VARIABLES = {
   REF_PORT: port(PORTS.ref),
   PEER_PORT: portOrAny(PORTS.peer),
   HEALTH_PORT: portOrAny(PORTS.health),
-  HEALTH_ADDRESSES: addresses,
+  HEALTH_ADDRESSES: listOf(/^[\w.-]+:\d{1,5}$/, 'host:port'),
   HTTP_PORT: port(PORTS.http),
-  HTTP_CORS_ORIGIN: text(ORIGIN_FORM, 'one origin, as http://host or https://host:port'),
-  HTTP_HOSTS: text(/^[\w.-]+(,[\w.-]+)*$/, 'a host name, or several separated by commas'),
+  HTTP_CORS_ORIGIN: origin,
+  HTTP_HOSTS: listOf(/^[\w.-]+$/, 'a host name'),
   HTTP_TRUSTED_PROXY: ipAddress,
   HTTP_RATE: whole(0, 1_000_000, 500),
   AMQP_URL: amqpUrl,
@@ -226,7 +269,7 @@ const VARIABLES = {
   BROKER_BACK_URL: urls,
   PROXY_IN_URL: urls,
   PROXY_OUT_URL: urls,
-  REF_URL: text(URL_FORM, 'tcp://host:port'),
+  REF_URL: variable((text) => readUrl(text, 'tcp://host:port'), undefined),
   BROKER_ROUTES: routes,
   REDISPATCH_MS: whole(10, 600_000, 500),
   REQUEST_TIMEOUT_MS: whole(10, 600_000, 5000),
@@ -234,17 +277,17 @@ const VARIABLES = {
   REPLICAS: whole(1, 99, 3),
   BOTS: whole(0, 99, 2),
   BOT_RATE: rate,
-  DATA_DIR: variable((text) => text, 'data'),
+  DATA_DIR: (text?: string): string => path(text) ?? 'data',
   DATA_MODE: variable((text) => {
     demand(/^0?6(00|[46][04])$/.test(text), '600, 640, 644, 660 or 664')
     return Number.parseInt(text, 8)
   }, 0o600),
-  SERVICES_DIR: variable((text) => text, undefined),
+  SERVICES_DIR: path,
   SERVER_NAME: text(/^[\w.-]{1,64}$/, 'a name of 1 to 64 letters, digits, dots, hyphens and underscores'),
   CLOCK_SKEW_MS: perRank('milliseconds', DAY_MS),
   CLOCK_DRIFT_PPM: perRank('parts per million', MOST_DRIFT_PPM),
-  LAB: oneOf('0 or 1', ['0', '1'], '1'),
-  LOG_LEVEL: oneOf('debug, info, warn or error', ['debug', 'info', 'warn', 'error'], 'info'),
+  LAB: oneOf('0 or 1', ['0', '1'], '1', { false: '0', no: '0', off: '0', true: '1', yes: '1', on: '1' }),
+  LOG_LEVEL: oneOf('debug, info, warn or error', ['debug', 'info', 'warn', 'error'], 'info', { warning: 'warn' }),
   LOG_FORMAT: oneOf('pretty or json', ['pretty', 'json'], undefined),
 }
 
@@ -252,6 +295,12 @@ type Given = { [Name in keyof typeof VARIABLES]: ReturnType<(typeof VARIABLES)[N
 
 /** The names of all variables. */
 export const VARIABLE_NAMES: readonly string[] = Object.keys(VARIABLES)
+
+const NAMES: Names = {
+  own: VARIABLE_NAMES,
+  paths: ['DATA_DIR', 'KEYS_DIR', 'KEY_FILE', 'SERVICES_DIR'],
+  secrets: ['AMQP_URL', 'LOG_URL'],
+}
 
 function assemble(given: Given): Config {
   const at = (name: keyof Given & `${string}_PORT`): number => shifted(name, given[name], given.PORT_OFFSET)
@@ -279,8 +328,8 @@ function assemble(given: Given): Config {
     healthPort: at('HEALTH_PORT'),
     healthAddresses: given.HEALTH_ADDRESSES,
     httpPort: at('HTTP_PORT'),
-    httpCorsOrigin: given.HTTP_CORS_ORIGIN ?? null,
-    httpHosts: given.HTTP_HOSTS?.split(',') ?? [],
+    httpCorsOrigin: given.HTTP_CORS_ORIGIN,
+    httpHosts: given.HTTP_HOSTS,
     httpTrustedProxy: given.HTTP_TRUSTED_PROXY,
     httpRate: given.HTTP_RATE,
     amqpUrl: given.AMQP_URL,
@@ -310,7 +359,7 @@ function assemble(given: Given): Config {
     lab:
       given.LAB === '1' &&
       given.ACCESS !== 'keys' &&
-      given.HTTP_HOSTS === undefined &&
+      given.HTTP_HOSTS.length === 0 &&
       given.BIND_HOST.startsWith('127.'),
     logLevel: given.LOG_LEVEL,
     logFormat: given.LOG_FORMAT ?? (process.stdout.isTTY ? 'pretty' : 'json'),

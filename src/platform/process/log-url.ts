@@ -1,5 +1,5 @@
 /** Reads LOG_URL: the nodes of an etcd or RabbitMQ cluster. `URL` cannot read a list of hosts. */
-import { demand, WrongValue } from './variable.ts'
+import { demand, WrongValue, withLowerScheme } from './variable.ts'
 
 export type LogNode = { host: string; port: number }
 export type LogAddress = {
@@ -19,7 +19,8 @@ const NODE_FORM = /^([\w.-]+)(?::([1-9]\d{0,4}))?$/
 const TAKES = 'etcd://host[:port],… or amqp://[user:password@]host[:port],…[/vhost]'
 
 export function readLogUrl(text: string): LogAddress {
-  const [, kind, username, password, hosts = '', vhost = ''] = FORM.exec(text) ?? []
+  const [, kind, username, password, list = '', vhost = ''] = FORM.exec(withLowerScheme(text)) ?? []
+  const hosts = list.replace(/\s*,\s*/g, ',')
   demand(kind === 'amqp' || (kind === 'etcd' && username === undefined && vhost === ''), TAKES)
   const nodes = hosts.split(',').map((one) => {
     const [, host, port = DEFAULT_PORTS[kind]] = NODE_FORM.exec(one) ?? []

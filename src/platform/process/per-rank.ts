@@ -15,7 +15,7 @@ export function perRank(unit: string, most: number): Variable<PerRank> {
   const takes = `${unit} from -${most} to ${most}, or a list by rank like 1:+300,2:-200`
   return variable(
     (given) => {
-      const text = given.replaceAll(' ', '')
+      const text = given.replace(/(?<=\d)\s+(?=\d+\s*:)/g, ',').replace(/\s/g, '')
       demand(EVERY_FORM.test(text) || BY_RANK_FORM.test(text), takes)
       demand(hasNoRankTwice(text), 'one number per rank')
       const value = readPerRank(text)

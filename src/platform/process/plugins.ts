@@ -4,6 +4,8 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { type Module, PluginError } from '../../protocol/plugin.ts'
 import { sha256Of } from '../store/format.ts'
+import { TextError } from '../text/decode.ts'
+import { checkSources, isPluginFile, placeOf } from './plugin-sources.ts'
 import { StartError } from './start-error.ts'
 
 /**
@@ -34,7 +36,7 @@ async function loadFolder(folder: string): Promise<Module[]> {
   } catch (error) {
     throw new StartError(`SERVICES_DIR: ${folder} cannot be read (${(error as NodeJS.ErrnoException).code})`)
   }
-  const files = names.filter((name) => /^[^.].*\.(?:js|mjs|ts)$/.test(name) && !name.endsWith('.d.ts')).sort()
+  const files = names.filter(isPluginFile).sort()
   const modules: Module[] = []
   for (const file of files) modules.push(await loadFile(join(folder, file), file))
   return modules
@@ -45,12 +47,17 @@ async function loadFile(path: string, file: string): Promise<Module> {
     throw new StartError(
       `${path}: Node ${process.version} cannot run TypeScript; convert it to .mjs, or use Node 22.18 or newer`,
     )
+  let sources: string[] = []
   try {
+    sources = checkSources(path)
     const sha256 = sha256Of(await readFile(path))
     return { file, sha256, exports: await patiently(import(pathToFileURL(path).href)) }
   } catch (error) {
+    if (error instanceof TextError) throw new StartError(error.message)
     const [first] = String(error instanceof Error ? error.message : error).split('\n')
-    throw new StartError(`${path} cannot be loaded: ${first}`)
+    // A plain Error was thrown on purpose, and explains itself.
+    const place = error instanceof Error && error.name !== 'Error' ? placeOf(error, sources) : null
+    throw new StartError(`${path} cannot be loaded: ${first}${place === null ? '' : ` (${place})`}`)
   }
 }
 

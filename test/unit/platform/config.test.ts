@@ -81,7 +81,7 @@ const wrong: [name: string, value: string, line: string][] = [
   ],
   ['REF_URL', 'ref', 'REF_URL must be tcp://host:port, got "ref"'],
   ['BROKER_ROUTES', 'mean', 'BROKER_ROUTES must be service=port, or several separated by commas, got "mean"'],
-  ['BIND_HOST', 'localhost', 'BIND_HOST must be an IPv4 address, got "localhost"'],
+  ['BIND_HOST', 'example.org', 'BIND_HOST must be an IPv4 address, got "example.org"'],
   ['CLOCK_SKEW_MS', '3s', `${skew}, got "3s"`],
   ['CLOCK_SKEW_MS', '0:5', `${skew}, got "0:5"`],
   ['CLOCK_SKEW_MS', '1:5,', `${skew}, got "1:5,"`],

@@ -4,8 +4,9 @@ import { access, readdir, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { tryPort } from '../../../cluster/checks.ts'
 import { planCluster, portsOf } from '../../../cluster/plan.ts'
-import { type Config, ConfigError, loadConfig, readEnvironment } from '../../../platform/process/config.ts'
+import { type Config, ConfigError, envWarnings, loadConfig, readEnvironment } from '../../../platform/process/config.ts'
 import { holderOf } from '../../../platform/process/lock.ts'
+import { pluginWarnings } from '../../../platform/process/plugin-sources.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 
@@ -20,14 +21,19 @@ export function checkNode(version: string = process.versions.node): Finding {
 }
 
 export function checkConfig(): { config: Config | null; findings: Finding[] } {
+  const lines = envWarnings().map((line) => warning('variables', line, ''))
   try {
     const config = loadConfig()
     const source = existsSync('.env') ? 'from the environment and .env' : 'from the environment; there is no .env'
     const offset = config.portOffset === 0 ? '' : `, PORT_OFFSET ${config.portOffset}`
-    return { config, findings: [fine('variables', `${source}${offset}`)] }
+    const plugins = pluginWarnings(config.servicesDir).map((line) => warning('services', line, ''))
+    return { config, findings: [fine('variables', `${source}${offset}`), ...lines, ...plugins] }
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error
-    return { config: null, findings: [wrong('variables', error.message, '.env.example describes all variables')] }
+    return {
+      config: null,
+      findings: [...lines, wrong('variables', error.message, '.env.example describes all variables')],
+    }
   }
 }
 

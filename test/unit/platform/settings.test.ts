@@ -1,0 +1,156 @@
+/** Settings as people write them, in `.env` and in the environment. */
+import assert from 'node:assert/strict'
+import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import { after, test } from 'node:test'
+import {
+  type Config,
+  envWarnings,
+  loadConfig,
+  readEnvironment,
+  VARIABLE_NAMES,
+} from '../../../src/platform/process/config.ts'
+
+const checkout = join(import.meta.dirname, '../../../..')
+const root = realpathSync(mkdtempSync(join(tmpdir(), 'compasso-settings-')))
+after(() => rmSync(root, { recursive: true, force: true }))
+for (const name of VARIABLE_NAMES) delete process.env[name]
+const home = join(root, 'home')
+process.env.HOME = home
+
+/** Goes to a new folder with this `.env`. */
+function enter(content: string | Buffer): void {
+  process.chdir(mkdtempSync(join(root, 'work-')))
+  writeFileSync('.env', content)
+}
+
+function configOf(content: string | Buffer): Config {
+  enter(content)
+  return loadConfig()
+}
+
+test('a .env from PowerShell or Notepad is read', () => {
+  const text = '\ufeffACCESS=keys\r\nDATA_DIR=./dados\r\n'
+  for (const bytes of [Buffer.from(text, 'utf16le'), Buffer.from(text)]) {
+    const { access, dataDir } = configOf(bytes)
+    assert.deepEqual([access, dataDir, envWarnings()], ['keys', resolve('dados'), []])
+  }
+})
+
+test('Latin-1 is refused in a value, and does no harm in a comment', () => {
+  assert.equal(configOf(Buffer.from('# configuração\nBOTS=0 # não\n', 'latin1')).bots, 0)
+  assert.throws(() => configOf(Buffer.from('\nDATA_DIR=./ação', 'latin1')), /\.env, line 2: it is not UTF-8/)
+  assert.throws(() => configOf(Buffer.from('DATA_DIR="a #ç"', 'latin1')), /DATA_DIR has bytes that are not UTF-8/)
+})
+
+const NO_FORM = 'it sets nothing, because it does not have the form NAME=value'
+const WARNED: [line: string, warning: string][] = [
+  ['access=keys', 'access is not a variable of Compasso; did you mean ACCESS?'],
+  ['ACESS=keys', 'ACESS is not a variable of Compasso; did you mean ACCESS?'],
+  ['HTTP_HOST_PROT=1', 'HTTP_HOST_PROT is not a variable of Compasso; did you mean HTTP_HOST_PORT?'],
+  ['COLOUR=blue', 'COLOUR is not a variable of Compasso; .env.example lists them all'],
+  ['c2VjcmV0cw==', 'this is not a variable of Compasso; .env.example lists them all'],
+  ['set BOTS=0', `${NO_FORM}; did you mean BOTS=…?`],
+  ['$env:BOTS=0', `${NO_FORM}; did you mean BOTS=…?`],
+  ['BOTS 0', `${NO_FORM}; did you mean BOTS=…?`],
+  ['AMQP_URL amqp://ana:secret@host', `${NO_FORM}; did you mean AMQP_URL=…?`],
+  ['; a remark', `${NO_FORM}; a comment begins with #`],
+  ['ACCESS=keys\nACCESS=open', 'it has no effect, because line 3 sets ACCESS again'],
+  ['BOTS=0#none', 'the # in BOTS is taken as a comment, but Docker Compose needs a space before it'],
+]
+for (const [line, warning] of WARNED)
+  test(`the line ${JSON.stringify(line)} gets one warning`, () => {
+    assert.equal(configOf(`REPLICAS=5\n${line}\n`).replicas, 5)
+    assert.deepEqual(envWarnings(), [`.env, line 2: ${warning}`])
+  })
+
+test('a file that Notepad has named .env.txt gets a warning', () => {
+  enter('')
+  rmSync('.env')
+  writeFileSync('.env.txt', 'ACCESS=keys')
+  assert.deepEqual(envWarnings(), ['.env.txt is not read; did you mean .env?'])
+})
+
+test('.env.example and the variables of Compose get no warning', () => {
+  assert.deepEqual(configOf(readFileSync(join(checkout, '.env.example'))), loadConfig({}))
+  assert.deepEqual(envWarnings(), [])
+  const used = readFileSync(join(checkout, 'docker-compose.yml'), 'utf8').match(/(?<=\$\{)\w+/g)!
+  enter([...used, 'COMPOSE_PROFILES'].map((name) => `${name}=`).join('\n'))
+  assert.deepEqual(envWarnings(), [])
+})
+
+const PATHS: [lines: string, path: string][] = [
+  ['DATA_DIR=~/compasso', `${home}/compasso`],
+  ['DATA_DIR=$HOME/x', `${home}/x`],
+  [`DATA_DIR="\${HOME}/a b" # mine`, `${home}/a b`],
+  [`export DATA_DIR = \${NOT_SET:-\${HOME}}/x\${NOT_SET:+y}`, `${home}/x`],
+  ['BASE=$HOME/base\nDATA_DIR: $BASE/x', `${home}/base/x`],
+  ["DATA_DIR='$HOME/x'", '$HOME/x'],
+  ['DATA_DIR=a$$b$', 'a$b$'],
+  ['DATA_DIR="./turma#2"', 'turma#2'],
+  ['DATA_DIR=./turma #2', 'turma'],
+  ['DATA_DIR=./~/x', '~/x'],
+  ['NODE_NOTE="one\nDATA_DIR=no\n"', 'data'],
+]
+for (const [lines, path] of PATHS)
+  test(`${JSON.stringify(lines)} means what it means to Compose`, () => {
+    assert.equal(configOf(lines).dataDir, resolve(path))
+    assert.deepEqual(envWarnings(), [])
+  })
+
+const REFUSED: [line: string, message: RegExp][] = [
+  ['DATA_DIR=./turma#2', /line 1: the # in DATA_DIR is ambiguous/],
+  ['KEYS_DIR=$NOT_SET/x', /line 1: a \$ in KEYS_DIR names no variable that is set/],
+  ['DATA_DIR=${HOME/x', /line 1: a \$ in DATA_DIR/],
+  ['DATA_DIR="./x', /line 1: the value of DATA_DIR begins with a quote/],
+  ['DATA_DIR=“./x”', /line 1: the value of DATA_DIR has curly quotes/],
+  ['SERVICES_DIR=~ana/x', /SERVICES_DIR must be a path that begins with ~\//],
+]
+for (const [line, message] of REFUSED) test(`${line} is refused`, () => assert.throws(() => configOf(line), message))
+
+test('data in a folder that is really named ~ or $HOME is not left behind in silence', () => {
+  for (const path of ['~/x', '$HOME/x']) {
+    enter(`DATA_DIR=${path}`)
+    mkdirSync(path, { recursive: true })
+    assert.throws(() => loadConfig(), /DATA_DIR.* too/)
+  }
+})
+
+test('the variable of a plug-in is passed on as it is written', () => {
+  enter('MY_SECRET=a$$b$c')
+  assert.equal(readEnvironment().MY_SECRET, 'a$$b$c')
+})
+
+test('a password keeps its # and its $, or the URL is refused without showing any of it', () => {
+  assert.equal(configOf('LOG_URL=amqp://ana:12#ss@host').logAddress?.password, '12#ss')
+  assert.equal(configOf('LOG_URL=amqp://ana:pa$word@host').logAddress?.password, 'pa$word')
+  assert.match(envWarnings().join(), /^\.env, line 1: the \$ in LOG_URL is taken as it is/)
+  assert.equal(configOf(`PASS=word\nLOG_URL=amqp://ana:\${PASS}@host`).logAddress?.password, 'word')
+  for (const line of ['AMQP_URL=amqp://ana:12#ss@host', 'AMQP_URL=amqp://ana:12x#ss@host', 'LOG_URL=amqp://ana:12x'])
+    assert.throws(() => configOf(line), { message: /^\w+_URL must be (?!.*(ana|12)).*write # as %23/ }, line)
+})
+
+const SPELLINGS: [name: string, written: string, plain: string][] = [
+  ['LOG_LEVEL', 'INFO', 'info'],
+  ['LOG_LEVEL', 'Warning', 'warn'],
+  ['ACCESS', 'Keys ', 'keys'],
+  ...['false', 'No', 'OFF'].map((word): [string, string, string] => ['LAB', word, '0']),
+  ...['True', 'yes', 'on'].map((word): [string, string, string] => ['LAB', word, '1']),
+  ['BIND_HOST', 'localhost', '127.0.0.1'],
+  ['HTTP_TRUSTED_PROXY', 'LOCALHOST', '127.0.0.1'],
+  ['HTTP_HOSTS', 'a.org, b.org ,c.org,', 'a.org,b.org,c.org'],
+  ['HTTP_CORS_ORIGIN', 'HTTPS://Example.org:443/', 'https://example.org'],
+  ['BROKER_ROUTES', 'mean = 5566, sum=5567', 'mean=5566,sum=5567'],
+  ['BROKER_URL', 'TCP://a:1/ b:2', 'tcp://a:1,tcp://b:2'],
+  ['REF_URL', 'ref:5559', 'tcp://ref:5559'],
+  ['LOG_URL', 'ETCD://a, b/', 'etcd://a,b'],
+  ['AMQP_URL', 'AMQP://Ana:Pass@host', 'amqp://Ana:Pass@host'],
+  ['CLOCK_SKEW_MS', '1:+5 2:-3', '1:+5,2:-3'],
+  ['BOT_RATE', '0,5', '0.5'],
+  ['BOTS', '0\r', '0'],
+]
+for (const [name, written, plain] of SPELLINGS)
+  test(`${name}=${JSON.stringify(written)} means ${plain}`, () => {
+    assert.deepEqual(loadConfig({ [name]: written }), loadConfig({ [name]: plain }))
+  })
