@@ -1,19 +1,30 @@
 /** Runs one command. If the command fails, prints one line that says why. */
 import { type Command, CommanderError } from 'commander'
 import { CallError } from '../client/error.ts'
-import { ConfigError } from '../platform/process/config.ts'
+import { ConfigError, envWarnings } from '../platform/process/config.ts'
 import { escapeControls } from '../platform/process/pretty.ts'
 import { StartError } from '../platform/process/start-error.ts'
+import { TextError } from '../platform/text/decode.ts'
+import { findGarbled, NOT_UTF8 } from '../platform/text/replaced.ts'
 import { runInDocker } from './cluster/docker.ts'
 import { EXIT, Failure, fileError, hintFor } from './cluster/failure.ts'
 import { createProgram } from './program.ts'
 import { say } from './terminal/output.ts'
 
+/** These commands show the warnings about `.env` in their own way, or run whenever a shell starts. */
+const UNWARNED: ReadonlySet<string> = new Set(['start', 'doctor', 'completion'])
+let hasWarned = false
+
 /** Sets `process.exitCode`. @param words the command line, without `compasso` */
 export async function runCommand(words: readonly string[]): Promise<void> {
   const program = await createProgram(words[0])
   try {
-    if (!(await runInDocker(words))) await program.parseAsync(words, { from: 'user' })
+    const garbled = findGarbled(words)
+    if (garbled !== -1) throw new Failure(`argument ${garbled + 1} ${NOT_UTF8}`, EXIT.usage)
+    if (!UNWARNED.has(words[0] ?? '')) warnOnce()
+    // A container cannot see `.env`, so `doctor` has not examined it there.
+    if (await runInDocker(words)) warnOnce()
+    else await program.parseAsync(words, { from: 'user' })
   } catch (error) {
     const { line, exitCode } = explain(error, typedCommand(program, words))
     if (line !== '') for (const one of line.split('\n')) say(one)
@@ -21,10 +32,17 @@ export async function runCommand(words: readonly string[]): Promise<void> {
   }
 }
 
+/** The prompt runs many commands in one process. */
+function warnOnce(): void {
+  if (!hasWarned) for (const line of envWarnings()) say(line)
+  hasWarned = true
+}
+
 function explain(error: unknown, command: readonly string[]): { line: string; exitCode: number } {
   if (error instanceof CommanderError) return explainUsage(error, command)
   if (error instanceof ConfigError) return { line: error.message, exitCode: EXIT.usage }
-  if (error instanceof StartError) return { line: escapeControls(error.message), exitCode: EXIT.failed }
+  if (error instanceof StartError || error instanceof TextError)
+    return { line: escapeControls(error.message), exitCode: EXIT.failed }
   if (error instanceof Failure) return { line: escapeControls(error.message), exitCode: error.exitCode }
   if (error instanceof CallError) return explainCall(error)
   const { code, message, stack } = error as NodeJS.ErrnoException

@@ -1,5 +1,4 @@
 /** `compasso publish` and `compasso message`: send a text, or the lines of standard input. */
-import { createInterface } from 'node:readline'
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Data } from '../../client/client.ts'
 import { CallError } from '../../client/error.ts'
@@ -7,6 +6,7 @@ import { EXIT, Failure } from '../cluster/failure.ts'
 import { wholeBetween } from '../cluster/numbers.ts'
 import { DEADLINE_OPTION, newId, undecided } from '../cluster/repeat.ts'
 import { userOption, withClient } from '../cluster/session.ts'
+import { linesOfInput } from '../terminal/input.ts'
 import { JSON_OPTION, print, printJson, printJsonLine, say } from '../terminal/output.ts'
 
 type Options = { user: string; count: number; id?: string; deadline: number; json?: true }
@@ -18,13 +18,14 @@ const LONGEST_ID = 48
 const HELP = `
 "OK" means that the message is on the disks of a majority of the servers. Without a text, each line of standard input is a
 message; empty lines are left out. A command that is repeated with the same --id has no second effect.
+Put the text in quotes, so that none of its words is taken for an option.
 `
 
 const PUBLISH_HELP = `${HELP}
 Examples:
-  npx compasso publish choro Good evening
+  npx compasso publish choro 'Good evening'
   npx compasso publish choro 'It is 5 > 4, no?' --user ana --json
-  npx compasso publish choro Once more -n 100
+  npx compasso publish choro 'Once more' -n 100
   npx compasso publish choro < lyrics.txt
 `
 
@@ -35,13 +36,13 @@ export function addPublish(program: Command): void {
     .argument('<channel>', 'an existing channel; npx compasso channels lists them')
     .addHelpText('after', PUBLISH_HELP)
   withText(command).action((channel: string, words: string[], options: Options) =>
-    send('publish', { user: options.user, channel }, words, options),
+    send('publish', { user: options.user, channel }, unbroken(words, command), options),
   )
 }
 
 const MESSAGE_HELP = `${HELP}
 Examples:
-  npx compasso message ana See you tonight
+  npx compasso message ana 'See you tonight'
   npx compasso message ana 'See you tonight' --user rui --json
 `
 
@@ -52,7 +53,7 @@ export function addMessage(program: Command): void {
     .argument('<to>', 'a user who has logged in; npx compasso users lists them')
     .addHelpText('after', MESSAGE_HELP)
   withText(command).action((to: string, words: string[], options: Options) =>
-    send('message', { src: options.user, dst: to }, words, options),
+    send('message', { src: options.user, dst: to }, unbroken(words, command), options),
   )
 }
 
@@ -70,6 +71,17 @@ function readId(text: string): string {
   throw new InvalidArgumentError(`it must have 1 to ${LONGEST_ID} characters.`)
 }
 
+/** Refuses text on both sides of an option, as in `use the -n 3 option`: the option is probably a part of the text. */
+function unbroken(words: readonly string[], command: Command): readonly string[] {
+  const typed = command.parent?.args ?? words
+  const isIn = (all: readonly string[]): boolean => all.some((_, at) => words.every((word, i) => all[at + i] === word))
+  if (words.length < 2 || isIn(typed) || isIn(typed.filter((_, at) => at !== typed.indexOf('--')))) return words
+  throw new Failure(
+    'there is text on both sides of an option, so nothing was sent — put the text in quotes',
+    EXIT.usage,
+  )
+}
+
 /** Sends one message after the other, so that they keep their order. */
 async function send(service: string, address: Data, words: readonly string[], options: Options): Promise<void> {
   const { count, id = newId(), deadline, json } = options
@@ -80,6 +92,7 @@ async function send(service: string, address: Data, words: readonly string[], op
   try {
     await withClient(async (client) => {
       for await (const message of words.length > 0 ? [words.join(' ')] : linesOfInput()) {
+        if (words.length === 0 && message.trim() === '') continue
         for (let repeat = 0; repeat < count; repeat++) {
           const key = sent === 0 ? id : `${id}#${sent + 1}`
           const reply = await client.call(service, { ...address, message }, { id: key, deadlineMs: deadline * 1000 })
@@ -94,14 +107,4 @@ async function send(service: string, address: Data, words: readonly string[], op
   }
   if (sent === 0) throw noText
   if (json !== true) print(sent === 1 ? 'OK' : `OK, ${sent} messages`)
-}
-
-async function* linesOfInput(): AsyncGenerator<string> {
-  try {
-    for await (const line of createInterface({ input: process.stdin, crlfDelay: Number.POSITIVE_INFINITY }))
-      if (line.trim() !== '') yield line
-  } finally {
-    // After an error, an open pipe would keep the process alive.
-    process.stdin.destroy()
-  }
 }
