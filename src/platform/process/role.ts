@@ -9,12 +9,13 @@ import { type ClusterKey, makeClusterKey, readClusterKey } from '../keys/cluster
 import type { Credentials } from '../keys/pair.ts'
 import { monitoringToken } from '../keys/tokens.ts'
 import { type Audit, createAudit } from './audit.ts'
-import { type Config, ConfigError, loadConfig } from './config.ts'
+import { type Config, ConfigError, envWarnings, loadConfig } from './config.ts'
 import { startHealth } from './health.ts'
 import { createLogger, type Logger } from './logger.ts'
 import { createMessageLog, type MessageLog } from './message-log.ts'
 import { type Role, requireAccess, warnIfOpen } from './open-ports.ts'
 import { onParentGone } from './parent.ts'
+import { pluginWarnings } from './plugin-sources.ts'
 import { StartError } from './start-error.ts'
 
 export type RoleContext = {
@@ -71,6 +72,9 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<voi
   const logger = createLogger(config, role, undefined, () => readClock())
   // Process ids are reused, in containers at every start. The random id tells one run from the next.
   logger.debug({ run: randomUUID() }, `${role} begins`)
+  // Under the launcher, only the launcher warns.
+  if (!process.connected)
+    for (const line of [...envWarnings(), ...pluginWarnings(config.servicesDir)]) logger.warn(line)
   const fail = (error: unknown): never => {
     const line = startFailure(error)
     if (line === null) logger.fatal({ err: error }, `${role} crashed`)
