@@ -1,9 +1,10 @@
 /** Keeps tokens in ~/.compasso_tokens, in a file for each cluster and user that only its owner can read. */
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { TokenStore } from '../../client/client.ts'
+import { readText } from '../../platform/text/decode.ts'
 import { say } from '../terminal/output.ts'
 
 function home(): string {
@@ -20,7 +21,7 @@ export function savedTokens(brokers: readonly string[]): TokenStore & { delete(u
   const folder = join(home(), '.compasso_tokens')
   const pathOf = (user: string): string => join(folder, createHash('sha256').update(`${brokers} ${user}`).digest('hex'))
   return {
-    get: (user) => (existsSync(pathOf(user)) ? readFileSync(pathOf(user), 'utf8') : undefined),
+    get: (user) => (existsSync(pathOf(user)) ? readText(pathOf(user)).trim() : undefined),
     set(user, token) {
       try {
         mkdirSync(folder, { recursive: true, mode: 0o700 })
