@@ -22,18 +22,25 @@ export function formatKeyFile(name: string, { broker, proxy, credentials }: KeyF
 
 /** @throws the error of the file system, or a TypeError (such as a TextError) that never quotes the content */
 export function readKeyFile(path: string): KeyFile {
-  const file = parseKeyFile(readText(path))
-  if (file === null) throw new TypeError(`${path} is not a key file; compasso keys add NAME writes one`)
-  return file
+  const text = readText(path)
+  const file = parseKeyFile(text)
+  if (file !== null) return file
+  let cause = 'a key or an address in it is missing or malformed'
+  if (parseJson(text) === undefined) cause = text.trim() === '' ? 'it is empty' : 'it is not valid JSON'
+  throw new TypeError(`${path} is not a key file; compasso keys add NAME writes one (${cause})`)
+}
+
+/** Undefined if the text is not JSON. The parser's error would quote the text. */
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
 }
 
 export function parseKeyFile(text: string): KeyFile | null {
-  let value: unknown
-  try {
-    value = JSON.parse(text)
-  } catch {
-    return null
-  }
+  const value = parseJson(text)
   if (!isMap(value)) return null
   const { broker, proxy } = value
   const [serverKey, publicKey, secretKey] = [value.serverkey, value.publickey, value.secretkey].map(readKey)

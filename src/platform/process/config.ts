@@ -220,10 +220,7 @@ const ipAddress = variable((text) => {
 const path: Variable<string | undefined> = (text) => {
   if (text === undefined || !text.startsWith('~')) return text
   demand(/^~(\/|$)/.test(text), 'a path that begins with ~/ for the home folder, or with ./~ for a name with a ~')
-  demand(
-    text === '~/' || !existsSync(text),
-    'a full path, or begin with ./~, because a folder named ~ here has this path too',
-  )
+  demand(!existsSync(text), 'a full path, or begin with ./~, because a folder named ~ here has this path too')
   return join(homedir(), text.slice(1))
 }
 
@@ -235,7 +232,7 @@ const keyFile: Variable<{ path: string; broker: string[]; proxy: string[] } | nu
     const { broker, proxy } = readKeyFile(file)
     return { path: file, broker, proxy }
   } catch (error) {
-    if (error instanceof TextError) throw new ConfigError(`KEY_FILE: ${error.message}`)
+    if (error instanceof TypeError) throw new ConfigError(`KEY_FILE: ${error.message}`)
     throw new WrongValue('the path of a readable file that compasso keys add has written')
   }
 }

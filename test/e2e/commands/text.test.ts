@@ -77,6 +77,11 @@ test('a password and a token mean the same in every encoding', async () => {
   assert.equal((await run('login rita < /dev/null')).out, 'rita is still logged in\n')
 })
 
+test('the command that keys add suggests can be pasted, whatever the name of the file', async () => {
+  const { out } = await run(`keys add ana --out "ana's \\$key"`)
+  assert.ok(out.endsWith(`try it: KEY_FILE='ana'\\''s $key' npx compasso channels\n`), out)
+})
+
 test('the menu reads its answers from UTF-16, and refuses Latin-1', async () => {
   assert.match((await run('menu', utf16('0\r\n'))).out, /Bye\n$/)
   const { code, errors } = await run('menu', Buffer.from('1\nolá\n', 'latin1'))

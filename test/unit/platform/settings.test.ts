@@ -154,3 +154,12 @@ for (const [name, written, plain] of SPELLINGS)
   test(`${name}=${JSON.stringify(written)} means ${plain}`, () => {
     assert.deepEqual(loadConfig({ [name]: written }), loadConfig({ [name]: plain }))
   })
+
+test('a wrong KEY_FILE is refused with the cause', () => {
+  enter('KEY_FILE=ana.key')
+  const causes = { '': /KEY_FILE: ana\.key .*it is empty/, '{"a": 1,}': /not valid JSON/, '{}': /missing or malformed/ }
+  for (const [content, cause] of Object.entries(causes)) {
+    writeFileSync('ana.key', content)
+    assert.throws(() => loadConfig(), cause)
+  }
+})

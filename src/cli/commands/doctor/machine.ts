@@ -7,6 +7,7 @@ import { planCluster, portsOf } from '../../../cluster/plan.ts'
 import { type Config, ConfigError, envWarnings, loadConfig, readEnvironment } from '../../../platform/process/config.ts'
 import { holderOf } from '../../../platform/process/lock.ts'
 import { pluginWarnings } from '../../../platform/process/plugin-sources.ts'
+import { shellWord } from '../../../platform/text/shell.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 
@@ -74,7 +75,9 @@ async function checkRights(folder: string, what: string): Promise<Finding[]> {
     return []
   } catch (error) {
     const why = `${folder}: ${what} (${(error as NodeJS.ErrnoException).code})`
-    return [wrong('data', why, `choose another folder with DATA_DIR, or run: sudo chown -R "$USER" ${folder}`)]
+    return [
+      wrong('data', why, `choose another folder with DATA_DIR, or run: sudo chown -R "$USER" ${shellWord(folder)}`),
+    ]
   }
 }
 
