@@ -1,4 +1,8 @@
-/** The syntax of `.env`, which is that of Docker Compose: statements, quotes, comments and `$`. */
+/**
+ * The syntax of `.env`: statements, quotes, comments and `$`. dotenv reads the quoted values. It knows no line numbers, skips
+ * wrong lines in silence and differs from Docker Compose about `#` and `$`, so this file does the rest.
+ */
+import { parse } from 'dotenv'
 
 export type Statement = {
   line: number
@@ -12,7 +16,7 @@ export type Statement = {
 
 const ASSIGNMENT = /^\s*(?:export\s+)?([\w.-]+)(?:\s*=|:(?=\s))(.*)$/s
 /** A quoted value may have several lines. */
-const QUOTED = /^\s*(?:"((?:\\[\s\S]|[^"\\])*)"|'((?:\\'|[^'])*)'|`([^`]*)`)[^\S\n]*(?:#[^\n]*)?(?=\n|$)/
+const QUOTED = /^\s*("(?:\\[\s\S]|[^"\\])*"|'(?:\\'|[^'])*'|`[^`]*`)[^\S\n]*(?:#[^\n]*)?(?=\n|$)/
 
 export function parseStatements(file: string): Statement[] {
   const lines = file.split('\n')
@@ -25,9 +29,9 @@ export function parseStatements(file: string): Statement[] {
     else if (!/^\s*["'`]/.test(value))
       statements.push({ line, name, text: value.replace(/(^|\s)#.*/s, '').trim(), quotes: 'none' })
     else {
-      const [all, double, single, back] = QUOTED.exec([value, ...lines.slice(line)].join('\n')) ?? []
-      const quotes = all === undefined ? 'broken' : double === undefined ? 'single' : 'double'
-      const text = double?.replace(/\\([nrt"\\])/g, unescaped) ?? single?.replaceAll("\\'", "'") ?? back ?? value.trim()
+      const [all, quoted] = QUOTED.exec([value, ...lines.slice(line)].join('\n')) ?? []
+      const quotes = quoted === undefined ? 'broken' : quoted.startsWith('"') ? 'double' : 'single'
+      const text = quoted === undefined ? value.trim() : unquote(quoted)
       statements.push({ line, name, text, quotes })
       index += (all ?? '').split('\n').length - 1
     }
@@ -35,8 +39,8 @@ export function parseStatements(file: string): Statement[] {
   return statements
 }
 
-const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t' }
-const unescaped = (_: string, letter: string): string => ESCAPES[letter] ?? letter
+/** dotenv keeps the backslash of an escaped quote, and Compose drops it. */
+const unquote = (quoted: string): string => parse(`VALUE=${quoted}`).VALUE!.replaceAll(`\\${quoted[0]}`, quoted[0]!)
 
 /** `$$`, `\$`, `$NAME`, `${NAME}`, `${NAME:-default}` and its relatives, or a `${` that is none of these. */
 const REFERENCE = /[$\\]\$|\$([A-Za-z_]\w*)|\$\{([A-Za-z_]\w*)(?:(:?)([-+?])((?:[^{}]|\{[^{}]*\})*))?\}|\$\{/g
