@@ -224,7 +224,7 @@ test('logs export: all events in one file, as JSON lines or CSV; an existing fil
   const made = await compasso(['logs', 'export', path], env)
   assert.match(made.errors, new RegExp(`^compasso: ${events.length} events up to position \\d+ are in `))
   const rows = readFileSync(path, 'utf8').split('\r\n')
-  assert.match(rows[0]!, /^n,log,time,clock,origin,seq,id,/)
+  assert.match(rows[0]!, /^\ufeffn,log,time,clock,origin,seq,id,/)
   assert.equal(rows.length, events.length + 2)
   assert.ok(!existsSync(`${path}.part`))
   const again = await compasso(['logs', 'export', path], env)

@@ -4,7 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, test } from 'node:test'
-import { longestFiles, mergedEvents } from '../../../src/cli/commands/logs/merged.ts'
+import { longestFiles } from '../../../src/cli/commands/logs/lines.ts'
+import { mergeEvents } from '../../../src/cli/commands/logs/merged.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'compasso-merged-'))
 after(() => rmSync(root, { recursive: true, force: true }))
@@ -24,10 +25,13 @@ async function merge(data: string): Promise<[number, string][]> {
   const files = await longestFiles(data)
   let bytes = 0
   const events: [number, string][] = []
-  for await (const { n, log } of mergedEvents(files, (more) => {
-    bytes += more
-  }))
-    events.push([n, log])
+  await mergeEvents(
+    files,
+    (more) => {
+      bytes += more
+    },
+    ({ n, log }) => void events.push([n, log]),
+  )
   assert.ok(bytes <= files.reduce((sum, file) => sum + file.bytes, 0))
   return events
 }

@@ -22,7 +22,7 @@ test('what people wrote is no formula in a spreadsheet, and nothing that a termi
   assert.equal(csvRow([-1, +2, 'a=b', 'a - b', "it's"]), "-1,2,a=b,a - b,it's\r\n")
   assert.equal(csvRow(['=1+1', '+1', '-1', '@SUM(A1)', ' =1', '＝1']), "'=1+1,'+1,'-1,'@SUM(A1),' =1,'＝1\r\n")
   assert.equal(csvRow(['=HYPERLINK("http://x","y")']), `"'=HYPERLINK(""http://x"",""y"")"\r\n`)
-  assert.equal(csvRow(['\t=1', '\r\n=1', '\r=1']), `'\t=1,"'\r\n=1",\\u000d=1\r\n`)
+  assert.equal(csvRow(['\t=1', '\r\n=1', '\r=1']), `"'\t'=1","'\r\n'=1",\\u000d=1\r\n`)
   assert.equal(csvRow(['\u001b[2J\u009b\u202e', ['\u009b']]), '\\u001b[2J\\u009b\\u202e,"[""\\u009b""]"\r\n')
 })
 

@@ -10,18 +10,21 @@ import { EXIT, Failure } from '../../cluster/failure.ts'
 import { say } from '../../terminal/output.ts'
 import { createProgress, type Progress } from '../../terminal/progress.ts'
 import { onLeave } from '../../terminal/signals.ts'
-import { csvRow } from './csv.ts'
-import { type LogFile, longestFiles, type MergedEvent, mergedEvents } from './merged.ts'
+import { BYTE_ORDER_MARK, csvRow } from './csv.ts'
+import { describeGap, GAP_ADVICE, isBeingWritten } from './gap.ts'
+import { type LogFile, longestFiles } from './lines.ts'
+import { type End, type MergedEvent, mergeEvents } from './merged.ts'
 
 type Format = 'jsonl' | 'csv'
 type Options = { data?: string; format?: Format }
+type Export = { dataDir: string; files: readonly LogFile[]; format: Format }
 type Write = (text: string) => Promise<void>
 
 const HELP = `
 Merges the public files (logins, channels, publications, messages and all others) in the order of their positions. The
 field "log" names the file that an event comes from. Events without effect are left out, so positions may have gaps. If the
-cluster is running, the export ends before the first position that is not written yet. CSV has a column for every field
-that occurs.
+cluster is running, the export ends before the first position that is not written yet. If a position is in no file and
+stays missing, the export fails, and says how many lines lie beyond it. CSV has a column for every field that occurs.
 
 Examples:
   npx compasso logs export everything.csv
@@ -52,14 +55,14 @@ export function addLogs(program: Command): void {
         throw new Failure(
           `nothing to export: ${dataDir} has no server-<rank> folders with files — choose another directory with --data`,
         )
-      const chosen = format ?? (path?.endsWith('.csv') === true ? 'csv' : 'jsonl')
-      if (path === undefined) await exportAll(files, chosen, writeTo(process.stdout))
-      else await exportToFile(files, chosen, path)
+      const what: Export = { dataDir, files, format: format ?? (/\.csv$/i.test(path ?? '') ? 'csv' : 'jsonl') }
+      if (path === undefined) await exportAll(what, writeTo(process.stdout))
+      else await exportToFile(what, path)
     })
 }
 
 /** Writes to a temporary file, which gets its name when it is complete. After an error or Ctrl-C, no file is left. */
-async function exportToFile(files: readonly LogFile[], format: Format, path: string): Promise<void> {
+async function exportToFile(what: Export, path: string): Promise<void> {
   if (existsSync(path)) throw new Failure(`${path} exists already — give another name, or delete the file`, EXIT.usage)
   const folder = dirname(path)
   if (!existsSync(folder))
@@ -69,7 +72,8 @@ async function exportToFile(files: readonly LogFile[], format: Format, path: str
   await once(stream, 'open')
   const discard = onLeave(part)
   try {
-    const { events, position } = await exportAll(files, format, writeTo(stream))
+    if (what.format === 'csv') stream.write(BYTE_ORDER_MARK)
+    const { events, position } = await exportAll(what, writeTo(stream))
     stream.end()
     await once(stream, 'finish')
     await rename(part, path)
@@ -83,26 +87,34 @@ async function exportToFile(files: readonly LogFile[], format: Format, path: str
   }
 }
 
-async function exportAll(
-  files: readonly LogFile[],
-  format: Format,
-  write: Write,
-): Promise<{ events: number; position: number }> {
+async function exportAll(what: Export, write: Write): Promise<{ events: number; position: number }> {
+  const { files, format } = what
   const total = files.reduce((sum, { bytes }) => sum + bytes, 0)
   const progress = createProgress('exporting', format === 'csv' ? 2 * total : total)
   let events = 0
   let position = 0
+  let end: End
   try {
     const line = format === 'csv' ? await csvLines(files, progress, write) : jsonLine
-    for await (const event of mergedEvents(files, progress.add)) {
+    end = await mergeEvents(files, progress.add, (event) => {
       events++
       position = event.n
-      await write(line(event))
-    }
+      return write(line(event))
+    })
   } finally {
     progress.end()
   }
+  await reportRest(what, end)
   return { events, position }
+}
+
+/** Says what the files have beyond the end of the export. @throws {Failure} if there is a gap that no server fills */
+async function reportRest({ dataDir, files }: Export, end: End): Promise<void> {
+  for (const { log, path, bytes } of files)
+    if (end.offsets.get(log) !== bytes) say(`the last line of ${path} is only half written, and is left out`)
+  if (end.linesBeyond === 0) return
+  if (!(await isBeingWritten(dataDir, end))) throw new Failure(`there is a gap: ${describeGap(end)} — ${GAP_ADVICE}`)
+  say(`the cluster is still writing, so the export ends at a gap: ${describeGap(end)}`)
 }
 
 const jsonLine = (event: MergedEvent): string => `${escapeJson(JSON.stringify(event))}\n`
@@ -116,11 +128,15 @@ async function csvLines(
   write: Write,
 ): Promise<(event: MergedEvent) => string> {
   const names = new Set(FIRST_COLUMNS)
-  for await (const event of mergedEvents(files, progress.add)) for (const name of Object.keys(event)) names.add(name)
+  await mergeEvents(files, progress.add, (event): undefined => {
+    for (const name of Object.keys(event)) names.add(name)
+  })
   const columns = [...names]
   await write(csvRow(columns))
-  return (event) =>
-    csvRow(columns.map((name) => (name === 'time' ? new Date(Number(event.time)).toISOString() : event[name])))
+  return (event) => {
+    const fields = new Map(Object.entries(event)).set('time', new Date(Number(event.time)).toJSON() ?? event.time)
+    return csvRow(columns.map((name) => fields.get(name)))
+  }
 }
 
 /** Writes to a stream, and waits while its buffer is full. */

@@ -1,17 +1,24 @@
-/** `compasso verify`: checks that the files of all servers are the same. */
+/** `compasso verify`: checks that the files of all servers are the same, and that no position is missing. */
 import { type Command, Option } from 'commander'
 import { compareServers, type FileReport, type LogReport, serversIn } from '../../../platform/files/compare.ts'
 import { loadConfig } from '../../../platform/process/config.ts'
+import { escapeControls } from '../../../platform/process/pretty.ts'
 import { EXIT } from '../../cluster/failure.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
+import { describeGap, GAP_ADVICE, isBeingWritten } from '../logs/gap.ts'
+import { Damage, longestFiles } from '../logs/lines.ts'
+import { mergeLines } from '../logs/merged.ts'
 
 type Options = { data?: string; json?: true }
+/** What is wrong with the longest copies, which a comparison cannot show. */
+type Flaw = { gap?: { position: number; linesBeyond: number }; damage?: string }
 
 const HELP = `
 Compares each file with the longest copy of it. The result is "identical", "prefix, N lines behind", or the first byte that
 differs. In a running cluster a prefix is correct, because the servers do not write at exactly the same time.
 The SHA-256 begins as sha256sum prints it; --json has all of it.
-The exit code is 0 if all files are prefixes of the longest copy, and 1 if not or if there is nothing to compare.
+The longest copies together must have every position up to the last one; a missing position is a gap.
+The exit code is 1 if a file differs or is damaged, if there is a gap, or if there is nothing to compare.
 
 Examples:
   npx compasso verify
@@ -34,22 +41,44 @@ async function verify(dataDir: string, json: boolean): Promise<number> {
   const servers = await serversIn(dataDir)
   const logs = await compareServers(dataDir, servers)
   const differing = logs.flatMap((log) => log.servers).filter((report) => report.result === 'differs').length
-  const ok = logs.length > 0 && differing === 0
-  if (json) printJson({ dataDir, servers, prefixes: ok, files: logs })
-  else show(dataDir, servers, logs, differing)
-  return ok ? EXIT.ok : EXIT.failed
+  const prefixes = logs.length > 0 && differing === 0
+  const flaw = await findFlaw(dataDir)
+  if (json) printJson({ dataDir, servers, prefixes, ...flaw, files: logs })
+  else show(dataDir, servers, logs, differing, flaw)
+  return prefixes && flaw === null ? EXIT.ok : EXIT.failed
 }
 
-function show(dataDir: string, servers: readonly string[], logs: readonly LogReport[], differing: number): void {
+async function findFlaw(dataDir: string): Promise<Flaw | null> {
+  try {
+    const ignore = (): undefined => undefined
+    const end = await mergeLines(await longestFiles(dataDir), ignore, ignore)
+    const { position, linesBeyond } = end
+    return linesBeyond === 0 || (await isBeingWritten(dataDir, end)) ? null : { gap: { position, linesBeyond } }
+  } catch (error) {
+    if (error instanceof Damage) return { damage: error.place }
+    throw error
+  }
+}
+
+function show(
+  dataDir: string,
+  servers: readonly string[],
+  logs: readonly LogReport[],
+  differing: number,
+  flaw: Flaw | null,
+): void {
+  const folder = escapeControls(dataDir)
   if (servers.length === 0)
-    return print(`nothing to compare: ${dataDir} has no server-<rank> folders — choose another directory with --data`)
-  if (logs.length === 0) return print(`nothing to compare: no server in ${dataDir} has written a file yet`)
+    return print(`nothing to compare: ${folder} has no server-<rank> folders — choose another directory with --data`)
+  if (logs.length === 0) return print(`nothing to compare: no server in ${folder} has written a file yet`)
   const reports = logs.flatMap((log) => log.servers)
   const behind = logs.some((log) => log.servers.some((report) => report.result === 'prefix'))
   const same = behind ? 'every file is a prefix of the longest' : 'all files are identical'
   const sum = differing > 0 ? `FILES DIFFER: ${differing} of ${reports.length}` : same
   printTable(HEAD, logs.flatMap(rowsOf))
-  print(`${sum} (${servers.length} servers, ${logs.length} files)`)
+  if (differing > 0 || flaw === null) print(`${sum} (${servers.length} servers, ${logs.length} files)`)
+  if (flaw?.gap !== undefined) print(`GAP: ${describeGap(flaw.gap)}\n${GAP_ADVICE}`)
+  if (flaw?.damage !== undefined) print(`DAMAGE: ${escapeControls(flaw.damage)}`)
 }
 
 const HEAD = ['file', 'server', 'bytes', 'lines', 'sha256', 'result']
