@@ -7,7 +7,14 @@ import type { Params } from './json-rpc.ts'
 
 export type JsonSchema = Record<string, unknown>
 export type Parameter = { name: string; required: boolean; schema: JsonSchema }
-export type Method = { name: string; summary: string; parameters: readonly Parameter[]; largeReplies: boolean }
+export type Method = {
+  name: string
+  summary: string
+  parameters: readonly Parameter[]
+  /** Whether the service is known to make no use of any other parameter. */
+  hasNoOthers: boolean
+  largeReplies: boolean
+}
 /** By name. */
 export type Methods = ReadonlyMap<string, Method>
 
@@ -19,9 +26,17 @@ export function createMethods(services: ReadonlyMap<string, Asked>): Methods {
   return new Map(
     names.map((name) => {
       const { summary, schema, largeReplies = false } = services.get(name)!
-      return [name, { name, summary, parameters: parametersOf(schema), largeReplies }]
+      return [name, { name, summary, parameters: parametersOf(schema), hasNoOthers: hasNoOthers(schema), largeReplies }]
     }),
   )
+}
+
+function hasNoOthers(schema: unknown): boolean {
+  if (!(schema instanceof z.ZodType)) return false
+  // A function that sees the request first may read any field.
+  if (schema instanceof z.ZodPipe && schema.in instanceof z.ZodTransform) return false
+  const { properties, additionalProperties } = z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' })
+  return properties !== undefined && !additionalProperties
 }
 
 function parametersOf(schema: Schema): Parameter[] {

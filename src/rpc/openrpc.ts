@@ -22,7 +22,7 @@ export function openRpcOf(methods: Methods, version: string): Record<string, unk
   }
 }
 
-const methodObject = ({ name, summary, parameters }: Method) => ({
+const methodObject = ({ name, summary, parameters, hasNoOthers }: Method) => ({
   name,
   summary,
   paramStructure: parameters.length === 0 ? 'by-name' : 'either',
@@ -32,6 +32,8 @@ const methodObject = ({ name, summary, parameters }: Method) => ({
     schema,
     ...(typeof schema.description === 'string' && { description: schema.description }),
   })),
+  // `compasso call` refuses other parameters if this is true.
+  'x-no-other-params': hasNoOthers,
   result: { name: 'reply', schema: REPLY },
   errors: ERRORS,
 })

@@ -96,6 +96,8 @@ test('what is said of a parameter is what its schema takes', () => {
 const METHOD_FIELDS = new Set([
   ...['name', 'description', 'summary', 'servers', 'tags', 'paramStructure', 'params', 'result', 'errors', 'links'],
   ...['examples', 'deprecated', 'externalDocs'],
+  // The meta-schema allows every field that begins with "x-".
+  'x-no-other-params',
 ])
 
 function assertMethod(method: Record<string, unknown>): void {
