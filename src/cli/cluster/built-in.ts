@@ -2,12 +2,17 @@
 import { z } from 'zod'
 import type { Schema } from '../../protocol/service.ts'
 import { createApplication } from '../../server/services/index.ts'
-import { type Field, fieldOf, type JsonSchema, type KnownService, readValue } from './fields.ts'
+import { ambiguityIn, type Field, fieldOf, type JsonSchema, type KnownService, readValue } from './fields.ts'
 
 const { services } = createApplication()
 
 export const builtInServices = (): KnownService[] =>
-  [...services].map(([name, { summary, schema }]) => ({ name, summary, fields: fieldsOf(schema) }))
+  [...services].map(([name, { summary, schema }]) => ({
+    name,
+    summary,
+    fields: fieldsOf(schema),
+    hasNoOtherFields: true,
+  }))
 
 export const isBuiltIn = (service: string): boolean => services.has(service)
 
@@ -18,8 +23,10 @@ export function fieldsOf(schema: Schema): Field[] {
   return Object.entries(properties).map(([name, one]) => fieldOf(name, one, required.includes(name)))
 }
 
-/** Checks the value of one field by the servers' own rules. @returns what is wrong; null if nothing is, and for a plug-in */
+/** Checks the value of one field by the servers' own rules. Of a plug-in's value, only the form is checked. @returns what is wrong, or null */
 export function whatIsWrong(service: string, field: Field, text: string): string | null {
+  const ambiguity = ambiguityIn(field, text)
+  if (ambiguity !== null) return ambiguity
   const result = services.get(service)?.schema.safeParse({ [field.name]: readValue(field, text) })
   if (result === undefined || result.success) return null
   return result.error.issues.find(({ path }) => path[0] === field.name)?.message ?? null

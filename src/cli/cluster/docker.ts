@@ -5,6 +5,7 @@
 
 import { execFile } from 'node:child_process'
 import { ConfigError, loadConfig } from '../../platform/process/config.ts'
+import { shellWord } from '../../platform/process/shell-word.ts'
 import { handOver } from '../terminal/hand-over.ts'
 import { say } from '../terminal/output.ts'
 import { isWatching } from '../terminal/watch.ts'
@@ -28,7 +29,7 @@ export async function runInDocker(words: readonly string[]): Promise<boolean> {
   const args = ['exec', ...(isTerminal ? ['-it'] : []), container, 'compasso', ...words]
   // Without a terminal, Docker does not pass on Ctrl-C, and the command would stay in the container for ever.
   if (!isTerminal && isWatching(words))
-    throw new Failure(`the servers are in Docker — run docker ${args.join(' ')}`, EXIT.unreachable)
+    throw new Failure(`the servers are in Docker — run docker ${args.map(shellWord).join(' ')}`, EXIT.unreachable)
   say(`the servers are in Docker, so this runs in ${container}`)
   process.exitCode = await handOver('docker', args)
   return true

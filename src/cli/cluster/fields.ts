@@ -10,9 +10,17 @@ export type Field = {
   required: boolean
   /** A second name of another field, for old clients. It is accepted as `name=value`, but not listed. */
   alias: boolean
+  /** The name of the field that an alias stands for; otherwise the field's own name. */
+  ownName: string
   description: string
 }
-export type KnownService = { name: string; summary: string; fields: readonly Field[] }
+export type KnownService = {
+  name: string
+  summary: string
+  fields: readonly Field[]
+  /** Whether the service is known to ignore every field that is not listed. */
+  hasNoOtherFields?: boolean
+}
 
 export type JsonSchema = {
   type?: string | string[]
@@ -31,6 +39,7 @@ export const fieldOf = (name: string, schema: JsonSchema, required: boolean): Fi
   itemTypes: new Set(variants(schema).flatMap(({ items }) => (items === undefined ? [] : [...typesOf(items)]))),
   required,
   alias: schema.deprecated === true,
+  ownName: (schema.deprecated === true && /^the same as (\S+)$/.exec(schema.description ?? '')?.[1]) || name,
   description: schema.description ?? '',
 })
 
@@ -47,32 +56,48 @@ export function usageOf({ fields }: KnownService): string {
     .join(' ')
 }
 
-const NAMED = /^([A-Za-z_][\w.-]*)=(.*)$/s
+const NAMED = /^([\p{L}_][\p{L}\p{M}\w.-]*)=(.*)$/su
 
 /**
  * Reads `field=value` as that field. All other words are the remaining fields, in order; a list takes all words that are left.
  * @param service null if its fields are not known. Then every word must be `field=value`, and a value that is valid JSON is read as JSON
- * @throws {Failure} if there are more words than fields
+ * @throws {Failure} if there are more words than fields, a field is given twice, or a list is ambiguous
  */
 export function readWords(service: KnownService | null, words: readonly string[]): Data {
   const data: Data = {}
   const rest: string[] = []
+  const given = new Set<string>()
   for (const word of words) {
     const [, name, text] = NAMED.exec(word) ?? []
-    if (name === undefined || text === undefined) rest.push(word)
-    else data[name] = readValue(service?.fields.find((field) => field.name === name) ?? null, text)
+    if (name === undefined || text === undefined) {
+      rest.push(word)
+      continue
+    }
+    const field = service?.fields.find((one) => one.name === name) ?? null
+    const ownName = field?.ownName ?? name
+    if (given.has(ownName)) throw new Failure(`the field ${ownName} is given twice`, EXIT.usage)
+    given.add(ownName)
+    data[name] = readValue(field, text)
   }
-  const fields = inOrder(service?.fields ?? []).filter(({ name }) => !(name in data))
+  const fields = inOrder(service?.fields ?? []).filter(({ name }) => !given.has(name))
   for (const field of fields) {
     if (rest.length === 0) break
     const takesAll = field.types.has('array') && rest.length > 1
-    data[field.name] = takesAll
-      ? rest.splice(0).map((one) => readScalar(field.itemTypes, one))
-      : readValue(field, rest.shift()!)
+    data[field.name] = takesAll ? readItems(field, rest.splice(0)) : readValue(field, rest.shift()!)
   }
   if (rest.length === 0) return data
   const wrong = 'the fields of this service are not known — give each value as field=value'
   throw new Failure(service === null ? wrong : tooMany(service, rest[0]!), EXIT.usage)
+}
+
+function readItems(field: Field, words: readonly string[]): unknown[] {
+  refuseAmbiguity(field, words.join(' '))
+  return words.map((one) => readScalar(field.itemTypes, one))
+}
+
+function refuseAmbiguity(field: Field, text: string): void {
+  const ambiguity = ambiguityIn(field, text)
+  if (ambiguity !== null) throw new Failure(`${field.name}: ${ambiguity}`, EXIT.usage)
 }
 
 const tooMany = (service: KnownService, word: string): string =>
@@ -80,12 +105,16 @@ const tooMany = (service: KnownService, word: string): string =>
     ? `${service.name} takes no values, but got ${JSON.stringify(word)}`
     : `too many values: ${service.name} takes ${usageOf(service)}, and ${JSON.stringify(word)} is left over`
 
-/** Converts text to a type that the field takes. Text that does not fit stays text, and the schema's check reports it. */
+/**
+ * Converts text to a type that the field takes. Text that does not fit stays text, and the schema's check reports it.
+ * @throws {Failure} if the text has two readings
+ */
 export function readValue(field: Field | null, text: string): unknown {
   if (field === null) return readJson(text) ?? text
   if (field.types.has('array')) {
     const list = readJson(text)
     if (Array.isArray(list)) return list
+    refuseAmbiguity(field, text)
     return text === '' ? [] : text.split(separatorOf(field)).map((one) => readScalar(field.itemTypes, one.trim()))
   }
   if (field.types.has('object')) return readJson(text) ?? text
@@ -94,6 +123,22 @@ export function readValue(field: Field | null, text: string): unknown {
 
 /** Items are separated by commas; numbers also by spaces. */
 const separatorOf = ({ itemTypes }: Field): RegExp => (itemTypes.has('number') ? /[\s,]+/ : /,/)
+
+const WITH_ONE_COMMA = /^[+-]?\d+,\d[\d.]*$/
+/** Nobody writes a list as `7,05`, `1,000` or `1.234,5`. */
+const LIKE_ONE_NUMBER = /\d,0\d|^[+-]?[1-9]\d{0,2}(\.\d{3})+,\d+$/
+
+/**
+ * In many countries `7,5` is one number. A comma between digits separates items only if the text has no other separator.
+ * @returns why a list of numbers has two readings; null if it has one, and for any other value
+ */
+export function ambiguityIn({ types, itemTypes }: Field, text: string): string | null {
+  if (!types.has('array') || !itemTypes.has('number') || Array.isArray(readJson(text))) return null
+  const parts = text.split(/,?[\s;]+/).filter((part) => part !== '')
+  const part = parts.find((one) => LIKE_ONE_NUMBER.test(one) || (parts.length > 1 && WITH_ONE_COMMA.test(one)))
+  if (part === undefined) return null
+  return `${JSON.stringify(part)} is ambiguous: the comma may be part of a number, or separate two — write decimals with a point, and spaces between numbers: 7.5 8.5`
+}
 
 const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?$/i
 

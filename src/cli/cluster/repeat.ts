@@ -1,6 +1,7 @@
 /** What a command needs so that its user can repeat a request safely after it got no answer. */
 import { randomBytes } from 'node:crypto'
 import type { CallError } from '../../client/error.ts'
+import { shellWord } from '../../platform/process/shell-word.ts'
 import { EXIT, Failure } from './failure.ts'
 import { secondsBetween } from './numbers.ts'
 
@@ -19,6 +20,6 @@ export const newId = (): string => randomBytes(8).toString('hex')
 /** The failure of a request whose outcome is not known. @param outcome what may still happen */
 export const undecided = ({ code }: CallError, outcome: string, id: string): Failure =>
   new Failure(
-    `${code}: no majority of the servers has answered, but ${outcome} — see npx compasso status; to try again safely, add --id ${id}`,
+    `${code}: no majority of the servers has answered, but ${outcome} — see npx compasso status; to try again safely, add --id ${shellWord(id)}`,
     EXIT.unreachable,
   )

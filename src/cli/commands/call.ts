@@ -3,22 +3,25 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Data } from '../../client/client.ts'
 import { CallError } from '../../client/error.ts'
+import { loadConfig } from '../../platform/process/config.ts'
 import { escapeControls } from '../../platform/process/pretty.ts'
 import { isMap } from '../../protocol/envelope.ts'
+import { closest } from '../cluster/closest.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
 import { inOrder, readWords, usageOf } from '../cluster/fields.ts'
 import { DEADLINE_OPTION, newId, undecided } from '../cluster/repeat.ts'
-import { allServices, closest } from '../cluster/services.ts'
+import { allServices } from '../cluster/services.ts'
 import { withClient } from '../cluster/session.ts'
-import { printJson, printTable } from '../terminal/output.ts'
+import { refuseUnknownFields } from '../cluster/unknown-fields.ts'
+import { printJson, printTable, say } from '../terminal/output.ts'
 import { printReply } from '../terminal/reply.ts'
 
 type Options = { data?: Data; id?: string; deadline: number; json?: true }
 
 const HELP = `
 Give the values in the order of the service's fields, or as field=value. A text that contains "=" needs field=value too.
-A list takes all values that are left, or one value with commas. Without a service, the command lists all services and
-their fields.
+A list takes all values that are left, or one value with commas. Decimals need a point. A field that the service
+does not have is refused. Without a service, the command lists all services and their fields.
 A request that is repeated with the same --id has no second effect and gets the same answer.
 
 Examples:
@@ -44,8 +47,10 @@ export function addCall(program: Command): void {
     .action(async (service: string | undefined, words: string[], options: Options) => {
       if (service === undefined) return listServices(options.json === true)
       const reply = await call(service, words, options)
-      if (options.json === true) printJson(reply)
-      else printReply(reply)
+      if (options.json === true) return printJson(reply)
+      printReply(reply)
+      if (reply.next != null && Array.isArray(reply.items ?? reply.users))
+        say('this is one page of the answer — to continue, give its next as after or before')
     })
 }
 
@@ -67,6 +72,8 @@ async function call(
   // A worker behind BROKER_ROUTES may have any name, and takes fields by their names.
   if (meant !== undefined && words.some((word) => !word.includes('='))) throw typo
   const all = { ...data, ...readWords(service, words) }
+  // Such a worker may also replace a service of the servers, and have further fields.
+  if (service !== null && !loadConfig().brokerRoutes.has(name)) refuseUnknownFields(service, all)
   try {
     return await withClient((client) => client.call(name, all, { id, deadlineMs: deadline * 1000 }))
   } catch (error) {

@@ -4,21 +4,33 @@ import { escapeControls } from '../../platform/process/pretty.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { print, printTable } from './output.ts'
 
-/** Every reply has these fields. Only `--json` shows them. */
-const COMMON = ['status', 'timestamp', 'clock']
 /** Portuguese names of other fields, for older clients. */
-const PORTUGUESE = ['resultado', 'nome', 'idade', 'cidade', 'instrumento']
-const OMITTED: ReadonlySet<string> = new Set([...COMMON, ...PORTUGUESE])
+const PORTUGUESE: ReadonlyMap<string, string> = new Map([
+  ['resultado', 'result'],
+  ['nome', 'name'],
+  ['idade', 'age'],
+  ['cidade', 'city'],
+  ['instrumento', 'instrument'],
+])
+
+/** Only `--json` shows the fields that every reply has, and those that repeat another one. */
+function isOmitted(name: string, data: Data): boolean {
+  if (name === 'status') return /^(ok|sucesso)$/i.test(String(data.status))
+  const english = PORTUGUESE.get(name)
+  return name === 'timestamp' || name === 'clock' || (english !== undefined && data[english] === data[name])
+}
 
 /** The fields that hold a time, in milliseconds since 1970. */
 const TIMES: ReadonlySet<string> = new Set(['time', 'timestamp', 'created', 'updated'])
+/** The years 1973 to 5138. A plug-in's `time: 12` or `updated: 3` is a duration or a count. */
+const isTime = (value: unknown): value is number => typeof value === 'number' && value >= 1e11 && value < 1e14
 /** Formats milliseconds since 1970 as local date and time. */
 export const timeOf = (value: unknown): string =>
-  typeof value === 'number' ? new Date(value).toLocaleString('sv-SE') : show(value)
+  isTime(value) ? new Date(value).toLocaleString('sv-SE') : show(value)
 
 /** Prints a successful reply; `OK` if it has no fields to show. */
 export function printReply(data: Data): void {
-  const fields = Object.entries(data).filter(([name, value]) => !OMITTED.has(name) && value !== undefined)
+  const fields = Object.entries(data).filter(([name, value]) => !isOmitted(name, data) && value !== undefined)
   if (fields.length === 0) return print('OK')
   for (const [name, value] of fields) {
     if (isListOfMaps(value)) printMaps(value)

@@ -27,7 +27,7 @@ const cases: [what: string, of: KnownService | null, words: string[], data: Reco
   ['what is no number stays text, for the schema to refuse', add, ['ten', 'b=1e'], { a: 'ten', b: '1e' }],
   ['signs, fractions, exponents', add, ['-1.5', 'b=+.5e3'], { a: -1.5, b: 500 }],
   ['a list takes all that are left', mean, ['label=x', '3', '4.5', '-8'], { label: 'x', values: [3, 4.5, -8] }],
-  ['a list with commas', mean, ['x', '3, 4,8'], { label: 'x', values: [3, 4, 8] }],
+  ['a list with commas', mean, ['x', '3, 4, 8'], { label: 'x', values: [3, 4, 8] }],
   ['a list as JSON', mean, ['values=[1,2]'], { values: [1, 2] }],
   ['an empty list', mean, ['values='], { values: [] }],
   ['digits in a text stay text', mixed, ['10'], { text: '10' }],
@@ -83,5 +83,5 @@ test('every service that comes with Compasso has fields that can be told', () =>
   assert.equal(usageOf(knownService('publish')!), '<user> <channel> <message>')
   // Names that only old clients use are understood, not shown.
   assert.equal(usageOf(knownService('message')!), '<src> <dst> <message>')
-  assert.deepEqual(readWords(knownService('mean'), ['valores=3 4,8']), { valores: [3, 4, 8] })
+  assert.deepEqual(readWords(knownService('mean'), ['valores=3,4,8']), { valores: [3, 4, 8] })
 })

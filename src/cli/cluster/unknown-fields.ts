@@ -1,0 +1,39 @@
+/** Refuses fields that a service does not have. Servers ignore them for the sake of old clients, so a typing error would be lost. */
+import type { Data } from '../../protocol/envelope.ts'
+import { closest } from './closest.ts'
+import { EXIT, Failure } from './failure.ts'
+import { inOrder, type KnownService, usageOf } from './fields.ts'
+
+/** Any request may have these fields. */
+const COMMON = ['token', 'timestamp', 'clock']
+
+/** Some fields have a Portuguese name too, so people try such names for the others. */
+const ENGLISH: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    antes: 'before',
+    canal: 'channel',
+    cidade: 'city',
+    depois: 'after',
+    faixa: 'track',
+    genero: 'genre',
+    limite: 'limit',
+    mensagem: 'message',
+    nome: 'name',
+    senha: 'password',
+    sobre: 'about',
+    usuario: 'user',
+  }),
+)
+
+/** @throws {Failure} if the data has a field that the service would ignore */
+export function refuseUnknownFields(service: KnownService, data: Data): void {
+  if (service.hasNoOtherFields !== true) return
+  const known = [...service.fields.map(({ name }) => name), ...COMMON]
+  const unknown = Object.keys(data).find((name) => !known.includes(name))
+  if (unknown === undefined) return
+  const plain = unknown.normalize('NFD').replace(/\p{M}/gu, '').toLowerCase()
+  const meant = closest(ENGLISH.get(plain) ?? plain, [...inOrder(service.fields).map(({ name }) => name), 'token'])
+  const takes = `${service.name} takes ${usageOf(service) || 'no values'}`
+  const advice = meant === undefined ? ` — ${takes}; a text with "=" needs field=text` : `; did you mean ${meant}?`
+  throw new Failure(`there is no field ${unknown}${advice}`, EXIT.usage)
+}
