@@ -1,6 +1,7 @@
 /** The text that `npm start` prints when the cluster is ready: addresses, the data directory, and commands to try. */
 import { relative, resolve } from 'node:path'
 import { type Config, withoutPassword } from '../platform/process/config.ts'
+import { shellWord } from '../platform/process/shell-word.ts'
 import { table } from '../platform/process/table.ts'
 import { type ProcessPlan, reachable } from './plan.ts'
 
@@ -23,9 +24,9 @@ export function banner(config: Config, hasEnter: boolean): string {
   const data = relative('', config.dataDir).startsWith('..') ? config.dataDir : relative('', config.dataDir) || '.'
   const offset = config.portOffset === 0 ? '' : `PORT_OFFSET=${config.portOffset} `
   // With keys, a command has to know that it needs one, and where it is.
-  const keysDir = config.keysDir === resolve('data/keys') ? '' : `KEYS_DIR=${config.keysDir} `
+  const keysDir = config.keysDir === resolve('data/keys') ? '' : `KEYS_DIR=${shellWord(config.keysDir)} `
   const variables = config.access === 'keys' ? `ACCESS=keys ${keysDir}${offset}` : offset
-  const where = config.dataDir === `${process.cwd()}/data` ? '' : ` --data ${data}`
+  const where = config.dataDir === `${process.cwd()}/data` ? '' : ` --data ${shellWord(data)}`
   const rows = [
     ['console', `http://${host}:${config.httpPort}`, 'open it in a browser; API: docs/http.md'],
     ['requests', `tcp://${host}:${config.brokerPort}`, 'broker: REQ or DEALER, see docs/protocol.md'],

@@ -12,6 +12,7 @@ import { readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { formatKeyFile, type KeyFile } from '../../platform/keys/key-file.ts'
 import { fingerprint, makePair } from '../../platform/keys/pair.ts'
 import { type Config, loadConfig } from '../../platform/process/config.ts'
+import { shellWord } from '../../platform/process/shell-word.ts'
 import { quote } from '../../protocol/errors.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
 import { isLocal } from '../cluster/probe.ts'
@@ -110,7 +111,7 @@ function add(name: string, options: AddOptions): void {
   if (out === '-') return
   if (json === true) return printJson({ ...describe(key), file: out })
   print(`wrote ${out} for ${addresses.broker.join(', ')}; keep it secret`)
-  if (worker === null) print(`try it: KEY_FILE=${out} npx compasso channels`)
+  if (worker === null) print(`try it: KEY_FILE=${shellWord(out)} npx compasso channels`)
 }
 
 function addressesFor(config: Config, { worker, host }: AddOptions): Omit<KeyFile, 'credentials'> {

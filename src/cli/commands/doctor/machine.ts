@@ -6,6 +6,7 @@ import { tryPort } from '../../../cluster/checks.ts'
 import { planCluster, portsOf } from '../../../cluster/plan.ts'
 import { type Config, ConfigError, loadConfig, readEnvironment } from '../../../platform/process/config.ts'
 import { holderOf } from '../../../platform/process/lock.ts'
+import { shellWord } from '../../../platform/process/shell-word.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 
@@ -68,7 +69,9 @@ async function checkRights(folder: string, what: string): Promise<Finding[]> {
     return []
   } catch (error) {
     const why = `${folder}: ${what} (${(error as NodeJS.ErrnoException).code})`
-    return [wrong('data', why, `choose another folder with DATA_DIR, or run: sudo chown -R "$USER" ${folder}`)]
+    return [
+      wrong('data', why, `choose another folder with DATA_DIR, or run: sudo chown -R "$USER" ${shellWord(folder)}`),
+    ]
   }
 }
 
