@@ -15,7 +15,9 @@ export async function complete(program: Command, words: readonly string[]): Prom
   // Tab must not print errors. Without a cluster, there are no names.
   const offer = await offerAt(placeAfter(program, words.slice(0, -1)), current).catch((): Offer => [])
   if (offer === 'files') return offer
-  return offer.filter((word) => word.startsWith(current) && word === escapeControls(word))
+  // An accent may be typed, or stored, as a character of its own.
+  const fits = (word: string): boolean => word.startsWith(current) || word.normalize().startsWith(current.normalize())
+  return offer.filter((word) => fits(word) && word === escapeControls(word))
 }
 
 type Place = {

@@ -1,5 +1,5 @@
 /** Reads the names that a cluster knows: users, channels, tracks and playlists. */
-import type { Client } from '../client/client.ts'
+import type { CallOptions, Client } from '../client/client.ts'
 import { CallError } from '../client/error.ts'
 
 type Kind = 'users' | 'channels'
@@ -7,19 +7,22 @@ type Kind = 'users' | 'channels'
 /**
  * Reads all names that were added after a given one.
  * @param after the `last` of an earlier call, to get only new names; null for all
- * @returns the names, sorted, and `last` for the next call
+ * @returns the names, sorted, `last` for the next call, and `stale` if a page was stale
  */
 export async function namesAfter(
   client: Client,
   kind: Kind,
   after: string | null = null,
-): Promise<{ names: string[]; last: string | null }> {
+  options: CallOptions = {},
+): Promise<{ names: string[]; last: string | null; stale?: true }> {
+  let isStale = false
   const pages: (readonly string[])[] = []
   for (let last = after; ; ) {
     // The replies of both services have the names in `users`.
-    const { users, next } = await client.call(kind, { after: last })
+    const { users, next, stale } = await client.call(kind, { after: last }, options)
+    isStale ||= stale === true
     pages.push(users)
-    if (next == null) return { names: pages.flat().sort(), last }
+    if (next == null) return { names: pages.flat().sort(), last, ...(isStale && { stale: true as const }) }
     last = next
   }
 }
@@ -37,6 +40,17 @@ export async function exists(client: Client, kind: Kind, name: string): Promise<
       return false
     throw error
   }
+}
+
+/**
+ * Finds how the name of a user or channel is stored. An accent can be typed as part of its letter or as a character of its own,
+ * and a subscription needs the stored spelling. @returns null if there is no such name
+ */
+export async function storedName(client: Client, kind: Kind, typed: string): Promise<string | null> {
+  if (/^[ -~]*$/.test(typed)) return (await exists(client, kind, typed)) ? typed : null
+  const { names } = await namesAfter(client, kind)
+  const composed = typed.normalize()
+  return names.includes(typed) ? typed : (names.find((name) => name.normalize() === composed) ?? null)
 }
 
 export type Named = Kind | 'tracks' | 'playlists'
@@ -58,11 +72,11 @@ export function namedBy(name: string, service = ''): Named | undefined {
 /** A person waits for these names, and can do without them. */
 const OFFER = { deadlineMs: 3000 }
 
-/** Names to choose from, sorted. Of users and channels only the first page. @param user whose playlists */
+/** Names to choose from, sorted. @param user whose playlists */
 export async function namesToOffer(client: Client, named: Named, user: string): Promise<string[]> {
   if (named === 'tracks')
     return (await client.call('catalog', { limit: 1000 }, OFFER)).tracks.map(({ id }) => id).sort()
   if (named === 'playlists')
     return (await client.call('playlist.list', { user }, OFFER)).playlists.map(({ name }) => name).sort()
-  return [...(await client.call(named, {}, OFFER)).users].sort()
+  return (await namesAfter(client, named, null, OFFER)).names
 }

@@ -19,6 +19,7 @@ export type SessionOptions = {
 }
 
 const PATIENCE_MS = 1000
+const STALE = 'this answer is stale: it may lack the newest changes — see npx compasso status'
 let interruption = new AbortController()
 
 /** Ends the requests of the running command. The prompt does this after Ctrl-C, because its process goes on. */
@@ -51,11 +52,17 @@ export async function withClient<T>(use: (client: Client) => Promise<T>, options
   }
 }
 
-/** A client for which a person waits: it says why an answer takes long, and can be interrupted. */
+/** A client for which a person waits: it says why an answer takes long and when it is stale, and can be interrupted. */
 function attended(client: Client, signal: AbortSignal): Client {
-  const call = (service: string, data: Data, options?: CallOptions): Promise<Data> => {
+  let wasStale = false
+  const call = async (service: string, data: Data, options?: CallOptions): Promise<Data> => {
     const timer = setTimeout(say, PATIENCE_MS, 'no answer yet: the servers are busy, or wait for a majority')
-    return client.call(service, data, { signal, ...options }).finally(() => clearTimeout(timer))
+    const reply = await client.call(service, data, { signal, ...options }).finally(() => clearTimeout(timer))
+    // One line is enough for all pages of a list.
+    const isSaid = wasStale && (data?.after != null || data?.before != null)
+    wasStale = reply.stale === true
+    if (wasStale && !isSaid) say(STALE)
+    return reply
   }
   return Object.assign(Object.create(client), { call })
 }

@@ -45,8 +45,8 @@ function addNames(program: Command, { name, description, none }: Names): void {
     .option('--json', `print JSON: {"${name}": […]}`)
     .addHelpText('after', `\nExamples:\n  npx compasso ${name}\n  npx compasso ${name} --json`)
     .action(async ({ json }: Options) => {
-      const { names } = await withClient((client) => namesAfter(client, name))
-      if (json === true) printJson({ [name]: names })
+      const { names, stale } = await withClient((client) => namesAfter(client, name))
+      if (json === true) printJson({ [name]: names, stale })
       else if (names.length === 0) say(none)
       else for (const one of names) print(escapeControls(one))
     })

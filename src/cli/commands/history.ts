@@ -1,9 +1,10 @@
-/** `compasso history`: prints messages of a channel, or a user's direct messages, page by page. */
+/** `compasso history`: prints messages of a channel, or a user's direct messages. */
 import { type Command, InvalidArgumentError } from 'commander'
 import { LIMITS } from '../../protocol/limits.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
 import { wholeBetween } from '../cluster/numbers.ts'
-import { request } from '../cluster/session.ts'
+import { type Items, readItems } from '../cluster/pages.ts'
+import { withClient } from '../cluster/session.ts'
 import { describeEvent } from '../terminal/events.ts'
 import { print, printJson, say } from '../terminal/output.ts'
 
@@ -40,12 +41,21 @@ export function addHistory(program: Command): void {
     .action(async (channel: string | undefined, { json, ...asked }: Options) => {
       if ((channel === undefined) === (asked.user === undefined))
         throw new Failure('give either a channel or --user — npx compasso history --help', EXIT.usage)
-      const reply = await request('history', { ...(channel !== undefined && { channel }), ...asked })
-      const { items } = reply
-      if (json === true) printJson({ items, next: reply.next ?? null })
-      else if (items.length === 0) say('there are no messages')
-      else for (const item of items) print(describeEvent(item))
+      if (channel !== undefined && asked.with !== undefined)
+        throw new Failure('--with needs --user in place of a channel — npx compasso history --help', EXIT.usage)
+      const request = { ...(channel !== undefined && { channel }), ...asked }
+      const found = await withClient((client) => readItems(client, 'history', request))
+      if (json === true) return printJson(found)
+      if (found.items.length === 0) say('there are no messages')
+      for (const item of found.items) print(describeEvent(item))
+      sayNext(found, 'messages', asked.after !== undefined)
     })
+}
+
+/** Says how to see the items that the limit has left out. */
+export function sayNext({ next }: Items, what: string, isForward = false): void {
+  if (next === null) return
+  say(`there may be ${isForward ? 'newer' : 'older'} ${what} — use --${isForward ? 'after' : 'before'} ${next}`)
 }
 
 /** Parses a position in the order of all events. */

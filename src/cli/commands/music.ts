@@ -4,14 +4,17 @@ import type { Client, Data } from '../../client/client.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { Failure } from '../cluster/failure.ts'
 import { wholeBetween } from '../cluster/numbers.ts'
+import { readItems } from '../cluster/pages.ts'
 import { userOption, withClient } from '../cluster/session.ts'
 import { JSON_OPTION, print, printJson, printTable, say } from '../terminal/output.ts'
 import { show, timeOf } from '../terminal/reply.ts'
+import { readPosition, sayNext } from './history.ts'
 
 /** Checks the limit as the servers do. */
 const readLimit = wholeBetween(1, LIMITS.historyItems)
+export const readHitsLimit = wholeBetween(1, 100)
 
-type Options = { user: string; genre?: string; limit?: number; json?: true }
+type Options = { user: string; genre?: string; limit?: number; before?: number; json?: true }
 
 export function addMusic(program: Command): void {
   addCatalog(program)
@@ -36,7 +39,7 @@ function addCatalog(program: Command): void {
       const query = words.length === 0 ? {} : { query: words.join(' ') }
       const reply = await withClient((client) => client.call('catalog', { ...query, ...asked } as Data))
       if (json === true) printJson(reply)
-      else printTracks(reply.tracks as Data[])
+      else printCatalog(reply)
     })
 }
 
@@ -72,12 +75,15 @@ function addPlays(program: Command): void {
     .description('List the tracks that a user has played, the newest last.')
     .option(...userOption())
     .option('-n, --limit <number>', 'the maximum number of plays', readLimit, 20)
+    .option('--before <position>', 'the newest plays before this position', readPosition)
     .option('--json', 'print JSON: {"items": […], "next": …}')
     .addHelpText('after', '\nExamples:\n  npx compasso plays\n  npx compasso plays --user ana --limit 5 --json')
-    .action(async ({ user, limit = 20, json }: Options) => {
-      const reply = await withClient((client) => client.call('plays', { user, limit }))
-      if (json === true) printJson({ items: reply.items, next: reply.next ?? null })
-      else printPlays(reply)
+    .action(async ({ limit = 20, json, ...asked }: Options) => {
+      const found = await withClient((client) => readItems(client, 'plays', { ...asked, limit }))
+      if (json === true) return printJson(found)
+      if (found.items.length === 0 && asked.before !== undefined) return say('there are no older plays')
+      printPlays(found)
+      sayNext(found, 'plays')
     })
 }
 
@@ -85,14 +91,23 @@ function addHits(program: Command): void {
   program
     .command('hits')
     .description('List the most played tracks.')
-    .option('-n, --limit <number>', 'the maximum number of tracks', wholeBetween(1, 100), 10)
+    .option('-n, --limit <number>', 'the maximum number of tracks', readHitsLimit, 10)
     .option(...JSON_OPTION)
     .addHelpText('after', '\nExamples:\n  npx compasso hits\n  npx compasso hits --limit 3 --json')
-    .action(async ({ limit, json }: Options) => {
-      const reply = await withClient((client) => client.call('top', { limit: limit ?? 10 }))
-      if (json === true) printJson(reply)
-      else printTop(reply)
-    })
+    .action(({ limit = 10, json }: Options) => showHits(limit, json === true))
+}
+
+export async function showHits(limit: number, json: boolean): Promise<void> {
+  const reply = await withClient((client) => client.call('top', { limit }))
+  if (json) printJson(reply)
+  else printTop(reply)
+}
+
+export function printCatalog(reply: Data): void {
+  const tracks = reply.tracks as Data[]
+  printTracks(tracks)
+  if (Number(reply.total) > tracks.length)
+    say(`these are ${tracks.length} of ${reply.total} tracks — npx compasso catalog --limit ${reply.total} lists all`)
 }
 
 export function printPlays(reply: Data): void {
@@ -130,7 +145,7 @@ const SHOWN = 5
 /** Finds a track by its id, or by words from its title and artist. @throws {Failure} if no track or several tracks match */
 export async function findTrack(client: Client, text: string): Promise<Data> {
   const { tracks: all } = await client.call('catalog', { limit: 1000 })
-  const exact = (all as Data[]).find(({ id, title }) => id === text || title === text)
+  const exact = (all as Data[]).find(({ id, title }) => id === text || title === text.normalize())
   if (exact !== undefined) return exact
   const { tracks } = await client.call('catalog', { query: text, limit: SHOWN + 1 })
   const found = tracks as Data[]

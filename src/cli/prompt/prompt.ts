@@ -74,7 +74,10 @@ async function completeLine(text: string): Promise<CompleterResult> {
   const { word, typed } = parts.at(-1)?.end === line.length ? parts.pop()! : { word: '', typed: '' }
   const before = parts.map((part) => part.word)
   const offer = await complete(await createProgram(before[0]), [...before, word])
-  const words = offer === 'files' ? [] : offer.map((one) => typed + protect(one.slice(word.length)))
+  const words =
+    offer === 'files'
+      ? []
+      : offer.map((one) => (one.startsWith(word) ? typed + protect(one.slice(word.length)) : protect(one)))
   const isFinished = words.length === 1 && !words[0]!.endsWith('=')
   return [isFinished ? [`${words[0]} `] : words, typed]
 }

@@ -6,8 +6,8 @@ import { waitFor } from './wait.ts'
 
 export const PROGRAM = join(import.meta.dirname, '..', '..', '..', '..', 'bin', 'compasso.mjs')
 
-/** On a busy machine any command may say this, so `Ended` leaves it out. `printed` sees it. */
-const SLOW = /^compasso: no answer yet: .*\n/gm
+/** On a busy machine any command may say these lines, so `Ended` leaves them out. `printed` sees them. */
+const SLOW = /^compasso: (no answer yet|this answer is stale): .*\n/gm
 
 export type Ended = { code: number | null; out: string; errors: string }
 export type Running = {

@@ -28,7 +28,7 @@ test('all channels are followed until the signal', async () => {
   const seen: unknown[] = []
   await followAll({
     client: clientWith({ a: [{ message: 'one' }], b: [{ message: 'two' }] }),
-    from: 0,
+    from: undefined,
     show: ({ message }) => {
       seen.push(message)
     },
@@ -43,7 +43,7 @@ test('when one of them cannot be followed, that is said, and nothing is waited f
   let ready = 0
   const following = followAll({
     client: clientWith({ a: [], b: refused }),
-    from: 0,
+    from: undefined,
     show: () => {},
     onReady: () => {
       ready++

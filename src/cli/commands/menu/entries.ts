@@ -3,17 +3,20 @@
 import type { Client, Data } from '../../../client/client.ts'
 import { Failure } from '../../cluster/failure.ts'
 import { type Field, inOrder, type KnownService, readValue } from '../../cluster/fields.ts'
+import { readItems } from '../../cluster/pages.ts'
 import { type Named, namedBy, namesToOffer } from '../../names.ts'
 import { describeEvent } from '../../terminal/events.ts'
 import { print } from '../../terminal/output.ts'
 import { printReply, show } from '../../terminal/reply.ts'
-import { findTrack, printPlays, printTop, printTracks } from '../music.ts'
+import { findTrack, printCatalog, printPlays, printTop, printTracks } from '../music.ts'
 import { followChannel } from '../tail/follow.ts'
 import { pick } from './pick.ts'
 import type { Prompter } from './prompter.ts'
 
 /** The menu waits this long for a reply. */
 const DEADLINE_MS = 5000
+/** How many messages or plays the menu shows. */
+const ITEMS = 50
 
 type ServiceEntry = {
   service: string
@@ -25,6 +28,8 @@ type ServiceEntry = {
   ask?: Readonly<Record<string, 'must' | 'may'>>
   /** The fields that are set to the user's name without asking. */
   own?: readonly string[]
+  /** If the service answers in pages: the command that shows older items. */
+  older?: string
   /** Shows the reply; default: field by field. */
   show?(reply: Data): void
 }
@@ -33,7 +38,7 @@ type Services = readonly KnownService[]
 
 function serviceEntry(
   services: Services,
-  { service: id, name = id, about, ask, own = ['user', 'src'], show: display = printReply }: ServiceEntry,
+  { service: id, name = id, about, ask, own = ['user', 'src'], older, show: display = printReply }: ServiceEntry,
 ): Entry {
   const known = services.find((one) => one.name === id)!
   const isOwn = (field: Field): boolean => own.includes(field.name)
@@ -52,7 +57,11 @@ function serviceEntry(
         if (value === BACK) return
         if (value !== undefined) data[field.name] = value
       }
-      display(await context.client.call(id, data, { deadlineMs: DEADLINE_MS }))
+      const options = { deadlineMs: DEADLINE_MS }
+      if (older === undefined) return display(await context.client.call(id, data, options))
+      const found = await readItems(context.client, id, { ...data, limit: ITEMS }, options)
+      display(found)
+      if (found.next !== null) print(`these are the newest ${ITEMS}; npx compasso ${older} shows older ones`)
     },
   }
 }
@@ -149,7 +158,13 @@ const chatMenu = (services: Services): Menu => ({
     serviceEntry(services, { service: 'channel' }),
     serviceEntry(services, { service: 'publish' }),
     listen,
-    serviceEntry(services, { service: 'history', ask: { channel: 'must' }, own: [], show: showHistory }),
+    serviceEntry(services, {
+      service: 'history',
+      ask: { channel: 'must' },
+      own: [],
+      older: 'history',
+      show: showHistory,
+    }),
     serviceEntry(services, { service: 'users', show: showNames('users') }),
     serviceEntry(services, { service: 'message' }),
     serviceEntry(services, {
@@ -158,6 +173,7 @@ const chatMenu = (services: Services): Menu => ({
       about: 'Your direct messages.',
       ask: {},
       own: ['user'],
+      older: 'history --user NAME',
       show: showHistory,
     }),
   ],
@@ -166,9 +182,9 @@ const chatMenu = (services: Services): Menu => ({
 const musicMenu = (services: Services): Menu => ({
   title: 'Music',
   entries: [
-    serviceEntry(services, { service: 'catalog', ask: { query: 'may', genre: 'may' }, show: showTracks }),
+    serviceEntry(services, { service: 'catalog', ask: { query: 'may', genre: 'may' }, show: printCatalog }),
     serviceEntry(services, { service: 'play' }),
-    serviceEntry(services, { service: 'plays', show: printPlays }),
+    serviceEntry(services, { service: 'plays', older: 'plays', show: printPlays }),
     serviceEntry(services, { service: 'top', show: printTop }),
     serviceEntry(services, { service: 'playlist.list', name: 'playlists' }),
     serviceEntry(services, { service: 'playlist.get', name: 'show', show: showTracks }),

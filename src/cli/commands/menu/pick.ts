@@ -18,7 +18,9 @@ export async function pick(prompter: Prompter, what: string, names: readonly str
   const pages = inGroups(inGroups(cells, perRow), PAGE_ROWS)
   const question = `${what}: a number or a name (${pages.length > 1 ? `${MORE} shows more, ` : ''}Enter goes back)`
   const check = (text: string): string | null =>
-    /^\d+$/.test(text) && chosen(text) === undefined ? `type a number from 1 to ${names.length}, or a name` : null
+    /^\d+$/.test(text) && chosen(text) === undefined && !names.includes(text)
+      ? `type a number from 1 to ${names.length}, or a name`
+      : null
   const chosen = (text: string): string | undefined => (/^\d+$/.test(text) ? names[Number(text) - 1] : undefined)
   for (let page = 0; ; page = (page + 1) % pages.length) {
     print(table(pages[page]!).join('\n'))

@@ -8,8 +8,9 @@ import { connectSocket, createSocket, watchPeers } from '../../../platform/socke
 import { Failure } from '../../cluster/failure.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { probe } from '../../cluster/probe.ts'
-import { exists, namesAfter } from '../../names.ts'
+import { namesAfter, storedName } from '../../names.ts'
 import { say } from '../../terminal/output.ts'
+import { followAllOrdered } from './all-ordered.ts'
 
 /** The start: a position, or `last` for the newest message; both without gaps. Undefined: live, and messages may be lost. */
 export type From = number | 'last' | undefined
@@ -24,18 +25,19 @@ export type Follow = {
 }
 
 /** Follows a channel until the signal is aborted. @throws {Failure} if the channel does not exist */
-export async function followChannel(follow: Follow, channel: string): Promise<void> {
-  if (!(await exists(follow.client, 'channels', channel)))
+export async function followChannel(follow: Follow, typed: string): Promise<void> {
+  const channel = await storedName(follow.client, 'channels', typed)
+  if (channel === null)
     throw new Failure(
-      `there is no channel ${JSON.stringify(channel)} — npx compasso channels lists all channels, npx compasso channel NAME creates one`,
+      `there is no channel ${JSON.stringify(typed)} — npx compasso channels lists all channels, npx compasso channel NAME creates one`,
     )
   await read(follow, subscribe(follow, channel, follow.from), follow.onReady)
 }
 
 /** Follows the direct messages to a user until the signal is aborted. @throws {Failure} if the user does not exist */
-export async function followUser(follow: Follow, user: string): Promise<void> {
-  if (!(await exists(follow.client, 'users', user)))
-    throw new Failure(`there is no user ${JSON.stringify(user)} — npx compasso users lists all users`)
+export async function followUser(follow: Follow, typed: string): Promise<void> {
+  const user = await storedName(follow.client, 'users', typed)
+  if (user === null) throw new Failure(`there is no user ${JSON.stringify(typed)} — npx compasso users lists all users`)
   await read(follow, subscribe(follow, { user }, follow.from), follow.onReady)
 }
 
@@ -44,6 +46,7 @@ const LOOK_MS = 2000
 
 /** Follows all channels until the signal is aborted. A channel that is created later is followed from its first message. */
 export async function followAll(follow: Follow): Promise<void> {
+  if (follow.from !== undefined) return followAllOrdered(follow, follow.from)
   const { client, signal } = follow
   const followed = new Set<string>()
   const ended = endedBy(signal)
@@ -60,14 +63,21 @@ export async function followAll(follow: Follow): Promise<void> {
         // If following fails, the others do not wait for it.
         .finally(resolve)
     })
-  let { names, last } = await namesAfter(client, 'channels')
-  await Promise.all(names.map((channel) => add(channel, follow.from)))
+  // A channel that a search does not find has no message up to this position, so nobody has to scan the file before it.
+  let position = (await newestPosition(client)) ?? 0
+  const first = await namesAfter(client, 'channels')
+  let { last } = first
+  if (first.stale === true) position = 0
+  await Promise.all(first.names.map((channel) => add(channel, undefined)))
   if (!ended.signal.aborted) follow.onReady()
   while (!ended.signal.aborted) {
     await pause(LOOK_MS, ended.signal)
     if (ended.signal.aborted) break
-    ;({ names, last } = await namesOrNone(client, last))
-    for (const channel of names) if (!followed.has(channel)) void add(channel, 0)
+    const newest = await newestPosition(client)
+    const found = await namesOrNone(client, last)
+    for (const channel of found.names) if (!followed.has(channel)) void add(channel, position)
+    last = found.last
+    if (found.stale !== true) position = newest ?? position
   }
   if (failure !== null) throw failure
 }
@@ -89,12 +99,22 @@ async function read(follow: Follow, subscription: Subscription, onReady: () => v
   }
 }
 
+/** Null if the cluster cannot tell. */
+async function newestPosition(client: Client): Promise<number | null> {
+  try {
+    return (await client.call('publications', { limit: 1 })).position
+  } catch (error) {
+    if (error instanceof CallError) return null
+    throw error
+  }
+}
+
 /** The channels that were created after `last`; none if the cluster cannot answer now. */
 async function namesOrNone(client: Client, last: string | null): ReturnType<typeof namesAfter> {
   try {
     return await namesAfter(client, 'channels', last)
   } catch (error) {
-    if (error instanceof CallError && error.retriable) return { names: [], last }
+    if (error instanceof CallError && error.retriable) return { names: [], last, stale: true }
     throw error
   }
 }

@@ -1,6 +1,6 @@
 /** `compasso top`: shows what the cluster is doing now. It asks only the console, whose port Docker publishes too. */
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { loadConfig } from '../../../platform/process/config.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import type { Summary } from '../../../protocol/summary.ts'
@@ -10,9 +10,10 @@ import { readInterval } from '../../cluster/numbers.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
 import { readMonitoringToken } from '../monitoring-token.ts'
+import { readHitsLimit, showHits } from '../music.ts'
 import { describeSummary } from './view.ts'
 
-type Options = { interval: number; once?: true; json?: true; url?: string }
+type Options = { interval: number; once?: true; json?: true; url?: string; limit?: number }
 
 const LIMIT_MS = 20_000
 
@@ -37,8 +38,14 @@ export function addTop(program: Command): void {
     .option('--once', 'print once and end')
     .option('--url <url>', "the console (default: on the broker's host)")
     .option('--json', 'print JSON, one line per refresh')
+    .addOption(
+      new Option('-n, --limit <number>', 'list the most played tracks instead, like hits')
+        .argParser(readHitsLimit)
+        .conflicts(['interval', 'once', 'url']),
+    )
     .addHelpText('after', HELP)
-    .action(async ({ interval, once, json, url = gatewayUrl(loadConfig()) }: Options) => {
+    .action(async ({ interval, once, json, limit, url = gatewayUrl(loadConfig()) }: Options) => {
+      if (limit !== undefined) return showHits(limit, json === true)
       if (!/^http:\/\//.test(url) || !URL.canParse(url))
         throw new Failure(`--url must be like http://host:port, got ${url}`, EXIT.usage)
       // Without a console the command fails. If the console goes away later, the command waits for it.

@@ -1,0 +1,57 @@
+/**
+ * Follows all channels from a position. It reads `publications`, so the servers pass over their file once, however many
+ * channels there are. Live publications only signal that there is something to read; regular polls find everything else.
+ */
+import type { Client, Data } from '../../../client/client.ts'
+import { HISTORY_DEADLINE_MS, read } from '../../../client/ordered.ts'
+import type { Page } from '../../../client/pages.ts'
+import { createBell, pause } from '../../../client/waiting.ts'
+
+type Reader = { client: Client; show(event: Data): void; onReady(): void; signal: AbortSignal }
+
+const POLL_MS = 250
+/** The shortest time between two reads at the end of the file, so that a read of a busy cluster returns many messages. */
+const GATHER_MS = 20
+/** The messages of further channels are found by the polls. */
+const MOST_SIGNALS = 200
+
+/** Shows every publication after a position, once and in order, until the signal is aborted. */
+export async function followAllOrdered(
+  { client, show, onReady, signal }: Reader,
+  from: number | 'last',
+): Promise<void> {
+  const ask = ({ channel: _, ...page }: Data): Promise<Data> =>
+    client.call('publications', page, { signal, deadlineMs: HISTORY_DEADLINE_MS })
+  const pageAfter = (position: number | null): Promise<Page> => read({ ask, complain: () => {} }, '', position, signal)
+  const newest = async (): Promise<Page> => {
+    for (;;) {
+      const page = await pageAfter(null)
+      if (!page.stale) return { ...page, items: [] }
+      await pause(POLL_MS, signal)
+    }
+  }
+  const bell = createBell(signal)
+  const heard = new Set<string>()
+  const listen = async (channel: string): Promise<void> => {
+    if (heard.has(channel) || heard.size >= MOST_SIGNALS) return
+    heard.add(channel)
+    for await (const _ of client.subscribe(channel, { signal })) bell.ring()
+  }
+  try {
+    let page = await (from === 'last' ? newest() : pageAfter(from))
+    onReady()
+    for (;;) {
+      for (const item of page.items) show({ type: 'publication', ...item })
+      if (!page.more) {
+        // A subscription that fails only leaves its channel to the polls.
+        for (const { channel } of page.items) listen(String(channel)).catch(() => {})
+        await pause(GATHER_MS, signal)
+        await bell.wait(POLL_MS)
+      }
+      bell.hush()
+      page = await pageAfter(page.upTo)
+    }
+  } catch (error) {
+    if (error !== signal.reason) throw error
+  }
+}
