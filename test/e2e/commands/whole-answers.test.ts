@@ -100,12 +100,12 @@ test('history and the menu find a message behind more than one page scans', asyn
     await Promise.all(Array.from({ length: 20 }, () => publish('bulk', 'x'.repeat(65_536))))
   await publish('2024', 'newest')
   assert.deepEqual((await client.call('history', { channel: 'rare' })).items, [])
-  const [rare, forwards, bulk, menu] = await Promise.all([
-    run('history rare'),
-    run('history 2024 --after 0'),
-    run('history bulk -n 20 --json'),
-    run('menu', 'chat\nhistory\nrare\nhistory\n2024\n'),
-  ])
+  // One after the other, because each of them makes a server scan the whole file.
+  const rare = await run('history rare')
+  const forwards = await run('history 2024 --after 0')
+  const bulk = await run('history bulk -n 20 --json')
+  const menu = await run('menu', 'chat\nhistory\nrare\nhistory\n2024\n')
+  for (const { code, errors } of [rare, forwards, bulk, menu]) assert.equal(code, 0, errors)
   assert.match(rare.out, /ana: x;=1\+1\n$/)
   assert.match(forwards.out, /ana: newest\n$/)
   assert.match(menu.out, /ana: x;=1\+1\n.*ana: newest\n/s)

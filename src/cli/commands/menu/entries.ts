@@ -57,9 +57,9 @@ function serviceEntry(
         if (value === BACK) return
         if (value !== undefined) data[field.name] = value
       }
-      const options = { deadlineMs: DEADLINE_MS }
-      if (older === undefined) return display(await context.client.call(id, data, options))
-      const found = await readItems(context.client, id, { ...data, limit: ITEMS }, options)
+      if (older === undefined) return display(await context.client.call(id, data, { deadlineMs: DEADLINE_MS }))
+      // A page may need a long scan, so it gets the usual deadline.
+      const found = await readItems(context.client, id, { ...data, limit: ITEMS })
       display(found)
       if (found.next !== null) print(`these are the newest ${ITEMS}; npx compasso ${older} shows older ones`)
     },
