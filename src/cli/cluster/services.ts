@@ -3,7 +3,12 @@ import { loadConfig } from '../../platform/process/config.ts'
 import { fieldOf, type JsonSchema, type KnownService } from './fields.ts'
 import { gatewayUrl, getJson } from './http.ts'
 
-type Method = { name: string; summary: string; params: { name: string; required: boolean; schema: JsonSchema }[] }
+type Method = {
+  name: string
+  summary: string
+  params: { name: string; required: boolean; schema: JsonSchema }[]
+  'x-no-other-params'?: boolean
+}
 
 /** All services, plug-ins included. Without a gateway, only those that come with Compasso. */
 export async function allServices(): Promise<KnownService[]> {
@@ -16,9 +21,10 @@ export async function servicesOfGateway(): Promise<KnownService[] | null> {
   try {
     const { info, methods } = (await getJson(url)) as { info: { title: string }; methods: Method[] }
     if (info.title !== 'Compasso') return null
-    return methods.map(({ name, summary, params }) => ({
+    return methods.map(({ name, summary, params, 'x-no-other-params': hasNoOtherFields = false }) => ({
       name,
       summary,
+      hasNoOtherFields,
       fields: params.map((param) => fieldOf(param.name, param.schema, param.required)),
     }))
   } catch {

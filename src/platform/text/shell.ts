@@ -1,3 +1,3 @@
-/** Writes a value so that a shell reads it as one word, for commands that a person is meant to paste. */
+/** Quotes a text, if necessary, so that a person can paste it into a shell as one word. */
 export const shellWord = (text: string): string =>
-  /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
+  /^[\p{L}\p{M}\p{N}_./:@+,-]+$/u.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
