@@ -1,6 +1,7 @@
 /**
  * Invariants of the synchronised clocks, checked after every step of a timekeeper:
- * - a synchronised clock never goes back, and runs between half and double speed;
+ * - a synchronised clock never goes back, and runs between half and double speed, except that a correction which finds it
+ *   more than 10 s behind sets it forward to the agreed time, and no further;
  * - a term has one coordinator, and no server follows another, even if `ref` uses a view's number twice;
  * - a server's clock differs from the agreed time by at most the error that the server states. The agreed time is defined by
  *   the round that the server names: the clock of the coordinator that concluded the round, and its goal;
@@ -19,6 +20,8 @@ import type { World } from '../world.ts'
 const ROUNDING_MS = 0.01
 /** How far an honest clock is off at most, after its initial error, a change by hand and minutes of drift; ms. */
 const HONEST_MS = 6500
+/** A clock steps forward if it is more than this behind, and only then; ms. */
+const STEP_MS = 10_000
 /** How far a clock may be from the agreed time in the end; smaller differences are corrected slowly. ms. */
 const TOGETHER_MS = 100
 
@@ -31,7 +34,7 @@ export type TimeCheck = {
   events(lines: ReadonlyMap<number, ParsedLine>): void
 }
 
-type Shown = { at: number; shown: number }
+type Shown = { at: number; shown: number; corrected: Running['keeper']['corrected'] }
 /** The agreed time of a round, as a function of true time. */
 type Agreed = (now: number) => number
 
@@ -48,13 +51,17 @@ export function createTimeCheck(world: World, fail: (what: string) => void): Tim
     const at = schedule.now
     const shown = shownBy(world, running)
     const before = last.get(running)
-    last.set(running, { at, shown })
+    const { clock, corrected } = running.keeper
+    last.set(running, { at, shown, corrected })
     if (before === undefined) return
     const { name } = running.server
     const ran = shown - before.shown
     const passed = at - before.at
     if (ran < 0) fail(`the clock of ${name} goes back by ${-ran} ms`)
-    if (ran < passed * 0.5 - ROUNDING_MS || ran > passed * 2 + ROUNDING_MS)
+    const behind = rawAt(clock, monotonic(world, running.machine)) + clock.goal - shown
+    if (behind > STEP_MS + ROUNDING_MS) fail(`the clock of ${name} stays ${behind} ms behind the agreed time`)
+    const hasStepped = corrected !== before.corrected && ran > STEP_MS - ROUNDING_MS && Math.abs(behind) <= ROUNDING_MS
+    if (ran < passed * 0.5 - ROUNDING_MS || (ran > passed * 2 + ROUNDING_MS && !hasStepped))
       fail(`the clock of ${name} runs ${ran} ms in ${passed} ms`)
   }
   const leads = (term: number, rank: number, who: string): void => {

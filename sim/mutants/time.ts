@@ -33,6 +33,13 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     ...clocks,
   },
   {
+    name: 'time: a clock that is far behind does not step',
+    file: 'core/time/physical.js',
+    find: 'clock.adjust = afterStep(clock.adjust, goal);',
+    replace: '',
+    ...clocks,
+  },
+  {
     name: 'time: a clock that is set steps',
     file: 'core/time/physical.js',
     find: 'clock.adjust -= jump;',

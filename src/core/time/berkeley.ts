@@ -88,6 +88,21 @@ export function agree(clocks: readonly SeenClock[], members: number, tolerance =
 }
 
 /**
+ * Moves an agreement to the machines' own clocks if all of them agree with each other and are far from it. When a
+ * machine wakes up, its servers may notice that in different rounds. Each is then outvoted alone, and without this rule
+ * the agreed time would stay behind for ever.
+ * @param raws what the raw clocks of all members show, relative to the coordinator's
+ */
+export function followMachines(agreement: Agreement, raws: ReadonlyMap<Rank, number>): Agreement {
+  const values = [...raws.values()]
+  const [least, most] = [Math.min(...values), Math.max(...values)]
+  const isFar = agreement.at < least - TOLERANCE_MS || agreement.at > most + TOLERANCE_MS
+  if (!isFar || most - least > TOLERANCE_MS) return agreement
+  const at = values.reduce((sum, raw) => sum + raw / values.length, 0)
+  return { at, voters: [...raws.keys()].sort((a, b) => a - b), thrownOut: [] }
+}
+
+/**
  * The largest set of clocks within the tolerance of each other, both in what they show and in where they are going. Of
  * equally large sets, the narrowest one. Every such set begins at one of the clocks, so it is enough to try each clock
  * as the beginning, for both values.

@@ -11,6 +11,10 @@
  * absolute ("raw + goal is the agreed time"). So a correction may be lost or repeated, and what is left of an earlier
  * one never counts twice.
  *
+ * Invariant: the synchronised clock never goes back, and runs between half and double speed, with one exception. A
+ * correction that finds it more than STEP_MS behind sets it forward to the agreed time, and no further. This happens
+ * after a machine has slept, because its monotonic clock stood still.
+ *
  * If somebody sets the machine's wall clock, only the raw clock jumps. The jump (`jumped`) is an opinion for the next
  * round, which the other clocks may share or not. Until then the synchronised clock is not affected.
  *
@@ -21,6 +25,8 @@ import { createDrift, type Drift, noteOffset } from './drift.ts'
 /** A clock that is more than FAR_MS off is corrected quickly, until it is within NEAR_MS. */
 const FAR_MS = 100
 export const NEAR_MS = 2
+/** A clock that is more than this behind the agreed time steps forward, ms. */
+export const STEP_MS = 10_000
 /** By how much a clock that is far behind runs faster: at 1.9 times its speed. */
 const CATCH_UP = 0.9
 /** By how much a clock that is far ahead runs slower: at 0.55 times its speed. */
@@ -115,6 +121,9 @@ export function readingAt(clock: PhysicalClock, mono: number): Reading {
   return { raw: rawAt(clock, mono), adjust, wants: goal + jumped, fresh, epoch, driftBound }
 }
 
+/** What a clock shows right after it has been told to go to `goal`. */
+export const afterStep = (shows: number, goal: number): number => (goal - shows > STEP_MS ? goal : shows)
+
 /**
  * Takes a correction.
  * @returns false if it is from before a jump
@@ -122,12 +131,18 @@ export function readingAt(clock: PhysicalClock, mono: number): Reading {
 export function correct(clock: PhysicalClock, mono: number, { goal, epoch, bound }: Correction): boolean {
   if (epoch !== clock.epoch) return false
   slew(clock, mono)
-  Object.assign(clock, { goal, bound, jumped: 0, fresh: false })
+  Object.assign(clock, { bound, jumped: 0, fresh: false })
   noteOffset(clock.drift, rawAt(clock, mono), -goal)
+  aim(clock, goal)
+  return true
+}
+
+function aim(clock: PhysicalClock, goal: number): void {
+  clock.goal = goal
+  clock.adjust = afterStep(clock.adjust, goal)
   const off = Math.abs(goal - clock.adjust)
   if (off > FAR_MS) clock.fast = true
   else if (off <= NEAR_MS) clock.fast = false
-  return true
 }
 
 /**
@@ -148,6 +163,11 @@ export function noticeWall(clock: PhysicalClock, mono: number, wall: number): nu
   if (clock.bound !== null) clock.bound = { ...clock.bound, since: clock.bound.since + jump }
   clock.drift.points = []
   return jump
+}
+
+/** For a server that takes part in no rounds: if the wall clock was set, its new time is the goal. */
+export function followWall(clock: PhysicalClock, mono: number, wall: number): void {
+  if (noticeWall(clock, mono, wall) !== 0) aim(clock, 0)
 }
 
 /** How wrong the goal may be, ms; null before the first correction. */

@@ -11,8 +11,17 @@
  */
 import type { Rank } from '../../protocol/replica.ts'
 import type { ClockMessage, CorrectMessage, TimeMessage } from '../../protocol/timekeeping.ts'
-import { type Agreement, agree, betterSample, errorOf, type Sample, type SeenClock, sampleOf } from './berkeley.ts'
-import { correct, NEAR_MS, type PhysicalClock, type Reading, readingAt } from './physical.ts'
+import {
+  type Agreement,
+  agree,
+  betterSample,
+  errorOf,
+  followMachines,
+  type Sample,
+  type SeenClock,
+  sampleOf,
+} from './berkeley.ts'
+import { afterStep, correct, NEAR_MS, type PhysicalClock, type Reading, readingAt } from './physical.ts'
 
 const ROUND_EVERY_MS = 5000
 const ROUND_EVERY_MESSAGES = 10
@@ -97,6 +106,7 @@ export function createRounds(self: Rank, others: readonly Rank[], round: number)
 export function tickRounds(r: Rounds, clock: PhysicalClock, now: number): RoundEffect[] {
   if (clock.epoch !== r.epoch) {
     r.epoch = clock.epoch
+    r.unsettled = true
     for (const polled of r.members.values())
       Object.assign(polled, { sample: null, latest: null, asked: null, answers: 0 })
   }
@@ -162,8 +172,12 @@ function conclude(r: Rounds, clock: PhysicalClock, now: number): RoundEffect[] {
   const { adjust, wants, fresh } = own
   const self: SeenClock = { rank: r.self, shows: adjust, wants, fresh }
   const clocks = [self, ...[...measured.values()].map((one) => one.clock)]
-  const agreement = agree(clocks, r.members.size + 1)
   const silent = [...r.members.keys()].filter((rank) => !measured.has(rank))
+  // A clock that is about to step must still agree with those that have stepped, in case its correction was lost.
+  const stepped = clocks.map((one) => ({ ...one, shows: afterStep(one.shows, one.wants) }))
+  const voted = agree(stepped, r.members.size + 1)
+  const raws = new Map(clocks.map(({ rank }) => [rank, measured.get(rank)?.sample.offset ?? 0]))
+  const agreement = voted === null || silent.length > 0 ? voted : followMachines(voted, raws)
   const findings = clocks.map((one) => find(one, measured.get(one.rank)?.sample ?? null, agreement, own.raw))
   // Whether a clock that belongs to the majority is still being corrected.
   const isOnItsWay = ({ rank, offset }: Finding): boolean =>

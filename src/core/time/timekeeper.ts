@@ -14,7 +14,16 @@ import { type From, type Instance, type Rank, sameView, type View, type ViewId }
 import type { CorrectMessage, TimekeepingMessage } from '../../protocol/timekeeping.ts'
 import type { Replica } from '../state.ts'
 import { driftPpm } from './drift.ts'
-import { correct, errorAt, isSlewing, noticeWall, type PhysicalClock, readingAt, syncedAt } from './physical.ts'
+import {
+  correct,
+  errorAt,
+  isSlewing,
+  noticeWall,
+  type PhysicalClock,
+  readingAt,
+  STEP_MS,
+  syncedAt,
+} from './physical.ts'
 import { createRounds, type RoundEffect, type Rounds, takeTime, tickRounds } from './rounds.ts'
 import { createStory, type Story, tellRound } from './story.ts'
 
@@ -115,8 +124,8 @@ function tick(k: Timekeeper, now: number, wall: number): TimekeepingEffect[] {
   const jump = noticeWall(k.clock, now, wall)
   const effects = jump === 0 ? [] : [say('warn', "the system's clock was set", { by_ms: Math.round(jump) })]
   if (k.rounds === null) return effects
-  const wasSlewing = isSlewing(k.clock)
-  return [...effects, ...carryOut(k, tickRounds(k.rounds, k.clock, now), now), ...tellSlewing(k, wasSlewing)]
+  const before = courseOf(k.clock, now)
+  return [...effects, ...carryOut(k, tickRounds(k.rounds, k.clock, now), now), ...tellCourse(k, before)]
 }
 
 function takeMessage(k: Timekeeper, from: From, message: TimekeepingMessage, now: number): TimekeepingEffect[] {
@@ -141,14 +150,25 @@ function takeCorrection(k: Timekeeper, message: CorrectMessage, now: number): Ti
   const { term } = k
   if (term === k.corrected.term && round <= k.corrected.round) return []
   if (round > k.corrected.round + MOST_ROUNDS_AHEAD) return []
-  const wasSlewing = isSlewing(k.clock)
+  const before = courseOf(k.clock, now)
   if (!correct(k.clock, now, { goal, epoch, bound: { half, ppm, since } })) return []
   k.corrected = { term, round }
-  return tellSlewing(k, wasSlewing)
+  return tellCourse(k, before)
 }
 
-function tellSlewing(k: Timekeeper, wasSlewing: boolean): TimekeepingEffect[] {
-  if (wasSlewing || !isSlewing(k.clock)) return []
+type Course = { adjust: number; slewing: boolean }
+
+const courseOf = (clock: PhysicalClock, now: number): Course => ({
+  adjust: readingAt(clock, now).adjust,
+  slewing: isSlewing(clock),
+})
+
+/** Logs a correction that has made the clock step, or begin to slew. */
+function tellCourse(k: Timekeeper, before: Course): TimekeepingEffect[] {
+  const step = k.clock.adjust - before.adjust
+  if (step > STEP_MS)
+    return [say('info', 'more than 10 s behind: the clock steps forward', { by_ms: Math.round(step) })]
+  if (before.slewing || !isSlewing(k.clock)) return []
   const pending = k.clock.goal - k.clock.adjust
   const rate = pending > 0 ? 'fast' : 'slow'
   return [

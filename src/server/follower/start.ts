@@ -2,6 +2,7 @@
 import { firstCheckpoint } from '../../core/follower/follower.ts'
 import { stateOf } from '../../core/follower/state.ts'
 import { showDigest } from '../../core/hash.ts'
+import { followWall } from '../../core/time/physical.ts'
 import type { CheckedFile } from '../../platform/files/check.ts'
 import { measure } from '../../platform/metrics/measure.ts'
 import { everySecond } from '../../platform/process/every-second.ts'
@@ -65,6 +66,8 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     }
     readiness.look(performance.now())
   }
+  // No rounds correct this server's clock, so it has to notice by itself that the machine has slept.
+  everySecond(() => followWall(context.time.clock, performance.now(), Date.now()))
   let toldPosition = 0
   const stopTelling = everySecond(() => {
     const events = position() - toldPosition
