@@ -4,13 +4,14 @@ import { type Client, connect } from '../../../client/client.ts'
 import type { Config } from '../../../platform/process/config.ts'
 import { StartError } from '../../../platform/process/start-error.ts'
 import { version } from '../../../platform/process/version.ts'
-import { readClockStatus } from '../../../protocol/clock-status.ts'
+import { type ClockStatus, readClockStatus } from '../../../protocol/clock-status.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { gatewayUrl, getJson } from '../../cluster/http.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
 import { describePresence, isLocal, type Presence, probe } from '../../cluster/probe.ts'
 import { lacksMajority, type RefStatus, type Row, readStatus, stateOf } from '../status/read.ts'
+import { checkOwnClock, checkServerClock } from './clocks.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 
 /** @returns the findings, and which of broker, proxy, ref and gateway can be reached */
@@ -65,23 +66,27 @@ async function probeHttp(url: string): Promise<Presence> {
 
 /** @param present the processes that can be reached; the others have been reported and are not asked */
 export async function checkCluster(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
-  const servers = present.has('ref') ? await readStatus(config).then(checkServers, withoutKey) : []
+  const { servers, clocks } = present.has('ref') ? await askServers(config) : { servers: [], clocks: [] }
   if (!present.has('broker')) return servers
   const client = connect({ broker: config.brokerUrls, key: clientCredentials(config) })
   try {
-    return [...servers, ...(await checkAnswers(client))]
+    return [...servers, ...(await checkAnswers(client, clocks))]
   } finally {
     await client.close(0)
   }
 }
 
-function withoutKey(error: unknown): Finding[] {
-  if (!(error instanceof StartError)) throw error
-  return [warning('servers', `not checked: ${error.message}`, 'run this as the user who runs the cluster')]
+async function askServers(config: Config): Promise<{ servers: Finding[]; clocks: ClockStatus[] }> {
+  try {
+    const status = await readStatus(config)
+    const clocks = status.rows.flatMap((row) => readClockStatus(row.status?.time) ?? [])
+    return { servers: checkServers(status), clocks }
+  } catch (error) {
+    if (!(error instanceof StartError)) throw error
+    const finding = warning('servers', `not checked: ${error.message}`, 'run this as the user who runs the cluster')
+    return { servers: [finding], clocks: [] }
+  }
 }
-
-/** A clock that is off by this many ms or more is reported. */
-const CLOCK_OFF_MS = 1000
 
 export function checkServers({ ref, rows }: { ref: RefStatus; rows: Row[] }): Finding[] {
   const followsLog = ref.engine === 'log'
@@ -114,10 +119,7 @@ export function checkServers({ ref, rows }: { ref: RefStatus; rows: Row[] }): Fi
     const state = stateOf(row)
     if (state !== 'installed' && state !== 'following')
       findings.push(warning(`server ${row.rank}`, `is ${state}`, 'npx compasso status --help explains the states'))
-    const time = readClockStatus(row.status?.time)
-    if (time?.errorMs === null || time === null || Math.abs(time.rawOffsetMs) < CLOCK_OFF_MS) continue
-    const off = `the clock of its machine is off by ${Math.round(time.rawOffsetMs)} ms; the cluster corrects this`
-    findings.push(warning(`server ${row.rank}`, off, 'set that clock, for example with NTP'))
+    findings.push(...checkServerClock(row.rank, readClockStatus(row.status?.time)))
   }
   return findings
 }
@@ -127,7 +129,7 @@ const ANSWER_LIMIT_MS = 3000
 const QUESTIONS = 12
 
 /** Sends a few requests, to check how fast the servers answer, which versions they run and what time they have. */
-async function checkAnswers(client: Client): Promise<Finding[]> {
+async function checkAnswers(client: Client, clocks: readonly ClockStatus[]): Promise<Finding[]> {
   const versions = new Map<string, Set<string>>()
   let best = { tripMs: Number.POSITIVE_INFINITY, offsetMs: 0 }
   try {
@@ -142,7 +144,11 @@ async function checkAnswers(client: Client): Promise<Finding[]> {
   } catch (error) {
     return [wrong('answers', (error as Error).message, 'see npx compasso status; the output of npm start may say more')]
   }
-  return [fine('answers', `in ${best.tripMs.toFixed(1)} ms`), versionFinding(versions), clockFinding(best.offsetMs)]
+  return [
+    fine('answers', `in ${best.tripMs.toFixed(1)} ms`),
+    versionFinding(versions),
+    checkOwnClock(best.offsetMs, clocks),
+  ]
 }
 
 function versionFinding(versions: ReadonlyMap<string, ReadonlySet<string>>): Finding {
@@ -150,10 +156,4 @@ function versionFinding(versions: ReadonlyMap<string, ReadonlySet<string>>): Fin
   const described = [...versions].map(([one, servers]) => `${one} on ${[...servers].sort().join(', ')}`).join('; ')
   if (versions.size === 1 && versions.has(own)) return fine('versions', `${described}; this tool is ${own}`)
   return warning('versions', `${described}; this tool is ${own}`, 'run the same version everywhere')
-}
-
-function clockFinding(offsetMs: number): Finding {
-  const off = `this machine's clock is ${Math.abs(Math.round(offsetMs))} ms ${offsetMs > 0 ? 'behind' : 'ahead of'} the cluster's`
-  if (Math.abs(offsetMs) < CLOCK_OFF_MS) return fine('clock', off)
-  return warning('clock', off, 'set it, for example with NTP; the timestamps that you see come from the servers')
 }
