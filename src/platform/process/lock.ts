@@ -6,47 +6,43 @@
  * Every candidate creates a socket under a new, unique name and then looks for all others. Of two candidates, the one
  * that looks later sees the other, so two processes can never both believe that they are alone. A socket that refuses
  * connections has lost its process, and any candidate may remove it.
+ *
+ * If the directory cannot hold sockets, a file that points to the socket takes its place (lock-pointer.ts).
  */
 import { randomBytes } from 'node:crypto'
-import { type FileHandle, mkdir, open, readdir, rename, stat, unlink } from 'node:fs/promises'
-import { connect, createServer, type Server } from 'node:net'
-import { hostname } from 'node:os'
-import { dirname, join } from 'node:path'
+import { mkdir, readdir, rename, stat, unlink } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { followPointer, POINTER_ENDING, publishPointer } from './lock-pointer.ts'
+import { ask, type Listener, listen } from './lock-socket.ts'
 import { StartError, unusable } from './start-error.ts'
 
 export type DirectoryLock = { release(): Promise<void> }
 
-/** On some systems `sun_path` has only 104 bytes, including the final zero. */
-const LONGEST_PATH = 100
 const LOCK_NAME = /^lock-[0-9a-z]{9}-[0-9a-f]{8}$/
 /** How long an older candidate waits for younger ones to give up, before it gives up itself. */
 const CONTEST_MS = 1000
-/** How long to wait for a holder's name. A stopped process never answers. */
-const INTRODUCTION_MS = 300
 
 /**
  * Locks a directory for this process, and creates it if it is missing.
  * @throws {StartError} if another process holds it, or it cannot be used
  */
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
-  let handle: FileHandle
+  if (process.platform === 'win32')
+    throw new StartError(
+      `${directory} cannot be locked on Windows; run the cluster with Docker (docker compose up --build) or in WSL 2`,
+    )
+  // Names sort by age.
+  const name = `lock-${Date.now().toString(36).padStart(9, '0')}-${randomBytes(4).toString('hex')}`
+  let own: Listener | null = null
+  const release = async (): Promise<void> => {
+    await own?.close()
+    own = null
+  }
   try {
     await makeDirectory(directory)
-    handle = await open(directory, 'r')
-  } catch (error) {
-    throw unusable(directory, error)
-  }
-  const reach = (name: string): string => socketPath(directory, handle, name)
-  let own: { name: string; server: Server } | null = null
-  const release = async (): Promise<void> => {
-    if (own !== null) await withdraw(directory, own)
-    own = null
-    await handle.close().catch(() => {})
-  }
-  try {
-    own = await publish(directory, reach)
-    await contest(directory, own.name, reach)
+    own = (await publishSocket(directory, name)) ?? (await publishPointer(directory, name))
+    await contest(directory, name)
   } catch (error) {
     await release()
     throw error instanceof StartError ? error : unusable(directory, error)
@@ -58,7 +54,8 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
 // returns.
 async function makeDirectory(directory: string, parentIsThere = false): Promise<void> {
   try {
-    await mkdir(directory)
+    // Whoever can write to the data directory can replace the keys in it, so this does not rely on the umask.
+    await mkdir(directory, 0o755)
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     if (code === 'EEXIST' && (await stat(directory)).isDirectory()) return
@@ -68,39 +65,39 @@ async function makeDirectory(directory: string, parentIsThere = false): Promise<
   }
 }
 
-/** Creates this process's socket under a unique name. It listens before it becomes visible. Names sort by age. */
-async function publish(directory: string, reach: (name: string) => string): Promise<{ name: string; server: Server }> {
-  const name = `lock-${Date.now().toString(36).padStart(9, '0')}-${randomBytes(4).toString('hex')}`
+/**
+ * Creates this process's socket in the directory. It listens before it becomes visible.
+ * @returns null if that fails; file systems without sockets give many different errors
+ */
+async function publishSocket(directory: string, name: string): Promise<Listener | null> {
   const unseen = `.${name}`
-  const server = createServer((connection) => {
-    connection.on('error', () => {})
-    connection.end(`pid ${process.pid} on ${hostname()}\n`)
-  })
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject)
-    server.listen({ path: reach(unseen), readableAll: true, writableAll: true }, resolve)
-  })
-  server.unref()
-  await rename(join(directory, unseen), join(directory, name))
-  return { name, server }
+  let listener: Listener | null = null
+  const close = async (): Promise<void> => {
+    for (const one of [unseen, name]) await unlink(join(directory, one)).catch(() => {})
+    await listener?.close()
+  }
+  try {
+    listener = await listen(directory, unseen)
+    await rename(join(directory, unseen), join(directory, name))
+    // A socket that can be made but not reached would look abandoned to the next candidate.
+    if ((await ask(directory, name)).state === 'listening') return { close }
+  } catch {
+    // If the directory cannot be written at all, writing the pointer fails with the reason.
+  }
+  await close()
+  return null
 }
 
 /**
- * Returns once no other socket in the directory has a living process.
+ * Returns once no other lock in the directory has a living process.
  * @throws {StartError} if another process was first, or does not give up in time
  */
-async function contest(directory: string, own: string, reach: (name: string) => string): Promise<void> {
-  const until = Date.now() + CONTEST_MS
+async function contest(directory: string, own: string): Promise<void> {
+  const until = performance.now() + CONTEST_MS
   for (;;) {
-    const others = (await readdir(directory)).filter((name) => LOCK_NAME.test(name) && name !== own)
-    let alive: { name: string; holder: string } | null = null
-    for (const name of others.sort()) {
-      const holder = await ask(reach(name))
-      if (holder === null) await unlink(join(directory, name)).catch(() => {})
-      else alive ??= { name, holder }
-    }
-    if (alive === null) return
-    if (alive.name < own || Date.now() > until)
+    const alive = (await livingLocks(directory, { own, tidy: true }))[0]
+    if (alive === undefined) return
+    if (alive.name < own || performance.now() > until)
       throw new StartError(`${directory} is in use by another process (${alive.holder})`)
     await sleep(20)
   }
@@ -108,49 +105,28 @@ async function contest(directory: string, own: string, reach: (name: string) => 
 
 /** The process that holds a directory (`pid 4711 on name`), or null. Changes nothing. */
 export async function holderOf(directory: string): Promise<string | null> {
-  const handle = await open(directory, 'r')
-  try {
-    const names = (await readdir(directory)).filter((name) => LOCK_NAME.test(name))
-    for (const name of names.sort()) {
-      const holder = await ask(socketPath(directory, handle, name))
-      if (holder !== null) return holder
-    }
-    return null
-  } finally {
-    await handle.close()
+  return (await livingLocks(directory, { own: null, tidy: false }))[0]?.holder ?? null
+}
+
+type Living = { name: string; holder: string }
+
+/** The locks of other living processes, oldest first. With `tidy`, those of ended processes are removed. */
+async function livingLocks(directory: string, { own, tidy }: { own: string | null; tidy: boolean }): Promise<Living[]> {
+  const entries = await readdir(directory)
+  const names = new Set(entries.map((entry) => basename(entry, POINTER_ENDING)).filter((name) => LOCK_NAME.test(name)))
+  const living: Living[] = []
+  for (const name of [...names].sort()) {
+    if (name === own) continue
+    const follow = entries.includes(`${name}${POINTER_ENDING}`) ? followPointer : followSocket
+    const holder = await follow(directory, name, tidy)
+    if (holder !== null) living.push({ name, holder })
   }
+  return living
 }
 
-/** The process that listens on a socket, or null if it is gone. */
-function ask(path: string): Promise<string | null> {
-  return new Promise((resolve) => {
-    const connection = connect(path)
-    let text = ''
-    const finish = (holder: string | null): void => {
-      connection.destroy()
-      resolve(holder)
-    }
-    connection.setTimeout(INTRODUCTION_MS, () => finish('not answering'))
-    connection.on('data', (bytes: Buffer) => {
-      text += bytes.toString('latin1')
-    })
-    connection.on('end', () => finish(text.trim()))
-    connection.on('error', (error: NodeJS.ErrnoException) => {
-      finish(error.code === 'ECONNREFUSED' || error.code === 'ENOENT' ? null : `${error.code}`)
-    })
-  })
-}
-
-async function withdraw(directory: string, own: { name: string; server: Server }): Promise<void> {
-  await unlink(join(directory, own.name)).catch(() => {})
-  await new Promise<void>((resolve) => own.server.close(() => resolve()))
-}
-
-/** A path that is short enough for a socket's address. */
-function socketPath(directory: string, handle: FileHandle, name: string): string {
-  const path = join(directory, name)
-  if (Buffer.byteLength(path) <= LONGEST_PATH) return path
-  if (process.platform !== 'linux')
-    throw new StartError(`${directory} has too long a path for a lock; use a shorter one`)
-  return `/proc/self/fd/${handle.fd}/${name}`
+async function followSocket(directory: string, name: string, tidy: boolean): Promise<string | null> {
+  const answer = await ask(directory, name)
+  if ('holder' in answer) return answer.holder
+  if (tidy) await unlink(join(directory, name)).catch(() => {})
+  return null
 }
