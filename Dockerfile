@@ -23,6 +23,8 @@ COPY scripts/container.mjs scripts/
 # docker compose exec ref compasso status: with the rights of the data's owner, as everything here.
 RUN printf '#!/bin/sh\nexec node /app/scripts/container.mjs compasso "$@"\n' >/usr/local/bin/compasso \
   && chmod 755 /usr/local/bin/compasso
+# For the volume of the same name, which gets this mode: the data's owner can be any user.
+RUN mkdir -m 1777 /locks
 COPY --from=build /app/dist/src dist/src
 # Starts as root only to become whoever owns /data, see there.
 ENTRYPOINT ["node", "--max-semi-space-size=4", "--heap-growing-percent=100", "/app/scripts/container.mjs"]

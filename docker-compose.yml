@@ -12,6 +12,9 @@ name: compasso
 # The cluster's key. The first container makes it.
 x-keys: &keys keys:/keys
 
+# If the data folder cannot hold sockets, its locks are in TMPDIR, which ref and the servers must then share.
+x-locks: &locks locks:/locks
+
 x-process: &process
   # Built once, by the service ref; all services use it.
   image: ${IMAGE:-compasso}
@@ -98,8 +101,10 @@ services:
         NPM_CONFIG_REGISTRY: ${NPM_CONFIG_REGISTRY:-}
     pull_policy: build
     command: [ref]
-    environment: *environment
-    volumes: [*keys, *data]
+    environment: &locking
+      <<: *environment
+      TMPDIR: /locks
+    volumes: [*keys, *locks, *data]
 
   broker:
     <<: *process
@@ -116,8 +121,8 @@ services:
   server:
     <<: *process
     command: [server]
-    environment: *environment
-    volumes: [*keys, *data, *plugins]
+    environment: *locking
+    volumes: [*keys, *locks, *data, *plugins]
     depends_on: [ref]
     deploy:
       replicas: ${REPLICAS:-3}
@@ -185,4 +190,5 @@ services:
 
 volumes:
   keys:
+  locks:
   rabbitmq:
