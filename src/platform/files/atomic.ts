@@ -3,9 +3,21 @@
  * written to a temporary file, fsynced and renamed over the old file. Then the folder is fsynced, because it holds the
  * name.
  */
-import { closeSync, fsyncSync, openSync, renameSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  fsyncSync,
+  linkSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { open, rename } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isFull } from '../journal/writer.ts'
 
@@ -30,6 +42,8 @@ export function syncPathSync(path: string): void {
   const file = openSync(path, 'r')
   try {
     fsyncSync(file)
+  } catch (error) {
+    if (!isUnsupported(error) || !fstatSync(file).isDirectory()) throw error
   } finally {
     closeSync(file)
   }
@@ -54,9 +68,54 @@ export async function syncPath(path: string): Promise<void> {
   const handle = await open(path, 'r')
   try {
     await handle.sync()
+  } catch (error) {
+    if (!isUnsupported(error) || !(await handle.stat()).isDirectory()) throw error
   } finally {
     await handle.close()
   }
+}
+
+/** Some shared folders can fsync files but not folders. Their names are as durable as the host makes them. */
+const isUnsupported = (error: unknown): boolean =>
+  ['EINVAL', 'ENOTSUP', 'ENOSYS'].includes((error as NodeJS.ErrnoException).code ?? '')
+
+/**
+ * Gives the content of a complete, private file the name `path`, and never replaces other content there. Any number of
+ * processes may do this at once. The caller removes `temporary` if it is still there.
+ * @throws if another process was first
+ */
+export function placeOnce(temporary: string, path: string): void {
+  try {
+    linkSync(temporary, path)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EPERM' && !isUnsupported(error)) throw error
+    placeWithoutLinks(temporary, path)
+  }
+}
+
+/**
+ * A rename replaces a file, but not a folder that holds one. So the first folder to get a certain name decides the
+ * content, and every process puts that same content in place. The folder is removed only when `path` exists.
+ */
+function placeWithoutLinks(temporary: string, path: string): void {
+  const [own, first] = [`${temporary}.offer`, `${path}.first`]
+  const offered = readFileSync(temporary)
+  try {
+    mkdirSync(own, 0o700)
+    renameSync(temporary, join(own, 'content'))
+    try {
+      renameSync(own, first)
+    } catch (error) {
+      if (!existsSync(first)) throw error
+    }
+    const content = readFileSync(join(first, 'content'))
+    writeFileSync(temporary, content, { mode: 0o600, flush: true })
+    if (!existsSync(path)) renameSync(temporary, path)
+    rmSync(first, { recursive: true, force: true })
+  } finally {
+    rmSync(own, { recursive: true, force: true })
+  }
+  if (!readFileSync(path).equals(offered)) throw new Error(`another process has made ${path}`)
 }
 
 /** Does work that needs disk space. On a full disk it tries again every second. */

@@ -6,9 +6,10 @@
  * a file that was filled with zeros, or from an old segment. Every commit line contains its segment's number, so groups
  * left over from an earlier use are never mistaken for new ones.
  */
-import { closeSync, fstatSync, fsyncSync, openSync, renameSync } from 'node:fs'
+import { fstatSync, openSync, renameSync } from 'node:fs'
 import { type FileHandle, open, readdir, rename, stat, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
+import { syncPathSync } from '../files/atomic.ts'
 
 export const SEGMENT_BYTES = 16 << 20
 const ZEROS = Buffer.alloc(1 << 20)
@@ -50,12 +51,7 @@ export function makeSegment(directory: string, number: number, free: number | un
   const path = segmentPath(directory, number)
   if (free !== undefined) renameSync(freePath(directory, free), path)
   const descriptor = openSync(path, free === undefined ? 'w' : 'r+')
-  const folder = openSync(directory, 'r')
-  try {
-    fsyncSync(folder)
-  } finally {
-    closeSync(folder)
-  }
+  syncPathSync(directory)
   return { number, descriptor, end: 0, commits: 0, groups: 0, bytes: fstatSync(descriptor).size }
 }
 
