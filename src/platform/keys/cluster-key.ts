@@ -3,9 +3,9 @@
  * are never used directly; each purpose derives a secret of its own.
  */
 import { createHmac, randomBytes } from 'node:crypto'
-import { existsSync, linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { syncPathSync } from '../files/atomic.ts'
+import { placeOnce, syncPathSync } from '../files/atomic.ts'
 import { StartError, unusable } from '../process/start-error.ts'
 import { type Credentials, KEY_BYTES, makePair } from './pair.ts'
 
@@ -77,8 +77,7 @@ export function parseClusterKey(text: string): ClusterKey | null {
 }
 
 /**
- * Makes the key unless it exists. Any number of processes may do this at once: a link never replaces a file, and gives
- * the name only to a complete one.
+ * Makes the key unless it exists. Any number of processes may do this at once.
  * @returns whether this call has made it
  * @throws {StartError}
  */
@@ -90,7 +89,7 @@ export function makeClusterKey(directory: string): boolean {
     mkdirSync(directory, { recursive: true, mode: 0o755 })
     const text = `${JSON.stringify({ secret: randomBytes(KEY_BYTES).toString('hex') })}\n`
     writeFileSync(temporary, text, { mode: 0o600, flag: 'wx', flush: true })
-    linkSync(temporary, path)
+    placeOnce(temporary, path)
     syncPathSync(directory)
     return true
   } catch (error) {
