@@ -9,13 +9,13 @@ import { holderOf } from '../../../platform/process/lock.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 
-/** The same as in package.json. */
-const OLDEST_NODE = [20, 15] as const
-
+/** Accepts the same versions as package.json. */
 export function checkNode(version: string = process.versions.node): Finding {
   const [major = 0, minor = 0] = version.split('.').map(Number)
-  const isOld = major < OLDEST_NODE[0] || (major === OLDEST_NODE[0] && minor < OLDEST_NODE[1])
-  if (isOld) return wrong('node', `Node ${version} is too old`, `install Node ${OLDEST_NODE.join('.')} or newer`)
+  const isOld = major < 20 || (major === 20 && minor < 15)
+  if (isOld) return wrong('node', `Node ${version} is too old`, 'install Node 20.15 or newer')
+  if (major === 21 || (major === 22 && minor < 2))
+    return wrong('node', `Node ${version} lacks zlib.crc32`, 'install Node 22.2 or newer')
   return fine('node', `Node ${version} on ${process.platform} ${process.arch}`)
 }
 
