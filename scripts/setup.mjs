@@ -20,11 +20,11 @@ import {
 } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { nodeProblem } from './machine.mjs'
 import { withSetupLock } from './setup-lock.mjs'
 
 export const root = dirname(dirname(fileURLToPath(import.meta.url)))
 
-const OLDEST_NODE = [20, 15]
 const SOURCES = ['src', 'sim', 'test', 'bench', 'chaos', 'fuzz']
 /** The console's page has compiler options of its own, and files that are only copied. */
 const PAGE = join('src', 'console', 'page')
@@ -48,9 +48,8 @@ export async function setup() {
 }
 
 function checkNode() {
-  const [major, minor] = process.versions.node.split('.').map(Number)
-  if (major < OLDEST_NODE[0] || (major === OLDEST_NODE[0] && minor < OLDEST_NODE[1]))
-    throw new SetupError(`Node ${OLDEST_NODE.join('.')} or newer is required, but this is ${process.versions.node}`)
+  const problem = nodeProblem(process.versions.node)
+  if (problem !== null) throw new SetupError(problem)
 }
 
 const isCheckout = () => existsSync(join(root, 'tsconfig.json')) && existsSync(join(root, 'src'))

@@ -1,0 +1,17 @@
+/**
+ * Whether this machine can run Compasso. As a program, it ends with one line of advice on a system that cannot run a
+ * cluster. `npm start` runs it first, because Windows' shell does not know the `exec` that follows.
+ */
+import { fileURLToPath } from 'node:url'
+
+/** Why this version of Node will not do, or null. Compasso needs `zlib.crc32`, which came with 20.15 and 22.2. */
+export function nodeProblem(version) {
+  const [major, minor] = version.split('.').map(Number)
+  if (major > 22 || (major === 22 && minor >= 2) || (major === 20 && minor >= 15)) return null
+  return `Node 20 from 20.15 on, or Node 22.2 or newer, is required, but this is ${version}`
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url) && process.platform === 'win32') {
+  process.stderr.write('compasso: a cluster cannot run on Windows; use Docker (docker compose up --build) or WSL 2\n')
+  process.exit(1)
+}

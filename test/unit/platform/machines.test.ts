@@ -1,0 +1,138 @@
+/** Locks, keys and the start on other systems and in shared folders, which are imitated. */
+import assert from 'node:assert/strict'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, statSync } from 'node:fs'
+import { connect } from 'node:net'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { checkNode } from '../../../src/cli/commands/doctor/machine.ts'
+import { holderOf, lockDirectory } from '../../../src/platform/process/lock.ts'
+import { imitating, type MachineFault } from '../../e2e/support/machines.ts'
+import { temporaryFolder } from '../../e2e/support/temporary.ts'
+
+const project = join(import.meta.dirname, '..', '..', '..', '..')
+const moduleOf = (path: string): string => new URL(`../../../src/platform/${path}.js`, import.meta.url).href
+
+/** A shared folder and a folder for temporary files, and a way to run programs that use them. */
+function machine(t: TestContext) {
+  const root = realpathSync(temporaryFolder(t))
+  const [shared, tmp] = [join(root, 'shared'), join(root, 'tmp')]
+  for (const folder of [shared, tmp]) mkdirSync(folder)
+  const run = async (script: string, faults: MachineFault[], TMPDIR = tmp) => {
+    const child = spawn(process.execPath, ['--input-type=module', '-e', `${script}; process.stdin.resume()`], {
+      env: { ...process.env, ...imitating(faults, shared), TMPDIR },
+      stdio: ['pipe', 'pipe', 'inherit'],
+    })
+    const closed = once(child, 'close')
+    const kill = async (): Promise<void> => {
+      child.kill('SIGKILL')
+      await closed
+    }
+    t.after(kill)
+    const [said] = await Promise.race([once(child.stdout, 'data'), closed])
+    return { said: String(said).trim(), child, kill }
+  }
+  /** Starts a process in which `tries` candidates ask for the lock at once. It says `locked` for each that gets it. */
+  const lock = (faults: MachineFault[], { directory = shared, tries = 1, TMPDIR = tmp } = {}) => {
+    const script = `const { lockDirectory } = await import('${moduleOf('process/lock')}')
+      const all = await Promise.allSettled(Array.from({ length: ${tries} }, () => lockDirectory(${JSON.stringify(directory)})))
+      console.log(all.filter(({ value }) => value).map(() => 'locked').join() || all[0].reason.message)`
+    return run(script, faults, TMPDIR)
+  }
+  return { shared, tmp, run, lock }
+}
+
+const KINDS: [title: string, faults: MachineFault[], below: string][] = [
+  ['refuses the mode of a socket', ['no socket modes'], ''],
+  ['cannot hold sockets', ['no sockets'], ''],
+  ['can hold neither sockets nor links', ['no sockets', 'no links'], ''],
+  ['has a long path on macOS', ['macOS'], 'música '.repeat(20)],
+]
+for (const [title, faults, below] of KINDS)
+  test(`a folder that ${title} has one holder, until that one is killed`, async (t) => {
+    const { shared, tmp, lock } = machine(t)
+    const directory = join(shared, below)
+    const first = await lock(faults, { directory, tries: 6 })
+    assert.equal(first.said, 'locked')
+    const inUse = new RegExp(`in use by another process \\((pid ${first.child.pid} on|not answering)`)
+    assert.match((await lock(faults, { directory })).said, inUse)
+    first.child.kill('SIGSTOP')
+    await assert.rejects(lockDirectory(directory), /in use by another process \(not answering\)/)
+    await first.kill()
+    assert.equal(await holderOf(directory), null)
+    await (await lockDirectory(directory)).release()
+    assert.deepEqual([readdirSync(directory), readdirSync(tmp)], [[], []])
+  })
+
+test('a lock outside its folder and a lock inside exclude each other, also for a version that knows only sockets', async (t) => {
+  const { shared, lock } = machine(t)
+  const inside = await lockDirectory(shared)
+  assert.match((await lock(['no sockets'])).said, /in use by another process/)
+  await inside.release()
+  const { child } = await lock(['no sockets'])
+  const name = readdirSync(shared).find((one) => /^lock-[0-9a-z]{9}-[0-9a-f]{8}$/.test(one))!
+  const [answer] = await once(connect(join(shared, name)), 'data')
+  assert.match(String(answer), new RegExp(`^pid ${child.pid} on`))
+})
+
+test('a lock whose socket cannot be seen holds, unless its process has certainly ended', async (t) => {
+  const { shared, tmp, lock } = machine(t)
+  const first = await lock(['no sockets'])
+  for (const name of readdirSync(tmp)) rmSync(join(tmp, name))
+  const advice = /cannot be asked from here; if it has ended, delete \S+\/lock-\S+\.json\)$/
+  await assert.rejects(lockDirectory(shared), advice)
+  await first.kill()
+  assert.match((await lock(['no sockets', 'another host'])).said, advice)
+  await (await lockDirectory(shared)).release()
+})
+
+test('if no folder can hold a socket, the line says what to set', async (t) => {
+  const { shared, lock } = machine(t)
+  assert.match(
+    (await lock(['no sockets'], { TMPDIR: shared })).said,
+    /\(ENOTSUP\); set TMPDIR to a folder on a local disk$/,
+  )
+  assert.deepEqual(readdirSync(shared), [])
+})
+
+test('under umask 0, only the owner can write to the folders that a lock creates', async (t) => {
+  const { shared, lock } = machine(t)
+  await lock(['umask 0'], { directory: join(shared, 'a', 'data') })
+  for (const path of ['a', 'a/data']) assert.equal(statSync(join(shared, path)).mode & 0o777, 0o755)
+})
+
+test('processes agree on one cluster key in a folder without hard links and without fsync', async (t) => {
+  const { shared, run } = machine(t)
+  const script = `const { makeClusterKey, clusterKeyFile } = await import('${moduleOf('keys/cluster-key')}')
+    const folder = ${JSON.stringify(shared)}
+    makeClusterKey(folder)
+    console.log((await import('node:fs')).readFileSync(clusterKeyFile(folder), 'utf8'))`
+  const all = await Promise.all([1, 2, 3].map(() => run(script, ['no links', 'no fsync of folders'])))
+  const [name, ...others] = readdirSync(shared)
+  assert.deepEqual(others, [])
+  assert.equal(statSync(join(shared, name!)).mode & 0o777, 0o600)
+  for (const { said } of all) assert.equal(said, readFileSync(join(shared, name!), 'utf8').trim())
+})
+
+test('on Windows, npm start and a lock each end with one line of advice', async (t) => {
+  const { shared, lock } = machine(t)
+  assert.match((await lock(['Windows'])).said, /^[^\n]*on Windows.*Docker.*WSL 2$/)
+  const { start } = JSON.parse(readFileSync(join(project, 'package.json'), 'utf8')).scripts
+  // Windows' shell runs the first command, and no other if that one fails.
+  const [program, ...words] = start.split(' && ')[0].split(' ')
+  assert.equal(program, 'node')
+  const env = { ...process.env, ...imitating(['Windows'], shared) }
+  const { status, stderr } = spawnSync(process.execPath, words, { cwd: project, env, encoding: 'utf8' })
+  assert.equal(status, 1)
+  assert.match(stderr, /^[^\n]*Docker.*WSL 2\n$/)
+})
+
+test('the setup and doctor accept exactly the versions of Node that have zlib.crc32', async () => {
+  const { nodeProblem } = await import(join(project, 'scripts', 'machine.mjs'))
+  const good = ['20.15.0', '20.20.2', '22.2.0', '23.0.0', '24.1.0']
+  for (const version of [...good, '18.20.0', '20.14.9', '21.7.3', '22.0.0', '22.1.0']) {
+    assert.equal(nodeProblem(version) === null, good.includes(version), version)
+    assert.equal(checkNode(version).state === 'ok', good.includes(version), version)
+  }
+})
