@@ -6,6 +6,7 @@
  */
 
 import type { Gate } from '../platform/keys/gates.ts'
+import type { PortLog } from '../platform/zmtp/port-log.ts'
 import { listen, type Peer } from '../platform/zmtp/zmtp.ts'
 import { GIVE_UP_MS, type Request } from './dispatch.ts'
 import type { Outlet } from './traffic.ts'
@@ -20,6 +21,7 @@ export type BackEndOptions = {
   name: string
   url: string
   gate?: Gate | undefined
+  log?: PortLog
   /** Makes the frames of a request at the moment it is sent. */
   toFrames(request: Request): Buffer[]
   onReply(frames: Buffer[]): void
@@ -35,6 +37,7 @@ export async function createBackEnd({
   name,
   url,
   gate,
+  log,
   toFrames,
   onReply,
   onWorkers,
@@ -72,6 +75,7 @@ export async function createBackEnd({
   const { close } = await listen(url, {
     kind: 'DEALER',
     gate,
+    log,
     heartbeats: true,
     // Without this, each small request would cost the broker and the worker a system call of its own.
     gathers: true,

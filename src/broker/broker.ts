@@ -5,6 +5,7 @@ import { clientGate, clusterGate, type Gate } from '../platform/keys/gates.ts'
 import { measure } from '../platform/metrics/measure.ts'
 import type { RoleContext } from '../platform/process/role.ts'
 import { createFront } from '../platform/zmtp/front.ts'
+import { createPortLog } from '../platform/zmtp/port-log.ts'
 import { type BackEnd, createBackEnd } from './backend.ts'
 import { MAX_WAITING, Traffic } from './traffic.ts'
 
@@ -51,6 +52,7 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
   const front = await createFront({
     url: `tcp://${config.bindHost}:${config.brokerPort}`,
     gate: clientGate(context, 'the port for clients'),
+    log: createPortLog(logger, 'the port for clients'),
     isOpen: () => !stopping && !traffic.full,
     onMessage(frames) {
       traffic.request(frames, performance.now())
@@ -101,6 +103,7 @@ async function startBackEnds(
       name,
       url: `tcp://${config.bindHost}:${port}`,
       gate,
+      log: createPortLog(logger, `the port for ${name}`),
       toFrames: (request) => traffic.toFrames(request, performance.now()),
       onReply: (frames) => traffic.reply(frames, performance.now(), index),
       onWorkers(workers, before) {

@@ -15,6 +15,7 @@ import { isLoopback } from '../platform/process/open-ports.ts'
 import { runRole } from '../platform/process/role.ts'
 import { createTicker } from '../platform/process/ticker.ts'
 import { createFront } from '../platform/zmtp/front.ts'
+import { createPortLog } from '../platform/zmtp/port-log.ts'
 import { Ref } from './ref.ts'
 import { loadState, saveState, stateFile } from './state-file.ts'
 
@@ -61,6 +62,7 @@ runRole('ref', async ({ config, logger, clusterKey, audit, onStop, setHealth, se
     url: `tcp://${config.bindHost}:${config.refPort}`,
     // Course servers (◆) have no key. requests.ts limits what they can ask.
     gate: { ...clusterGate({ clusterKey, audit }, 'the port of ref'), hasGuests: config.access !== 'keys' },
+    log: createPortLog(logger, 'the port of ref'),
     onMessage(frames, hasKey) {
       ref.receive(frames, performance.now(), hasKey)
       if (isAnswering) return

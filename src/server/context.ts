@@ -27,4 +27,5 @@ export const withClusterKey = ({ clusterKey, complain }: ServerContext, url: str
   credentials: clusterKey.credentials,
   onRefused: (why: string) =>
     complain('another process refused this one; all need the same keys/cluster.json', { url, why }),
+  onFailed: (why: string) => complain(`closed a connection to another process: ${why}`, { url }),
 })

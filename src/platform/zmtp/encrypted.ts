@@ -9,7 +9,7 @@
  */
 import type { KeyObject } from 'node:crypto'
 import { aesKeyOf, seal, sealWithAes, TAG_BYTES, unseal, unsealWithAes } from './box.ts'
-import { COMMAND, type Frames, type Framing, Inlet, LONG_HEAD, MORE, pack, writeLongHead } from './wire.ts'
+import { COMMAND, type Frames, type Framing, Inlet, LONG_HEAD, MORE, pack, tooLarge, writeLongHead } from './wire.ts'
 
 /** Flags in the first byte of a box's content, besides MORE. */
 const BOXED_COMMAND = 2
@@ -79,18 +79,19 @@ export class EncryptedFraming implements Framing {
       if (frame === null) return null
       // The number in the frame is not read: a box that is not the next one fails to open.
       const content = this.#unseal(frame.subarray(BOX_AT))
-      if (content === null || content.length === 0) throw new Error('a box that is not the next one of this connection')
+      if (content === null || content.length === 0)
+        throw new Error('it sent a box that is not the next one of this connection')
       const flags = content[0]!
       const data = content.subarray(1)
       if (flags === PACKED) this.#unpacked.add(data)
-      else if (data.length > most) throw new RangeError(`a frame of ${data.length} bytes`)
+      else if (data.length > most) throw tooLarge(most)
       else {
         this.flags = (flags & MORE) | ((flags & BOXED_COMMAND) === 0 ? 0 : COMMAND)
         return data
       }
     }
     const frame = this.#unpacked.frame(most)
-    if (frame === null) throw new Error('a box that ends within a frame')
+    if (frame === null) throw new Error('it sent a box that ends within a frame')
     this.flags = this.#unpacked.flags
     return frame
   }

@@ -7,11 +7,13 @@
  */
 
 import type { Gate } from '../keys/gates.ts'
+import type { PortLog } from './port-log.ts'
 import { type Frames, listen, type Peer } from './zmtp.ts'
 
 export type FrontOptions = {
   url: string
   gate?: Gate | undefined
+  log?: PortLog | undefined
   /** See `Reading`. */
   isOpen?(): boolean
   /** Called with `[identity, …]`. */
@@ -38,13 +40,10 @@ const ALL_BYTES = 32 << 20
 const FREE_BYTES = 16 * 1024
 const IDENTITY_BYTES = 5
 
-export async function createFront({ url, gate, onMessage, onDrop, ...reading }: FrontOptions): Promise<Front> {
+export async function createFront({ url, gate, log, onMessage, onDrop, ...reading }: FrontOptions): Promise<Front> {
   const clients = new Map<string, Peer>()
   let lastNumber = 0
-  /**
-   * Assigned identities have ZeroMQ's own form: a zero byte and a number. Clients cannot choose an identity that begins
-   * with a zero.
-   */
+  /** Assigned identities have ZeroMQ's own form: a zero byte and a number. */
   const nextIdentity = (): Buffer => {
     const identity = Buffer.alloc(IDENTITY_BYTES)
     identity.writeUInt32BE(++lastNumber, 1)
@@ -59,15 +58,18 @@ export async function createFront({ url, gate, onMessage, onDrop, ...reading }: 
   const { endpoint, resume, close } = await listen(url, {
     kind: 'ROUTER',
     gate,
+    log,
     ...reading,
     onMessage: (frames, { identity, publicKey }) => onMessage([identity, ...frames], publicKey !== null),
     onOpen(client) {
       // Who chooses an identity gets the replies for it. Behind a gate, only the cluster's processes may do that.
       const mayChoose = gate === undefined || client.publicKey?.equals(gate.pair.publicKey)
-      if (client.identity.length === 0 || !mayChoose) client.identity = nextIdentity()
+      // A chosen identity in the form of the assigned ones could be that of another client.
+      const looksAssigned = client.identity.length === IDENTITY_BYTES && client.identity[0] === 0
+      if (client.identity.length === 0 || looksAssigned || !mayChoose) client.identity = nextIdentity()
       const key = keyOf(client.identity)
       // A client that returns under its own identity replaces its old, half-open connection.
-      clients.get(key)?.close()
+      clients.get(key)?.fail('a new connection has the same identity')
       clients.set(key, client)
     },
     onClose(client) {

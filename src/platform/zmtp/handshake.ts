@@ -1,6 +1,7 @@
 /**
  * The beginning of a connection: without security (NULL), or with keys (CURVE, rfc.zeromq.org/spec/26). Each handshake
- * is a generator that yields whenever it needs more bytes, and throws if the connection must be closed.
+ * is a generator that yields whenever it needs more bytes, and throws if the connection must be closed. The error's
+ * message says why; it is one of a fixed set, unless it is a refusal of a key.
  *
  * In CURVE, both sides make a short-term pair for this connection:
  *
@@ -14,6 +15,7 @@ import type { Gate } from '../keys/gates.ts'
 import { type Credentials, KEY_BYTES, makePair } from '../keys/pair.ts'
 import { seal, sharedKey, TAG_BYTES, unseal } from './box.ts'
 import { Direction, EncryptedFraming } from './encrypted.ts'
+import { beginsVersion1, Version1Framing } from './version-1.ts'
 import {
   commandBody,
   commandFrame,
@@ -24,10 +26,16 @@ import {
   hasPing,
   type Inlet,
   type Kind,
+  LONGEST_IDENTITY,
+  MECHANISM_AT,
   mechanismOf,
+  misfitOf,
   nameOf,
   PlainFraming,
+  type Properties,
   readProperties,
+  SIGNATURE_BYTES,
+  SOCKET_TYPES,
   text,
   writeProperties,
 } from './wire.ts'
@@ -35,6 +43,8 @@ import {
 /** This side of a connection. A side that listens may have a gate, and one that connects may have credentials. */
 export type Side = {
   kind: Kind
+  /** Whether the other side made the connection. A side with a gate always listens. */
+  listens?: boolean
   identity?: string | undefined
   gate?: Gate | undefined
   credentials?: Credentials | undefined
@@ -50,24 +60,45 @@ export type Handshake = Steps<Agreement & { knowsPing: boolean }>
 /** The two sides disagree about keys. The message says how, and is safe to print. */
 export class KeyRefusal extends Error {}
 
-/** The maximum size of a command. The longest one contains an identity of at most 255 bytes. */
-const COMMAND_BYTES = 4096
+/** The maximum size of a command. The longest ones have properties, to which a program may add its own. */
+const COMMAND_BYTES = 64 * 1024
 /** The version 1.0, and zeros that make HELLO longer than its answer. */
 const HELLO_START = Buffer.concat([Buffer.of(1, 0), Buffer.alloc(72)])
 const COOKIE_BYTES = 96
 const VOUCH_BYTES = 96
 const NONCE_BYTES = 24
+/** The status of ZAP for a key that may not enter. libzmq reports a refusal to its program only if this is the reason. */
+const DENIED = '400'
+const OTHER_CLUSTER = 'the key belongs to another cluster'
+const NOT_ZEROMQ = 'it does not speak the protocol of ZeroMQ'
 
 export function* shakeHands(connection: Connection, side: Side): Handshake {
   const { gate, credentials } = side
-  // A gate chooses its mechanism after it has seen the other side's. ZeroMQ sends that once it has seen this much.
-  connection.write(gate ? GREETING_START : greeting(credentials ? 'CURVE' : 'NULL'))
-  const theirs = yield* waitFor(() => connection.inlet.take(GREETING_BYTES))
+  const { inlet } = connection
+  const listens = side.listens === true || gate !== undefined
+  // A side that listens greets in pieces, as libzmq does: what comes next depends on the other side's version.
+  connection.write(listens ? GREETING_START.subarray(0, SIGNATURE_BYTES) : greeting(credentials ? 'CURVE' : 'NULL'))
+  const version = yield* versionOf(connection, listens)
+  if (version < 3) {
+    if (!listens) throw new Error('it speaks a version of ZMTP before 3')
+    if (gate && !gate.hasGuests) throw new KeyRefusal(`it speaks ZMTP ${version}.0, which has no keys`)
+    return {
+      knowsPing: false,
+      publicKey: null,
+      ...(yield* (version === 1 ? inVersion1 : inVersion2)(connection, side)),
+    }
+  }
+  // A gate chooses its mechanism after it has seen the other side's.
+  if (listens) connection.write(greeting('NULL').subarray(SIGNATURE_BYTES + 1, gate ? MECHANISM_AT : GREETING_BYTES))
+  const theirs = yield* waitFor(() => inlet.take(GREETING_BYTES))
   const hasKey = mechanismOf(theirs) === 'CURVE'
   const needsKey = gate ? hasKey || !gate.hasGuests : credentials !== undefined
-  if (gate) connection.write(greeting(needsKey ? 'CURVE' : 'NULL', needsKey).subarray(GREETING_START.length))
+  if (gate) connection.write(greeting(needsKey ? 'CURVE' : 'NULL', needsKey).subarray(MECHANISM_AT))
 
-  if (hasKey && !needsKey) throw new KeyRefusal('this port requires a key')
+  if (hasKey && !needsKey)
+    throw new KeyRefusal(
+      listens ? 'it has a key, but this port takes keys only with ACCESS=keys' : 'this port requires a key',
+    )
   if (needsKey && !hasKey) throw new KeyRefusal(gate ? 'it has no key' : 'this port takes keys only with ACCESS=keys')
   const knowsPing = hasPing(theirs)
   if (credentials) return { knowsPing, ...(yield* asClient(connection, side, credentials)) }
@@ -75,10 +106,56 @@ export function* shakeHands(connection: Connection, side: Side): Handshake {
   return { knowsPing, ...(yield* withoutKeys(connection, side)) }
 }
 
+/** Finds out the other side's major version, and leaves its bytes unread. A side that listens sends its own. */
+function* versionOf({ inlet, write }: Connection, listens: boolean): Steps<number> {
+  const start = yield* waitFor(() => inlet.peek(2))
+  if (start[0] !== 0xff) {
+    if (beginsVersion1(start)) return 1
+    throw new Error(NOT_ZEROMQ)
+  }
+  const signature = yield* waitFor(() => inlet.peek(SIGNATURE_BYTES))
+  // In version 1.0, these are the length and the flags of a long identity.
+  if ((signature.at(-1)! & 1) === 0) return 1
+  if (listens) write(GREETING_START.subarray(SIGNATURE_BYTES, SIGNATURE_BYTES + 1))
+  const revision = (yield* waitFor(() => inlet.peek(SIGNATURE_BYTES + 1))).at(-1)!
+  if (revision === 0) throw new Error('it speaks revision 0 of ZMTP, which is not supported')
+  return revision < 3 ? 2 : revision
+}
+
+/** Version 1.0 has only an identity. To that version, our signature was an empty one. */
+function* inVersion1({ inlet }: Connection, { kind }: Side): Steps<Omit<Agreement, 'publicKey'>> {
+  // Two stray bytes pass for this handshake, and a DEALER would send their sender a share of the requests.
+  if (kind !== 'ROUTER') throw new Error('it speaks ZMTP 1.0 or something else; a worker needs 2.0 or later')
+  const framing = new Version1Framing(inlet)
+  return { framing, identity: Buffer.from(yield* waitFor(() => framing.frame(LONGEST_IDENTITY))) }
+}
+
+/** Version 2.0 (rfc.zeromq.org/spec/15) has the number of the socket's type, an identity, and the frames of version 3. */
+function* inVersion2({ inlet, write }: Connection, { kind }: Side): Steps<Omit<Agreement, 'publicKey'>> {
+  write(Buffer.of(SOCKET_TYPES.indexOf(kind), 0, 0))
+  const type = (yield* waitFor(() => inlet.take(MECHANISM_AT))).at(-1)!
+  const misfit = misfitOf(SOCKET_TYPES[type] ?? '', kind)
+  if (misfit !== null) throw new Error(misfit)
+  const identity = Buffer.from(yield* waitFor(() => inlet.frame(LONGEST_IDENTITY)))
+  return { framing: new PlainFraming(inlet), identity }
+}
+
 function* withoutKeys(connection: Connection, { kind, identity }: Side): Steps<Agreement> {
   send(connection, 'READY', writeProperties(kind, identity))
-  const theirs = readProperties(yield* receive(connection, 'READY'), kind)
+  const theirs = readProperties(yield* receive(connection, 'READY'))
+  requireFit(connection, theirs, kind)
   return { framing: new PlainFraming(connection.inlet), identity: theirs.identity, publicKey: null }
+}
+
+/** Ends the handshake, and tells the other side why. */
+function fail(connection: Connection, why: string): never {
+  send(connection, 'ERROR', text(why))
+  throw new Error(why)
+}
+
+function requireFit(connection: Connection, { type }: Properties, kind: Kind): void {
+  const misfit = misfitOf(type, kind)
+  if (misfit !== null) fail(connection, misfit)
 }
 
 function* asClient(connection: Connection, { kind, identity }: Side, credentials: Credentials): Steps<Agreement> {
@@ -93,15 +170,17 @@ function* asClient(connection: Connection, { kind, identity }: Side, credentials
     box('CurveZMQHELLO---', numbered(1), firstKey, Buffer.alloc(64)),
   )
 
-  const welcome = open('WELCOME-', yield* receive(connection, 'WELCOME'), firstKey)
+  const welcome = open('WELCOME-', yield* receive(connection, 'WELCOME', true), firstKey)
   const [theirKey, cookie] = split(welcome, KEY_BYTES)
   const key = sharedKey(theirKey, own.secretKey)
   const vouch = box('VOUCH---', randomBytes(16), sharedKey(theirKey, secretKey), own.publicKey, serverKey)
   const properties = writeProperties(kind, identity, true)
   send(connection, 'INITIATE', cookie, box('CurveZMQINITIATE', numbered(2), key, publicKey, vouch, properties))
 
-  const ready = yield* receive(connection, 'READY')
-  const theirs = readProperties(open('CurveZMQREADY---', ready, key), kind)
+  const ready = yield* receive(connection, 'READY', true)
+  const theirs = readProperties(open('CurveZMQREADY---', ready, key))
+  const misfit = misfitOf(theirs.type, kind)
+  if (misfit !== null) throw new Error(misfit)
   const cipher = {
     key,
     isBulk: theirs.isBulk,
@@ -112,14 +191,15 @@ function* asClient(connection: Connection, { kind, identity }: Side, credentials
 }
 
 function* asServer(connection: Connection, { kind, identity }: Side, gate: Gate): Steps<Agreement> {
-  const refuse = (why: string): never => {
-    send(connection, 'ERROR', text(why))
+  const refuse = (why: string, readsWords = false): never => {
+    send(connection, 'ERROR', text(readsWords ? why : DENIED))
     throw new KeyRefusal(why)
   }
-  const [, hello] = split(yield* receive(connection, 'HELLO'), HELLO_START.length)
+  const [start, hello] = split(yield* receive(connection, 'HELLO'), HELLO_START.length)
+  if (start[0] !== 1 || start[1] !== 0) fail(connection, 'its version of CURVE is not 1.0')
   const [theirKey, proof] = split(hello, KEY_BYTES)
   const firstKey = sharedKey(theirKey, gate.pair.secretKey)
-  if (tryOpen('CurveZMQHELLO---', proof, firstKey) === null) refuse('the key belongs to another cluster')
+  if (tryOpen('CurveZMQHELLO---', proof, firstKey) === null) refuse(OTHER_CLUSTER)
   const own = makePair()
   // A cookie lets a server forget its short-term pair until INITIATE. This one keeps the pair, so any bytes will do.
   send(connection, 'WELCOME', box('WELCOME-', randomBytes(16), firstKey, own.publicKey, randomBytes(COOKIE_BYTES)))
@@ -128,12 +208,14 @@ function* asServer(connection: Connection, { kind, identity }: Side, gate: Gate)
   const key = sharedKey(theirKey, own.secretKey)
   const [publicKey, rest] = split(open('CurveZMQINITIATE', initiate, key), KEY_BYTES)
   const [vouch, properties] = split(rest, VOUCH_BYTES)
+  // Only Compasso's own clients announce X-Bulk, and they show the reason of a refusal to their user.
+  const theirs = readProperties(properties)
   const vouched = tryOpen('VOUCH---', vouch, sharedKey(publicKey, own.secretKey))
   if (!vouched?.equals(Buffer.concat([theirKey, gate.pair.publicKey])))
-    refuse('the secret key does not fit the public key')
+    refuse('the secret key does not fit the public key', theirs.isBulk)
   const why = gate.check(publicKey)
-  if (why !== null) refuse(why)
-  const theirs = readProperties(properties, kind)
+  if (why !== null) refuse(why, theirs.isBulk)
+  requireFit(connection, theirs, kind)
   send(connection, 'READY', box('CurveZMQREADY---', numbered(1), key, writeProperties(kind, identity, true)))
   const cipher = {
     key,
@@ -155,19 +237,24 @@ function* waitFor(read: () => Buffer | null): Steps<Buffer> {
 const send = (connection: Connection, name: string, ...parts: Buffer[]): void =>
   connection.write(commandFrame(commandBody(name, ...parts)))
 
-/** Waits for a command. @returns what follows its name */
-function* receive({ inlet }: Connection, name: string): Steps<Buffer> {
+/**
+ * Waits for a command.
+ * @param hearsRefusal whether this side has presented a key, which the other side may refuse instead
+ * @returns what follows its name
+ */
+function* receive({ inlet }: Connection, name: string, hearsRefusal = false): Steps<Buffer> {
   const body = yield* waitFor(() => inlet.frame(COMMAND_BYTES))
   const rest = body.subarray(1 + nameOf(body).length)
   if (nameOf(body) === name) return rest
-  // Only a server may refuse. Its reason is not authenticated, so it is reduced to a short line.
-  if (nameOf(body) === 'ERROR' && name !== 'HELLO' && name !== 'INITIATE')
-    throw new KeyRefusal(rest.toString('latin1', 1, 80).replace(/[^ -~]/g, '?'))
-  throw new Error(`${name} was expected`)
+  // The reason of a refusal is not authenticated, so it is reduced to a short line.
+  if (nameOf(body) !== 'ERROR' || !hearsRefusal) throw new Error(`it sent something else where ${name} was expected`)
+  const reason = rest.toString('latin1', 1, 80).replace(/[^ -~]/g, '?')
+  if (reason !== DENIED) throw new KeyRefusal(reason)
+  throw new KeyRefusal(name === 'WELCOME' ? OTHER_CLUSTER : 'the key is unknown at this port, or was removed')
 }
 
 function split(bytes: Buffer, at: number): [Buffer, Buffer] {
-  if (bytes.length < at) throw new RangeError('a command that is too short')
+  if (bytes.length < at) throw new RangeError('it sent a command that is too short')
   return [bytes.subarray(0, at), bytes.subarray(at)]
 }
 
@@ -185,7 +272,7 @@ function tryOpen(prefix: string, bytes: Buffer, key: Buffer): Buffer | null {
 
 function open(prefix: string, bytes: Buffer, key: Buffer): Buffer {
   const content = tryOpen(prefix, bytes, key)
-  if (content === null) throw new Error('a box that does not belong to this connection')
+  if (content === null) throw new Error('it sent a box that does not belong to this connection')
   return content
 }
 

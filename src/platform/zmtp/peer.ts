@@ -15,11 +15,18 @@ export type PeerOptions = Side & {
   gathers?: boolean
 }
 
+/** @param why a sentence about the other side, from a fixed set @param address null if it is not known */
+export type OnFailed = (why: string, address: string | null) => void
+
 export type PeerEvents = {
   /** The handshake has succeeded. */
   onOpen(peer: Peer): void
   /** The handshake has failed because of keys, on this side or the other. */
   onRefused?: ((why: string, address: string | null) => void) | undefined
+  /** This side ends the connection for a cause that the other side has given, unless `onRefused` hears of it. */
+  onFailed?: OnFailed | undefined
+  /** The other side has left in the middle of the handshake. */
+  onAbandoned?: ((address: string | null) => void) | undefined
   /** `hasMessage` has become true. */
   onReadable(peer: Peer): void
   /** The kernel has taken everything that was sent. */
@@ -76,6 +83,8 @@ export class Peer {
   unsent = 0
   /** When the write in progress began, by `performance.now`; infinity if there is none. */
   givenAt = Number.POSITIVE_INFINITY
+  /** The address of the other side, if it made the connection. */
+  readonly address: string | null
   readonly #socket: Socket
   readonly #mostBytes: number
   readonly #gathers: boolean
@@ -97,6 +106,8 @@ export class Peer {
   /** The rest of packed messages whose beginning was given to the kernel. */
   #rest: Buffer | null = null
   #isClosing = false
+  /** Whether the other side has begun a handshake that neither side has ended. */
+  #isGreeting = false
   /** Input is ignored. This side only waits for the other side to close. */
   #isDone = false
   /** Whether the other side's version has PING. */
@@ -115,10 +126,14 @@ export class Peer {
     events: PeerEvents,
   ) {
     this.#socket = socket
+    this.address = socket.remoteAddress ?? null
     this.#mostBytes = frameBytes
     this.#gathers = gathers
     this.#events = events
-    this.#handshakeTimer = setTimeout(() => socket.destroy(), HANDSHAKE_MS).unref()
+    this.#handshakeTimer = setTimeout(() => {
+      if (side.listens && !this.#isDone) this.fail(`it did not finish the handshake within ${HANDSHAKE_MS / 1000} s`)
+      else socket.destroy()
+    }, HANDSHAKE_MS).unref()
     socket.on('data', (chunk: Buffer) => this.take(chunk))
     socket.on('error', () => {})
     socket.on('close', () => this.#end())
@@ -183,10 +198,17 @@ export class Peer {
 
   /** Closes the connection. @param lingerMs the time allowed for sending what is queued */
   close(lingerMs = 0): void {
+    this.#isGreeting = false
     if (lingerMs === 0) return void this.#socket.destroy()
     this.#isClosing = true
     setTimeout(() => this.#socket.destroy(), lingerMs).unref()
     if (this.unsent === 0) this.#hangUp()
+  }
+
+  /** Closes the connection at once, and reports why. */
+  fail(why: string): void {
+    if (!this.#socket.destroyed) this.#events.onFailed?.(why, this.address)
+    this.close()
   }
 
   /**
@@ -218,17 +240,19 @@ export class Peer {
   #shakeHands(): boolean {
     try {
       const { done, value } = this.#handshake.next()
+      this.#isGreeting = !done
       if (!done) return false
       this.#framing = value.framing
       this.#knowsPing = value.knowsPing
       this.identity = value.identity
       this.publicKey = value.publicKey
     } catch (error) {
-      if (error instanceof KeyRefusal) {
-        this.#events.onRefused?.(error.message, this.#socket.remoteAddress ?? null)
-        // The other side must be able to read why.
-        this.#hangUp()
-      } else this.#socket.destroy()
+      const { onRefused, onFailed } = this.#events
+      const report = error instanceof KeyRefusal ? (onRefused ?? onFailed) : onFailed
+      this.#isGreeting = false
+      report?.((error as Error).message, this.address)
+      // The other side must be able to read why.
+      this.#hangUp()
       return false
     }
     clearTimeout(this.#handshakeTimer)
@@ -240,8 +264,8 @@ export class Peer {
   #read(): Buffer[] | null {
     try {
       return this.#readMessage()
-    } catch {
-      this.#socket.destroy()
+    } catch (error) {
+      this.fail((error as Error).message)
       return null
     } finally {
       // Only the last of several PINGs is answered.
@@ -265,8 +289,10 @@ export class Peer {
       }
       this.#frames.push(frame)
       this.#frameBytes += frame.length
-      if (this.#frameBytes > this.#mostBytes + AROUND_BYTES || this.#frames.length > MESSAGE_FRAMES)
-        throw new Error('too large')
+      if (this.#frameBytes > this.#mostBytes + AROUND_BYTES)
+        throw new Error(`it sent a message of more than ${this.#mostBytes + AROUND_BYTES} bytes`)
+      if (this.#frames.length > MESSAGE_FRAMES)
+        throw new Error(`it sent a message of more than ${MESSAGE_FRAMES} frames`)
       if ((flags & MORE) !== 0) continue
       const message = this.#frames
       this.#hasSpoken = true
@@ -321,6 +347,7 @@ export class Peer {
   #end(): void {
     clearTimeout(this.#handshakeTimer)
     this.#stopBeating?.()
+    if (this.#isGreeting) this.#events.onAbandoned?.(this.address)
     const wasOpen = this.isOpen
     this.isOpen = false
     this.unsent = 0

@@ -6,14 +6,19 @@ export type Frames = readonly Uint8Array[]
 const PEERS = { ROUTER: ['REQ', 'DEALER', 'ROUTER'], DEALER: ['REP', 'DEALER', 'ROUTER'] }
 export type Kind = keyof typeof PEERS
 
+/** All kinds of sockets, in the order of their numbers in ZMTP 2.0. */
+export const SOCKET_TYPES = 'PAIR PUB SUB REQ REP DEALER ROUTER PULL PUSH XPUB XSUB'.split(' ')
+
 /** Flags of a frame. */
 export const MORE = 1
 const LONG = 2
 export const COMMAND = 4
 
 export const GREETING_BYTES = 64
+/** A greeting begins with a signature of this size, followed by the major and the minor version. */
+export const SIGNATURE_BYTES = 10
 const VERSION_AT = 10
-const MECHANISM_AT = 12
+export const MECHANISM_AT = 12
 const AS_SERVER_AT = 32
 
 /** No security, or keys. */
@@ -29,12 +34,12 @@ export function greeting(mechanism: Mechanism, asServer = false): Buffer {
   return bytes
 }
 
-/** @throws unless the other side speaks version 3 or later, with one of the two mechanisms */
+/** @throws unless a greeting of version 3 or later has one of the two mechanisms */
 export function mechanismOf(greeting: Buffer): Mechanism {
   const [mechanism] = greeting.toString('latin1', MECHANISM_AT, AS_SERVER_AT).split('\0')
-  if (greeting[0] !== 0xff || greeting[9] !== 0x7f || greeting[VERSION_AT]! < 3) throw new Error('no ZMTP 3')
-  if (mechanism !== 'NULL' && mechanism !== 'CURVE') throw new Error('an unknown mechanism')
-  return mechanism
+  if (mechanism === 'NULL' || mechanism === 'CURVE') return mechanism
+  const name = mechanism === 'PLAIN' || mechanism === 'GSSAPI' ? mechanism : 'unknown'
+  throw new Error(`its security mechanism is ${name}; only NULL and CURVE are supported`)
 }
 
 /** Whether the other side's version has PING, which version 3.1 introduced. */
@@ -54,25 +59,32 @@ export const writeProperties = (kind: Kind, identity = '', isBulk = false): Buff
 
 const property = (name: string, value: string): Buffer => Buffer.concat([text(name), Buffer.of(0, 0, 0), text(value)])
 
-/** Reads the other side's properties. @throws if they are malformed, or its kind of socket does not fit */
-export function readProperties(body: Buffer, kind: Kind): { identity: Buffer; isBulk: boolean } {
-  let at = 0
-  let isBulk = false
-  let type = ''
-  let identity = body.subarray(0, 0)
-  while (at < body.length) {
+/** `type` is null if the other side does not name its kind of socket. */
+export type Properties = { type: string | null; identity: Buffer; isBulk: boolean }
+
+/** Reads the other side's properties. @throws if they are malformed */
+export function readProperties(body: Buffer): Properties {
+  const found: Properties = { type: null, identity: EMPTY, isBulk: false }
+  for (let at = 0; at < body.length; ) {
     const name = at + 1
     const value = name + body[at]! + 4
-    at = value + body.readUInt32BE(value - 4)
+    at = value > body.length ? value : value + body.readUInt32BE(value - 4)
+    if (at > body.length) throw new Error('a property in its handshake ends too early')
     const property = body.toString('latin1', name, value - 4).toLowerCase()
-    if (property === 'socket-type') type = body.toString('latin1', value, at)
-    else if (property === 'identity') identity = Buffer.from(body.subarray(value, at))
-    else if (property === 'x-bulk') isBulk = true
+    if (property === 'socket-type') found.type = body.toString('latin1', value, at)
+    else if (property === 'x-bulk') found.isBulk = true
+    // An identity that is too long counts as none, so that it does not travel with every request.
+    else if (property === 'identity' && at - value <= LONGEST_IDENTITY)
+      found.identity = Buffer.from(body.subarray(value, at))
   }
-  if (!PEERS[kind].includes(type)) throw new Error(`a ${kind} does not talk to a ${type || 'stranger'}`)
-  // Identities that begin with a zero byte are reserved for clients that choose none (front.ts).
-  if (identity.length > LONGEST_IDENTITY || identity[0] === 0) throw new Error('an invalid identity')
-  return { identity, isBulk }
+  return found
+}
+
+/** Why a socket of this type cannot talk to one of ours; null if it can. Like libzmq, it takes one that names no type. */
+export function misfitOf(type: string | null, kind: Kind): string | null {
+  if (type === null || PEERS[kind].includes(type)) return null
+  const name = SOCKET_TYPES.includes(type) ? type : 'unknown'
+  return `its socket type is ${name}, but a ${kind} talks only to ${PEERS[kind].join(', ')}`
 }
 
 /**
@@ -147,10 +159,12 @@ export function pack(messages: readonly Frames[], size: number, room = 0): Buffe
   return out
 }
 
-const LONGEST_IDENTITY = 255
+export const LONGEST_IDENTITY = 255
 
 /** The maximum number of received pieces that are kept separately until a frame is complete. */
 const MOST_PIECES = 256
+
+export const tooLarge = (most: number): RangeError => new RangeError(`it sent a frame of more than ${most} bytes`)
 
 /** Collects received bytes and finds the frames in them. */
 export class Inlet {
@@ -179,6 +193,11 @@ export class Inlet {
     if (this.#later.length > MOST_PIECES) this.#later = [Buffer.concat(this.#later)]
   }
 
+  /** Like `take`, but the bytes stay unread. */
+  peek(size: number): Buffer | null {
+    return this.#has(size) ? this.#bytes.subarray(this.#at, this.#at + size) : null
+  }
+
   /** Returns the next `size` bytes, or null if there are fewer. */
   take(size: number): Buffer | null {
     if (!this.#has(size)) return null
@@ -197,7 +216,7 @@ export class Inlet {
       size = this.#bytes.readUInt32BE(this.#at + 5)
       if (this.#bytes.readUInt32BE(this.#at + 1) > 0) size = Number.POSITIVE_INFINITY
     }
-    if (size > most) throw new RangeError(`a frame of ${size} bytes`)
+    if (size > most) throw tooLarge(most)
     if (!this.#has(head + size)) return null
     this.flags = flags
     this.#at += head + size

@@ -9,7 +9,9 @@ import { connect, createServer, type Socket } from 'node:net'
 import type { Gate } from '../keys/gates.ts'
 import type { Credentials } from '../keys/pair.ts'
 import { everySecond } from '../process/every-second.ts'
-import { Peer, type PeerOptions } from './peer.ts'
+import { readUrl, routeTo } from './address.ts'
+import { type OnFailed, Peer, type PeerOptions } from './peer.ts'
+import type { PortLog } from './port-log.ts'
 import type { Frames, Kind } from './wire.ts'
 
 export type { Peer } from './peer.ts'
@@ -28,6 +30,8 @@ export type ListenOptions = Reading & {
   kind: Kind
   /** Without a gate, the port is open to everybody. */
   gate?: Gate | undefined
+  /** Hears of connections that fail, apart from the refusals of the gate. */
+  log?: PortLog | undefined
   /** The largest frame that the other side may send. */
   frameBytes?: number
   /**
@@ -68,6 +72,7 @@ export async function listen(
   {
     kind,
     gate,
+    log,
     frameBytes,
     gathers = false,
     heartbeats = false,
@@ -78,7 +83,7 @@ export async function listen(
   }: ListenOptions,
 ): Promise<Listener> {
   const reader = new Reader(reading)
-  const options: PeerOptions = { kind, gate, frameBytes, gathers }
+  const options: PeerOptions = { kind, listens: true, gate, frameBytes, gathers }
   const peers = new Set<Peer>()
   const events = {
     onOpen(peer: Peer) {
@@ -86,6 +91,7 @@ export async function listen(
       onOpen?.(peer)
     },
     onDrained,
+    ...log,
     onRefused: gate?.onRefused,
     onReadable: (peer: Peer) => reader.add(peer),
     onClose(peer: Peer, wasOpen: boolean) {
@@ -106,7 +112,7 @@ export async function listen(
   const stopSweeping = everySecond(() => {
     const now = performance.now()
     for (const peer of peers) {
-      if (now - peer.givenAt > UNREAD_MS) peer.close()
+      if (now - peer.givenAt > UNREAD_MS) peer.fail(`it has read nothing for ${UNREAD_MS / 1000} s`)
       else if (peer.hasMessage) peer.ping()
     }
   })
@@ -129,6 +135,8 @@ export type DialOptions = Reading & {
   credentials?: Credentials | undefined
   /** An attempt to connect has failed because of keys. Further attempts follow. */
   onRefused?(why: string): void
+  /** The other side is not a socket that this one can talk to, or has broken the protocol. Further attempts follow. */
+  onFailed?: OnFailed
   /** The largest frame that the other side may send. */
   frameBytes?: number
   /** As in `ListenOptions`. */
@@ -161,7 +169,7 @@ const LONGEST_PAUSE_MS = 1000
 /** Connects as a DEALER, and reconnects whenever the connection ends. The other side need not be there yet. */
 export function dial(
   url: string,
-  { identity, credentials, frameBytes, heartbeats, onOpen, onRoom, onRefused, ...reading }: DialOptions,
+  { identity, credentials, frameBytes, heartbeats, onOpen, onRoom, onRefused, onFailed, ...reading }: DialOptions,
 ): Line {
   const reader = new Reader(reading)
   const options: PeerOptions = { kind: 'DEALER', identity, credentials, frameBytes }
@@ -179,6 +187,7 @@ export function dial(
     onReadable: (readable: Peer) => reader.add(readable),
     onDrained: onRoom,
     onRefused,
+    onFailed,
     onClose() {
       if (closed) return
       onRoom?.()
@@ -223,17 +232,7 @@ function openSocket(url: string, onBytes: (bytes: Buffer) => void): Socket {
     return true
   }
   const onread = { buffer: ARRIVED, callback }
-  return connect(
-    url.startsWith('ipc://')
-      ? { path: url.slice('ipc://'.length), onread }
-      : { ...readUrl(url), ...KEEP_ALIVE, onread },
-  )
-}
-
-function readUrl(url: string): { host: string; port: number } {
-  const [, host, port] = /^tcp:\/\/\[?([^\]]*)\]?:(\d+|\*)$/.exec(url) ?? []
-  if (host === undefined) throw new TypeError(`${url} is not an address like tcp://127.0.0.1:5555`)
-  return { host, port: port === '*' ? 0 : Number(port) }
+  return connect({ ...routeTo(url), ...(url.startsWith('tcp://') && KEEP_ALIVE), onread })
 }
 
 /** The number of messages received before timers and other connections get their turn. */

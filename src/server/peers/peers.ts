@@ -6,6 +6,7 @@
  */
 
 import { clusterGate } from '../../platform/keys/gates.ts'
+import { createPortLog } from '../../platform/zmtp/port-log.ts'
 import { dial, type Frames, type Line, listen, type Peer } from '../../platform/zmtp/zmtp.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type Endpoint, type Instance, type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
@@ -61,6 +62,7 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
   const listener = await listen(options.url, {
     kind: 'ROUTER',
     gate: clusterGate(context, 'the peer channel'),
+    log: createPortLog(context.logger, 'the peer channel'),
     frameBytes: MESSAGE_BYTES,
     onOpen: (peer) => callers.set(peer.identity.toString(), peer),
     onClose(peer) {

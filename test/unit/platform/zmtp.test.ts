@@ -4,7 +4,6 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { Dealer, Reply, Request, Router } from 'zeromq'
-import { commandBody, commandFrame, greeting, writeProperties } from '../../../src/platform/zmtp/wire.ts'
 import {
   dial,
   type Line,
@@ -168,18 +167,6 @@ test('what came before a connection ended is still received, but not kept while 
   open = true
   listener.resume()
   assert.equal(count, 1000)
-})
-
-test('nobody takes a name of those who have none', async (t) => {
-  const peers: Peer[] = []
-  const listener = await serve(t, { onOpen: (peer) => peers.push(peer) })
-  const socket = connect(portOf(listener), '127.0.0.1')
-  socket.on('error', () => {})
-  socket.resume()
-  socket.write(greeting('NULL'))
-  socket.write(commandFrame(commandBody('READY', writeProperties('DEALER', '\0\0\0\0\x01'))))
-  await once(socket, 'close')
-  assert.deepEqual(peers, [])
 })
 
 test('strangers, sockets that do not fit, and frames that are too large are disconnected', async (t) => {

@@ -1,0 +1,35 @@
+/** ZeroMQ's addresses for node:net. An address must lead to the same place here as with the library's sockets. */
+import { lookup } from 'node:dns'
+import { isIPv6, type LookupFunction, type NetConnectOpts } from 'node:net'
+
+/** `tcp://host:port`, perhaps with `source:port;` before the host. An IPv6 address may be in brackets. */
+const TCP = /^tcp:\/\/(?:\[?([^;\]]+)\]?:(\d+|\*);)?\[?([^;\]]*)\]?:(\d+|\*)$/
+
+const portOf = (text: string): number => (text === '*' ? 0 : Number(text))
+
+/** @returns port 0 for `*` @throws {TypeError} if it is not a TCP address */
+export function readUrl(url: string): { host: string; port: number } {
+  const [, , , host, port] = TCP.exec(url) ?? []
+  if (host === undefined || portOf(port!) > 65_535)
+    throw new TypeError(`${url} is not an address like tcp://127.0.0.1:5555`)
+  return { host, port: portOf(port!) }
+}
+
+/** Whether the host is an IPv6 address. The library reaches one only if its socket has the option `ipv6`. */
+export const needsIpv6 = (url: string): boolean => isIPv6(TCP.exec(url)?.[3] ?? '')
+
+/** The library takes the IPv4 address of a name, while `localhost` is `::1` first on many machines. */
+const ipv4First: LookupFunction = (host, options, done) => lookup(host, { ...options, order: 'ipv4first' }, done)
+
+/** The options of `connect` for an address. @throws as `readUrl` */
+export function routeTo(url: string): NetConnectOpts {
+  // A path that begins with @ is a name in Linux's abstract namespace.
+  if (url.startsWith('ipc://')) return { path: url.slice('ipc://'.length).replace(/^@/, '\0') }
+  const [, source, sourcePort] = TCP.exec(url) ?? []
+  return {
+    ...readUrl(url),
+    lookup: ipv4First,
+    ...(source !== undefined && { localPort: portOf(sourcePort!) }),
+    ...(source !== undefined && source !== '*' && { localAddress: source }),
+  }
+}
