@@ -2,9 +2,9 @@
  * What the broker reads from a body: the number of requests and the service. It also writes the reply when it refuses a
  * request itself.
  */
-import { decode, encode } from '../protocol/codec.ts'
+import { decodeRequest, encode } from '../protocol/codec.ts'
 import { asText, type Envelope, errorReply, isMap, readBody, replyEnvelope } from '../protocol/envelope.ts'
-import { refuse } from '../protocol/errors.ts'
+import { type Refusal, refuse } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 
 /**
@@ -33,9 +33,12 @@ export function serviceOf(body: Buffer): string | null {
 }
 
 /** The reply to a request that no worker answered: one error per envelope. */
-export function unavailableReply(body: Buffer, reason: string, now: number, clock: number): Uint8Array {
+export const unavailableReply = (body: Buffer, reason: string, now: number, clock: number): Buffer =>
+  refusalReply(body, refuse('unavailable', reason), now, clock)
+
+/** The reply that refuses each envelope of a body. */
+export function refusalReply(body: Buffer, refusal: Refusal, now: number, clock: number): Buffer {
   const { requests, batch } = readBody(tryDecode(body))
-  const refusal = refuse('unavailable', reason)
   const replies: Envelope[] = requests.map(({ service, id }) =>
     replyEnvelope(service, id, errorReply(refusal, now, clock)),
   )
@@ -44,7 +47,7 @@ export function unavailableReply(body: Buffer, reason: string, now: number, cloc
 
 function tryDecode(body: Buffer): unknown {
   try {
-    return decode(body)
+    return decodeRequest(body)
   } catch {
     return null
   }

@@ -25,6 +25,8 @@ export type Request = {
   /** The frames before the empty delimiter: the client's identity first. */
   readonly route: readonly Buffer[]
   readonly body: Buffer
+  /** Whether the client sent JSON, and so expects it. `body` is MessagePack all the same. */
+  readonly isJson: boolean
   /** The number of requests in the body. */
   readonly count: number
   /** When the request arrived, ms. */
@@ -69,10 +71,10 @@ export class Dispatch {
   }
 
   /** Adds a request to the table. The caller must still send it. */
-  add(backEnd: number, route: readonly Buffer[], body: Buffer, count: number, now: number): Request {
+  add(backEnd: number, route: readonly Buffer[], body: Buffer, count: number, now: number, isJson = false): Request {
     const number = ++this.#lastNumber
     const unsent = { firstSentAt: 0, sentAt: 0, attempts: 0, returned: 0, done: false }
-    const request: Request = { number, backEnd, route, body, count, cameAt: now, ...unsent }
+    const request: Request = { number, backEnd, route, body, isJson, count, cameAt: now, ...unsent }
     this.#waiting.set(number, request)
     this.#bytes += sizeOf(request)
     this.#requests += count

@@ -21,6 +21,12 @@ export function readClient(frames: Buffer[]): ClientMessage | null {
   return { route, body: frames[delimiter + 1]! }
 }
 
+/** Why `readClient` has returned null. */
+export const whyNotClient = (frames: Buffer[]): string =>
+  delimiterOf(frames, 1) === -1
+    ? 'an empty frame and a body were expected'
+    : `at most ${MAX_ROUTE - 1} frames with ${MAX_ROUTE_BYTES} bytes may precede the empty one`
+
 /** Reads a worker's message. @returns null if the message does not have this form */
 export function readWorker(frames: Buffer[]): WorkerMessage | null {
   const delimiter = delimiterOf(frames, 2)

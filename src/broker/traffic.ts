@@ -1,8 +1,8 @@
 /**
  * What the broker does with each message: it numbers and stamps requests, gives them to a back end, matches replies,
- * sends lost requests again, and refuses requests that nobody answers. It decodes requests only if single services have
- * back ends of their own (BROKER_ROUTES). Otherwise it reads and writes only the messages' Lamport clocks, because the
- * broker has a clock like every other process (protocol/carried.ts).
+ * sends lost requests again, and refuses requests that nobody answers. It decodes requests only if they are JSON, or if
+ * single services have back ends of their own (BROKER_ROUTES). Otherwise it reads and writes only the messages' Lamport
+ * clocks, because the broker has a clock like every other process (protocol/carried.ts).
  */
 
 import { mergeClient, mergeTrusted, tick } from '../core/lamport.ts'
@@ -11,11 +11,13 @@ import type { Readings } from '../platform/metrics/measure.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/process/message-log.ts'
 import { type Complain, createComplaints } from '../platform/sockets/complaints.ts'
-import { firstClock, lastClock, setLastClock } from '../protocol/carried.ts'
+import { endsWithWideClock, firstClock, withLastClock } from '../protocol/carried.ts'
+import { type Refusal, refuse } from '../protocol/errors.ts'
+import { fromJson, isJson, toJson } from '../protocol/json.ts'
 import { mayHandBack, stampClock, stampedBy, stampNumber, writeStamp } from '../protocol/stamp.ts'
-import { requestsIn, serviceOf, unavailableReply } from './bodies.ts'
+import { refusalReply, requestsIn, serviceOf, unavailableReply } from './bodies.ts'
 import { Dispatch, type DispatchLimits, type Request } from './dispatch.ts'
-import { readClient, readWorker } from './frames.ts'
+import { readClient, readWorker, whyNotClient } from './frames.ts'
 
 /** The part of a back end that `Traffic` uses. */
 export type Outlet = {
@@ -42,6 +44,7 @@ export type TrafficOptions = {
 export const MAX_WAITING = 1000
 const MAIN = 0
 const EMPTY = Buffer.alloc(0)
+const UNREADABLE = refuse('internal', "the worker's reply is not MessagePack, so it cannot be sent as JSON")
 const NOTHING = {
   requests: 0,
   replies: 0,
@@ -112,17 +115,20 @@ export class Traffic {
     const message = readClient(frames)
     if (message === null) {
       this.counts.malformed++
-      this.#complain('dropped a message from a client: an empty frame and a body were expected', this.#about(frames))
+      this.#complain(`dropped a message from a client: ${whyNotClient(frames)}`, this.#about(frames))
       return
     }
     this.counts.requests++
-    const { route, body } = message
+    const { route } = message
+    const wantsJson = isJson(message.body)
+    const body = wantsJson ? fromJson(message.body) : message.body
+    if ('code' in body) return this.#refuseJson(route, body, now)
     const carried = firstClock(body)
     this.#clock = mergeClient(this.#clock, carried)
     this.#messages?.received('client>broker', body, carried, this.#clock)
     const index = this.routes.size === 0 ? MAIN : (this.routes.get(serviceOf(body) ?? '') ?? MAIN)
     const outlet = this.outlets[index]!
-    const request = this.#dispatch.add(index, route, body, requestsIn(body), now)
+    const request = this.#dispatch.add(index, route, body, requestsIn(body), now, wantsJson)
     // A full back end of a single service must not stop the broker from reading: requests for other services may
     // follow.
     if (index !== MAIN && outlet.waiting >= MAX_WAITING) {
@@ -171,9 +177,25 @@ export class Traffic {
     this.counts.replies++
     observe(this.#durations, now - request.cameAt, request.count)
     this.#clock = tick(this.#clock)
-    setLastClock(body, 'clock', this.#clock)
-    this.#messages?.sent('broker>client', body, this.#clock)
+    this.#answer(request, withLastClock(body, 'clock', this.#clock), now)
+  }
+
+  /** Sends a reply in the format of its request. */
+  #answer(request: Pick<Request, 'route' | 'body' | 'isJson'>, reply: Buffer, now: number): void {
+    const body = request.isJson ? toJson(reply) : reply
+    if (body === null)
+      return this.#answer(request, refusalReply(request.body, UNREADABLE, this.#wallTime?.() ?? now, this.#clock), now)
+    this.#messages?.sent('broker>client', reply, this.#clock)
     this.#toClient([...request.route, EMPTY, body])
+  }
+
+  /** Answers a body that begins like JSON, but cannot be passed on. */
+  #refuseJson(route: Buffer[], refusal: Refusal, now: number): void {
+    this.counts.malformed++
+    this.#complain('a request could not be read', { wrong: refusal.description })
+    this.#clock = tick(this.#clock)
+    const reply = refusalReply(EMPTY, refusal, this.#wallTime?.() ?? now, this.#clock)
+    this.#answer({ route, body: EMPTY, isJson: true }, reply, now)
   }
 
   /** Takes back a request from a busy worker and sends it to the next one. */
@@ -192,7 +214,7 @@ export class Traffic {
    * one, is in the body.
    */
   #hearWorker(stamped: number, body: Buffer): void {
-    const isServer = lastClock(body, 'clock') !== null
+    const isServer = endsWithWideClock(body, 'clock')
     const carried = isServer ? stamped : firstClock(body)
     if (!isServer) this.#clock = mergeClient(this.#clock, carried)
     this.#messages?.received(isServer ? 'server>broker' : 'worker>broker', body, carried, this.#clock)
@@ -229,9 +251,7 @@ export class Traffic {
     this.counts.refused++
     observe(this.#durations, now - request.cameAt, request.count)
     this.#clock = tick(this.#clock)
-    const body = unavailableReply(request.body, reason, this.#wallTime?.() ?? now, this.#clock)
-    this.#messages?.sent('broker>client', body, this.#clock)
-    this.#toClient([...request.route, EMPTY, body])
+    this.#answer(request, unavailableReply(request.body, reason, this.#wallTime?.() ?? now, this.#clock), now)
   }
 
   #about(frames: Buffer[]): Record<string, unknown> {

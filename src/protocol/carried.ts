@@ -9,7 +9,8 @@
  * Replacing needs a clock of known width at a known place. So documents that our servers send through others end with
  * an entry `clock` (replies) or `sent` (publications, whose `clock` is that of their event). Its value has nine bytes:
  * `cf` and a 64-bit integer. To make such a document, encode WIDE there and then call `setLastClock`. A document that
- * ends differently is not ours and is passed on unchanged.
+ * ends differently is not ours and is passed on unchanged. On the last hop, `withLastClock` shortens the value to 32 bits
+ * while it fits, because some libraries decode every 64-bit integer as a BigInt, which does not mix with numbers.
  */
 import { readClock } from './envelope.ts'
 import { FIXED, WIDTH } from './scan.ts'
@@ -17,8 +18,10 @@ import { FIXED, WIDTH } from './scan.ts'
 /** A placeholder that takes nine bytes, like every whole number above 2^32. This is enough for any clock. */
 export const WIDE = Number.MAX_SAFE_INTEGER
 
+const UINT32 = 0xce
 const UINT64 = 0xcf
 const VALUE_BYTES = 9
+const SHORT_BYTES = 5
 const KEYS = { clock: Buffer.from('\xa5clock', 'latin1'), sent: Buffer.from('\xa4sent', 'latin1') } as const
 /** `clock` in a reply, `sent` in a publication. */
 type Key = keyof typeof KEYS
@@ -27,9 +30,10 @@ const DATA = Buffer.from('data')
 /** If there is no clock among this many values, the document counts as one without a clock. */
 const MOST_VALUES = 64
 
-/** The clock at the end of a document, or null if the document does not end with one. */
+/** The clock of 32 or 64 bits at the end of a document, or null if the document does not end with one. */
 export function lastClock(body: Buffer, key: Key): number | null {
-  if (!endsWithClock(body, key)) return null
+  if (endsWith(body, key, UINT32, SHORT_BYTES)) return body.readUInt32BE(body.length - 4)
+  if (!endsWithWideClock(body, key)) return null
   const clock = body.readUInt32BE(body.length - 8) * 2 ** 32 + body.readUInt32BE(body.length - 4)
   return Number.isSafeInteger(clock) ? clock : null
 }
@@ -39,15 +43,30 @@ export function lastClock(body: Buffer, key: Key): number | null {
  * @returns false if the document does not end with one
  */
 export function setLastClock(body: Buffer, key: Key, clock: number): boolean {
-  if (!endsWithClock(body, key)) return false
+  if (!endsWithWideClock(body, key)) return false
   body.writeUInt32BE(Math.floor(clock / 2 ** 32), body.length - 8)
   body.writeUInt32BE(clock % 2 ** 32, body.length - 4)
   return true
 }
 
-function endsWithClock(body: Buffer, key: Key): boolean {
+/**
+ * Like `setLastClock`, for a document that goes to a client next: the clock takes 32 bits if it fits.
+ * @returns the document, which shares its memory with `body`
+ */
+export function withLastClock(body: Buffer, key: Key, clock: number): Buffer {
+  if (!setLastClock(body, key, clock) || clock >= 2 ** 32) return body
   const at = body.length - VALUE_BYTES
-  return body[at] === UINT64 && isAt(body, at - KEYS[key].length, KEYS[key])
+  body[at] = UINT32
+  body.writeUInt32BE(clock, at + 1)
+  return body.subarray(0, at + SHORT_BYTES)
+}
+
+/** Whether a document ends as our servers end theirs. */
+export const endsWithWideClock = (body: Buffer, key: Key): boolean => endsWith(body, key, UINT64, VALUE_BYTES)
+
+function endsWith(body: Buffer, key: Key, type: number, valueBytes: number): boolean {
+  const at = body.length - valueBytes
+  return body[at] === type && isAt(body, at - KEYS[key].length, KEYS[key])
 }
 
 function isAt(body: Buffer, at: number, text: Buffer): boolean {
@@ -113,15 +132,16 @@ function skip(body: Buffer, start: number): number {
   return at
 }
 
-/** Reads a Lamport clock. Clients in some languages send it as a float or as text. Returns 0 if it is not a clock. */
+/** Reads a Lamport clock. Clients in some languages send it signed, as a float or as text. Returns 0 if it is not a clock. */
 function readNumber(body: Buffer, at: number): number {
   const type = body[at] ?? UINT64
   if (type < 0x80) return type
   if (type >= 0xa1 && type <= 0xb0) return readClock(body.toString('latin1', at + 1, at + 1 + (type & 0x1f))) ?? 0
-  const size = type === 0xcc ? 1 : type === 0xcd ? 2 : type === 0xce ? 4 : type === UINT64 || type === 0xcb ? 8 : 0
+  const size = type >= 0xca && type <= 0xd3 ? FIXED[type - 0xc0]! : 0
   if (size === 0 || at + 1 + size > body.length) return 0
+  if (type >= 0xd0 && body[at + 1]! >= 0x80) return 0
+  if (type === 0xca) return readClock(body.readFloatBE(at + 1)) ?? 0
+  if (type === 0xcb) return readClock(body.readDoubleBE(at + 1)) ?? 0
   if (size < 8) return body.readUIntBE(at + 1, size)
-  const high = body.readUInt32BE(at + 1)
-  const value = type === 0xcb ? body.readDoubleBE(at + 1) : high * 2 ** 32 + body.readUInt32BE(at + 5)
-  return Number.isSafeInteger(value) && value >= 0 ? value : 0
+  return readClock(body.readUInt32BE(at + 1) * 2 ** 32 + body.readUInt32BE(at + 5)) ?? 0
 }

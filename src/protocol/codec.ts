@@ -7,7 +7,8 @@
  */
 import { Encoder } from '@msgpack/msgpack'
 import { Unpackr } from 'msgpackr'
-import { scan } from './scan.ts'
+import { withoutMeaningless } from './extensions.ts'
+import { NO_EXTENSIONS, scan } from './scan.ts'
 
 const encoder = new Encoder({ ignoreUndefined: true, initialBufferSize: 64 * 1024 })
 // `scan` lets through no extension except timestamps, so msgpackr's own extensions (records, structures) cannot be
@@ -36,6 +37,22 @@ export function decode(bytes: Uint8Array): unknown {
   try {
     return decoder.unpack(bytes)
   } catch (error) {
-    throw new MalformedError(error instanceof Error ? error.message : String(error))
+    throw new MalformedError(String(error).includes('property type') ? NOT_A_KEY : 'the document cannot be decoded')
+  }
+}
+
+const NOT_A_KEY =
+  "the keys of a map must be text (str), not bin, maps or arrays; in Perl, pack with Data::MessagePack's option utf8"
+
+/**
+ * Decodes a client's request, which may also have the extensions of extensions.ts.
+ * @throws {MalformedError} as `decode`
+ */
+export function decodeRequest(bytes: Uint8Array): unknown {
+  try {
+    return decode(bytes)
+  } catch (error) {
+    if (!(error as Error).message.startsWith(NO_EXTENSIONS)) throw error
+    return decode(withoutMeaningless(bytes))
   }
 }

@@ -24,7 +24,8 @@ const NO_DATA: Data = {}
 export function readEnvelope(value: unknown): Request {
   if (!isMap(value)) return bad('', null, `an envelope must be a map {service, data}, got ${quote(value)}`)
   const service = asText(value.service)
-  const { data } = value
+  // PHP, Lua and others have one value for an empty map and an empty list.
+  const data = Array.isArray(value.data) && value.data.length === 0 ? null : value.data
   const id = asText(value.id ?? null)
   if (id !== null) {
     const refusal = checkId(id)

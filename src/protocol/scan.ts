@@ -39,8 +39,9 @@ export function scan(bytes: Uint8Array): string | null {
       if (at <= length && !isText(bytes, at - (type & 0x1f), at)) return NOT_TEXT
     } else {
       if ((type >= 0xc7 && type <= 0xc9) || (type >= 0xd4 && type <= 0xd8)) {
+        const start = at
         at = endOfTimestamp(bytes, at)
-        if (at === -1) return 'extension types other than timestamps are not allowed'
+        if (at === -1) return aboutExtension(bytes[start + WIDTH[type - 0xc0]!])
         if (at > length) return 'the document ends too early'
         continue
       }
@@ -80,6 +81,17 @@ function endOfTimestamp(bytes: Uint8Array, at: number): number {
   if (type === 0xd6 && bytes[at] === 0xff) return at + 5
   if (type === 0xd7 && bytes[at] === 0xff) return at + 9
   return type === 0xc7 && bytes[at] === 12 && bytes[at + 1] === 0xff ? at + 14 : -1
+}
+
+/** How the reason begins if a document is refused for an extension. */
+export const NO_EXTENSIONS = 'extension types other than timestamps are not allowed'
+/** msgpackr's `new Packr()` writes maps with this extension. */
+const RECORD = 0x72
+
+function aboutExtension(type: number | undefined): string {
+  if (type === undefined) return 'the document ends too early'
+  const advice = type === RECORD ? '; with msgpackr, set useRecords: false' : ''
+  return `${NO_EXTENSIONS}, got type ${(type << 24) >> 24}${advice}`
 }
 
 const NOT_TEXT = 'a text is not UTF-8'

@@ -10,9 +10,10 @@ import type { Audit } from '../platform/process/audit.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/process/message-log.ts'
 import { type Complain, createComplaints } from '../platform/sockets/complaints.ts'
-import { decode, encode } from '../protocol/codec.ts'
+import { decodeRequest, encode } from '../protocol/codec.ts'
 import { type Data, type Envelope, errorReply, type Request, readBody, replyEnvelope } from '../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../protocol/errors.ts'
+import { fromJson, isJson, toJson } from '../protocol/json.ts'
 import { createPlainServers } from './plain.ts'
 import { needsKey, readRequest } from './requests.ts'
 
@@ -77,7 +78,7 @@ export class Ref {
     const replies = requests.map((request) => this.#answer(request, sender, now))
     const reply = encode(batch ? replies : replies[0])
     this.#messages?.sent(isServer ? 'ref>server' : 'ref>tool', reply, this.#clock)
-    this.#unsent.push([...frames.slice(0, -1), reply])
+    this.#unsent.push([...frames.slice(0, -1), (isJson(body) && toJson(reply)) || reply])
   }
 
   /** Call this when the time given by `pauseOf` is over. */
@@ -100,7 +101,9 @@ export class Ref {
       // Guests get one small request at a time, so that they cannot delay the heartbeats of members.
       if (!hasKey && body.length > GUEST_BYTES)
         throw new Error(`a request without a key may have at most ${GUEST_BYTES} bytes`)
-      const read = readBody(decode(body))
+      const packed = isJson(body) ? fromJson(body) : body
+      if ('code' in packed) throw new Error(packed.description)
+      const read = readBody(decodeRequest(packed))
       if (!hasKey && read.batch) throw new Error("a batch needs the cluster's key")
       return read
     } catch (error) {

@@ -3,7 +3,7 @@
  * that repair their files.
  */
 import type { Readable } from '../platform/files/lines.ts'
-import { decode, encode } from '../protocol/codec.ts'
+import { decodeRequest, encode } from '../protocol/codec.ts'
 import { type Data, errorReply, type Request, readBody, replyEnvelope } from '../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../protocol/errors.ts'
 import type { ServerContext } from './context.ts'
@@ -29,7 +29,7 @@ export async function answerTool(
   const { clock, time, messages } = context
   let value: unknown
   try {
-    value = decode(body)
+    value = decodeRequest(body)
   } catch (error) {
     return encode(replyEnvelope('', null, stamped(refuse('bad_request', (error as Error).message), context)))
   }

@@ -11,7 +11,7 @@ import { measure } from '../../platform/metrics/measure.ts'
 import { trace } from '../../platform/process/trace.ts'
 import type { Complain } from '../../platform/sockets/complaints.ts'
 import { dial, type Frames, type Line } from '../../platform/zmtp/zmtp.ts'
-import { decode } from '../../protocol/codec.ts'
+import { decodeRequest } from '../../protocol/codec.ts'
 import { type Request, readBody } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { type Application, checkRequest } from '../../protocol/service.ts'
@@ -204,7 +204,7 @@ function readMessage(frames: Buffer[]): Message | null {
 function takeBody(bytes: Buffer, complain: Complain, complete: (batch: Batch) => void): Batch {
   let read: ReturnType<typeof readBody>
   try {
-    read = readBody(decode(bytes))
+    read = readBody(decodeRequest(bytes))
   } catch (error) {
     const description = (error as Error).message
     complain('a request could not be read', { wrong: description })

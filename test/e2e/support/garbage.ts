@@ -40,7 +40,6 @@ export const MALFORMED: readonly [what: string, body: Buffer][] = [
   ['nothing', Buffer.alloc(0)],
   ['a byte that is never used', hex('c1')],
   ['text', Buffer.from('GET / HTTP/1.1\r\n\r\n')],
-  ['JSON', Buffer.from('{"service":"users","data":{}}')],
   ['a truncated request', Buffer.from(encode({ service: 'users', data: { clock: 1 } })).subarray(0, -1)],
   ['two documents', Buffer.concat([encode({ service: 'users' }), encode(1)])],
   ['an array of 4 billion', hex('dd ff ff ff ff')],
@@ -60,7 +59,7 @@ export const MISTAKEN: readonly [what: string, body: Buffer][] = [
   ...[null, 7, 'users', [], [[]], [[[]]], {}, { service: 7 }, { service: '' }, { service: 'x'.repeat(65), data: {} }],
   ...[
     { service: 'users', data: 7 },
-    { service: 'users', data: [] },
+    { service: 'users', data: [1] },
     { service: 'users', id: 7, data: {} },
   ],
   ...[

@@ -65,7 +65,7 @@ for (const [name, value] of Object.entries({
   'a service that is bytes but no text': { service: Uint8Array.of(0xff) },
   'a clock that is no number': { service: 'users', data: { clock: 'soon' } },
   'no service': { data: {} },
-  'data of another type': { service: 'users', data: [] },
+  'data of another type': { service: 'users', data: [1] },
   'a clock beyond the safe integers': { service: 'users', data: { clock: 2 ** 60 } },
   'a negative clock': { service: 'users', data: { clock: -1 } },
   'a fractional clock': { service: 'users', data: { clock: 1.5 } },

@@ -98,10 +98,10 @@ export const ERROR_RULES: readonly Rule[] = [
     sendRaw(probe, encode({ data: {} })),
   ),
   refused('data-no-map', 'bad_request', 'data that is not a map', (probe) =>
-    sendRaw(probe, encode({ service: 'users', data: [] })),
+    sendRaw(probe, encode({ service: 'users', data: [1] })),
   ),
-  refused('malformed', 'bad_request', 'a frame that is not MessagePack', (probe) =>
-    sendRaw(probe, Buffer.from('{"service":"users"}')),
+  refused('malformed', 'bad_request', 'a frame that is neither MessagePack nor JSON', (probe) =>
+    sendRaw(probe, Buffer.from('service=users')),
   ),
   refused('truncated', 'bad_request', 'a document that ends too early', (probe) =>
     sendRaw(probe, encode({ service: 'users', data: {} }).subarray(0, -1)),

@@ -84,8 +84,8 @@ export const LENIENT_RULES: readonly Rule[] = [
     const body = encode({ service: Buffer.from('login'), data: { user: Buffer.from(user) } })
     await expectLogin(probe, body, user, 'bin for text')
   }),
-  rule('no-data', 'data may be missing or nil if the service needs no fields', async (probe) => {
-    for (const body of [{ service: 'users' }, { service: 'users', data: null }]) {
+  rule('no-data', 'data may be missing, nil or an empty array if the service needs no fields', async (probe) => {
+    for (const body of [{ service: 'users' }, { service: 'users', data: null }, { service: 'users', data: [] }]) {
       const { data } = readReply(await probe.send(body))
       expect(Array.isArray(data.users), 'a list of users', data)
     }

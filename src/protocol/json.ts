@@ -1,0 +1,83 @@
+/**
+ * Requests in JSON, which the first parts of the course use (◆). The broker and ref translate them on arrival, and
+ * translate their replies back, so everything behind them sees only MessagePack.
+ */
+import { decode, encode, MalformedError } from './codec.ts'
+import { asText, isDeeper } from './envelope.ts'
+import { quote, type Refusal, refuse } from './errors.ts'
+import { LIMITS } from './limits.ts'
+
+const BLANKS = Buffer.from(' \t\r\n')
+const OPENERS = Buffer.from('{[')
+const utf8 = new TextDecoder('utf-8', { fatal: true })
+
+/**
+ * Whether a body begins like a JSON object or array, perhaps after a byte order mark and white space. In MessagePack
+ * each of these bytes is a whole number, so no valid request begins with one.
+ */
+export function isJson(body: Uint8Array): boolean {
+  const first = body[0] ?? 0
+  if (first >= 0x80 && first !== 0xef) return false
+  let at = first === 0xef && body[1] === 0xbb && body[2] === 0xbf ? 3 : 0
+  while (at < body.length && BLANKS.includes(body[at]!)) at++
+  return at < body.length && OPENERS.includes(body[at]!)
+}
+
+/** Translates a request into MessagePack that fits into a frame, or says why that is not possible. */
+export function fromJson(body: Uint8Array): Buffer | Refusal {
+  let text: string
+  let value: unknown
+  try {
+    // Programs in C often send the zero that ends their string.
+    text = utf8.decode(body.at(-1) === 0 ? body.subarray(0, -1) : body)
+  } catch {
+    return refuse('bad_request', 'the JSON is not UTF-8')
+  }
+  try {
+    value = JSON.parse(text)
+  } catch (error) {
+    return refuse('bad_request', `the body is not valid JSON${placeOf(error as Error)}`)
+  }
+  if (isDeeper(value, LIMITS.depth))
+    return refuse('bad_request', `the document is nested more than ${LIMITS.depth} deep`)
+  if (!isWellFormed(value)) return refuse('bad_request', 'a text is not well-formed Unicode')
+  const packed = encode(value)
+  if (packed.length <= LIMITS.frameBytes) return packed
+  return refuse(
+    'too_large',
+    `as MessagePack the request has ${packed.length} bytes, at most ${LIMITS.frameBytes} are allowed`,
+  )
+}
+
+/** Where the parser stopped. Its own message is not used, because it quotes the body, which may have a password. */
+function placeOf({ message }: Error): string {
+  const position = /at position (\d+)/.exec(message)?.[1]
+  if (position !== undefined) return ` at position ${position}`
+  const token = /^Unexpected token '(.)'/su.exec(message)?.[1]
+  return token === undefined ? ': it ends too early' : `: ${quote(token)} was not expected`
+}
+
+/** JSON can spell half of a surrogate pair, which the encoder would silently replace. */
+function isWellFormed(value: unknown): boolean {
+  if (typeof value === 'string') return value.isWellFormed()
+  if (typeof value !== 'object' || value === null) return true
+  return Array.isArray(value) ? value.every(isWellFormed) : Object.entries(value).every(isWellFormed)
+}
+
+/** Translates a reply into JSON. @returns null if the reply is not MessagePack */
+export function toJson(body: Uint8Array): Buffer | null {
+  try {
+    return Buffer.from(JSON.stringify(decode(body), withoutBytes))
+  } catch (error) {
+    if (error instanceof MalformedError) return null
+    throw error
+  }
+}
+
+/** JSON has no bytes. They become text if they are UTF-8, and Base64 otherwise. */
+function withoutBytes(this: Record<string, unknown>, key: string, value: unknown): unknown {
+  const original = this[key]
+  if (!(original instanceof Uint8Array)) return value
+  const text = asText(original)
+  return typeof text === 'string' ? text : Buffer.from(original).toString('base64')
+}
