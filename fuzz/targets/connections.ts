@@ -85,7 +85,12 @@ export const CONNECTIONS: Targets = {
     const start = [greeting('NULL'), commandFrame(commandBody('READY', writeProperties('DEALER', 'ana')))]
     return {
       format: BYTES,
-      samples: [TRAFFIC, TRAFFIC, message(Buffer.alloc(FRAME_BYTES))].map((rest) => Buffer.concat([...start, rest])),
+      samples: [
+        ...[TRAFFIC, TRAFFIC, message(Buffer.alloc(FRAME_BYTES))].map((rest) => Buffer.concat([...start, rest])),
+        // ZMTP 2.0 and 1.0.
+        Buffer.concat([Buffer.from('ff00000000000000017f01030000', 'hex'), TRAFFIC]),
+        Buffer.from('01000101ff0000000000000003006869', 'hex'),
+      ],
       read(input) {
         const peer = openPeer({ kind: 'ROUTER', gate: GATE })
         // TCP may cut the stream anywhere.

@@ -6,9 +6,10 @@ import { COOKIE, tokenOf } from '../../src/console/access/caller.ts'
 import { makeLine, readHead } from '../../src/core/records/lines.ts'
 import { readToken } from '../../src/platform/keys/tokens.ts'
 import { refusalOf } from '../../src/platform/process/http-guard.ts'
-import { decode, encode, MalformedError } from '../../src/protocol/codec.ts'
+import { decodeRequest, encode, MalformedError } from '../../src/protocol/codec.ts'
 import { type Data, readBody, readTimestamp } from '../../src/protocol/envelope.ts'
 import { type Refusal, refuse } from '../../src/protocol/errors.ts'
+import { fromJson, isJson, toJson } from '../../src/protocol/json.ts'
 import type { Origin } from '../../src/protocol/replica.ts'
 import { checkRequest } from '../../src/protocol/service.ts'
 import { answer, readMessage } from '../../src/rpc/json-rpc.ts'
@@ -54,15 +55,21 @@ const DELIVERIES: [queue: string, body: Data][] = [
   ['playlists_queue', { action: 'listar_playlists', user_id: 'user1' }],
 ]
 
+/** A request whose clock is msgpackr's `undefined`, and whose timestamp is msgpack-lite's Date. */
+const WITH_EXTENSIONS = Buffer.from(
+  '\x82\xa7service\xa5users\xa4data\x82\xa5clock\xd4\0\0\xa9timestamp\xc7\x09\x0d\xcb\x42\x79\0\0\0\0\0\0',
+  'latin1',
+)
+
 export const REQUESTS: Targets = {
   requests() {
     const serve = createServices()
     const calls = Object.entries(CALLS).map(([service, data]) => encode({ service, data }))
     return {
       format: MESSAGEPACK,
-      samples: [...recorded('request'), ...ofOldClients(), ...calls],
+      samples: [...recorded('request'), ...ofOldClients(), ...calls, WITH_EXTENSIONS],
       read(input) {
-        const value = unless(MalformedError, () => decode(input))
+        const value = unless(MalformedError, () => decodeRequest(input))
         if (value === undefined) return false
         return readBody(value).requests.every(({ service, data, wrong }) => {
           readTimestamp(data.timestamp)
@@ -71,6 +78,17 @@ export const REQUESTS: Targets = {
       },
     }
   },
+
+  'json-bodies': () => ({
+    format: JSON_TEXT,
+    samples: Object.entries(CALLS).map(([service, data]) => json({ service, data })),
+    read(input) {
+      const packed = isJson(input) ? fromJson(input) : null
+      if (packed === null || 'code' in packed) return false
+      JSON.parse(toJson(packed)!.toString())
+      return true
+    },
+  }),
 
   'json-rpc': () => ({
     format: JSON_TEXT,

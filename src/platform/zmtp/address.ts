@@ -23,8 +23,9 @@ const ipv4First: LookupFunction = (host, options, done) => lookup(host, { ...opt
 
 /** The options of `connect` for an address. @throws as `readUrl` */
 export function routeTo(url: string): NetConnectOpts {
-  // A path that begins with @ is a name in Linux's abstract namespace.
-  if (url.startsWith('ipc://')) return { path: url.slice('ipc://'.length).replace(/^@/, '\0') }
+  // For the library, this is a name in Linux's abstract namespace. Node 20 does not reach such a socket of the library.
+  if (url.startsWith('ipc://@')) throw new TypeError(`${url} is an abstract socket, which is not supported; use a path`)
+  if (url.startsWith('ipc://')) return { path: url.slice('ipc://'.length) }
   const [, source, sourcePort] = TCP.exec(url) ?? []
   return {
     ...readUrl(url),

@@ -163,3 +163,20 @@ test("the worker of one service can neither answer a request for the servers nor
   assert.equal(traffic.unanswered, 1)
   assert.ok(traffic.clock < 2 ** 40)
 })
+
+test('a JSON request reaches its worker as MessagePack, and every answer to it is JSON', () => {
+  const { traffic, sent, replies, outlet } = start()
+  outlet({ name: 'mean' })
+  traffic.routes.set('mean', 1)
+  for (let i = 0; i < 3; i++) traffic.request([Buffer.from('id'), EMPTY, Buffer.from('{"service":"mean"}')], 0)
+  const [first, second] = sent[1]!
+  assert.deepEqual(decode(first!.at(-1)!), { service: 'mean' })
+  traffic.reply([...first!.slice(0, -1), encode({ data: { status: 'OK' } })], 1, 1)
+  traffic.reply([...second!.slice(0, -1), Buffer.of(0xc1)], 1, 1)
+  traffic.sweep(60_000)
+  const outcomes = replies.map((frames) => JSON.parse(String(frames.at(-1))).data)
+  assert.deepEqual(
+    outcomes.map(({ code, status }) => code ?? status),
+    ['OK', 'internal', 'unavailable'],
+  )
+})
