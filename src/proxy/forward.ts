@@ -10,7 +10,7 @@ import type { Logger } from '../platform/process/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/process/message-log.ts'
 import { type Complain, createComplaints } from '../platform/sockets/complaints.ts'
 import { WELCOME_TOPIC } from '../platform/sockets/welcome.ts'
-import { firstClock, lastClock, setLastClock } from '../protocol/carried.ts'
+import { firstClock, lastClock, withLastClock } from '../protocol/carried.ts'
 import { encode } from '../protocol/codec.ts'
 
 /** The maximum length of a topic, bytes. Names have 64 characters, so at most 192 bytes. */
@@ -73,8 +73,8 @@ export class Forward {
       this.#clock = mergeTrusted(this.#clock, sent)
       this.#messages?.received('server>proxy', body, sent, this.#clock)
       this.#clock = tick(this.#clock)
-      setLastClock(body, 'sent', this.#clock)
-      this.#messages?.sent('proxy>client', body, this.#clock)
+      frames[1] = withLastClock(body, 'sent', this.#clock)
+      this.#messages?.sent('proxy>client', frames[1], this.#clock)
     }
     this.#options.toSubscribers(frames)
   }
