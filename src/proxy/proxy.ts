@@ -5,6 +5,7 @@ import { measure } from '../platform/metrics/measure.ts'
 import type { RoleContext } from '../platform/process/role.ts'
 import { bindGuarded } from '../platform/sockets/guarded.ts'
 import { createSocketWriter, readLoop } from '../platform/sockets/sockets.ts'
+import { createPortLog } from '../platform/zmtp/port-log.ts'
 import { Forward } from './forward.ts'
 
 /** The number of publications, of up to 0.5 MiB each, queued for one subscriber. A slower subscriber misses some. */
@@ -44,6 +45,7 @@ export async function startProxy(context: RoleContext): Promise<Proxy> {
   const subscribers = await bindGuarded('xpub', {
     url: `tcp://${config.bindHost}:${config.proxyOutPort}`,
     gate: clientGate(context, 'the port for subscribers'),
+    log: createPortLog(logger, 'the port for subscribers'),
     sendHighWaterMark: SUBSCRIBER_QUEUE,
     maxMessageSize: SUBSCRIPTION_BYTES,
     onPeers(count) {

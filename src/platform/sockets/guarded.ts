@@ -6,6 +6,7 @@
 import type { Context, Reply } from 'zeromq'
 import type { Gate } from '../keys/gates.ts'
 import { StartError } from '../process/start-error.ts'
+import type { PortLog } from '../zmtp/port-log.ts'
 import { watchPeers } from './peers.ts'
 import {
   bindSocket,
@@ -21,6 +22,8 @@ export type BindOptions = SocketOptions & {
   url: string
   /** Undefined if the port is open to everybody. */
   gate: Gate | undefined
+  /** Hears of failed handshakes at a port without a gate, as far as the library reports them. */
+  log?: PortLog
   /** Called with the number of peers after every change. */
   onPeers?(count: number): void
 }
@@ -35,6 +38,10 @@ export type Bound<K extends SocketKind> = {
 }
 
 const BIND_AGAIN_MS = 20
+const FAILURES: Record<string, string> = {
+  ERR_ZMTP_MECHANISM_MISMATCH: 'it has a key or a password, but this port takes keys only with ACCESS=keys',
+  EAGAIN: 'it did not finish the handshake in time',
+}
 
 /** If a context were collected before the monitor of its closed socket has ended, the process could never end. */
 const contexts: Context[] = []
@@ -50,11 +57,17 @@ export function requireEnforcement({ curve, draft }: { curve?: boolean; draft?: 
 /** Creates a socket and binds it behind a gate. @throws as `bindSocket` and `requireEnforcement` */
 export async function bindGuarded<K extends SocketKind>(
   kind: K,
-  { url, gate, onPeers, ...options }: BindOptions,
+  { url, gate, log, onPeers, ...options }: BindOptions,
 ): Promise<Bound<K>> {
   if (gate === undefined) {
-    const socket = createSocket(kind, options)
-    watchPeers(socket, onPeers)
+    // A stranger that passes for a subscriber gets only what everybody may read.
+    const socket = createSocket(kind, { ...options, takesOldVersions: kind === 'xpub' })
+    watchPeers(socket, onPeers, ({ error }) => {
+      const code = 'code' in error ? String(error.code) : ''
+      // A look at the port, as the commands take, ends with one of these.
+      if (code !== 'EPIPE' && code !== 'ECONNRESET')
+        log?.onFailed(FAILURES[code] ?? `its handshake failed: ${code}`, null)
+    })
     return { socket, endpoint: await bindSocket(socket, url), handler: null, close: () => socket.close() }
   }
   const { capability, Context, Reply } = zeromq()

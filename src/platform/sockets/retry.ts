@@ -1,6 +1,6 @@
 import { lookup } from 'node:dns/promises'
 import { watchPeers } from './peers.ts'
-import type { AnySocket } from './sockets.ts'
+import { type AnySocket, connectTo } from './sockets.ts'
 
 const PAUSE_MS = 1000
 
@@ -17,7 +17,7 @@ export function retryWhenRefused(
     for (const url of urls) {
       if (!(await leadsTo(url, address)) || socket.closed) continue
       socket.disconnect(url)
-      socket.connect(url)
+      connectTo(socket, url)
     }
   }
   watchPeers(socket, undefined, ({ type, address }) => {

@@ -7,6 +7,7 @@ import { createRequire } from 'node:module'
 import type { Context, Dealer, Publisher, Router, Subscriber, XPublisher, XSubscriber } from 'zeromq'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Credentials } from '../keys/pair.ts'
+import { needsIpv6 } from '../zmtp/address.ts'
 
 export { type PeerCount, watchPeers } from './peers.ts'
 export { type ReadOptions, readLoop } from './reader.ts'
@@ -38,6 +39,8 @@ export type SocketOptions = {
    * that is gone.
    */
   immediate?: boolean
+  /** Whether peers of ZMTP 1.0 and 2.0 are accepted. The library then takes any stray bytes for such a peer. */
+  takesOldVersions?: boolean
 }
 
 /**
@@ -74,7 +77,13 @@ export function connectSocket(
   credentials: Credentials | undefined,
 ): void {
   if (credentials !== undefined) Object.assign(socket, curveOptions(credentials))
-  for (const url of [urls].flat()) socket.connect(url)
+  for (const url of [urls].flat()) connectTo(socket, url)
+}
+
+/** The option `ipv6` is set for each address, because with it a name would lead to its IPv6 address. */
+export function connectTo(socket: AnySocket, url: string): void {
+  socket.ipv6 = needsIpv6(url)
+  socket.connect(url)
 }
 
 export const curveOptions = ({ serverKey, publicKey, secretKey }: Credentials) => ({
@@ -104,7 +113,7 @@ const common = (options: SocketOptions) => ({
   // With a ZAP domain, libzmq refuses peers that do not speak ZMTP 3. Without one, anything that opens a TCP connection
   // and writes some bytes, such as `GET /`, becomes a peer without a handshake, and a dealer sends it a share of the
   // requests.
-  zapDomain: 'compasso',
+  ...(options.takesOldVersions !== true && { zapDomain: 'compasso' }),
   ...(options.context && { context: options.context }),
   maxMessageSize: options.maxMessageSize ?? LIMITS.frameBytes,
   linger: options.linger ?? 0,
