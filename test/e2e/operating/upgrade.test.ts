@@ -3,6 +3,8 @@
  * must get the same answers, and the cluster must go on. `support/old-data-main.ts` created the directories.
  */
 import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { isMap } from '../../../src/protocol/envelope.ts'
@@ -10,18 +12,22 @@ import { prepareChat, retrying, startWriter } from '../support/clients.ts'
 import { linesOf, startCluster } from '../support/cluster.ts'
 import { publicFilesIn } from '../support/files.ts'
 import { assertSettled } from '../support/history.ts'
-import { type Answered, answer, oldData, unpackData } from '../support/old-data.ts'
+import { isMissing } from '../support/hostile/tools.ts'
+import { type Answered, answer, connectTo, KEY_FILE, oldData, resumeEtcd, unpackData } from '../support/old-data.ts'
 import { temporaryFolder } from '../support/temporary.ts'
 
-for (const name of oldData())
-  test(`${name}: this build continues with its data`, async (t) => {
+for (const name of oldData()) {
+  const hasLog = name.endsWith('-etcd')
+  test(`${name}: this build continues with its data`, { skip: hasLog && isMissing('etcd') }, async (t) => {
     const dataDir = temporaryFolder(t)
     const known = unpackData(name, dataDir)
     const before = publicFilesIn(dataDir)
-    const cluster = await startCluster({ dataDir })
-    t.after(() => cluster.stop())
+    const etcd = hasLog ? await resumeEtcd(dataDir) : null
+    const env = { LOG_URL: etcd?.url ?? '', ACCESS: existsSync(join(dataDir, KEY_FILE)) ? 'keys' : 'open' }
+    const cluster = await startCluster({ dataDir, env })
+    t.after(() => cluster.stop().finally(() => etcd?.stop()))
     await cluster.ready
-    const client = connect({ broker: cluster.config.brokerUrls })
+    const client = connectTo(cluster)
     t.after(() => client.close(0))
 
     for (const asked of known.reads) assertSame(await answer(client, asked), asked)
@@ -42,6 +48,7 @@ for (const name of oldData())
     const texts = linesOf(after, 'server-1', 'publications.jsonl').map(({ message }) => message)
     for (const text of known.last) assert.equal(texts.filter((one) => one === text).length, 1, text)
   })
+}
 
 /** A later build may add fields to an answer, but must not change any. */
 function assertSame(now: Answered, { service, reply }: Answered): void {

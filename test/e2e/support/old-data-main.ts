@@ -3,21 +3,29 @@
  * `node scripts/run.mjs test/e2e/support/old-data-main.js format-1`, with a new name.
  *
  * `<name>-stopped` comes from a clean stop. For `<name>-killed`, all processes were killed while a client wrote and a server
- * copied from the others, so its journals are needed.
+ * copied from the others, so its journals are needed. Both have keys and passwords. In `<name>-etcd`, the servers followed a log.
  */
-import { readdirSync, readFileSync, rmSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Client, connect, type Data } from '../../../src/client/client.ts'
+import type { Client, Data } from '../../../src/client/client.ts'
 import { readSegment } from '../../../src/core/records/journal.ts'
+import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { createTokens } from '../../../src/platform/keys/tokens.ts'
 import { CATALOGUE } from '../../../src/server/services/music/tracks.ts'
 import { retrying, startWriter, type Writer } from './clients.ts'
-import { type Cluster, startCluster, waitFor } from './cluster.ts'
-import { type Answered, answer, packData } from './old-data.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from './cluster.ts'
+import { startEtcd } from './etcd.ts'
+import { type Answered, answer, connectTo, ETCD_FOLDER, KEY_FILE, type Known, packData } from './old-data.ts'
 
 const [track, other] = CATALOGUE.map(({ id }) => id) as [string, string]
 const ana = { user: 'ana' }
 const rui = { user: 'rui' }
 const list = { ...ana, name: 'manhã' }
+const eva = { user: 'eva' }
+const PASSWORD = 'canção de ninar'
+/** Names that look alike. A build that accepts all of them leaves twins, which later builds must keep apart. */
+const TWINS = ['baião', 'baião'.normalize('NFD'), 'choro', 'choro ', 'choro\u200b']
 
 const WRITES: [service: string, data: Data][] = [
   ...['ana', 'rui', 'joão'].map((user): [string, Data] => ['login', { user }]),
@@ -42,6 +50,14 @@ const WRITES: [service: string, data: Data][] = [
   ['play', { ...rui, track: other }],
   ['profile.set', { ...ana, about: 'likes\nlines', city: 'São Paulo', genre: 'samba' }],
   ['profile.set', { ...ana, city: null }],
+  ...TWINS.flatMap((name, index): [string, Data][] => [
+    ['channel', { channel: name }],
+    ['publish', { channel: name, ...ana, message: `twin ${index}` }],
+    ['playlist.create', { ...rui, name, note: `twin ${index}` }],
+  ]),
+  ['play', { ...rui, track: 'external:7', note: 'from elsewhere' }],
+  ['login', eva],
+  ['message', { src: 'rui', dst: 'eva', message: 'only for eva' }],
 ]
 
 /** Texts that could confuse a terminal or a parser. The files must contain them unchanged. */
@@ -66,6 +82,16 @@ const READS: [service: string, data: Data][] = [
   ['plays', ana],
   ['top', {}],
   ['profile.get', ana],
+  ...TWINS.flatMap((name): [string, Data][] => [
+    ['history', { channel: name }],
+    ['playlist.get', { ...rui, name }],
+  ]),
+  ['plays', rui],
+  ['history', eva],
+  ['history', { ...rui, with: 'eva' }],
+  ['account', { user: 'joão' }],
+  ['login', { ...eva, password: 'the first one' }],
+  ['login', { ...eva, password: PASSWORD }],
 ]
 
 /** Kills a server while the others write. */
@@ -91,7 +117,7 @@ async function withClient(
   work: (client: Client, writer: Writer) => Promise<void>,
 ): Promise<string[]> {
   await cluster.ready
-  const client = connect({ broker: cluster.config.brokerUrls })
+  const client = connectTo(cluster)
   try {
     const ask = retrying(client)
     await ask('channel', { channel: 'busy', ...rui })
@@ -105,28 +131,68 @@ async function withClient(
   }
 }
 
-const name = process.argv[2]
-if (name === undefined) throw new Error('usage: old-data-main.js NAME')
-const writes: Answered[] = []
-const reads: Answered[] = []
-const first = await startCluster()
-const { dataDir } = first
-const stopped = await withClient(first, async (client, writer) => {
+/** Sends all requests, and returns the answers. */
+async function fill(cluster: Cluster, client: Client): Promise<Omit<Known, 'last'>> {
+  const writes: Answered[] = []
   for (const [index, [service, data]] of WRITES.entries())
     writes.push(await answer(client, { service, data, id: `old-${index}` }))
-  for (const [service, data] of READS) reads.push(await answer(client, { service, data }))
+  await client.call('login', { user: 'joão', password: PASSWORD })
+  await client.call('login', { user: 'joão', password: PASSWORD, release: true })
+  await client.call('login', { ...eva, password: 'the first one' })
+  await client.call('login', { ...eva, password: 'the first one', new_password: PASSWORD })
+  const { hash } = await waitFor(() => linesOf(cluster.publicFiles(), 'server-1', 'passwords.jsonl')[3], 'the hashes')
+  // The token of a login would end after a week.
+  const token = createTokens(readClusterKey(cluster.config.keysDir)!).make('eva', String(hash), Date.UTC(2200, 0))
+  const reads: Answered[] = []
+  for (const [service, data] of [...READS, ['history', { ...eva, token }] as const])
+    reads.push(await answer(client, { service, data }))
+  return { reads, writes }
+}
+
+function addKey({ dataDir }: Cluster): void {
+  const command = join(import.meta.dirname, '..', '..', '..', 'src', 'cli', 'main.js')
+  const env = { ...process.env, ...WITH_KEYS, DATA_DIR: dataDir }
+  execFileSync(process.execPath, [command, 'keys', 'add', 'ana', '--out', join(dataDir, KEY_FILE)], { env })
+}
+
+const WITH_KEYS = { ACCESS: 'keys' }
+const name = process.argv[2]
+if (name === undefined) throw new Error('usage: old-data-main.js NAME')
+let answers: Omit<Known, 'last'> = { reads: [], writes: [] }
+const first = await startCluster({ env: WITH_KEYS, ownKey: true })
+await first.ready
+addKey(first)
+const { dataDir } = first
+const stopped = await withClient(first, async (client, writer) => {
+  answers = await fill(first, client)
   await first.back('server-2', await killOne(first, 'server-2', writer))
   await writer.more(20)
   await writer.stop()
   await first.stop({ keepData: true })
 })
-packData(`${name}-stopped`, dataDir, { reads, writes, last: stopped })
+packData(`${name}-stopped`, dataDir, { ...answers, last: stopped })
 
-const second = await startCluster({ dataDir })
+const second = await startCluster({ dataDir, env: WITH_KEYS })
 const killed = await withClient(second, async (_, writer) => {
   await killOne(second, 'server-3', writer)
   await waitFor(() => isCopying('server-3'), 'server-3 to copy')
   await second.killAll()
 })
-packData(`${name}-killed`, dataDir, { reads, writes, last: killed })
+packData(`${name}-killed`, dataDir, { ...answers, last: killed })
 rmSync(dataDir, { recursive: true })
+
+const etcd = await startEtcd()
+try {
+  const third = await startCluster({ env: { LOG_URL: etcd.url } })
+  const last = await withClient(third, async (client, writer) => {
+    answers = await fill(third, client)
+    await writer.stop()
+    await third.stop({ keepData: true })
+  })
+  await etcd.nodes[0]!.kill()
+  cpSync(etcd.nodes[0]!.dataDir, join(third.dataDir, ETCD_FOLDER), { recursive: true })
+  packData(`${name}-etcd`, third.dataDir, { ...answers, last })
+  rmSync(third.dataDir, { recursive: true })
+} finally {
+  await etcd.stop()
+}

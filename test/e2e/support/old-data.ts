@@ -2,10 +2,51 @@
  * Reads and writes the data directories of earlier builds in `test/vectors/data`. Each is one gzipped file, which begins with a
  * line of JSON that describes the rest. Zeros at the end of a file are left out, because a journal consists mostly of them.
  */
-import { mkdirSync, readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import { CallError, type Client, type Data } from '../../../src/client/client.ts'
+import { CallError, type Client, connect, type Data } from '../../../src/client/client.ts'
+import type { Cluster } from './cluster.ts'
+import { askEtcd, type Etcd, startEtcd } from './etcd.ts'
+import { waitFor } from './wait.ts'
+
+/** A client's key file, in a directory whose cluster ran with ACCESS=keys. */
+export const KEY_FILE = 'ana.key'
+/** The folder with etcd's data, in a directory whose servers followed a log. */
+export const ETCD_FOLDER = 'etcd'
+
+/** Connects to a cluster, with the key file of its directory if there is one. */
+export function connectTo({ config, dataDir }: Cluster): Client {
+  const key = join(dataDir, KEY_FILE)
+  return connect({ broker: config.brokerUrls, ...(existsSync(key) && { key }) })
+}
+
+/** Starts etcd on the data in a restored directory. */
+export async function resumeEtcd(dataDir: string): Promise<Etcd> {
+  const etcd = await startEtcd()
+  const node = etcd.nodes[0]!
+  try {
+    await node.kill()
+    rmSync(node.dataDir, { recursive: true })
+    renameSync(join(dataDir, ETCD_FOLDER), node.dataDir)
+    node.start()
+    await waitFor(() => askEtcd(`127.0.0.1:${node.port}`, 'kv/range', { key: 'AA==' }), 'etcd to be back', 60_000)
+    return etcd
+  } catch (error) {
+    await etcd.stop()
+    throw error
+  }
+}
 
 /** A request and its outcome: the data of the reply, or the code of the error. */
 export type Answered = { service: string; data: Data; id?: string; reply: Data | string }
@@ -24,8 +65,8 @@ export async function answer(client: Client, { service, data, id }: Omit<Answere
   const asked = { service, data, ...(id !== undefined && { id }) }
   try {
     const all = await client.call(service, data, { id, deadlineMs: 60_000 })
-    const { clock: _, timestamp: __, position: ___, ...reply } = all
-    return { ...asked, reply }
+    const { clock: _, timestamp: __, position: ___, token, expires: ____, ...reply } = all
+    return { ...asked, reply: { ...reply, ...(token !== undefined && { token: true }) } }
   } catch (error) {
     if (!(error instanceof CallError)) throw error
     return { ...asked, reply: error.code }
@@ -43,7 +84,7 @@ export function packData(name: string, dataDir: string, known: Known): void {
   const contents: Buffer[] = []
   const files: Header['files'] = []
   for (const path of (readdirSync(dataDir, { recursive: true }) as string[]).sort()) {
-    if (path.startsWith('keys') || !statSync(join(dataDir, path)).isFile()) continue
+    if (!statSync(join(dataDir, path)).isFile()) continue
     const whole = readFileSync(join(dataDir, path))
     const stored = whole.subarray(0, whole.findLastIndex((byte) => byte !== 0) + 1)
     files.push({ path, bytes: whole.length, stored: stored.length })
@@ -59,8 +100,8 @@ export function unpackData(name: string, dataDir: string): Known {
   let at = all.indexOf(10) + 1
   const { known, files } = JSON.parse(all.toString('utf8', 0, at)) as Header
   for (const { path, bytes, stored } of files) {
-    mkdirSync(dirname(join(dataDir, path)), { recursive: true })
-    writeFileSync(join(dataDir, path), all.subarray(at, at + stored))
+    mkdirSync(dirname(join(dataDir, path)), { recursive: true, mode: 0o700 })
+    writeFileSync(join(dataDir, path), all.subarray(at, at + stored), { mode: 0o600 })
     truncateSync(join(dataDir, path), bytes)
     at += stored
   }
