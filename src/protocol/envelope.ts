@@ -138,6 +138,8 @@ const bad = (service: string, id: string | null, description: string): Request =
   wrong: refuse('bad_request', description),
 })
 
-/** Whether the data of a login checks, sets or removes a password. */
+/** Whether the data of a login checks, sets or removes a password. An empty one is none, unless `claim` asks for one. */
 export const isAboutPassword = (data: Data): boolean =>
-  data.password != null || data.new_password != null || data.release === true
+  (data.password != null && (data.password !== '' || data.claim != null)) ||
+  data.new_password != null ||
+  data.release === true
