@@ -8,8 +8,9 @@ import { type Application, unknownService } from '../../protocol/service.ts'
 import { answer, type Token } from '../clients/replies.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine } from '../engine.ts'
-import { checkLook } from '../services/chat/look-alikes.ts'
 import type { ChatState } from '../services/chat/state.ts'
+import { checkActor, findUser } from '../services/chat/user-names.ts'
+import type { State } from '../services/index.ts'
 import { catchUp, Refused, UNCERTAIN } from './ask.ts'
 import { createLogin } from './login.ts'
 
@@ -32,18 +33,24 @@ export function createAuthoriser(
   const hasPassword = ({ service, data }: ClientRequest): boolean =>
     isAboutPassword(data) && app.services.get(service)?.name === 'login'
 
-  /** @param state null if it may lack a password */
+  /**
+   * Also spells the acting user in `data` as the files do, so that the service gets the very name that was checked (A8).
+   * @param state null if it may lack a password
+   */
   const check = (name: string, data: Data, state: ChatState | null): Refusal | null => {
     if (name === STORE_HASH) return unknownService(app, name)
     const service = app.services.get(name)
     if (service === undefined || service.ack === 'stateless' || service.actor === undefined) return null
     for (const field of service.actor) {
-      const user = data[field]
+      const sent = data[field]
       // The schema refuses what is not a name.
-      if (typeof user !== 'string' || checkName(user, field) !== null) continue
+      if (typeof sent !== 'string' || checkName(sent, field) !== null) continue
       if (state === null) return UNCERTAIN
+      const user = service.name === 'login' ? sent : findUser(sent, state as State)
+      if (user !== sent) data[field] = user
       const refusal =
-        checkToken(tokens, state, user, data.token) ?? (service.ack === 'read' ? null : checkLook(user, state))
+        checkToken(tokens, state, user, data.token) ??
+        (service.ack === 'read' ? null : checkActor(user, service.log, state as State))
       if (refusal !== null) return refusal
     }
     return null

@@ -11,8 +11,8 @@ import { STORE_HASH } from '../../protocol/names.ts'
 import { checkRequest } from '../../protocol/service.ts'
 import type { Engine } from '../engine.ts'
 import { login } from '../services/chat/login.ts'
-import { checkLook } from '../services/chat/look-alikes.ts'
-import type { ChatState } from '../services/chat/state.ts'
+import { checkActor } from '../services/chat/user-names.ts'
+import type { State } from '../services/index.ts'
 import type { ServiceTypes } from '../services/types.ts'
 import { ask, catchUp, Refused, UNCERTAIN } from './ask.ts'
 import { createHashing } from './hashing.ts'
@@ -31,10 +31,10 @@ export function createLogin(
 ): (request: ClientRequest) => Promise<Data> {
   const tokens = createTokens(clusterKey)
   const hashing = createHashing()
-  const state = (): ChatState => {
+  const state = (): State => {
     const current = engine.state()
     if (current === null) throw new Refused(UNCERTAIN)
-    return current
+    return current as State
   }
   /** A7. The passwords stay out of it, or a backup with the key would allow guessing without the cost of Argon2. */
   const changeId = ({ id }: ClientRequest, user: string): string =>
@@ -58,7 +58,9 @@ export function createLogin(
 
   const logIn = async (request: ClientRequest, fields: Fields, isOperator: boolean): Promise<Data> => {
     const { user, password = null, new_password, release, claim } = fields
-    const lookAlike = checkLook(user, state())
+    if (claim === true && request.data.password === '')
+      throw new Refused(refuse('bad_request', 'password: an empty one claims no name'))
+    const lookAlike = checkActor(user, login.log, state())
     if (lookAlike !== null) throw new Refused(lookAlike)
     const wrong = new Refused(refuse('unauthorised', `wrong password for ${quote(user)}`))
     const currentHash = (): string | null => state().passwords.get(user) ?? null

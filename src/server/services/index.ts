@@ -4,6 +4,7 @@ import type { Application, Host, Service, WriteService } from '../../protocol/se
 import { account, storeHash } from './chat/account.ts'
 import { channel } from './chat/channel.ts'
 import { channels } from './chat/channels.ts'
+import { getHistory, privateHistory } from './chat/course-history.ts'
 import { history } from './chat/history.ts'
 import { login } from './chat/login.ts'
 import { message } from './chat/message.ts'
@@ -68,6 +69,9 @@ export const ALIASES = {
   busca: search,
 } as const
 
+/** Services that only some of the course's clients call. A plug-in may have a service with the same name, and then wins. */
+const REPLACEABLE: readonly Service<State>[] = [getHistory, privateHistory]
+
 export type State = ChatState &
   MusicState & {
     /** Plug-in's name → its state. */
@@ -93,6 +97,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
   const all = [...own, ...guarded]
   const services = new Map(all.map((service): [string, Service<State>] => [service.name, service]))
   for (const [alias, service] of Object.entries(ALIASES)) services.set(alias, service)
+  for (const service of REPLACEABLE) if (!services.has(service.name)) services.set(service.name, service)
   services.delete(storeHash.name)
   const folding = all.filter(isWriter).filter((service) => service.apply !== undefined)
   return {
@@ -125,7 +130,7 @@ const logsOf = (services: readonly Service<State>[]): string[] =>
  * changes its meaning. Servers with different versions are never in the same view, so the cluster can then not be
  * upgraded one server at a time.
  */
-export const RULES = 3
+export const RULES = 4
 
 const describeWriter = ({ name, log }: { name: string; log: string }): string => `${name} (${log}.jsonl)`
 

@@ -5,6 +5,7 @@ import { type ErrorCode, quote, type Refusal } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { checkName, checkText } from '../../protocol/names.ts'
 import type { Query } from '../../protocol/service.ts'
+import { findAmong } from './look-alikes.ts'
 
 /** A field with the name of a user, a channel or a playlist. @param description what the field names, for people */
 export const name = (field: string, description: string) =>
@@ -63,10 +64,14 @@ export const optionalText = (most: number, description: string) =>
 
 const isWellFormed = (value: string): boolean => value.isWellFormed()
 
-/** An optional text from a list. */
+/** An optional text from a list, in any spelling. */
 export const oneOf = <const Texts extends readonly string[]>(texts: Texts, description: string) =>
-  z
-    .enum(texts, { error: `must be one of ${texts.join(', ')}` })
+  (
+    z.preprocess(
+      (value) => (typeof value === 'string' ? (findAmong(texts, value) ?? value) : value),
+      z.enum(texts, { error: `must be one of ${texts.join(', ')}` }),
+    ) as z.ZodType<Texts[number], Texts[number]>
+  )
     .nullish()
     .describe(description)
 

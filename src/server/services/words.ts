@@ -1,6 +1,8 @@
-/** Splits a text into words, in lower case and without accents and punctuation. */
+import { visible } from './look-alikes.ts'
+
+/** Splits a text into words, in lower case and without accents, punctuation and invisible characters. */
 export const wordsOf = (text: string): string[] =>
-  text
+  visible(text)
     .normalize('NFD')
     .replace(/\p{M}/gu, '')
     .toLowerCase()

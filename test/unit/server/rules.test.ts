@@ -24,12 +24,12 @@ test('the rules are those of their version', () => {
     effects: digest(effects()),
   }
   const known = {
-    version: 3,
+    version: 4,
     idLength: 64,
     pluginEventBytes: 131_072,
     window: 1_000_000,
-    requests: '9d30e9deb5ee631b',
-    effects: '314dab4d5adbce92',
+    requests: 'fc0f7560323ccedd',
+    effects: '9f7502b8967992f2',
   }
   assert.deepEqual(
     rules,
@@ -69,6 +69,10 @@ function effects(): unknown {
   for (const user of ['Zoé', 'Zoe\u0301', 'ａｎａ', 'Рита']) apply('logins', { user, first: true })
   for (const hash of ['first', 'second']) apply('passwords', { user: 'ana', hash, replaces: null })
   for (const channel of ['samba', 'choro', 'samba']) apply('channels', { channel })
+  for (const twin of [{ name: 'fado' }, { name: 'fado ' }, { name: 'forró', first: true }, { name: ' fado' }]) {
+    apply('channels', { ...twin, channel: twin.name })
+    apply('playlists', { ...twin, operation: 'create', user: 'eva' })
+  }
   for (let i = 0; i <= LIMITS.playlistsOfUser; i++)
     apply('playlists', { operation: 'create', user: 'ana', name: `list ${i}` })
   for (const operation of ['create', 'delete', 'delete']) apply('playlists', { operation, user: 'ana', name: 'list 1' })

@@ -1,8 +1,8 @@
 import { z } from 'zod'
 import { checkName, PASSWORDS_LOG, STORE_HASH } from '../../../protocol/names.ts'
 import { readService, writeService } from '../../../protocol/service.ts'
+import { skeletonOf } from '../look-alikes.ts'
 import { name } from '../schema.ts'
-import { skeletonOf } from './look-alikes.ts'
 import type { ChatState } from './state.ts'
 
 const user = name('user', "the user's name")

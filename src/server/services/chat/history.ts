@@ -1,7 +1,8 @@
 import { z } from 'zod'
-import { quote, refuse } from '../../../protocol/errors.ts'
+import { quote, type Refusal, refuse } from '../../../protocol/errors.ts'
 import { MESSAGES_LOG } from '../../../protocol/names.ts'
 import { type Query, readService } from '../../../protocol/service.ts'
+import { isPlain } from '../look-alikes.ts'
 import { name, page, pageOf } from '../schema.ts'
 import type { ChatState } from './state.ts'
 
@@ -24,18 +25,28 @@ export const history = readService({
   largeReplies: true,
   schema,
   actor: ['user'],
-  read(request, state: ChatState) {
-    const { channel, user, with: other } = request
-    if (channel !== undefined) {
-      if (!state.channels.has(channel))
-        return { refusal: refuse('unknown_channel', `there is no channel ${quote(channel)}`) }
-      return { query: { log: 'publications', anyOf: [{ channel }], ...pageOf(request) } }
-    }
-    if (user === undefined || !state.users.has(user))
-      return { refusal: refuse('unknown_user', `there is no user ${quote(user)}`) }
-    return { query: { log: MESSAGES_LOG, anyOf: between(user, other), ...pageOf(request) } }
-  },
+  read: readHistory,
 })
+
+export function readHistory(
+  request: z.output<typeof schema>,
+  state: ChatState,
+): { query: Query } | { refusal: Refusal } {
+  if (request.channel !== undefined) {
+    const channel = state.channels.find(request.channel)
+    if (channel === undefined)
+      return { refusal: refuse('unknown_channel', `there is no channel ${quote(request.channel)}`) }
+    return { query: { log: 'publications', anyOf: [{ channel }], ...pageOf(request) } }
+  }
+  const user = request.user && state.users.find(request.user)
+  // Only another Unicode form stands for the reader, as for every acting user.
+  if (user === undefined || user.normalize() !== request.user?.normalize())
+    return { refusal: refuse('unknown_user', `there is no user ${quote(request.user)}`) }
+  // A sender need not be a user, so a plain name stays as it is.
+  const other =
+    request.with && (isPlain(request.with) ? request.with : (state.users.find(request.with) ?? request.with))
+  return { query: { log: MESSAGES_LOG, anyOf: between(user, other), ...pageOf(request) } }
+}
 
 const between = (user: string, other: string | undefined): Query['anyOf'] =>
   other === undefined

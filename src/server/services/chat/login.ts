@@ -1,15 +1,25 @@
 import { z } from 'zod'
+import { refuse } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { writeService } from '../../../protocol/service.ts'
+import { isAscii, skeletonOf } from '../look-alikes.ts'
+import { hasWritten, type MusicState } from '../music/state.ts'
 import { name } from '../schema.ts'
-import { checkLook, isAscii, looksTaken, skeletonOf } from './look-alikes.ts'
 import type { ChatState } from './state.ts'
+import { checkLook, LOGINS_LOG, looksTaken } from './user-names.ts'
 
 const { least, most } = LIMITS.passwordLength
 
-/** Unlike other fields, its error never quotes the value. */
-const password = (description: string) =>
-  z.string(`must be text of ${least} to ${most} characters`).min(least).max(most).nullish().describe(description)
+/** Unlike other errors, this one never quotes the value. */
+const LENGTH = `must be text of ${least} to ${most} characters`
+const newPassword = z.string(LENGTH).min(least).max(most).nullish()
+/** Clients with a form send an empty password for none. */
+const password = z
+  .string(LENGTH)
+  .max(most)
+  .refine((text) => text === '' || text.length >= least, LENGTH)
+  .transform((text) => text || null)
+  .nullish()
 
 /**
  * Course rule ◆: logs a user in. Every login is stored with its time, also if the user already exists. All fields but
@@ -20,18 +30,23 @@ export const login = writeService({
   summary: 'Logs a user in. The first login creates the user.',
   schema: z.object({
     user: name('user', "the user's name"),
-    password: password('the first password claims the name; the reply has a token'),
-    new_password: password('replaces the password, and ends all earlier tokens'),
+    password: password.describe('the first password claims the name; the reply has a token'),
+    new_password: newPassword.describe('replaces the password, and ends all earlier tokens'),
     release: z.boolean().nullish().describe('true removes the password'),
     claim: z.boolean().nullish().describe('false refuses a name that has no password yet'),
   }),
   actor: ['user'],
   ack: 'ordered',
-  log: 'logins',
-  // Only marked events are checked in `apply`, so that the names in older files stay valid.
-  prepare: ({ user }, { users }: ChatState) => ({
-    body: isAscii(user) || users.has(user) ? { user } : { user, first: true },
-  }),
+  log: LOGINS_LOG,
+  prepare({ user }, state: ChatState & MusicState) {
+    const isNew = !state.users.has(user)
+    if (isNew && state.users.hasTwin(user)) return { refusal: refuse('already_exists', looksTaken(user)) }
+    // Only marked events are checked in `apply`, so that the names in older files stay valid.
+    const isChecked =
+      isNew && !isAscii(user) && !(hasWritten(state, user) && checkLook(user, state)?.code === 'bad_request')
+    const body: { user: string; first?: true } = isChecked ? { user, first: true } : { user }
+    return { body }
+  },
   apply({ body: { user, first } }, state) {
     if (typeof user !== 'string') return 'bad_request'
     if (first === true && checkLook(user, state) !== null) return 'already_exists'

@@ -22,8 +22,9 @@ export const message = writeService({
   ack: 'durable',
   log: MESSAGES_LOG,
   prepare({ src, dst, message }, state: ChatState) {
-    if (!state.users.has(dst)) return { refusal: refuse('unknown_user', missing(dst)) }
-    return { body: { src, dst, message } }
+    const found = state.users.find(dst)
+    if (found === undefined) return { refusal: refuse('unknown_user', missing(dst)) }
+    return { body: { src, dst: found, message } }
   },
   describe: (_, { dst }) => missing(dst),
   success: { status: 'OK' },

@@ -21,9 +21,9 @@ export const publish = writeService({
   ack: 'durable',
   log: 'publications',
   prepare(request, state: ChatState) {
-    const { channel } = request
-    if (!state.channels.has(channel)) return { refusal: refuse('unknown_channel', missing(channel)) }
-    return { body: request }
+    const channel = state.channels.find(request.channel)
+    if (channel === undefined) return { refusal: refuse('unknown_channel', missing(request.channel)) }
+    return { body: channel === request.channel ? request : { ...request, channel } }
   },
   describe: (_, { channel }) => missing(channel),
   success: { status: 'OK' },

@@ -1,9 +1,12 @@
 /** The users, passwords and channels at a position of the order. Each follows from the public file of its events. */
+import { SpeltNames } from '../look-alikes.ts'
 import { Names } from '../names.ts'
 
 export type ChatState = {
-  users: Names
-  channels: Names
+  users: SpeltNames
+  channels: SpeltNames
+  /** Whether a marked event has created a channel; see `markOf`. */
+  checksChannels: boolean
   /** User → the hash of the password. */
   passwords: Map<string, string>
   /** How often a password was set or removed. */
@@ -16,8 +19,9 @@ export type ChatState = {
 }
 
 export const createChat = (): ChatState => ({
-  users: new Names(),
-  channels: new Names(),
+  users: new SpeltNames(),
+  channels: new SpeltNames(),
+  checksChannels: false,
   passwords: new Map(),
   passwordChanges: 0,
   skeletons: new Names(),

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { writeService } from '../../../protocol/service.ts'
 import { note, noted, track, user } from './fields.ts'
-import type { MusicState } from './state.ts'
+import { type MusicState, noteWriter } from './state.ts'
 import { EXTERNAL } from './tracks.ts'
 
 /** Records that a user plays a track. Clients need not wait for the answer, which is always the same. */
@@ -13,8 +13,10 @@ export const play = writeService({
   ack: 'durable',
   log: 'plays',
   prepare: ({ user, track, note }, _: MusicState) => ({ body: { user, track, ...noted(note) } }),
-  apply({ body: { track } }, { plays }) {
+  apply({ body: { user, track } }, state) {
+    const { plays } = state
     if (typeof track !== 'string') return 'bad_request'
+    noteWriter(state, user)
     if (!track.startsWith(EXTERNAL)) plays.set(track, (plays.get(track) ?? 0) + 1)
     return null
   },

@@ -1,8 +1,8 @@
 import { refuse } from '../../../protocol/errors.ts'
 import { readService } from '../../../protocol/service.ts'
 import { noted, ofPlaylist } from './fields.ts'
-import { describePlaylist } from './playlists.ts'
-import type { MusicState } from './state.ts'
+import { describePlaylist, findPlaylist } from './playlists.ts'
+import { findOwner, type MusicState } from './state.ts'
 import { describeTrack } from './tracks.ts'
 
 /** Returns a playlist with its tracks. */
@@ -10,7 +10,9 @@ export const getPlaylist = readService({
   name: 'playlist.get',
   summary: 'The tracks of a playlist, in the order in which they were added.',
   schema: ofPlaylist,
-  read({ user, name }, state: MusicState) {
+  read(request, state: MusicState) {
+    const user = findOwner(state, request.user)
+    const name = findPlaylist(state, user, request.name)
     const list = state.playlists.get(user)?.get(name)
     if (list === undefined)
       return { refusal: refuse('not_found', describePlaylist('not_found', { operation: 'delete', user, name })) }

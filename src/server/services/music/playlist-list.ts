@@ -1,6 +1,6 @@
 import { readService } from '../../../protocol/service.ts'
 import { ofUser } from './fields.ts'
-import { type MusicState, type Playlist, sorted } from './state.ts'
+import { findOwner, type MusicState, type Playlist, sorted } from './state.ts'
 
 /**
  * Returns the names of a user's playlists, sorted, and the number of tracks in each. For an unknown user, the list is
@@ -11,7 +11,7 @@ export const listPlaylists = readService({
   summary: 'The playlists of a user, and how many tracks each has.',
   schema: ofUser,
   read({ user }, state: MusicState) {
-    const lists = state.playlists.get(user) ?? new Map<string, Playlist>()
+    const lists = state.playlists.get(findOwner(state, user)) ?? new Map<string, Playlist>()
     const playlists = sorted(lists).map(([name, { number, created, tracks }]) => ({
       name,
       number,

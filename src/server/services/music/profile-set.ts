@@ -3,7 +3,7 @@ import { LIMITS } from '../../../protocol/limits.ts'
 import { writeService } from '../../../protocol/service.ts'
 import { oneOf, optionalText } from '../schema.ts'
 import { user } from './fields.ts'
-import type { MusicState, Profile } from './state.ts'
+import { type MusicState, noteWriter, type Profile } from './state.ts'
 import { GENRES } from './tracks.ts'
 
 const schema = z.object({
@@ -24,10 +24,12 @@ export const setProfile = writeService({
   // The event contains only the fields that the request contains. What they change is decided when the event is
   // applied.
   prepare: (request, _: MusicState) => ({ body: request }),
-  apply({ body, time }, { profiles }) {
+  apply({ body, time }, state) {
+    const { profiles } = state
     const { user, about, city, genre } = body
     const isOptional = (value: unknown): boolean => value == null || typeof value === 'string'
     if (typeof user !== 'string' || ![about, city, genre].every(isOptional)) return 'bad_request'
+    noteWriter(state, user)
     const before = profiles.get(user) ?? EMPTY
     profiles.set(user, {
       about: about === undefined ? before.about : about,

@@ -3,6 +3,8 @@
  * `playlists.jsonl`, `profiles.jsonl` and `plays.jsonl`. The size of a user's data is limited (protocol/limits.ts), and
  * only tracks of the catalogue are counted. So the state grows with the number of users, not with the number of plays.
  */
+import { LIMITS } from '../../../protocol/limits.ts'
+import { isPlain, SpeltNames, visible } from '../look-alikes.ts'
 import { Names, Texts } from '../names.ts'
 
 export type Playlist = {
@@ -25,6 +27,10 @@ export type MusicState = {
   profiles: Profiles
   /** Track → how often it was played. */
   plays: Map<string, number>
+  /** Who has written to these files, with or without a login. Plain names are left out. */
+  writers: SpeltNames
+  /** Whether a marked event has created a playlist; see `markOf`. */
+  checksPlaylists: boolean
 }
 
 export const createMusic = (): MusicState => ({
@@ -32,7 +38,25 @@ export const createMusic = (): MusicState => ({
   playlistsCreated: new Map(),
   profiles: new Profiles(),
   plays: new Map(),
+  writers: new SpeltNames(),
+  checksPlaylists: false,
 })
+
+export const MUSIC_LOGS: readonly string[] = ['playlists', 'profiles', 'plays']
+
+export function noteWriter({ writers }: MusicState, user: unknown): void {
+  if (typeof user === 'string' && user.length <= LIMITS.nameLength && !isPlain(user)) writers.add(user)
+}
+
+/** Whether a name is known to have written to one of these files. */
+export const hasWritten = ({ writers, playlistsCreated, profiles }: MusicState, user: string): boolean =>
+  writers.has(user) || playlistsCreated.has(user) || profiles.get(user) !== null
+
+/** The name under which a user's data is kept, which may have another spelling. */
+export function findOwner(state: MusicState, user: string): string {
+  if (isPlain(user) || hasWritten(state, user)) return user
+  return state.writers.find(user) ?? visible(user)
+}
 
 /** User → profile. */
 export class Profiles {
