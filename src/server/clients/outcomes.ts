@@ -13,6 +13,7 @@ import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import type { Publisher } from '../peers/publisher.ts'
 import { account } from '../services/chat/account.ts'
+import { asMessages, isCourseQuery } from '../services/chat/course-history.ts'
 import type { ChatState } from '../services/chat/state.ts'
 import { createLookups, type Lookups } from './lookups.ts'
 import { answer, answerFound, hasRoom, type Token } from './replies.ts'
@@ -34,10 +35,14 @@ export function createOutcomes(
   /** The queries for direct messages whose reader has shown a token. */
   const proven = new WeakSet<Query>()
   const lookups = createLookups(async (query, upTo) => {
+    const page = await lookPrivately(query, upTo)
+    return isCourseQuery(query) ? asMessages(page) : page
+  })
+  const lookPrivately: typeof look = async (query, upTo) => {
     const page = await look(query, upTo)
     if (query.log !== MESSAGES_LOG || proven.has(query)) return page
     return { ...page, items: (page.items as Data[]).map((item) => withoutPrivateText(item, state)) }
-  })
+  }
   /** Checks who reads an account or direct messages again, because the password may have changed while the read waited. */
   const checkReader = ({ batch, index }: Token, outcome: Outcome): Outcome => {
     const { service, data } = batch.requests[index]!
@@ -49,8 +54,9 @@ export function createOutcomes(
     }
     if (!('query' in outcome) || outcome.query.log !== MESSAGES_LOG) return outcome
     if (outcome.stale) return { refusal: UNCERTAIN }
-    if (service !== 'history' || !state.passwords.has(data.user as string)) return outcome
-    const refusal = checkToken(tokens, state, data.user as string, data.token)
+    const reader = isCourseQuery(outcome.query) ? outcome.query.reader : service === 'history' && data.user
+    if (typeof reader !== 'string' || !state.passwords.has(reader)) return outcome
+    const refusal = checkToken(tokens, state, reader, data.token)
     if (refusal !== null) return { refusal }
     proven.add(outcome.query)
     return outcome
