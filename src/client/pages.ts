@@ -54,7 +54,9 @@ export function readPage(reply: Data, after: number | null): Page {
 export function toPublished(of: string | OfUser, item: Item): Item | null {
   if (typeof of === 'string') return { type: 'publication', ...item }
   const { src, dst } = item
-  return dst === of.user ? { type: 'message', ...item, from: src, to: dst, user: src } : null
+  // The servers also find the user by another Unicode form of the name.
+  const isReceived = dst === of.user || (src !== of.user && String(dst).normalize() === of.user.normalize())
+  return isReceived ? { type: 'message', ...item, from: src, to: dst, user: src } : null
 }
 
 const isPosition = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0
