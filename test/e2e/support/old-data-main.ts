@@ -56,7 +56,6 @@ const WRITES: [service: string, data: Data][] = [
     ['playlist.create', { ...rui, name, note: `twin ${index}` }],
   ]),
   ['play', { ...rui, track: 'external:7', note: 'from elsewhere' }],
-  ['login', eva],
   ['message', { src: 'rui', dst: 'eva', message: 'only for eva' }],
 ]
 
@@ -133,6 +132,8 @@ async function withClient(
 
 /** Sends all requests, and returns the answers. */
 async function fill(cluster: Cluster, client: Client): Promise<Omit<Known, 'last'>> {
+  // This is none of the writes, because it cannot be repeated once she has a password.
+  await client.call('login', eva)
   const writes: Answered[] = []
   for (const [index, [service, data]] of WRITES.entries())
     writes.push(await answer(client, { service, data, id: `old-${index}` }))
