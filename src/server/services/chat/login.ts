@@ -3,10 +3,9 @@ import { refuse } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { writeService } from '../../../protocol/service.ts'
 import { isAscii, skeletonOf } from '../look-alikes.ts'
-import { hasWritten, type MusicState } from '../music/state.ts'
 import { name } from '../schema.ts'
 import type { ChatState } from './state.ts'
-import { checkLook, LOGINS_LOG, looksTaken } from './user-names.ts'
+import { checkLook, looksTaken } from './user-names.ts'
 
 const { least, most } = LIMITS.passwordLength
 
@@ -37,13 +36,13 @@ export const login = writeService({
   }),
   actor: ['user'],
   ack: 'ordered',
-  log: LOGINS_LOG,
-  prepare({ user }, state: ChatState & MusicState) {
+  log: 'logins',
+  prepare({ user }, state: ChatState) {
     const isNew = !state.users.has(user)
     if (isNew && state.users.hasTwin(user)) return { refusal: refuse('already_exists', looksTaken(user)) }
-    // Only marked events are checked in `apply`, so that the names in older files stay valid.
-    const isChecked =
-      isNew && !isAscii(user) && !(hasWritten(state, user) && checkLook(user, state)?.code === 'bad_request')
+    // Only marked events are checked in `apply`, so that the names in older files stay valid. A malformed name
+    // comes this far only if it is in such a file (`checkActor`).
+    const isChecked = isNew && !isAscii(user) && checkLook(user, state)?.code !== 'bad_request'
     const body: { user: string; first?: true } = isChecked ? { user, first: true } : { user }
     return { body }
   },
