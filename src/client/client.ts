@@ -60,8 +60,8 @@ export function connect(options: ClientOptions): Client {
     return subscriptions.subscribe(topic, ended, typeof of === 'string' ? undefined : isDirectMessage)
   }
   const shutDown = async (graceMs: number): Promise<void> => {
-    ending.abort()
     subscriptions.close()
+    ending.abort()
     await requests.close(graceMs)
   }
   return {

@@ -2,7 +2,6 @@
  * Live subscriptions through the proxies. ZeroMQ matches topics by prefix, so complete topics are compared here. With several
  * proxies, or after a retry, a publication may arrive twice, so repeated ids are dropped.
  */
-import { randomBytes } from 'node:crypto'
 import type { Clock } from '../core/lamport.ts'
 import type { Credentials } from '../platform/keys/pair.ts'
 import type { MessageLog } from '../platform/process/message-log.ts'
@@ -13,10 +12,14 @@ import { WELCOME_TOPIC } from '../platform/sockets/welcome.ts'
 import { firstClock, lastClock } from '../protocol/carried.ts'
 import { decode } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
+import { quote } from '../protocol/errors.ts'
+import { TOPIC_BYTES } from '../protocol/topics.ts'
+import { createConfirmations } from './confirmations.ts'
+import { CallError } from './error.ts'
 import { createRecent } from './recent.ts'
 import { createStream } from './stream.ts'
 import type { Subscription } from './types.ts'
-import { onAbort, pause } from './waiting.ts'
+import { onAbort } from './waiting.ts'
 
 /** Receives the publications of a topic. @param bytes the approximate size */
 type Reader = (map: Data, bytes: number) => void
@@ -24,11 +27,8 @@ type Topic = { readers: Set<Reader>; recent: ReturnType<typeof createRecent> }
 
 /** The number of ids remembered per topic, to drop repeated publications. */
 const RECENT_IDS = 10_000
-/** The messages, of up to 0.5 MiB each, that ZeroMQ queues per proxy. If the program is busy for longer, it misses some. */
+/** The number of messages that ZeroMQ queues per proxy. If the program is busy for longer, it misses some. */
 const READ_AHEAD = 1000
-/** The wait for a confirmation before it is requested again. It doubles each time. */
-const CONFIRM_AGAIN_MS = 1000
-const CONFIRM_AGAIN_MAX_MS = 30_000
 
 export type Subscriptions = {
   /**
@@ -50,10 +50,9 @@ export function createSubscriptions(
   messages: MessageLog | null,
 ): Subscriptions {
   const topics = new Map<string, Topic>()
-  const confirmations = new Map<string, () => void>()
-  const me = randomBytes(8).toString('hex')
-  let asked = 0
+  const closed = new AbortController()
   const socket = urls.length === 0 ? null : createSocket('sub', { receiveHighWaterMark: READ_AHEAD })
+  const confirmations = socket === null ? null : createConfirmations(socket, closed.signal)
   if (socket !== null) {
     if (credentials !== undefined)
       retryWhenRefused(socket, urls, (proxy) => complain('a proxy refused the key', { proxy }))
@@ -66,7 +65,7 @@ export function createSubscriptions(
     const topic = topics.get(name)
     if (frames.length === 2) hear(name, frames[1]!)
     if (topic === undefined) {
-      confirmations.get(name)?.()
+      confirmations!.hear(name)
       return
     }
     if (frames.length !== 2) return
@@ -96,27 +95,6 @@ export function createSubscriptions(
     for (const reader of topic.readers) reader(map, bytes)
   }
 
-  /**
-   * Waits until all earlier subscriptions are active. The proxy answers a subscription to a welcome topic with a publication
-   * on it. It processes the subscriptions of a connection in order, so this publication confirms the earlier ones.
-   */
-  async function confirm(signal: AbortSignal): Promise<void> {
-    for (let wait = CONFIRM_AGAIN_MS; !signal.aborted; wait = Math.min(wait * 2, CONFIRM_AGAIN_MAX_MS)) {
-      const name = `${WELCOME_TOPIC}/${me}.${++asked}`
-      let confirmed = false
-      await pause(wait, signal, (release) => {
-        confirmations.set(name, () => {
-          confirmed = true
-          release()
-        })
-        socket!.subscribe(name)
-      })
-      confirmations.delete(name)
-      if (!socket!.closed) socket!.unsubscribe(name)
-      if (confirmed) return
-    }
-  }
-
   /** Adds a reader to a topic until the signal is aborted. @returns resolves when the subscription is confirmed or has ended */
   function add(name: string, reader: Reader, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return Promise.resolve()
@@ -132,11 +110,16 @@ export function createSubscriptions(
       topics.delete(name)
       if (!socket!.closed) socket!.unsubscribe(name)
     })
-    return confirm(signal)
+    return confirmations!.confirm(signal)
   }
 
   return {
     subscribe(name, ended, wanted) {
+      const wrong = checkTopic(name)
+      if (wrong !== null) {
+        ended.abort()
+        return refused(wrong)
+      }
       const stream = createStream<Data>()
       let missed = 0
       onAbort(ended.signal, stream.end)
@@ -158,8 +141,27 @@ export function createSubscriptions(
       }
     },
     listen(name, signal, heard) {
-      void add(name, heard, signal).then(heard)
+      if (checkTopic(name) === null) void add(name, heard, signal).then(heard)
     },
-    close: () => socket?.close(),
+    close() {
+      closed.abort()
+      socket?.close()
+    },
   }
+}
+
+/** The proxy ignores a topic that is too long, and a much longer one breaks the connection of all subscriptions. */
+function checkTopic(name: string): CallError | null {
+  if (!name.isWellFormed())
+    return new CallError('bad_request', `the topic is not well-formed Unicode: ${quote(name)}`, false)
+  const bytes = Buffer.byteLength(name)
+  if (bytes <= TOPIC_BYTES) return null
+  return new CallError('bad_request', `a topic must have at most ${TOPIC_BYTES} bytes, got ${bytes}`, false)
+}
+
+/** A subscription whose `ready` and whose loop both fail. */
+function refused(error: CallError): Subscription {
+  const ready = Promise.reject(error)
+  ready.catch(() => {})
+  return { ready, missed: 0, close() {}, [Symbol.asyncIterator]: () => ({ next: () => ready }) }
 }

@@ -98,8 +98,8 @@ export type SubscribeOptions = LiveOptions | OrderedOptions
 /** A subscription is read with `for await`, in one loop. Leaving the loop closes it. */
 export type Subscription<Item = Data> = AsyncIterable<Item> & {
   /**
-   * Live: resolves when a proxy has confirmed the subscription and has passed it on to the servers. Delivery remains
-   * best effort.
+   * Live: resolves when the subscription is active: a proxy and its servers know it. Delivery remains best effort.
+   * Rejects with `bad_request` if the topic has more than 256 bytes or is not well-formed Unicode.
    * With `from`: resolves when the starting position is known. Every message after it arrives. Rejects with the same error as
    * the first read (`unknown_channel`, `unknown_user`).
    * Also resolves when the subscription is closed.

@@ -12,17 +12,14 @@ import { type Complain, createComplaints } from '../platform/sockets/complaints.
 import { WELCOME_TOPIC } from '../platform/sockets/welcome.ts'
 import { firstClock, lastClock, setLastClock } from '../protocol/carried.ts'
 import { encode } from '../protocol/codec.ts'
-
-/** The maximum length of a topic, bytes. Names have 64 characters, so at most 192 bytes. */
-export const TOPIC_BYTES = 256
-/**
- * The maximum number of topics that are requested from the publishers. ZeroMQ keeps them in memory, here and at every
- * publisher.
- */
-const MAX_TOPICS = 100_000
+import { REPLICA_PREFIX, ROLL_CALL_PREFIX, TOPIC_BYTES } from '../protocol/topics.ts'
+import { RollCall } from './roll-call.ts'
+import { createTopics, MOST_TOPICS, type Topics } from './topics.ts'
 
 const SUBSCRIBE = 1
 const WELCOME = Buffer.from(`${WELCOME_TOPIC}/`)
+const ROLL_CALL = Buffer.from(ROLL_CALL_PREFIX)
+const REPLICAS = Buffer.from(`${REPLICA_PREFIX}/`)
 const NOTHING = { publications: 0, bytes: 0, subscriptions: 0, malformed: 0 }
 
 export type ForwardOptions = {
@@ -34,11 +31,11 @@ export type ForwardOptions = {
 export class Forward {
   /** The number of publications since the start. */
   forwarded = 0
+  readonly rollCall = new RollCall((topic, subscribe) => this.#tell(topic, subscribe))
   readonly #options: ForwardOptions
   readonly #complain: Complain
   readonly #messages: MessageLog | null
-  /** The topics requested from the publishers, so that each is requested and cancelled only once. */
-  readonly #topics = new Set<string>()
+  readonly #topics: Topics
   #counts = { ...NOTHING }
   #clock = 0
 
@@ -46,6 +43,13 @@ export class Forward {
     this.#options = options
     this.#complain = createComplaints(options.logger)
     this.#messages = createMessageLog(options.logger)
+    this.#topics = createTopics(
+      (topic, subscribe) => {
+        if (subscribe) this.rollCall.noteNews()
+        this.#tell(topic, subscribe)
+      },
+      () => this.#complain('too many topics to count: all are served, but each takes memory', { topics: MOST_TOPICS }),
+    )
   }
 
   get clock(): number {
@@ -53,7 +57,7 @@ export class Forward {
   }
 
   get topics(): number {
-    return this.#topics.size
+    return this.#topics.count
   }
 
   /** Handles a message from a publisher: `[topic, body]`. */
@@ -63,6 +67,10 @@ export class Forward {
       this.#complain('dropped a publication: a topic and a body were expected', { frames: frames.length })
       return
     }
+    const topic = frames[0]!
+    if (begins(topic, ROLL_CALL)) return this.rollCall.hear(topic.toString('latin1'))
+    // A server also sends these if another proxy has asked for them, or an earlier process of this one.
+    if (!this.#topics.hasReplicas && begins(topic, REPLICAS)) return
     this.#counts.publications++
     this.forwarded++
     const body = frames[1]!
@@ -99,32 +107,25 @@ export class Forward {
     }
     const subscribe = frame![0] === SUBSCRIBE
     const topic = frame!.subarray(1)
-    if (topic.subarray(0, WELCOME.length).equals(WELCOME)) {
-      if (subscribe) this.#welcome(topic)
+    if (begins(topic, WELCOME)) {
+      if (subscribe) this.rollCall.whenKnown(() => this.#welcome(topic))
       return
     }
-    if (!this.#keep(topic.toString('latin1'), subscribe)) return
+    if (begins(topic, ROLL_CALL)) return
     this.#counts.subscriptions++
-    this.#options.toPublishers([frame!])
+    if (subscribe) this.#topics.add(topic.toString('latin1'))
+    else this.#topics.remove(topic.toString('latin1'))
   }
 
   /** Logs the counts since the last summary, unless all are zero. */
   summarise(): void {
     if (Object.values(this.#counts).every((count) => count === 0)) return
-    this.#options.logger.info({ ...this.#counts, topics: this.#topics.size }, 'publications')
+    this.#options.logger.info({ ...this.#counts, topics: this.#topics.count }, 'publications')
     this.#counts = { ...NOTHING }
   }
 
-  /** Records or removes a topic. @returns whether the publishers must be told */
-  #keep(key: string, subscribe: boolean): boolean {
-    if (!subscribe) return this.#topics.delete(key)
-    if (this.#topics.has(key)) return false
-    if (this.#topics.size >= MAX_TOPICS) {
-      this.#complain('too many topics: a subscription was ignored', { topics: MAX_TOPICS })
-      return false
-    }
-    this.#topics.add(key)
-    return true
+  #tell(topic: string, subscribe: boolean): void {
+    this.#options.toPublishers([Buffer.from(`${subscribe ? '\x01' : '\x00'}${topic}`, 'latin1')])
   }
 
   /**
@@ -137,4 +138,9 @@ export class Forward {
     this.#messages?.sent('proxy>client', body, this.#clock)
     this.#options.toSubscribers([topic, body])
   }
+}
+
+function begins(topic: Buffer, prefix: Buffer): boolean {
+  for (let i = 0; i < prefix.length; i++) if (topic[i] !== prefix[i]) return false
+  return true
 }

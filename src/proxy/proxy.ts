@@ -7,8 +7,11 @@ import { bindGuarded } from '../platform/sockets/guarded.ts'
 import { createSocketWriter, readLoop } from '../platform/sockets/sockets.ts'
 import { Forward } from './forward.ts'
 
-/** The number of publications, of up to 0.5 MiB each, queued for one subscriber. A slower subscriber misses some. */
-const SUBSCRIBER_QUEUE = 1000
+/**
+ * The number of messages, of about 64 KiB at most, queued for one subscriber. A slower subscriber misses some. ZeroMQ
+ * learns late what has left, so only half of this is sure to be free for a burst.
+ */
+const SUBSCRIBER_QUEUE = 4000
 /** The number of publications read ahead from each publisher. */
 const READ_AHEAD = 200
 /**
@@ -19,6 +22,8 @@ const PUBLICATION_BYTES = 4 << 20
 /** The maximum size of a frame from a subscriber: a subscription, or a handshake with the longest identity. */
 const SUBSCRIPTION_BYTES = 1024
 const SUMMARY_MS = 5000
+/** The time in which running servers find a proxy that has just started. No subscription is confirmed before. */
+const SERVERS_CONNECT_MS = 500
 
 export type Proxy = {
   /** Its Lamport clock. */
@@ -29,6 +34,7 @@ export type Proxy = {
 export async function startProxy(context: RoleContext): Promise<Proxy> {
   const { config, logger } = context
   const connections = { publishers: 0, subscribers: 0 }
+  let onPublishers = (_count: number): void => {}
   const publishers = await bindGuarded('xsub', {
     url: `tcp://${config.bindHost}:${config.proxyInPort}`,
     gate: clusterGate(context, 'the port for publishers'),
@@ -36,6 +42,7 @@ export async function startProxy(context: RoleContext): Promise<Proxy> {
     maxMessageSize: PUBLICATION_BYTES,
     onPeers(count) {
       connections.publishers = count
+      onPublishers(count)
       logger.info({ publishers: count }, 'publishers')
     },
   })
@@ -52,12 +59,16 @@ export async function startProxy(context: RoleContext): Promise<Proxy> {
     },
   })
   const down = createSocketWriter(subscribers.socket)
-  const up = createSocketWriter(publishers.socket)
+  // No subscription may be dropped. The socket never blocks, so this queue empties at once.
+  const up = createSocketWriter(publishers.socket, { maxQueued: Number.POSITIVE_INFINITY })
   const forward = new Forward({
     logger,
     toSubscribers: (frames) => down.send(frames),
     toPublishers: (frames) => up.send(frames),
   })
+  onPublishers = (count) => forward.rollCall.setPublishers(count)
+  onPublishers(connections.publishers)
+  forward.rollCall.hold(SERVERS_CONNECT_MS)
   measure(() => ({ connections, publications_total: forward.forwarded, topics: forward.topics }))
   logger.info({ publishers: publishers.endpoint, subscribers: subscribers.endpoint }, 'forwarding')
 

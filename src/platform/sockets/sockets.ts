@@ -28,7 +28,7 @@ export type SocketOptions = {
   context?: Context
   /** The largest accepted frame, bytes. A peer that sends a larger one is disconnected. Default LIMITS.frameBytes. */
   maxMessageSize?: number
-  /** The maximum number of messages queued to, and from, each peer. Default 1,000. */
+  /** The maximum number of messages queued to, and from, each peer. Default 1,000. Subscriptions have no limit. */
   sendHighWaterMark?: number
   receiveHighWaterMark?: number
   /** How long a closed socket keeps trying to send queued messages, ms. Default 0. */
@@ -123,6 +123,18 @@ const receiving = (options: SocketOptions) => ({
 })
 const both = (options: SocketOptions) => ({ ...common(options), ...sending(options), ...receiving(options) })
 
+const ZMQ_SNDHWM = 23
+
+/**
+ * Subscriptions are messages, and ZeroMQ drops them in silence at the high-water mark for sending, also when it repeats
+ * them all on a new connection. This removes the mark. zeromq.js has no property for it on a SUB socket.
+ */
+function keepSubscriptions<S extends Subscriber | XSubscriber>(socket: S): S {
+  const native = socket as unknown as { setInt32Option(option: number, value: number): void }
+  native.setInt32Option(ZMQ_SNDHWM, 0)
+  return socket
+}
+
 // The library is loaded with the first socket, because a client that only sends requests never needs it.
 export const zeromq = (): typeof import('zeromq') => createRequire(import.meta.url)('zeromq')
 
@@ -132,7 +144,9 @@ const MAKERS: { [K in SocketKind]: (options: SocketOptions) => SocketKinds[K] } 
     new (zeromq().Router)({ ...both(options), ...UNREAD, mandatory: true, handover: true, sendTimeout: 0 }),
   dealer: (options) => new (zeromq().Dealer)({ ...both(options), immediate: options.immediate ?? false }),
   pub: (options) => new (zeromq().Publisher)({ ...common(options), ...sending(options) }),
-  sub: (options) => new (zeromq().Subscriber)({ ...common(options), ...receiving(options), ...UNREAD }),
+  sub: (options) =>
+    keepSubscriptions(new (zeromq().Subscriber)({ ...common(options), ...receiving(options), ...UNREAD })),
   xpub: (options) => new (zeromq().XPublisher)({ ...both(options), ...UNREAD }),
-  xsub: (options) => new (zeromq().XSubscriber)(both(options)),
+  xsub: (options) =>
+    keepSubscriptions(new (zeromq().XSubscriber)({ ...common(options), ...receiving(options), ...UNREAD })),
 }

@@ -3,7 +3,8 @@ import { test } from 'node:test'
 import pino from 'pino'
 import { lastClock, setLastClock, WIDE } from '../../../src/protocol/carried.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
-import { Forward, TOPIC_BYTES } from '../../../src/proxy/forward.ts'
+import { TOPIC_BYTES } from '../../../src/protocol/topics.ts'
+import { Forward } from '../../../src/proxy/forward.ts'
 
 function start(): { forward: Forward; down: Uint8Array[][]; up: Uint8Array[][] } {
   const down: Uint8Array[][] = []
