@@ -54,7 +54,8 @@ export type Effect =
   | { type: 'write'; log: string; lines: Uint8Array; first: Position; last: Position }
   | { type: 'checkpoint'; token: number; checkpoint: Checkpoint; carry: Uint8Array[] }
   | { type: 'reply'; token: unknown; outcome: Outcome }
-  | { type: 'notify'; event: Notice; origin: Origin }
+  /** `token` is that of the request, if its client still waits. */
+  | { type: 'notify'; event: Notice; origin: Origin; token: unknown }
   | { type: 'report' }
   | { type: 'stop'; why: string }
   /** A message of another server was dropped. The log output warns of this, but not for every message. */

@@ -100,9 +100,11 @@ function foldBatch(f: Follower, batch: Batch): void {
   member.saved = batch.saved
   member.heard = f.ledger.last.offset + 1
   for (let index = 0; index < events.length; index++) {
+    const own = isOwn ? f.batch?.events[index] : undefined
+    const token = own && f.waiters.get(own.id)?.tokens[0]
     const hasEffect = foldEvent(f, batch, events[index]!)
-    const own = isOwn && hasEffect ? f.batch?.events[index] : undefined
-    if (own?.service.publication !== undefined) f.effects.push({ type: 'notify', event: own, origin: member.origin })
+    if (hasEffect && own?.service.publication !== undefined)
+      f.effects.push({ type: 'notify', event: own, origin: member.origin, token })
   }
   writeLines(f)
   if (!isOwn) return
