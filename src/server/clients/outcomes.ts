@@ -82,12 +82,17 @@ function reply({ complain }: ServerContext, position: number, lookups: Lookups, 
 }
 
 /** Publishes an event to its subscribers. If there are none, the publication is not made. */
-function notify(publisher: Publisher, state: ChatState, { event, origin }: Extract<Effect, { type: 'notify' }>): void {
+function notify(
+  publisher: Publisher,
+  state: ChatState,
+  { event, origin, token }: Extract<Effect, { type: 'notify' }>,
+): void {
   const { service, body, time, clock, seq, id } = event
   const { publication } = service
   if (publication === undefined) return
   const topic = publication.topic(body)
   if (!publisher.wanted(topic)) return
   const map = extend(publication.map(body), { timestamp: time, clock, origin, seq, id })
-  publisher.gather(topic, service.log === MESSAGES_LOG ? withoutPrivateText(map, state) : map)
+  const shown = service.log === MESSAGES_LOG ? withoutPrivateText(map, state) : map
+  publisher.gather(topic, shown, (token as Token | undefined)?.batch)
 }
