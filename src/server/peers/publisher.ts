@@ -20,8 +20,8 @@ const LONGEST_FRAME = 1024
 const QUEUE = 4000
 const LINGER_MS = 500
 /**
- * If a topic has at least this many publications at a time, they are sent together, as an array. The course's
- * subscribers do not understand arrays, but at the rate at which people write, they never receive one.
+ * If one batch of a client has at least this many publications for a topic, they are sent together, as an array. The
+ * course's subscribers do not understand arrays, and its clients send no batches.
  */
 const ARRAY_FROM = 8
 /** The maximum size of an array. ZeroMQ's queues count messages, so this limits their memory. */
@@ -33,11 +33,17 @@ export type Publisher = {
   /** Whether a topic has a subscriber. */
   wanted(topic: string): boolean
   publish(topic: string, body: Uint8Array): void
-  /** Adds a map to a topic's publications, which `flush` sends. */
-  gather(topic: string, map: Data): void
+  /**
+   * Adds a map to a topic's publications, which `flush` sends.
+   * @param batch identifies the client's message that had the request, if it is known
+   */
+  gather(topic: string, map: Data, batch: object | undefined): void
   flush(): void
   close(): void
 }
+
+/** Publications that follow each other on a topic, and come from one message of a client. */
+type Run = { batch: object | undefined; maps: Data[] }
 
 export function createPublisher(
   { complain, clock, messages, clusterKey }: ServerContext,
@@ -45,33 +51,37 @@ export function createPublisher(
 ): Publisher {
   const socket = createSocket('xpub', { sendHighWaterMark: QUEUE, maxMessageSize: LONGEST_FRAME, linger: LINGER_MS })
   const writer = createSocketWriter(socket)
-  const gathered = new Map<string, Data[]>()
+  const gathered = new Map<string, Run[]>()
   // The pauses between attempts do not grow, so a proxy that starts has its servers before it confirms subscriptions.
   socket.reconnectMaxInterval = 0
   connectSocket(socket, proxyUrls, clusterKey.credentials)
   const publish = (topic: string, body: Uint8Array): void => {
     if (!writer.send([topic, body])) complain('dropped a publication: the queue is full')
   }
+  const publishMaps = (topic: string, maps: readonly Data[]): void => {
+    for (const [index, body] of encodeMaps(maps, clock.tick).entries()) {
+      messages?.sent('server>proxy', body, lastClock(body, 'sent')!)
+      if (trace.isRead && maps.length < ARRAY_FROM) trace.tag(trace.idsOf([maps[index]!]))
+      else if (index === 0) trace.tag(trace.idsOf(maps))
+      publish(topic, body)
+    }
+  }
   const { take, wanted } = createSubscriptions((topic) => publish(topic, encode({})))
   void readLoop(socket, (frames) => take(frames[0]!))
   return {
     wanted,
     publish,
-    gather(topic, map) {
+    gather(topic, map, batch) {
       if (!wanted(topic)) return
-      const maps = gathered.get(topic)
-      if (maps === undefined) gathered.set(topic, [map])
-      else maps.push(map)
+      const runs = gathered.get(topic)
+      const last = runs?.at(-1)
+      if (runs === undefined) gathered.set(topic, [{ batch, maps: [map] }])
+      else if (batch !== undefined && last!.batch === batch) last!.maps.push(map)
+      else runs.push({ batch, maps: [map] })
     },
     flush() {
       if (gathered.size === 0) return
-      for (const [topic, maps] of gathered)
-        for (const [index, body] of encodeMaps(maps, clock.tick).entries()) {
-          messages?.sent('server>proxy', body, lastClock(body, 'sent')!)
-          if (trace.isRead && maps.length < ARRAY_FROM) trace.tag(trace.idsOf([maps[index]!]))
-          else if (index === 0) trace.tag(trace.idsOf(maps))
-          publish(topic, body)
-        }
+      for (const [topic, runs] of gathered) for (const { maps } of runs) publishMaps(topic, maps)
       gathered.clear()
     },
     close() {
