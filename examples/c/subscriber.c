@@ -32,7 +32,7 @@ static void show(const msgpack_object *item) {
     fputs("\n", stdout);
 }
 
-/* A body is one publication or, under load, an array of them. */
+/* A body is one publication or, from a client's batch, an array of them. */
 static void read_body(zmq_msg_t *body) {
     msgpack_unpacked content;
     size_t offset = 0;
@@ -88,6 +88,9 @@ int main(int count, char **arguments) {
     }
     void *context = zmq_ctx_new();
     void *socket = zmq_socket(context, ZMQ_SUB);
+    /* Subscriptions are messages too. With the default limit, ZeroMQ drops those beyond 1,000 in silence. */
+    const int no_limit = 0;
+    zmq_setsockopt(socket, ZMQ_SNDHWM, &no_limit, sizeof no_limit);
     if (zmq_connect(socket, proxy) != 0) {
         fprintf(stderr, "cannot connect to %s: %s\n", proxy, zmq_strerror(zmq_errno()));
         return 2;

@@ -36,6 +36,8 @@ class Live:
         self.seen = {}
         self.socket = zmq.Context.instance().socket(zmq.SUB)
         self.socket.linger = 0
+        # Subscriptions are messages too. With the default limit, ZeroMQ drops those beyond 1,000 in silence.
+        self.socket.sndhwm = 0
         for proxy in proxies.split(","):
             self.socket.connect(proxy)
         # Subscribing takes a moment. The proxy publishes on this topic once it knows all subscriptions made before it.
@@ -55,7 +57,7 @@ class Live:
             if topic not in self.topics:
                 continue
             content = msgpack.unpackb(body)
-            # Under load, several publications arrive as one array.
+            # The publications of a client's batch may arrive as one array.
             items = content if isinstance(content, list) else [content]
             # A publication may arrive twice: through two proxies, or after a server died.
             return topic, [item for item in items if self.is_new(item.get("id"))]
