@@ -3,7 +3,7 @@
 # With RabbitMQ, for its clients (docs/rabbitmq.md): docker compose --profile rabbitmq up --build
 # Variables, from the environment or .env: REPLICAS, BOTS, BOT_RATE, DATA_DIR, DATA_MODE, SERVICES_DIR, CLOCK_SKEW_MS, CLOCK_DRIFT_PPM,
 # ACCESS, BASE_IMAGE, HTTP_*, LOG_LEVEL, LOG_FORMAT, and the ports on this machine: BROKER_HOST_PORT, PROXY_OUT_HOST_PORT, HTTP_HOST_PORT,
-# AMQP_HOST_PORT, RABBITMQ_PAGE_HOST_PORT.
+# AMQP_HOST_PORT, RABBITMQ_PAGE_HOST_PORT. For subscribers of the course: PUBLICATION_ENVELOPE, PUBLICATION_SECONDS.
 #
 # Only the ports for clients are open to this machine. The other ports require the cluster's key (docs/security.md). Tools that need
 # those ports run inside: docker compose exec ref compasso status
@@ -62,6 +62,8 @@ x-environment: &environment
   DATA_DIR: /data
   DATA_MODE: ${DATA_MODE:-}
   LOG_URL: ${LOG_URL:-}
+  PUBLICATION_ENVELOPE: ${PUBLICATION_ENVELOPE:-}
+  PUBLICATION_SECONDS: ${PUBLICATION_SECONDS:-}
   SERVICES_DIR: /services
   # For some servers, by rank: CLOCK_SKEW_MS=1:+3000,2:-2000 docker compose up
   CLOCK_SKEW_MS: ${CLOCK_SKEW_MS:-}

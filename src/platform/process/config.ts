@@ -56,6 +56,9 @@ export type Config = {
   brokerRoutes: Map<string, number>
   redispatchMs: number
   requestTimeoutMs: number
+  /** Whether publications also have `service` and `data`, and whether their `timestamp` is in seconds. */
+  publicationEnvelope: boolean
+  publicationSeconds: boolean
   /** The log that the servers follow; null for the built-in engine. */
   logAddress: LogAddress | null
   replicas: number
@@ -230,6 +233,8 @@ const VARIABLES = {
   BROKER_ROUTES: routes,
   REDISPATCH_MS: whole(10, 600_000, 500),
   REQUEST_TIMEOUT_MS: whole(10, 600_000, 5000),
+  PUBLICATION_ENVELOPE: oneOf('0 or 1', ['0', '1'], '0'),
+  PUBLICATION_SECONDS: oneOf('0 or 1', ['0', '1'], '0'),
   LOG_URL: variable(readLogUrl, null),
   REPLICAS: whole(1, 99, 3),
   BOTS: whole(0, 99, 2),
@@ -297,6 +302,8 @@ function assemble(given: Given): Config {
     ),
     redispatchMs: given.REDISPATCH_MS,
     requestTimeoutMs: given.REQUEST_TIMEOUT_MS,
+    publicationEnvelope: given.PUBLICATION_ENVELOPE === '1',
+    publicationSeconds: given.PUBLICATION_SECONDS === '1',
     logAddress: given.LOG_URL,
     replicas: given.REPLICAS,
     bots: given.BOTS,
