@@ -92,6 +92,9 @@ export function createSubscriptions(
     if (!isMap(map)) return
     if (typeof map.id === 'string' && topic.recent.seen(map.id)) return
     clock.merge(map.clock)
+    // With PUBLICATION_SECONDS, the servers send `timestamp` in seconds.
+    if (typeof map.timestamp_ms === 'number' && map.timestamp === Math.floor(map.timestamp_ms / 1000))
+      map.timestamp = map.timestamp_ms
     for (const reader of topic.readers) reader(map, bytes)
   }
 

@@ -102,7 +102,7 @@ export async function startServer({
   // The other servers can connect before this one has loaded its files: they may need its undamaged blocks.
   const listenUrl = (port: number): string => `tcp://${config.bindHost}:${port === 0 ? '*' : port}`
   const advertised = (endpoint: string): string => `tcp://${config.advertiseHost}:${endpoint.split(':').at(-1)}`
-  const publisher = createPublisher(context, config.proxyInUrls)
+  const publisher = createPublisher(context, config.proxyInUrls, config)
   let tools: Tools = mending.tools
   measure(() => serverReadings(tools, app.logs))
   const readable = (log: string) => tools.readable(log)

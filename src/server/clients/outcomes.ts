@@ -94,5 +94,5 @@ function notify(
   if (!publisher.wanted(topic)) return
   const map = extend(publication.map(body), { timestamp: time, clock, origin, seq, id })
   const shown = service.log === MESSAGES_LOG ? withoutPrivateText(map, state) : map
-  publisher.gather(topic, shown, (token as Token | undefined)?.batch)
+  publisher.gather(topic, service.name, shown, (token as Token | undefined)?.batch)
 }

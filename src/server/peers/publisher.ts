@@ -9,6 +9,7 @@ import { lastClock, setLastClock, WIDE } from '../../protocol/carried.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
 import type { ServerContext } from '../context.ts'
+import { inForm, type PublicationForm } from './course-form.ts'
 import { createSubscriptions } from './subscriptions.ts'
 
 /** The maximum size of any frame received here: a subscription, or a handshake with the longest identity. */
@@ -37,7 +38,7 @@ export type Publisher = {
    * Adds a map to a topic's publications, which `flush` sends.
    * @param batch identifies the client's message that had the request, if it is known
    */
-  gather(topic: string, map: Data, batch: object | undefined): void
+  gather(topic: string, service: string, map: Data, batch: object | undefined): void
   flush(): void
   close(): void
 }
@@ -48,6 +49,7 @@ type Run = { batch: object | undefined; maps: Data[] }
 export function createPublisher(
   { complain, clock, messages, clusterKey }: ServerContext,
   proxyUrls: readonly string[],
+  form: PublicationForm,
 ): Publisher {
   const socket = createSocket('xpub', { sendHighWaterMark: QUEUE, maxMessageSize: LONGEST_FRAME, linger: LINGER_MS })
   const writer = createSocketWriter(socket)
@@ -71,8 +73,9 @@ export function createPublisher(
   return {
     wanted,
     publish,
-    gather(topic, map, batch) {
+    gather(topic, service, plain, batch) {
       if (!wanted(topic)) return
+      const map = inForm(form, service, plain)
       const runs = gathered.get(topic)
       const last = runs?.at(-1)
       if (runs === undefined) gathered.set(topic, [{ batch, maps: [map] }])

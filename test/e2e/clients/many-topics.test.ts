@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { after, before, type TestContext, test } from 'node:test'
-import { type Client, connect, type Subscription } from '../../../src/client/client.ts'
+import { type Client, connect, type Data, type Subscription } from '../../../src/client/client.ts'
 import { createSocket, readLoop } from '../../../src/platform/sockets/sockets.ts'
 import { decode } from '../../../src/protocol/codec.ts'
 import { pythonIsMissing, root, watch } from '../processes/broker-harness.ts'
@@ -19,7 +19,7 @@ let proxy: string
 let writer: Client
 
 before(async () => {
-  cluster = await startCluster()
+  cluster = await startCluster({ env: { PUBLICATION_ENVELOPE: '1', PUBLICATION_SECONDS: '1' } })
   await cluster.ready
   broker = cluster.config.brokerUrls[0]!
   proxy = cluster.config.proxyOutUrls[0]!
@@ -77,6 +77,23 @@ test('the publications of thirty plain clients arrive as maps, and only a batch 
   assert.equal(bodies().filter(Array.isArray).length, 0)
   await Promise.all(Array.from({ length: 50 }, () => publish('samba', 'together')))
   await waitFor(() => bodies().some(Array.isArray), 'an array')
+})
+
+test('with the settings, a plain subscriber gets an envelope and seconds, and the library gets milliseconds', async (t) => {
+  const messages = await plainSubscriber(t, '')
+  const live = reader(t).subscribe('samba')
+  await live.ready
+  await publish('samba', 'to all')
+  await writer.call('message', { src: 'ana', dst: 'ana', message: 'to one' })
+  const { timestamp } = (await writer.call('history', { channel: 'samba', limit: 1 })).items[0]!
+  const envelope = async (topic: string) =>
+    (await waitFor(() => messages.find((one) => one.topic === topic), topic)).body as { service: string; data: Data }
+  const [toAll, toOne] = [await envelope('samba'), await envelope('ana')]
+  assert.deepEqual([toAll.service, toAll.data.user, toAll.data.message], ['publish', 'ana', 'to all'])
+  assert.deepEqual([toOne.service, toOne.data.src, toOne.data.message], ['message', 'ana', 'to one'])
+  assert.equal(toAll.data.timestamp, Math.floor(Number(timestamp) / 1000))
+  const { value } = await live[Symbol.asyncIterator]().next()
+  assert.deepEqual([value.message, value.timestamp], ['to all', timestamp])
 })
 
 test("only a subscription that names replica switches the servers' messages on", async (t) => {
