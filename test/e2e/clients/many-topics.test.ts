@@ -31,7 +31,9 @@ after(async () => {
   await cluster?.stop()
 })
 
-const namesOf = (prefix: string, count: number): string[] => Array.from({ length: count }, (_, i) => `${prefix}-${i}`)
+/** The names are equally long, because a subscription to a prefix would hide that another one is lost. */
+const namesOf = (prefix: string, count: number): string[] =>
+  Array.from({ length: count }, (_, i) => `${prefix}-${String(i).padStart(5, '0')}`)
 const create = (names: string[]) => Promise.all(names.map((channel) => writer.call('channel', { channel }, PATIENT)))
 const publish = (channel: string, message: string) => writer.call('publish', { user: 'ana', channel, message }, PATIENT)
 
@@ -131,8 +133,8 @@ test('the subscriber in Python serves 3,000 topics', { skip: pythonIsMissing() }
   const python = watch(spawn('/usr/bin/python3', [script, '--proxy', proxy, ...names]))
   t.after(() => python.stop())
   await waitFor(() => python.output().includes('subscribed to'), 'the subscriptions')
-  await publish('python-2999', 'oi')
-  await waitFor(() => python.output().includes('[python-2999] ana: oi'), 'the publication')
+  await publish('python-02999', 'oi')
+  await waitFor(() => python.output().includes('[python-02999] ana: oi'), 'the publication')
 })
 
 test('100,000 topics are served after a restart of each server and of the proxy', async (t) => {
