@@ -14,9 +14,9 @@ import { openPeer } from '../support/zmtp.ts'
 
 const BOUND_MIB = 512
 const DEAF = 200
-/** 60 MB: far more than the kernel keeps for one connection. */
-const MESSAGES = 1500
-const BYTES = 40_000
+/** 60 MB: more than the kernel and the proxy together keep for one connection. */
+const MESSAGES = 6000
+const BYTES = 10_000
 
 /** Publishes a range of messages, a few at a time. */
 async function publish(client: Client, from: number, to: number): Promise<void> {

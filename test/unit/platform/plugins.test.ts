@@ -37,7 +37,10 @@ test('each module directly in the folder is a plug-in; helpers below it and othe
     '.hidden.mjs': 'nonsense',
   })
   const { services } = await load(folder)
-  assert.deepEqual([...services.keys()].slice(-7, -5), ['one', 'two'])
+  assert.deepEqual(
+    [...services.keys()].filter((name) => !createApplication().services.has(name)),
+    ['one', 'two'],
+  )
 })
 
 test('TypeScript runs where Node runs it, and is one clear line where not', async () => {

@@ -47,7 +47,7 @@ function requests(): unknown {
   const bare = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(bare)
     if (!isMap(value)) return value
-    const { description: _, summary: __, largeReplies: ___, ...rest } = value
+    const { description: _, summary: __, largeReplies: ___, hasNoOthers: ____, ...rest } = value
     return Object.entries(rest).map(([key, inner]) => [key, bare(inner)])
   }
   return bare(writing)
