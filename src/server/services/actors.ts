@@ -14,6 +14,7 @@ export function checkActor(name: string, log: string, state: State): Refusal | n
   const isMusic = MUSIC_LOGS.includes(log)
   if (isKnown && isMusic) return null
   const seen = visible(name)
+  if (seen === '' && !isKnown) return refusal
   if (state.users.hasTwin(name) || state.skeletons.has(skeletonOf(seen))) return refusal
   // The state does not say who wrote to the other files. There, a name is as good as what is seen of it.
   return isKnown || (!isMusic && log !== login.log && checkLook(seen, state) === null) ? null : refusal

@@ -154,6 +154,18 @@ test('a name that wrote without a login keeps working', () => {
   // The state does not know who has published.
   for (const log of ['publications', 'messages']) assert.equal(refusal('leo\u200b', log), undefined)
   for (const log of ['playlists', 'logins']) assert.equal(refusal('leo\u200b', log), 'bad_request')
+  for (const blank of [' ', '\u200b', '\u3164']) assert.equal(refusal(blank, 'publications'), 'bad_request')
+})
+
+test('a user does not get the music of a twin that never logged in', () => {
+  const state = app.create()
+  const [user, twin] = ['joão', nfd('joão')]
+  ask(state, 'playlist.create', { user: twin, name: 'a' })
+  ask(state, 'login', { user })
+  ask(state, 'profile.set', { user: twin, about: 'written without a token' })
+  assert.equal(ask(state, 'profile.get', { user }), 'not_found')
+  assert.deepEqual(field(ask(state, 'playlist.list', { user }), 'playlists'), [])
+  assert.equal(field(ask(state, 'playlist.get', { user: twin, name: 'a' }), 'name'), 'a')
 })
 
 test('a plug-in keeps its own get_history', () => {

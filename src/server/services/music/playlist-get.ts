@@ -2,7 +2,7 @@ import { refuse } from '../../../protocol/errors.ts'
 import { readService } from '../../../protocol/service.ts'
 import { noted, ofPlaylist } from './fields.ts'
 import { describePlaylist, findPlaylist } from './playlists.ts'
-import { findOwner, type MusicState } from './state.ts'
+import { findOwner, type OwnedMusic } from './state.ts'
 import { describeTrack } from './tracks.ts'
 
 /** Returns a playlist with its tracks. */
@@ -10,7 +10,7 @@ export const getPlaylist = readService({
   name: 'playlist.get',
   summary: 'The tracks of a playlist, in the order in which they were added.',
   schema: ofPlaylist,
-  read(request, state: MusicState) {
+  read(request, state: OwnedMusic) {
     const user = findOwner(state, request.user)
     const name = findPlaylist(state, user, request.name)
     const list = state.playlists.get(user)?.get(name)

@@ -52,9 +52,15 @@ export function noteWriter({ writers }: MusicState, user: unknown): void {
 export const hasWritten = ({ writers, playlistsCreated, profiles }: MusicState, user: string): boolean =>
   writers.has(user) || playlistsCreated.has(user) || profiles.get(user) !== null
 
-/** The name under which a user's data is kept, which may have another spelling. */
-export function findOwner(state: MusicState, user: string): string {
-  if (isPlain(user) || hasWritten(state, user)) return user
+/** The music, and the names that have logged in. */
+export type OwnedMusic = MusicState & { users: Names }
+
+/**
+ * The name under which a user's data is kept, which may have another spelling. A name that has logged in never gets the
+ * data of a twin, because its password does not protect the twin's name.
+ */
+export function findOwner(state: OwnedMusic, user: string): string {
+  if (isPlain(user) || state.users.has(user) || hasWritten(state, user)) return user
   return state.writers.find(user) ?? visible(user)
 }
 
