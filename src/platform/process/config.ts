@@ -240,6 +240,9 @@ const keyFile: Variable<{ path: string; broker: string[]; proxy: string[] } | nu
   }
 }
 
+const flag = (fallback: '0' | '1'): Variable<'0' | '1'> =>
+  oneOf('0 or 1', ['0', '1'], fallback, { false: '0', no: '0', off: '0', true: '1', yes: '1', on: '1' })
+
 const DAY_MS = 86_400_000
 /** At 500 ppm, slewing can still correct this much, in addition to the real drift of the machines' clocks. */
 const MOST_DRIFT_PPM = 400
@@ -273,8 +276,8 @@ const VARIABLES = {
   BROKER_ROUTES: routes,
   REDISPATCH_MS: whole(10, 600_000, 500),
   REQUEST_TIMEOUT_MS: whole(10, 600_000, 5000),
-  PUBLICATION_ENVELOPE: oneOf('0 or 1', ['0', '1'], '0'),
-  PUBLICATION_SECONDS: oneOf('0 or 1', ['0', '1'], '0'),
+  PUBLICATION_ENVELOPE: flag('0'),
+  PUBLICATION_SECONDS: flag('0'),
   LOG_URL: variable(readLogUrl, null),
   REPLICAS: whole(1, 99, 3),
   BOTS: whole(0, 99, 2),
@@ -288,7 +291,7 @@ const VARIABLES = {
   SERVER_NAME: text(/^[\w.-]{1,64}$/, 'a name of 1 to 64 letters, digits, dots, hyphens and underscores'),
   CLOCK_SKEW_MS: perRank('milliseconds', DAY_MS),
   CLOCK_DRIFT_PPM: perRank('parts per million', MOST_DRIFT_PPM),
-  LAB: oneOf('0 or 1', ['0', '1'], '1', { false: '0', no: '0', off: '0', true: '1', yes: '1', on: '1' }),
+  LAB: flag('1'),
   LOG_LEVEL: oneOf('debug, info, warn or error', ['debug', 'info', 'warn', 'error'], 'info', { warning: 'warn' }),
   LOG_FORMAT: oneOf('pretty or json', ['pretty', 'json'], undefined),
 }

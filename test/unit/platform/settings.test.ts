@@ -137,6 +137,8 @@ const SPELLINGS: [name: string, written: string, plain: string][] = [
   ['ACCESS', 'Keys ', 'keys'],
   ...['false', 'No', 'OFF'].map((word): [string, string, string] => ['LAB', word, '0']),
   ...['True', 'yes', 'on'].map((word): [string, string, string] => ['LAB', word, '1']),
+  ['PUBLICATION_ENVELOPE', 'true', '1'],
+  ['PUBLICATION_SECONDS', 'Yes', '1'],
   ['BIND_HOST', 'localhost', '127.0.0.1'],
   ['HTTP_TRUSTED_PROXY', 'LOCALHOST', '127.0.0.1'],
   ['HTTP_HOSTS', 'a.org, b.org ,c.org,', 'a.org,b.org,c.org'],
