@@ -70,7 +70,7 @@ export class CallTable {
   /** Adds a call, to be sent with the next `flush`. */
   add(call: Call): void {
     this.#pending++
-    call.alone = this.#large.has(call.envelope.service)
+    call.alone ||= this.#large.has(call.envelope.service)
     this.#gathered.push(call)
   }
 

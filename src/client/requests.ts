@@ -88,7 +88,7 @@ export function createRequests(
   }
   let closed = false
   return {
-    call(service, data, { id, deadlineMs = DEADLINE_MS, signal } = {}) {
+    call(service, data, { id, deadlineMs = DEADLINE_MS, signal, alone = false } = {}) {
       if (signal?.aborted) return Promise.reject(signal.reason)
       if (closed) return Promise.reject(new CallError('unavailable', 'the client is closed', false))
       if (table.pending >= MOST_PENDING) return Promise.reject(new CallError('unavailable', TOO_MANY, true))
@@ -106,7 +106,7 @@ export function createRequests(
           attempts: 0,
           batch: 0,
           settled: false,
-          alone: false,
+          alone,
           hadNoRoom: false,
           error: null,
           resolve,

@@ -36,6 +36,8 @@ export type CallOptions = {
   deadlineMs?: number | undefined
   /** Aborts the call. A request that was already sent may still take effect. */
   signal?: AbortSignal | undefined
+  /** Sends the call in a message of its own, never in a batch. Its publication is then never part of an array. */
+  alone?: boolean | undefined
 }
 
 /** The names of the services that come with Compasso, aliases included. */

@@ -1,7 +1,7 @@
 /** Decodes the query strings and JSON bodies of requests. Fastify's own parsers would pass on what is not UTF-8, garbled. */
 import { parse } from 'node:querystring'
 import type { FastifyInstance } from 'fastify'
-import { decodeBody, describeNotUtf8 } from '../rpc/body-text.ts'
+import { decodeBody, describeNotUtf8 } from '../protocol/body-text.ts'
 import { HttpError } from './http-error.ts'
 
 export function decodeRequests(app: FastifyInstance): void {

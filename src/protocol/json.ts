@@ -2,6 +2,7 @@
  * Requests in JSON, which the first parts of the course use (◆). The broker and ref translate them on arrival, and
  * translate their replies back, so everything behind them sees only MessagePack.
  */
+import { decodeBody, describeNotUtf8, isWellFormed } from './body-text.ts'
 import { decode, encode, MalformedError } from './codec.ts'
 import { asText, isDeeper } from './envelope.ts'
 import { quote, type Refusal, refuse } from './errors.ts'
@@ -9,7 +10,6 @@ import { LIMITS } from './limits.ts'
 
 const BLANKS = Buffer.from(' \t\r\n')
 const OPENERS = Buffer.from('{[')
-const utf8 = new TextDecoder('utf-8', { fatal: true })
 
 /**
  * Whether a body begins like a JSON object or array, perhaps after a byte order mark and white space. In MessagePack
@@ -17,6 +17,8 @@ const utf8 = new TextDecoder('utf-8', { fatal: true })
  */
 export function isJson(body: Uint8Array): boolean {
   const first = body[0] ?? 0
+  // UTF-16 counts, so that its refusal is in JSON and names the cause.
+  if (first >= 0xfe) return first + (body[1] ?? 0) === 0xfe + 0xff
   if (first >= 0x80 && first !== 0xef) return false
   let at = first === 0xef && body[1] === 0xbb && body[2] === 0xbf ? 3 : 0
   while (at < body.length && BLANKS.includes(body[at]!)) at++
@@ -25,14 +27,10 @@ export function isJson(body: Uint8Array): boolean {
 
 /** Translates a request into MessagePack that fits into a frame, or says why that is not possible. */
 export function fromJson(body: Uint8Array): Buffer | Refusal {
-  let text: string
+  // Programs in C often send the zero that ends their string.
+  const text = decodeBody(body.at(-1) === 0 ? body.subarray(0, -1) : body)
+  if (typeof text !== 'string') return refuse('bad_request', describeNotUtf8(text))
   let value: unknown
-  try {
-    // Programs in C often send the zero that ends their string.
-    text = utf8.decode(body.at(-1) === 0 ? body.subarray(0, -1) : body)
-  } catch {
-    return refuse('bad_request', 'the JSON is not UTF-8')
-  }
   try {
     value = JSON.parse(text)
   } catch (error) {
@@ -55,13 +53,6 @@ function placeOf({ message }: Error): string {
   if (position !== undefined) return ` at position ${position}`
   const token = /^Unexpected token '(.)'/su.exec(message)?.[1]
   return token === undefined ? ': it ends too early' : `: ${quote(token)} was not expected`
-}
-
-/** JSON can spell half of a surrogate pair, which the encoder would silently replace. */
-function isWellFormed(value: unknown): boolean {
-  if (typeof value === 'string') return value.isWellFormed()
-  if (typeof value !== 'object' || value === null) return true
-  return Array.isArray(value) ? value.every(isWellFormed) : Object.entries(value).every(isWellFormed)
 }
 
 /** Translates a reply into JSON. @returns null if the reply is not MessagePack */

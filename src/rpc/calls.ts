@@ -48,8 +48,11 @@ export function createInvoke(options: CallsOptions, key: string | null, noRoom: 
       // Ids are public, and a key may be a digest of the request. A login can be repeated without one.
       const id =
         key === null || isPasswordLogin(method, named.data) ? {} : { id: index === null ? key : `${key}.${index}` }
-      const call = methods.get(method)?.largeReplies ? largeCall : client.call
-      return { result: await call(method, named.data, id) }
+      const { largeReplies, publishes } = methods.get(method) ?? {}
+      // In one batch, the publications of unrelated callers would reach subscribers as an array.
+      const alone = publishes && index === null ? { alone: true } : {}
+      const call = largeReplies ? largeCall : client.call
+      return { result: await call(method, named.data, { ...id, ...alone }) }
     } catch (error) {
       return { error: errorOf(error, invocation) }
     }

@@ -2,9 +2,10 @@
  * JSON-RPC 2.0 (https://www.jsonrpc.org/specification): parses a body, has its calls carried out, and formats the response. The
  * function that carries out a call is an argument.
  */
+
+import { decodeBody, describeNotUtf8, isWellFormed } from '../protocol/body-text.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { RPC_ERRORS } from '../protocol/rpc-errors.ts'
-import { decodeBody, describeNotUtf8 } from './body-text.ts'
 import { firstOf, scanJson } from './json-scan.ts'
 import { toJson } from './to-json.ts'
 
@@ -75,13 +76,6 @@ export function readMessage(body: Uint8Array, hasRoom = (_: number): boolean => 
 export const refused = (error: RpcError): Message => ({ entries: [{ wrong: error, id: null }], batch: false })
 
 const HALF_ESCAPED = /\\u[dD][89a-fA-F]/
-
-function isWellFormed(value: unknown): boolean {
-  if (typeof value === 'string') return value.isWellFormed()
-  if (typeof value !== 'object' || value === null) return true
-  if (Array.isArray(value)) return value.every(isWellFormed)
-  return Object.entries(value).every(([name, inner]) => name.isWellFormed() && isWellFormed(inner))
-}
 
 /** Parses a request object (section 4). */
 function readEntry(value: unknown, index: number | null, isWhole: (params: unknown) => boolean): Entry {

@@ -14,19 +14,22 @@ export type Method = {
   /** Whether the service is known to make no use of any other parameter. */
   hasNoOthers: boolean
   largeReplies: boolean
+  /** Whether subscribers get its events. */
+  publishes: boolean
 }
 /** By name. */
 export type Methods = ReadonlyMap<string, Method>
 
-type Asked = { summary: string; schema: Schema; largeReplies?: true }
+type Asked = { summary: string; schema: Schema; largeReplies?: true; publication?: unknown }
 
 /** Creates the methods. If the schema of a service is not from zod, its parameters are unknown, and can be given only by name. */
 export function createMethods(services: ReadonlyMap<string, Asked>): Methods {
   const names = [...services.keys()].sort()
   return new Map(
     names.map((name) => {
-      const { summary, schema, largeReplies = false } = services.get(name)!
-      return [name, { name, summary, parameters: parametersOf(schema), hasNoOthers: hasNoOthers(schema), largeReplies }]
+      const { summary, schema, largeReplies = false, publication } = services.get(name)!
+      const traits = { hasNoOthers: hasNoOthers(schema), largeReplies, publishes: publication !== undefined }
+      return [name, { name, summary, parameters: parametersOf(schema), ...traits }]
     }),
   )
 }

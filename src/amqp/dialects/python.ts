@@ -3,8 +3,8 @@
  * a Python int is a bigint, and a Python float is a number.
  */
 import { isInteger, parse } from 'lossless-json'
+import { decodeBody } from '../../protocol/body-text.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { decodeBody } from '../../rpc/body-text.ts'
 import { scanJson } from '../../rpc/json-scan.ts'
 
 /** Python's own limit. Converting longer integers takes too much time. */

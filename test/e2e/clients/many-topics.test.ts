@@ -77,8 +77,24 @@ test('the publications of thirty plain clients arrive as maps, and only a batch 
     await Promise.all(clients.map(({ ask }) => ask('publish', { user: 'ana', channel: 'samba', message: 'oi' })))
   await waitFor(() => bodies().flat().length >= 300, 'all publications')
   assert.equal(bodies().filter(Array.isArray).length, 0)
-  await Promise.all(Array.from({ length: 50 }, () => publish('samba', 'together')))
-  await waitFor(() => bodies().some(Array.isArray), 'an array')
+  // A batch may be answered in parts, if the view changes just then.
+  await waitFor(async () => {
+    await Promise.all(Array.from({ length: 50 }, () => publish('samba', 'together')))
+    return bodies().some(Array.isArray)
+  }, 'an array')
+})
+
+test('the publications of thirty callers of the gateway arrive as maps', async (t) => {
+  await create(['web'])
+  const messages = await plainSubscriber(t, 'web')
+  const bodies = (): unknown[] => messages.filter(({ topic }) => topic === 'web').map(({ body }) => body)
+  const params = { user: 'ana', channel: 'web', message: 'oi' }
+  const body = JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'publish', params })
+  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body }
+  const post = async () => (await fetch(`http://127.0.0.1:${cluster.config.httpPort}/rpc`, request)).text()
+  for (let round = 0; round < 10; round++) await Promise.all(Array.from({ length: 30 }, post))
+  await waitFor(() => bodies().flat().length >= 300, 'all publications')
+  assert.equal(bodies().filter(Array.isArray).length, 0)
 })
 
 test('with the settings, a plain subscriber gets an envelope and seconds, and the library gets milliseconds', async (t) => {

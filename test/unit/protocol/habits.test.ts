@@ -69,10 +69,13 @@ test('JSON that cannot be passed on is refused with the cause', () => {
     [Buffer.from('{"a": NaN}'), /"N" was not expected$/],
     [Buffer.from('{"a":'), /ends too early/],
     [Buffer.from('{"a":"é"}', 'latin1'), /not UTF-8/],
+    [Buffer.from('\ufeff{"a":1}', 'utf16le'), /the body is UTF-16/],
+    [Buffer.from('{"a":1}', 'utf16le'), /the body is UTF-16/],
     [Buffer.from('{"a":["\\ud800"]}'), /not well-formed/],
     [Buffer.from('['.repeat(100_000) + ']'.repeat(100_000)), /nested more than 16/],
     [Buffer.from(JSON.stringify(Array(200_000).fill(0.5))), /^too_large as MessagePack/],
   ]
+  for (const [body] of cases) assert.ok(isJson(body))
   for (const [body, reason] of cases) assert.match(Object.values(fromJson(body)).join(' '), reason)
 })
 

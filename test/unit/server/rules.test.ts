@@ -47,10 +47,10 @@ function requests(): unknown {
   const bare = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(bare)
     if (!isMap(value)) return value
-    const { description: _, summary: __, largeReplies: ___, hasNoOthers: ____, ...rest } = value
+    const { description: _, summary: __, ...rest } = value
     return Object.entries(rest).map(([key, inner]) => [key, bare(inner)])
   }
-  return bare(writing)
+  return bare(writing.map(({ name, parameters }) => ({ name, parameters })))
 }
 
 /** The outcome of many events, and what can be read afterwards. */

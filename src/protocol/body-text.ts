@@ -1,4 +1,4 @@
-/** Decodes the bodies of HTTP requests and AMQP messages. JSON between programs is UTF-8 (RFC 8259, section 8.1). */
+/** Decodes JSON bodies, whether they come over ZeroMQ, HTTP or AMQP. JSON between programs is UTF-8 (RFC 8259, section 8.1). */
 
 /** Why a body is not text: it is UTF-16, or a line of it, counted from 1, has bytes of another encoding. */
 export type NotUtf8 = { cause: 'utf-16' } | { cause: 'bytes'; line: number }
@@ -21,6 +21,14 @@ export const describeNotUtf8 = (why: NotUtf8): string =>
   why.cause === 'utf-16'
     ? 'the body is UTF-16; send it as UTF-8'
     : `line ${why.line} of the body is not UTF-8; it may be Latin-1 or Windows-1252, so send it as UTF-8`
+
+/** JSON can spell half of a surrogate pair, which MessagePack's encoder would silently replace. */
+export function isWellFormed(value: unknown): boolean {
+  if (typeof value === 'string') return value.isWellFormed()
+  if (typeof value !== 'object' || value === null) return true
+  if (Array.isArray(value)) return value.every(isWellFormed)
+  return Object.entries(value).every(([name, inner]) => name.isWellFormed() && isWellFormed(inner))
+}
 
 /** JSON begins with an ASCII character. So in UTF-16 it begins with a byte order mark, or one of its first two bytes is 0. */
 function isUtf16(body: Uint8Array): boolean {
