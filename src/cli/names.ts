@@ -1,8 +1,6 @@
 /** Reads the names that a cluster knows: users, channels, tracks and playlists. */
 import type { CallOptions, Client } from '../client/client.ts'
-import { CallError } from '../client/error.ts'
-
-type Kind = 'users' | 'channels'
+import { exists, type NameKind } from '../client/spelling.ts'
 
 /**
  * Reads all names that were added after a given one.
@@ -11,7 +9,7 @@ type Kind = 'users' | 'channels'
  */
 export async function namesAfter(
   client: Client,
-  kind: Kind,
+  kind: NameKind,
   after: string | null = null,
   options: CallOptions = {},
 ): Promise<{ names: string[]; last: string | null; stale?: true }> {
@@ -27,33 +25,14 @@ export async function namesAfter(
   }
 }
 
-/** Whether a user or channel exists. Listing the names after one that does not exist is an error. */
-export async function exists(client: Client, kind: Kind, name: string): Promise<boolean> {
-  try {
-    await client.call(kind, { after: name, limit: 1 })
-    return true
-  } catch (error) {
-    if (
-      error instanceof CallError &&
-      ['unknown_user', 'unknown_channel', 'bad_request', 'reserved_name'].includes(error.code)
-    )
-      return false
-    throw error
-  }
+/** Finds how the name of a user or channel is stored, which a subscription needs. @returns null if there is no such name */
+export async function storedName(client: Client, kind: NameKind, typed: string): Promise<string | null> {
+  if (await exists(client, kind, typed)) return typed
+  const { findAmong } = await import('../server/services/look-alikes.ts')
+  return findAmong((await namesAfter(client, kind)).names, typed) ?? null
 }
 
-/**
- * Finds how the name of a user or channel is stored. An accent can be typed as part of its letter or as a character of its own,
- * and a subscription needs the stored spelling. @returns null if there is no such name
- */
-export async function storedName(client: Client, kind: Kind, typed: string): Promise<string | null> {
-  if (/^[ -~]*$/.test(typed)) return (await exists(client, kind, typed)) ? typed : null
-  const { names } = await namesAfter(client, kind)
-  const composed = typed.normalize()
-  return names.includes(typed) ? typed : (names.find((name) => name.normalize() === composed) ?? null)
-}
-
-export type Named = Kind | 'tracks' | 'playlists'
+export type Named = NameKind | 'tracks' | 'playlists'
 
 /** What the arguments, options and fields with these names stand for. */
 const NAMED: ReadonlyMap<string, Named> = new Map([

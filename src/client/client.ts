@@ -15,6 +15,7 @@ import { quote } from '../protocol/errors.ts'
 import { HISTORY_DEADLINE_MS, subscribeOrdered } from './ordered.ts'
 import { isDirectMessage, topicOf } from './pages.ts'
 import { createRequests } from './requests.ts'
+import { findUsual } from './spelling.ts'
 import { createSubscriptions } from './subscriptions.ts'
 import { withTokens } from './tokens.ts'
 import type { Client, ClientOptions, OfUser, SubscribeOptions } from './types.ts'
@@ -57,7 +58,9 @@ export function connect(options: ClientOptions): Client {
     const hasToken = typeof of !== 'string' && (of.token ?? tokens?.get(of.user)) !== undefined
     if (from !== undefined || hasToken)
       return subscribeOrdered({ ask, listen: subscriptions.listen, complain }, of, from ?? 'last', ended)
-    return subscriptions.subscribe(topic, ended, typeof of === 'string' ? undefined : isDirectMessage)
+    const isUser = typeof of !== 'string'
+    const respelt = findUsual({ call: call as Client['call'] }, isUser ? 'users' : 'channels', topic, ended.signal)
+    return subscriptions.subscribe(topic, ended, isUser ? isDirectMessage : undefined, respelt)
   }
   const shutDown = async (graceMs: number): Promise<void> => {
     subscriptions.close()

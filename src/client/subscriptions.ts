@@ -35,8 +35,14 @@ export type Subscriptions = {
    * Subscribes to the publications on a topic from now on.
    * @param ended aborting it ends the subscription; it is also aborted when the reader leaves its loop
    * @param wanted selects publications; default: all
+   * @param respelt gives the topic under which the servers publish for this name, if that is another one
    */
-  subscribe(topic: string, ended: AbortController, wanted?: (map: Data) => boolean): Subscription
+  subscribe(
+    topic: string,
+    ended: AbortController,
+    wanted?: (map: Data) => boolean,
+    respelt?: Promise<string | null> | null,
+  ): Subscription
   /** Calls `heard` for each publication until the signal is aborted, and once when the subscription is active. */
   listen(topic: string, signal: AbortSignal, heard: () => void): void
   close(): void
@@ -117,7 +123,7 @@ export function createSubscriptions(
   }
 
   return {
-    subscribe(name, ended, wanted) {
+    subscribe(name, ended, wanted, respelt) {
       const wrong = checkTopic(name)
       if (wrong !== null) {
         ended.abort()
@@ -134,8 +140,9 @@ export function createSubscriptions(
           complain('a subscription is read too slowly, so its oldest publications are dropped', { dropped })
       }
       const close = (): void => ended.abort()
+      const ready = add(name, read, ended.signal)
       return {
-        ready: add(name, read, ended.signal),
+        ready: respelt?.then((other) => (other === null ? ready : add(other, read, ended.signal))) ?? ready,
         get missed() {
           return missed
         },

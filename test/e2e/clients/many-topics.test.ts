@@ -97,6 +97,17 @@ test('the publications of thirty callers of the gateway arrive as maps', async (
   assert.equal(bodies().filter(Array.isArray).length, 0)
 })
 
+test('a subscription under another spelling hears the channel that exists', async (t) => {
+  await create(['baião', 'xote'])
+  const client = reader(t)
+  const names = ['baião'.normalize('NFD'), 'xote ']
+  const subscriptions = names.map((name) => client.subscribe(name))
+  await Promise.all(subscriptions.map(({ ready }) => ready))
+  const heard = subscriptions.map(collect)
+  for (const name of names) await publish(name, 'oi')
+  await waitFor(() => heard.every((messages) => messages.length === 1), 'both publications')
+})
+
 test('with the settings, a plain subscriber gets an envelope and seconds, and the library gets milliseconds', async (t) => {
   const messages = await plainSubscriber(t, '')
   const live = reader(t).subscribe('samba')
