@@ -88,12 +88,22 @@ function ownValue(statement: Statement & { name: string }, meant: string | null,
   }
   if (isPath && meant !== text && existsSync(text))
     to.refuse(`the $ in ${name} names a variable, but a path with that $ exists too; move it, or use single quotes`)
+  if (isPath && quotes === 'none') checkPath(name, text, names, to)
   if (quotes !== 'none' || !text.includes('#')) return meant
   if (isPath) to.refuse(`the # in ${name} is ambiguous; put the value in quotes, or a space before a comment`)
   // Before an @, a # is a part of a password.
   if (/#.*@/.test(text)) return meant
   to.warn(`the # in ${name} is taken as a comment, but Docker Compose needs a space before it`)
   return meant.replace(/#.*/s, '')
+}
+
+/** Nearly any text is a valid path, so the habits of other programs would quietly open another folder. */
+function checkPath(name: string, text: string, names: Names, to: Verdict): void {
+  const second = [...text.matchAll(/[\s;,](\w+)=/g)].find(([, word]) => names.own.includes(word!))?.[1]
+  if (second !== undefined) to.refuse(`${name} and ${second} are on one line; give each a line of its own`)
+  else if (/\s(\/\/|;)/.test(text)) to.warn(`the comment is taken as a part of ${name}; a comment begins with #`)
+  else if (process.platform !== 'win32' && /%\w+%|^[a-z]:[\\/]|\\/i.test(text))
+    to.warn(`${name} looks like a path of Windows, and is taken as one name in the working directory; use / and ~`)
 }
 
 const suggest = (word: string, known: readonly string[]): string | undefined =>

@@ -117,6 +117,20 @@ test('data in a folder that is really named ~ or $HOME is not left behind in sil
   }
 })
 
+test('a path does not swallow another variable, a comment or the syntax of Windows in silence', () => {
+  assert.throws(() => configOf('DATA_DIR=./dados ACCESS=keys'), /DATA_DIR and ACCESS are on one line/)
+  const warned = [
+    ['./dados // minha pasta', /a comment begins with #/],
+    ['%USERPROFILE%\\dados', /a path of Windows/],
+    ['C:/Users/ana', /a path of Windows/],
+  ] as const
+  for (const [path, warning] of warned) {
+    configOf(`DATA_DIR=${path}`)
+    assert.match(envWarnings().join(), warning)
+  }
+  assert.deepEqual([configOf('DATA_DIR=./meus dados').dataDir, envWarnings()], [resolve('meus dados'), []])
+})
+
 test('the variable of a plug-in is passed on as it is written', () => {
   enter('MY_SECRET=a$$b$c')
   assert.equal(readEnvironment().MY_SECRET, 'a$$b$c')
