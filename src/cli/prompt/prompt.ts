@@ -15,7 +15,7 @@ import { openLines } from '../terminal/lines.ts'
 import { print } from '../terminal/output.ts'
 import { isWatching } from '../terminal/watch.ts'
 import { HISTORY_LINES, readHistory, remember } from './history.ts'
-import { protect, splitLine } from './words.ts'
+import { argumentsOf, protect, splitLine } from './words.ts'
 
 /**
  * These commands only send a few requests, so they run in this process and answer at once. Any other command gets a process
@@ -45,7 +45,7 @@ export async function openPrompt(): Promise<void> {
     const line = await read(`${escapeControls(defaultUser())}@compasso> `)
     if (line === null) print('')
     if (line === null || line === 'exit' || line === 'quit') break
-    const words = splitLine(withoutProgram(line)).map(({ word }) => word)
+    const words = argumentsOf(withoutProgram(line))
     if (words.length === 0) continue
     remember(line)
     // While a command runs, the terminal is as a shell would leave it: the command may read it, and Ctrl-C is a signal.

@@ -52,6 +52,7 @@ test('publish stores the right text, or says why it sends none', async () => {
     ],
     ['publish t', Buffer.alloc(70_000, 'x'), 1, /^compasso: standard input, line 1: it is longer than the limit/],
     [`publish t "$(printf 'ol\\341')"`, undefined, 2, /^compasso: argument 3 has bytes that are not UTF-8/],
+    ['logs export all.xlsx', undefined, 2, /^compasso: the export is JSON lines or CSV/],
     ['publish t use the -n 3 option', undefined, 2, /^compasso: there is text on both sides of an option/],
   ]
   for (const [line, input, code, errors] of refused) {
@@ -59,6 +60,7 @@ test('publish stores the right text, or says why it sends none', async () => {
     assert.match(ended.errors, errors)
     assert.equal(ended.code, code)
   }
+  assert.match((await run('logs export --format CSV')).out, /^n,log/)
   assert.equal((await run('publish t --user ana use -- -n 3')).out, 'OK\n')
   const { items } = JSON.parse((await run('history t --json')).out) as { items: { message: string }[] }
   assert.deepEqual(

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { createWriteStream, existsSync } from 'node:fs'
 import { rename, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { type Command, Option } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import { loadConfig } from '../../../platform/process/config.ts'
 import { escapeJson } from '../../../protocol/escape.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
@@ -41,14 +41,18 @@ export function addLogs(program: Command): void {
     .description('Write all events of the cluster, in order, into one file, as JSON lines or CSV.')
     .argument('[file]', 'a new file (default: standard output)')
     .addOption(
-      new Option('--format <format>', 'default: csv if the file name ends in .csv, otherwise jsonl').choices([
-        'jsonl',
-        'csv',
-      ]),
+      new Option('--format <format>', 'default: csv if the file name ends in .csv, otherwise jsonl')
+        .choices(['jsonl', 'csv'])
+        .argParser(readFormat),
     )
     .option('--data <directory>', 'the data directory (default: DATA_DIR, or ./data)')
     .addHelpText('after', HELP)
     .action(async (path: string | undefined, { data, format }: Options) => {
+      if (format === undefined && /\.(xlsx?|ods)$/i.test(path ?? ''))
+        throw new Failure(
+          'the export is JSON lines or CSV — for a spreadsheet, give a name that ends in .csv',
+          EXIT.usage,
+        )
       const dataDir = data ?? loadConfig().dataDir
       const files = await longestFiles(dataDir)
       if (files.length === 0)
@@ -59,6 +63,12 @@ export function addLogs(program: Command): void {
       if (path === undefined) await exportAll(what, writeTo(process.stdout))
       else await exportToFile(what, path)
     })
+}
+
+function readFormat(text: string): Format {
+  const format = text.toLowerCase()
+  if (format === 'jsonl' || format === 'csv') return format
+  throw new InvalidArgumentError('Allowed choices are jsonl, csv.')
 }
 
 /** Writes to a temporary file, which gets its name when it is complete. After an error or Ctrl-C, no file is left. */
