@@ -87,6 +87,8 @@ export type Waiter = {
   /** R10: the answer if no accepted copy of the request turns up; null if this request was accepted. */
   refusal: Refusal | null
   tokens: unknown[]
+  /** The first of the tokens that were answered when the event was ordered. Its publication may still be due. */
+  settled: unknown
   seq: number
   time: number
   clock: number

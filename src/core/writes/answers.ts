@@ -19,7 +19,7 @@ export function answerDurable(r: Replica): void {
     if (waiter.seq > stable) break
     done++
     if (waiter.service.ack !== 'durable') continue
-    notify(r, waiter, waiter.tokens[0])
+    notify(r, waiter)
     for (const token of waiter.tokens) reply(r, token, { data: waiter.service.success })
     waiter.tokens.length = 0
   }
@@ -34,11 +34,11 @@ export function settle(r: Replica, id: string, outcome: number): void {
   const waiter = isRecorded(outcome) ? undefined : r.requests.writes.get(id)
   if (waiter === undefined) return
   r.requests.writes.delete(id)
-  const first = waiter.tokens[0]
+  waiter.settled = waiter.tokens[0]
   for (const token of waiter.tokens) reply(r, token, outcomeOf(outcome, waiter.service, waiter.request))
   waiter.tokens.length = 0
   if (waiter.refusal !== null) forgetDropped(r)
-  else if (waiter.service.ack === 'ordered' && outcome === SUCCESS) notify(r, waiter, first)
+  else if (waiter.service.ack === 'ordered' && outcome === SUCCESS) notify(r, waiter)
 }
 
 /** Answers all waiting clients with a refusal. Events that were already made are not affected. */
@@ -76,9 +76,9 @@ export const reply = (r: Replica, token: unknown, outcome: Outcome): void => {
   r.effects.push({ type: 'reply', token, outcome })
 }
 
-function notify(r: Replica, waiter: Waiter, token: unknown): void {
+function notify(r: Replica, waiter: Waiter): void {
   if (waiter.service.publication === undefined || r.own === null) return
-  r.effects.push({ type: 'notify', event: waiter, origin: r.own.origin, token })
+  r.effects.push({ type: 'notify', event: waiter, origin: r.own.origin, token: waiter.tokens[0] ?? waiter.settled })
 }
 
 /** The answer for an id's outcome. */

@@ -56,6 +56,7 @@ export function addEvent(r: Replica, item: WriteItem, log: string, body: Data, r
     body,
     refusal,
     tokens: [item.token],
+    settled: undefined,
     seq,
     time: r.time,
     clock: r.clock,

@@ -77,11 +77,11 @@ test('the publications of thirty plain clients arrive as maps, and only a batch 
     await Promise.all(clients.map(({ ask }) => ask('publish', { user: 'ana', channel: 'samba', message: 'oi' })))
   await waitFor(() => bodies().flat().length >= 300, 'all publications')
   assert.equal(bodies().filter(Array.isArray).length, 0)
-  // A batch may be answered in parts, if the view changes just then.
-  await waitFor(async () => {
+  // Whether a batch is ordered in the step in which it becomes durable, or later, is a matter of chance.
+  for (let round = 0; round < 10; round++)
     await Promise.all(Array.from({ length: 50 }, () => publish('samba', 'together')))
-    return bodies().some(Array.isArray)
-  }, 'an array')
+  await waitFor(() => bodies().flat().length >= 800, 'the batches')
+  assert.ok(bodies().filter(Array.isArray).flat().length >= 400, 'the batches arrive as arrays')
 })
 
 test('the publications of thirty callers of the gateway arrive as maps', async (t) => {
