@@ -136,9 +136,11 @@ test('readers that pause cost the gateway hardly any memory, delay no other read
 })
 
 test('the number of streams is limited, and a closed one makes room at once', async () => {
-  const open = (): Promise<{ status: number; abort: AbortController }> => {
+  // The responses are kept, because fetch closes the connection of one that is garbage collected.
+  const open = async () => {
     const abort = new AbortController()
-    return fetch(`${base}/events?channel=samba`, { signal: abort.signal }).then(({ status }) => ({ status, abort }))
+    const response = await fetch(`${base}/events?channel=samba`, { signal: abort.signal })
+    return { status: response.status, response, abort }
   }
   const streams = await Promise.all(Array.from({ length: HTTP_LIMITS.streams }, open))
   assert.deepEqual(new Set(streams.map(({ status }) => status)), new Set([200]))
