@@ -15,7 +15,7 @@ import { append, contents, createFile, durable, type SimFile } from '../cluster/
 import type { Check } from '../cluster/types.ts'
 import { addedTooMuch, type Kept, keptOf, overgrown } from './memory.ts'
 import { createQuorums, onTooFewDisks } from './quorums.ts'
-import { createSeals } from './seals.ts'
+import { createSeals, notFrozen } from './seals.ts'
 
 /** The core's memory is checked once in this many steps. */
 const LOOK_EVERY = 32
@@ -94,6 +94,8 @@ export function createCheck(note: (text: string) => void): Check {
       quorums.stepped(replica)
       const cutOff = seals.stepped(replica)
       if (cutOff !== null) fail(cutOff)
+      const taken = notFrozen(replica)
+      if (taken !== null) fail(`server ${rank} ${taken}`)
       const added = addedTooMuch(replica, kept.get(instance))
       kept.set(instance, keptOf(replica))
       const wrong = added ?? (++steps % LOOK_EVERY === 0 ? overgrown(replica) : null)

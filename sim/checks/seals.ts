@@ -43,4 +43,18 @@ export function createSeals(orderedOf: (origin: Origin, position: number) => num
   }
 }
 
+/**
+ * R4: while a server waits for the flushes of the others, it takes no further event of an origin outside the view. R8 hides
+ * such an error from the origin's server, so no answer would show it. @returns what is wrong, or null
+ */
+export function notFrozen({ change, flush, known, origins }: Replica): string | null {
+  if (change?.phase !== 'collect' || flush === null || known === null) return null
+  for (const { origin, held, ordered } of origins.values()) {
+    const reported = Math.max(flush.have[origin] ?? 0, ordered)
+    if (held > reported && !known.members.some((member) => member.origin === origin))
+      return `holds ${held} of ${origin}, which is outside the view, but its flush reported ${reported}`
+  }
+  return null
+}
+
 const first = (findings: readonly (string | null)[]): string | null => findings.find((one) => one !== null) ?? null
