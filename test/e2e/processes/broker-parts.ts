@@ -24,7 +24,11 @@ export async function startBroker(
     ...env,
   })
   atEnd(() => broker.stop())
-  await until(() => broker.output().includes('taking requests'), 'the broker')
+  const hasStarted = (): boolean => broker.output().includes('taking requests')
+  await until(() => hasStarted() || broker.child.exitCode !== null, 'the broker')
+  // Another test may take a free port before the broker listens on it.
+  if (!hasStarted() && given === undefined && /in use|EADDRINUSE/.test(broker.output())) return startBroker(atEnd, env)
+  if (!hasStarted()) throw new Error(`the broker did not start: ${broker.output()}`)
   return { ports: { front, back, mean, health: healthPort }, broker }
 }
 
