@@ -32,6 +32,7 @@ import { createPublisher } from './peers/publisher.ts'
 import { connectLink } from './ref/asking.ts'
 import { createMending } from './ref/mending.ts'
 import { findPlace } from './ref/rank.ts'
+import { keepRegistry } from './registry.ts'
 import { createApplication, withStoreHash } from './services/index.ts'
 import { answerTool, type Tools } from './status.ts'
 import { createTime } from './time.ts'
@@ -159,8 +160,10 @@ export async function startServer({
   engine = running
   authorise = createAuthoriser(context, app, running)
   tools = running
+  const registry = keepRegistry({ directory, state: () => (space.isFull ? null : running.state()), complain })
   onStop(async () => {
     await running.stop()
+    await registry.close()
     space.stop()
     ref.close()
     publisher.close()

@@ -1,0 +1,82 @@
+import assert from 'node:assert/strict'
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { RegistryFile } from '../../../src/server/registry.ts'
+import { Names } from '../../../src/server/services/names.ts'
+import { temporaryFolder } from '../../e2e/support/temporary.ts'
+
+function setUp(t: TestContext, users = 0) {
+  const directory = temporaryFolder(t)
+  const state = { users: new Names(), channels: new Names() }
+  for (let index = 0; index < users; index++) state.users.add(`user-${index}`)
+  const complaints: string[] = []
+  const file = new RegistryFile({ directory, state: () => state, complain: (text) => complaints.push(text) })
+  const path = join(directory, 'registry.json')
+  const text = () => readFileSync(path, 'utf8')
+  return { directory, state, file, path, complaints, text, read: () => JSON.parse(text()) }
+}
+
+test('the registry is ordinary JSON with one name on each line, in the order of registration', async (t) => {
+  const { state, file, text } = setUp(t)
+  await file.tick()
+  assert.equal(text(), '{\n  "users": [],\n  "channels": []\n}\n')
+  for (const user of ['zé', 'a "b" \\', '音楽']) state.users.add(user)
+  state.channels.add('choro')
+  await file.tick()
+  assert.equal(text(), `${JSON.stringify(state, null, 2)}\n`)
+})
+
+test('the registry escapes characters that a terminal obeys', async (t) => {
+  const { state, file, text, read } = setUp(t)
+  state.users.add('a\u202eb\u009b\u001b')
+  await file.tick()
+  assert.match(text(), /^[\n -~]*$/)
+  assert.deepEqual(read().users, ['a\u202eb\u009b\u001b'])
+})
+
+test('the registry is left alone while it is right, and written again if it is edited or removed', async (t) => {
+  const { file, path, read } = setUp(t, 1)
+  await file.tick()
+  const { ino } = statSync(path)
+  await file.tick()
+  assert.equal(statSync(path).ino, ino)
+  for (const spoil of [() => writeFileSync(path, '{"users": ["eve"]}'), () => rmSync(path)]) {
+    spoil()
+    await file.tick()
+    assert.deepEqual(read(), { users: ['user-0'], channels: [] })
+  }
+})
+
+test('a large registry is written in pieces, shows one position, and is written less often', async (t) => {
+  const { state, file, read } = setUp(t, 200_001)
+  let isWritten = false
+  let turns = 0
+  void file.tick().then(() => {
+    isWritten = true
+  })
+  for (; !isWritten; await turn()) if (turns++ < 100) state.channels.add(`late-${turns}`)
+  assert.ok(turns > 100)
+  assert.equal(read().users.length, 200_001)
+  assert.deepEqual(read().channels, [])
+  await file.tick()
+  await file.tick()
+  assert.deepEqual(read().channels, [])
+  await file.tick()
+  assert.equal(read().channels.length, 100)
+  state.channels.add('last')
+  await file.finish()
+  assert.equal(read().channels.at(-1), 'last')
+})
+
+test('a registry that cannot be written is a warning, and is tried again', async (t) => {
+  const { directory, file, path, complaints, read } = setUp(t, 1)
+  mkdirSync(path)
+  await file.tick()
+  assert.deepEqual(complaints, ['registry.json could not be written'])
+  assert.ok(!readdirSync(directory, { recursive: true }).some((name) => String(name).endsWith('.new')))
+  rmSync(path, { recursive: true })
+  await file.tick()
+  assert.deepEqual(read().users, ['user-0'])
+})
