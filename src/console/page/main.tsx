@@ -9,7 +9,7 @@ import { startLive } from './live.ts'
 import { Now } from './now/now.tsx'
 import { linkTo, route } from './route.ts'
 import { Login, SessionButton, showsLogin, watchSession } from './session.tsx'
-import { language, theme } from './settings.ts'
+import { language, switchTheme, theme } from './settings.ts'
 import { Differences, Verdict } from './verdict.tsx'
 import { locale, t } from './words.ts'
 
@@ -61,9 +61,6 @@ function Settings() {
   const isDark = theme.value === 'dark'
   const switchLanguage = (): void => {
     language.value = t('pt', 'en')
-  }
-  const switchTheme = (): void => {
-    theme.value = isDark ? 'light' : 'dark'
   }
   return (
     <div class="settings">

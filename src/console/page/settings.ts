@@ -1,5 +1,5 @@
 /** Choices that the browser remembers. */
-import { type Signal, signal } from '@preact/signals'
+import { computed, type Signal, signal } from '@preact/signals'
 
 /** A signal whose value survives a reload, where the browser allows it. */
 export function remembered(key: string, fallback: string): Signal<string> {
@@ -15,8 +15,22 @@ export function remembered(key: string, fallback: string): Signal<string> {
 
 /** `en` or `pt`. */
 export const language = remembered('language', navigator.language.startsWith('pt') ? 'pt' : 'en')
+
+const prefersDark = matchMedia('(prefers-color-scheme: dark)')
+const systemTheme = signal(prefersDark.matches ? 'dark' : 'light')
+prefersDark.addEventListener('change', ({ matches }) => {
+  systemTheme.value = matches ? 'dark' : 'light'
+})
+/** Empty while the page follows the system's theme. */
+const chosenTheme = remembered('theme', '')
 /** `light` or `dark`. */
-export const theme = remembered('theme', matchMedia('(prefers-color-scheme: dark)').matches ? 'dark' : 'light')
+export const theme = computed(() => chosenTheme.value || systemTheme.value)
+
+export function switchTheme(): void {
+  const other = theme.value === 'dark' ? 'light' : 'dark'
+  chosenTheme.value = other === systemTheme.value ? '' : other
+}
+
 /** The user as whom the page writes. */
 export const user = remembered('user', 'guest')
 /** The channel in which the page last wrote; empty if there is none. */

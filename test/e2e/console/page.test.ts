@@ -122,6 +122,20 @@ test('Messages pages through a channel, searches it, shows new messages, and say
   await shows(page, '.story', String((await lineWith('publications.jsonl', 'Águas de Março')).id))
 })
 
+test('many users do not stretch Messages, and the theme follows the system until one is chosen', {
+  skip,
+}, async (t) => {
+  await Promise.all(Array.from({ length: 45 }, (_, index) => client.call('login', { user: `crowd-${index}` })))
+  const page = await openConsole(t, browser, cluster, 'messages/channel/choro', { colorScheme: 'light' })
+  await shows(page, '.messages nav', 'more')
+  assert.equal(await page.evaluate('document.documentElement.scrollHeight <= innerHeight'), true)
+  await page.emulateMedia({ colorScheme: 'dark' })
+  await page.locator('html[data-theme=dark]').waitFor()
+  await page.getByRole('button', { name: 'Dark theme' }).click()
+  await page.reload()
+  await page.locator('html[data-theme=light]').waitFor()
+})
+
 test('a message keeps its id if its answer is lost and the gateway refuses the retry', { skip }, async (t) => {
   const page = await openConsole(t, browser, cluster, 'messages/channel/encore')
   let sends = 0

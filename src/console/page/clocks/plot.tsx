@@ -1,4 +1,4 @@
-/** The corrected offset of each server's clock over the last minute, with its error bound as a band. */
+/** The corrected offset of each server's clock over the last minute, between the bounds of its error. */
 import type { LiveStatus } from '../../../protocol/live.ts'
 import { isAnswering, statuses } from '../live.ts'
 import { useWidth } from '../width.ts'
@@ -48,8 +48,8 @@ export function OffsetPlot() {
     <figure class="offset-plot" ref={box}>
       <figcaption>
         {t(
-          'The corrected clocks. Each band is the error of the measurement.',
-          'Os relógios corrigidos. Cada faixa é o erro da medição.',
+          'The corrected clocks. The dotted lines bound the error of the measurement.',
+          'Os relógios corrigidos. As linhas pontilhadas limitam o erro da medição.',
         )}
       </figcaption>
       <svg width={width} height={HEIGHT} aria-hidden="true">
@@ -72,7 +72,8 @@ export function OffsetPlot() {
           const edge = (side: number) => own.map(({ at, offset, error }) => `${xOf(at)},${yOf(offset + side * error)}`)
           return (
             <g key={index} class={colourOf(rank)}>
-              <polygon points={[...edge(1), ...edge(-1).reverse()].join(' ')} />
+              <polyline class="bound" points={edge(1).join(' ')} />
+              <polyline class="bound" points={edge(-1).join(' ')} />
               <polyline points={edge(0).join(' ')} />
               <circle cx={xOf(own.at(-1)!.at)} cy={yOf(own.at(-1)!.offset)} r="3.5" />
             </g>

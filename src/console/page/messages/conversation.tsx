@@ -142,7 +142,7 @@ export function Conversation({ place }: { place: Place }) {
               <b>{authorOf(item)}</b>
               <p>{item.message}</p>
               <a href={linkTo('now', isDirect ? 'messages' : 'publications', item.n)}>
-                {number(item.n)} · {t('how did it get here?', 'como chegou aqui?')}
+                <span>{t('how did it get here?', 'como chegou aqui?')}</span> {number(item.n)} ›
               </a>
             </li>
           ))}

@@ -12,6 +12,8 @@ import { figure, taskOf, toneOf, troubleNamed } from './words.ts'
 
 const POLL_MS = 1000
 const MOST_SERVICES = 3
+/** The first summaries cover too short a time to show a rate: a quiet half second would be drawn as a zero. */
+const LEAST_SECONDS = 3
 
 export function Servers() {
   const [summaries, setSummaries] = useState<Summary[]>([])
@@ -83,8 +85,9 @@ function viewOf({ view, servers }: Summary): string {
 
 function Trends({ summaries }: { summaries: Summary[] }) {
   const { services, latency } = summaries.at(-1)!
+  const shown = summaries.filter((summary) => summary.seconds >= LEAST_SECONDS || summary === summaries.at(-1))
   const pointsOf = (read: (summary: Summary) => number | null) =>
-    summaries.map((summary) => ({ at: summary.at, value: read(summary) }))
+    shown.map((summary) => ({ at: summary.at, seconds: summary.seconds, value: read(summary) }))
   const busiest = services.slice(0, MOST_SERVICES).map(({ name, requests }) => `${name} ${figure(requests)}`)
   return (
     <div class="trends">

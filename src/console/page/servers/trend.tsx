@@ -3,21 +3,22 @@ import { t } from '../words.ts'
 import { age } from './words.ts'
 
 export const TREND_MS = 120_000
-const LEAST_SPAN_MS = 10_000
 
 type Props = {
   title: string
   remark: string
   /** The class that gives the colour. */
   tone: string
-  /** At least one, oldest first. */
-  points: { at: number; value: number | null }[]
+  /** At least one, oldest first. Each value is that of the `seconds` before `at`. */
+  points: { at: number; seconds: number; value: number | null }[]
   show(value: number): string
 }
 
-export function Trend({ title, remark, tone, points, show }: Props) {
+export function Trend({ title, remark, tone, points: measured, show }: Props) {
+  const first = measured[0]!
+  const points = [{ ...first, at: first.at - first.seconds * 1000 }, ...measured]
   const last = points.at(-1)!
-  const span = Math.max(LEAST_SPAN_MS, last.at - points[0]!.at)
+  const span = last.at - points[0]!.at
   const peak = Math.max(...points.map(({ value }) => value ?? 0))
   const xOf = (at: number): number => 1 - (last.at - at) / span
   // An unknown value is a gap in the line. Drawn as zero, an outage would look like the best latency.

@@ -67,11 +67,11 @@ export function taskOf(role: string): string {
 export function labelNamed(label: string): string {
   const names: Record<string, string> = {
     requests: t('open requests', 'pedidos abertos'),
-    request_bytes: t('their size', 'tamanho deles'),
-    unsent: t('without a server', 'sem servidor'),
+    request_bytes: t('size of open requests', 'tamanho dos pedidos abertos'),
+    unsent: t('requests without a server', 'pedidos sem servidor'),
     unordered: t('events to order', 'eventos a ordenar'),
-    kept_bytes: t('kept for others', 'guardado para outros'),
-    log_bytes: t('waiting for the log', 'à espera do log'),
+    kept_bytes: t('events kept for resending', 'eventos guardados para reenvio'),
+    log_bytes: t('events waiting for the log', 'eventos à espera do log'),
     clients: t('connected clients', 'clientes conectados'),
     workers: t('connected servers', 'servidores conectados'),
     publishers: t('publishers', 'publicadores'),
