@@ -99,9 +99,10 @@ async function startBackEnds(
     onWorkers?: (workers: number) => void,
   ): Promise<void> => {
     const index = traffic.outlets.length
+    const url = `tcp://${config.bindHost}:${port}`
     const backEnd = await createBackEnd({
       name,
-      url: `tcp://${config.bindHost}:${port}`,
+      url,
       gate,
       log: createPortLog(logger, `the port for ${name}`),
       toFrames: (request) => traffic.toFrames(request, performance.now()),
@@ -111,6 +112,7 @@ async function startBackEnds(
         onWorkers?.(workers)
       },
     })
+    logger.info({ backEnd: name, endpoint: url }, 'taking workers')
     traffic.outlets.push(backEnd)
     backEnds.push(backEnd)
   }

@@ -229,6 +229,7 @@ export class Traffic {
     }
     for (const request of givenUp) {
       const { name, workers } = this.outlets[request.backEnd]!
+      if (workers === 0) this.#complain('no worker', { backEnd: name })
       this.#refuse(
         request,
         workers === 0 ? `back end "${name}" has no worker` : `back end "${name}" has not replied`,

@@ -3,7 +3,7 @@
  * and returns what to do; `types.ts` has the contract. It uses no sockets, files, timers or random numbers, so the
  * simulator runs the same code as a server. R1 … R10 are the rules of docs/replication.md.
  */
-import type { From, Instance, Rank, ReplicaMessage } from '../protocol/replica.ts'
+import { type From, type Instance, type Rank, type ReplicaMessage, readOrigin } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { readDigest } from './hash.ts'
 import { merge, mergeClient } from './lamport.ts'
@@ -250,9 +250,13 @@ function onTick(r: Replica): void {
   for (const [instance, at] of r.hears) if (r.now - at >= HELLO_FRESH_MS) r.hears.delete(instance)
   if (r.now - r.told.orderedAt < LOG_EVERY_MS || r.told.ordered.size === 0) return
   r.told.orderedAt = r.now
-  const from = Object.fromEntries([...r.told.ordered].sort(([a], [b]) => a - b))
+  const from: Record<Rank, number> = {}
+  for (const [origin, count] of r.told.ordered) {
+    const { rank } = readOrigin(origin)!
+    from[rank] = (from[rank] ?? 0) + count
+  }
   const events = [...r.told.ordered.values()].reduce((sum, count) => sum + count, 0)
-  say(r, 'info', 'replicated', { events, from, position: r.position })
+  say(r, 'info', 'replicated', { events, from, origins: Object.fromEntries(r.told.ordered), position: r.position })
   r.told.ordered.clear()
 }
 

@@ -227,8 +227,8 @@ export type Acks = {
 export type Told = {
   /** The ranks that were reported as silent. */
   silent: string
-  /** How many events of each rank have been ordered since the last line in the log output. */
-  ordered: Map<Rank, number>
+  /** How many events of each origin have been ordered since the last line in the log output. */
+  ordered: Map<Origin, number>
   orderedAt: number
 }
 

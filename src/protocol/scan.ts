@@ -10,6 +10,12 @@ import { LIMITS } from './limits.ts'
  */
 const left = new Int32Array(LIMITS.depth + 1)
 
+/** In MessagePack, the first character of a text is a whole document: a small number. */
+function aboutRest(bytes: Uint8Array, rest: number): string {
+  const isAscii = bytes[0]! >= 0x09 && bytes[0]! < 0x7f
+  return `${rest} bytes follow the document${isAscii ? ', which looks like JSON or other text; send MessagePack' : ''}`
+}
+
 /**
  * Why a document is refused, or null. A valid document is complete, with nothing after it. Its only extensions are
  * timestamps, its texts are UTF-8, it is not nested too deeply, and it declares no more elements than it has bytes.
@@ -24,7 +30,7 @@ export function scan(bytes: Uint8Array): string | null {
   left[0] = 1
   for (;;) {
     while (left[depth] === 0) {
-      if (depth === 0) return at === length ? null : `${length - at} bytes follow the document`
+      if (depth === 0) return at === length ? null : aboutRest(bytes, length - at)
       depth--
     }
     left[depth]!--

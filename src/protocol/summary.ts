@@ -70,6 +70,9 @@ export type Summary = {
 
 export type LogLevel = 'info' | 'warn' | 'error'
 
+/** A line of the log as the terminal shows it. */
+export type Sentence = { level: LogLevel; text: string }
+
 export type LogLine = {
   time: number
   process: string
@@ -77,4 +80,6 @@ export type LogLine = {
   level: LogLevel
   text: string
   fields: Record<string, unknown>
+  /** What the process's own log says for this record. Many records are only for programs, and have none. */
+  sentences: Sentence[]
 }

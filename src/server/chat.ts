@@ -1,24 +1,18 @@
-/** Logs the messages that this server has taken, so that each is in the cluster's log output once: a few per second, and how many more there were. */
+/**
+ * Logs the messages that this server has taken, so that each is in the cluster's log output once: a few per second, and
+ * how many more there were.
+ */
 import type { Notice } from '../core/types.ts'
+import { createFew } from '../platform/process/few.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import type { Data } from '../protocol/envelope.ts'
 
-const SHOWN_PER_SECOND = 5
-
 export function createChat(logger: Logger): { tell(event: Notice): void } {
-  let second = 0
-  let told = 0
+  const isShown = createFew((messages) => logger.info({ messages }, 'said more'))
   return {
-    tell({ service, body, time, id }) {
+    tell({ service, body, time, id, clock }) {
       const fields = chatFields(service.name, body)
-      if (fields === null) return
-      const current = Math.floor(time / 1000)
-      if (current !== second) {
-        if (told > SHOWN_PER_SECOND) logger.info({ messages: told - SHOWN_PER_SECOND }, 'said more')
-        second = current
-        told = 0
-      }
-      if (++told <= SHOWN_PER_SECOND) logger.info({ id, ...fields }, 'said')
+      if (fields !== null && isShown(time)) logger.info({ id, ...fields, event_clock: clock }, 'said')
     },
   }
 }

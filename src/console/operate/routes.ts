@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import { toPrometheus } from '../../platform/metrics/prometheus.ts'
+import { levelOf, Story } from '../../platform/process/story.ts'
 import type { LogLine, Summary } from '../../protocol/summary.ts'
 import { readQuery } from '../query.ts'
 import type { Process, Processes } from '../watch/processes.ts'
@@ -54,7 +55,7 @@ export function addOperatorRoutes(app: FastifyInstance, processes: Processes): v
     const lines = asked
       .flatMap(({ lines }) => lines ?? [])
       .filter((line) => LEVELS.indexOf(line.level) >= LEVELS.indexOf(level))
-      .filter((line) => `${line.text} ${JSON.stringify(line.fields)}`.toLowerCase().includes(text.toLowerCase()))
+      .filter((line) => searchedText(line).toLowerCase().includes(text.toLowerCase()))
     return { lines: lines.sort((a, b) => a.time - b.time).slice(-MOST_LINES), ...(unread.length > 0 && { unread }) }
   })
 }
@@ -73,17 +74,17 @@ function createSummaries(gather: () => Promise<Measured[]>): () => Promise<Summa
   }
 }
 
+const searchedText = ({ text, fields, sentences }: LogLine): string =>
+  [text, JSON.stringify(fields), ...sentences.map((sentence) => sentence.text)].join(' ')
+
 /** @returns null if the process does not give its lines */
 async function readLines(process: Process, token: string): Promise<LogLine[] | null> {
   const records = RECORDS.safeParse(await readFrom(process, '/logs', token))
   if (!records.success) return null
-  return records.data.map(({ level, time, msg, pid: _, role: __, ...fields }) => ({
-    time,
-    process: process.name,
-    role: process.role,
-    // pino's levels are 30, 40, 50, and 60 for fatal errors.
-    level: LEVELS[level / 10 - 3] ?? 'error',
-    text: msg,
-    fields,
-  }))
+  const story = new Story()
+  return records.data.map((record) => {
+    const { level: _, time, msg, pid: __, role: ___, ...fields } = record
+    const sentences = story.tell(record, null, Number.POSITIVE_INFINITY)
+    return { time, process: process.name, role: process.role, level: levelOf(record), text: msg, fields, sentences }
+  })
 }

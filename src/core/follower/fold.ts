@@ -95,6 +95,7 @@ function foldBatch(f: Follower, batch: Batch): void {
       fields: { from: batch.rank },
     })
   }
+  if (events.length > 0) f.untold.set(member.origin, (f.untold.get(member.origin) ?? 0) + events.length)
   member.batches++
   member.events += events.length
   member.saved = batch.saved

@@ -56,6 +56,7 @@ export function createFollower(
     currentAt: LONG_AGO,
     isLevel: false,
     origin: null,
+    untold: new Map(),
     batch: null,
     batches: 0,
     events: 0,

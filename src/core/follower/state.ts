@@ -107,6 +107,8 @@ export type Follower = {
   isLevel: boolean
   /** Null until this server has joined. */
   origin: Origin | null
+  /** For the log output, which empties it: how many events of each origin were folded. */
+  readonly untold: Map<Origin, number>
   /** The batch that is on its way, and when it was made. There is one at a time. */
   batch: { events: OwnEvent[]; madeAt: number } | null
   /** The state has everything that was in the log at this time. */

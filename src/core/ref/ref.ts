@@ -261,7 +261,9 @@ function tellView(state: RefState, before: View | null, view: View, now: number)
   const joined = hasRestarted ? members : members.filter((rank) => !known.has(rank))
   for (const rank of members) state.away.delete(rank)
   for (const { rank } of missing) state.away.set(rank, { since: now, position: null })
-  const fields = { view: view.number, members, quorum: view.quorum, left_out, stopped, back, joined }
+  // All members are new processes, but not all of the last view have started yet.
+  const restarted = !hasSurvivor && back.length === 0 && missing.length > 0 && { restarted: true }
+  const fields = { view: view.number, members, quorum: view.quorum, left_out, stopped, back, joined, ...restarted }
   return { type: 'log', level: left_out.length > stopped.length ? 'warn' : 'info', text: 'new view', fields }
 }
 

@@ -102,7 +102,7 @@ function order(r: Replica, events: OriginEvents, event: HeldEvent, seq: number):
   else addLine(writerOf(r, SKIPPED), n, event.blob, event.start, event.end, { log: event.log, reason })
   events.ordered = seq
   if (event.log === REFUSALS) events.refusals.delete(event.id)
-  r.told.ordered.set(events.rank, (r.told.ordered.get(events.rank) ?? 0) + 1)
+  r.told.ordered.set(events.origin, (r.told.ordered.get(events.origin) ?? 0) + 1)
   settle(r, event.id, outcome)
 }
 

@@ -1,8 +1,9 @@
-/** The logger. It writes records synchronously, so a crash loses none. */
+/** The logger. It writes each record at once, so a crash loses none. */
 
 import pino from 'pino'
 import { escapeJson } from '../../protocol/escape.ts'
 import type { Config } from './config.ts'
+import { createLogOutput } from './log-output.ts'
 import { createPretty, createTeller } from './pretty.ts'
 import { recentLog } from './recent-log.ts'
 import type { LogRecord } from './story.ts'
@@ -48,12 +49,21 @@ const withClock = (clock: () => number): Pick<pino.LoggerOptions, 'mixin' | 'mix
 export type LogStream = { write(line: string, who?: string): void }
 
 /**
- * Writes records to standard output, as JSON or as pretty lines. Writing is synchronous. If nobody reads the output any
- * more, the process goes on.
+ * Writes records to standard output, as JSON or as pretty lines. If nobody reads the output, the process goes on. Only at
+ * the level debug does it wait for a slow reader, because `compasso lamport` needs every record.
  */
 export function createLogStream({ logFormat, logLevel }: Pick<Config, 'logLevel' | 'logFormat'>): LogStream {
-  const out = pino.destination({ dest: 1, sync: true })
-  if (logFormat === 'json') return { write: (line) => out.write(escapeJson(line)) }
-  const pretty = logLevel === 'debug' ? createPretty() : createTeller()
-  return { write: (line, who) => out.write(pretty(JSON.parse(line) as LogRecord, who)) }
+  const isDebug = logLevel === 'debug'
+  const pretty = logFormat === 'json' ? null : isDebug ? createPretty() : createTeller()
+  const format = (line: string, who?: string): string =>
+    pretty === null ? escapeJson(line) : pretty(JSON.parse(line) as LogRecord, who)
+  if (isDebug) {
+    const out = pino.destination({ dest: 1, sync: true })
+    return { write: (line, who) => out.write(format(line, who)) }
+  }
+  const write = createLogOutput((records) => {
+    const msg = 'the log was not read for a while, so some of it was left out'
+    return format(`${JSON.stringify({ level: 40, time: Date.now(), pid: process.pid, records, msg })}\n`)
+  })
+  return { write: (line, who) => write(format(line, who)) }
 }

@@ -6,10 +6,12 @@
 import { createRequire } from 'node:module'
 import { stripVTControlCharacters } from 'node:util'
 import type { PrettyOptions } from 'pino-pretty'
-import { escapeJson, escapeUnit } from '../../protocol/escape.ts'
 import { isColorSupported } from './colours.ts'
+import { escapeControls } from './phrases.ts'
 import { type LogRecord, Story } from './story.ts'
 import { terminalWidth, wrapAt } from './wrap.ts'
+
+export { escapeControls }
 
 type Colors = { gray(text: string): string; red(text: string): string; reset(text: string): string }
 
@@ -17,15 +19,9 @@ type Colors = { gray(text: string): string; red(text: string): string; reset(tex
 const SHOWN: ReadonlySet<string> = new Set(['level', 'time', 'pid', 'role', 'msg', 'err', 'startError'])
 /** INFO and WARN are a letter shorter than the other levels. */
 const PADDING: Readonly<Record<string, string>> = { '30': ' ', '40': ' ' }
-const SHORT: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' }
 
 // pino-pretty is loaded only when needed, because most processes write JSON. It takes 40 ms and 9 MB.
 const load = createRequire(import.meta.url)
-
-/** Escapes every character that could forge or reorder a line. */
-export function escapeControls(text: string): string {
-  return escapeJson(text.toWellFormed().replace(/\p{Cc}/gu, (c) => SHORT[c] ?? escapeUnit(c)))
-}
 
 export type PrettyLine = (record: LogRecord, who?: string) => string
 
@@ -82,23 +78,35 @@ function stackOf(error: unknown): string {
 /** As wide as `server-1`. */
 const WHO_WIDTH = 8
 const TIME_WIDTH = '19:54:52  '.length
+/** What is left of 100 columns after a prefix of Docker Compose, such as `client_auto-10  | `. */
+const OWN_WIDTH = 82
+const MARKS = { info: ['', 0], warn: ['WARN ', 33], error: ['ERROR ', 31] } as const
 
 /**
- * Creates the formatter for people, who want to know what happens. Most records have no line. Without `who`, a line does not
- * name its process: the log has only one, and Docker puts the container's name in front.
+ * Creates the formatter for people, who want to know what happens. Most records have no line. Without `who`, a line does
+ * not name its process: the log has only one, and Docker puts the container's name in front.
  */
 export function createTeller(colors: boolean = isColorSupported, width = terminalWidth): PrettyLine {
   const story = new Story()
-  const full = createPretty(colors)
-  const yellow = (text: string): string => (colors ? `\u001b[33m${text}\u001b[39m` : text)
   return (record, who) => {
+    const columns = who === undefined ? Math.min(width(), OWN_WIDTH) : width()
     const name = who === undefined ? '' : `${who.padEnd(WHO_WIDTH)}  `
-    const lines = story.tell(record, who ?? null, width() - TIME_WIDTH - stripVTControlCharacters(name).length)
-    if (lines === null) return full(record, who)
-    const time = new Date(Number(record.time)).toLocaleTimeString('en-GB')
-    const mark = Number(record.level) >= 40 ? yellow('WARN ') : ''
-    const head = `${time}  ${name}${mark}`
-    const column = stripVTControlCharacters(head).length
-    return lines.map((line) => `${head}${wrapAt(column, escapeControls(line), width())}\n`).join('')
+    const indent = TIME_WIDTH + stripVTControlCharacters(name).length
+    const sentences = story.tell(record, who ?? null, columns - indent)
+    if (sentences.length === 0) return ''
+    const time = new Date(Number(record.time)).toTimeString().slice(0, 8)
+    const lines = sentences.map(({ level, text }) => {
+      const [word, colour] = MARKS[level]
+      const mark = colors && word !== '' ? `\u001b[${colour}m${word}\u001b[39m` : word
+      return `${time}  ${name}${mark}${wrapAt(indent + word.length, text, columns)}\n`
+    })
+    const frames = framesOf(record.err).map((frame) => `${' '.repeat(indent)}${wrapAt(indent, frame, columns)}\n`)
+    return [...lines, ...frames].join('')
   }
+}
+
+/** Where an error was thrown. Its message is a part of the sentence. */
+function framesOf(error: unknown): string[] {
+  const lines = stackOf(error).split('\n')
+  return lines.map((line) => line.trim()).filter((line) => line.startsWith('at '))
 }

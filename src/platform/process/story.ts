@@ -1,22 +1,38 @@
 /**
- * The log output as people read it: one sentence for each thing that happens. docs/logs.md shows it. All other records are for machines: they
- * are shown with `LOG_LEVEL=debug`, and always with `LOG_FORMAT=json`.
+ * The log output as people read it: one sentence for each thing that happens. docs/logs.md shows it. A warning or an
+ * error always has a sentence. The other records are for machines: they are shown with `LOG_LEVEL=debug`, and always
+ * with `LOG_FORMAT=json`.
  */
 import type { FaultKind } from '../../protocol/faults.ts'
+import type { LogLevel, Sentence } from '../../protocol/summary.ts'
+import { OwnStory } from './own-story.ts'
+import {
+  are,
+  count,
+  cut,
+  escapeControls,
+  isList,
+  type LogRecord,
+  listed,
+  seconds,
+  servers,
+  tellPlainly,
+} from './phrases.ts'
 
-export type LogRecord = Record<string, unknown>
+export type { LogRecord }
 
 /** What `npm start` logs when it begins to stop. From then on, servers that leave get no line. */
 export const STOPPING = 'stopping: bots and console, servers, broker and proxy, ref'
 
 /** Between two lines about replicated events, ms. */
 const REPLICATED_MS = 10_000
-/** The same if every server has a log of its own, as under Docker: three of them together keep that pace. */
-const OWN_REPLICATED_MS = 3 * REPLICATED_MS
 /** A clock that is off by less is not worth a line, ms. */
 const NOTABLE_CLOCK_MS = 50
-/** Longer chat lines are cut, so that they fit into 100 columns after the time and Docker's prefix. */
+/** A longer message is cut, even if the terminal has room for it. Its clock comes on top, up to MOST_COLUMNS. */
 const CHAT_COLUMNS = 72
+const MOST_COLUMNS = 80
+/** In one second, at most so many records with the same message are told for a process. */
+const MOST_ALIKE = 10
 const MOST_SAID = 100
 
 const FAULTS: Readonly<Record<FaultKind, string>> = {
@@ -28,26 +44,76 @@ const FAULTS: Readonly<Record<FaultKind, string>> = {
   disk: 'has a full disk',
 }
 
+/** Why the cluster does not answer the console. */
+const CAUSES = {
+  broker: 'the broker is down: no request reaches the servers',
+  ref: 'ref is down: requests may have to wait until it is back',
+  servers: 'no server is running',
+  majority: 'no majority: too few servers are running',
+  slow: 'the servers are running, but a read has waited for 3 s',
+} as const
+
+export type Cause = keyof typeof CAUSES
+
+/** Ordinary records that end a warning, or explain a wait. */
+const WORTH_TELLING = /^the disk has room again$| works again$|; waiting for it to end$/
+
 type Back = { rank: number; away_ms: number; copied: number }
+/** A bare text has the level of its record. */
+type Line = string | Sentence
 
 /** A log output has one story, which may be that of several processes. */
 export class Story {
+  readonly #own = new OwnStory()
   /** For each server, the position that it has reached. */
-  readonly #positions = new Map<string | null, number>()
+  readonly #positions = new Map<string, number>()
   /** Of the newest messages: one that was sent again may have been taken by two servers. */
   readonly #said = new Set<unknown>()
+  /** How often each message of each process was told in the current second. */
+  readonly #alike = new Map<string, number>()
+  #second = 0
+  #leftOut = 0
   #isStalled = false
   #isStopping = false
+  #isUnanswered = false
+  /** What the first server has said about a missing ref. The others would say the same. */
+  #aboutRef: string | null = null
   #events = 0
   #toldAt = Number.NEGATIVE_INFINITY
 
   /**
-   * Tells what a record means, in no, one or several lines.
+   * Tells what a record means, in no, one or several sentences, whose control characters are escaped.
    * @param who the process that wrote it; null if the log has only one process
    * @param room the columns that the terminal has for a line
-   * @returns null if the record has no place in the story; then only a warning or an error is shown, as it is
    */
-  tell(record: LogRecord, who: string | null, room: number): string[] | null {
+  tell(record: LogRecord, who: string | null, room: number): Sentence[] {
+    const columns = Math.min(room, MOST_COLUMNS)
+    const told = (who === null ? this.#own.tell(record, columns) : null) ?? this.#tell(record, who, columns)
+    const level = levelOf(record)
+    return this.#limit(record, who, told).map((line) =>
+      typeof line === 'string' ? { level, text: escapeControls(line) } : { ...line, text: escapeControls(line.text) },
+    )
+  }
+
+  /** Sums up a flood of records of any kind. */
+  #limit({ msg, time }: LogRecord, who: string | null, told: Line[]): Line[] {
+    const lines: Line[] = []
+    const second = Math.floor(Number(time) / 1000)
+    if (second !== this.#second) {
+      if (this.#leftOut > 0) lines.push(calm(`… and ${count(this.#leftOut, 'more line')} like those`))
+      this.#second = second
+      this.#leftOut = 0
+      this.#alike.clear()
+    }
+    if (told.length === 0) return lines
+    const alike = (this.#alike.get(`${who} ${msg}`) ?? 0) + 1
+    this.#alike.set(`${who} ${msg}`, alike)
+    if (alike <= MOST_ALIKE) return [...lines, ...told]
+    this.#leftOut += told.length
+    return lines
+  }
+
+  #tell(record: LogRecord, who: string | null, columns: number): Line[] {
     // The next view tells that a server has left.
     if (record.audit !== undefined && record.audit !== 'leave') return [tellAudit(record)]
     switch (record.msg) {
@@ -84,11 +150,11 @@ export class Story {
       case 'following the log':
         return [`server ${record.rank} follows the log at ${record.log}`]
       case 'said':
-        return this.#isNew(record.id) ? [tellMessage(record, Math.min(room, CHAT_COLUMNS))] : []
+        return this.#isNew(record.id) ? [tellMessage(record, columns)] : []
       case 'said more':
         return [`… and ${count(Number(record.messages), 'more message')} in that second`]
       case 'replicated':
-        return this.#tellReplicated(record, who)
+        return this.#tellReplicated(record, String(who))
       case 'heartbeats':
         return [tellHeartbeats(record)]
       case 'round':
@@ -96,16 +162,53 @@ export class Story {
         return tellClocks(record)
       case 'round: no majority of clocks within 10 s of each other, so no correction':
         return ['most clocks are more than 10 s apart, so none is corrected']
+      case "the system's clock was set":
+        return [`the system's clock was set ${Number(record.by_ms) < 0 ? 'back' : 'forward'} by ${span(record.by_ms)}`]
+      case 'waiting for processes that are not ready':
+        return [`still waiting for ${listed(String(record.missing).split(' '))}`]
+      case 'ref is down':
+        return this.#tellOfRef(tellRefDown(record))
+      case 'ref is back':
+        return this.#tellOfRef(null, `ref is back after ${seconds(Number(record.away_ms))}`)
+      case 'ref does not answer':
+        return ['ref does not answer: it is stuck, or this server is cut off']
+      case 'ref answers again':
+        return ['ref answers this server again']
+      case 'no worker':
+        return this.#tellNoWorker(record)
       case 'the cluster does not answer':
-        return this.#isStalled ? [] : ['no server answers']
+        return this.#tellOutage(record.cause as Cause | undefined)
+      case 'the cluster answers': {
+        const wasUnanswered = this.#isUnanswered
+        this.#isUnanswered = false
+        return wasUnanswered ? ['the cluster answers again'] : []
+      }
       case 'connected to RabbitMQ':
         return [`connected to RabbitMQ ${record.version} at ${record.url}`]
       // The bots go on trying by themselves.
       case 'no answer yet, trying again':
         return []
       default:
-        return Number(record.level) >= 40 ? null : []
+        return levelOf(record) !== 'info' || WORTH_TELLING.test(String(record.msg)) ? [tellPlainly(record)] : []
     }
+  }
+
+  #tellOfRef(trouble: string | null, line = trouble ?? ''): string[] {
+    const isNews = trouble !== this.#aboutRef
+    this.#aboutRef = trouble
+    return isNews && !this.#isStopping ? [line] : []
+  }
+
+  #tellNoWorker({ backEnd }: LogRecord): string[] {
+    if (backEnd !== 'servers') return [`no worker for ${backEnd} is connected: its requests fail`]
+    return this.#isStalled ? [] : ['no server is connected to the broker: requests fail']
+  }
+
+  #tellOutage(cause: Cause | undefined): string[] {
+    const isKnown = cause === 'ref' ? this.#aboutRef !== null : cause !== 'broker' && this.#isStalled
+    if (isKnown || this.#isStopping) return []
+    this.#isUnanswered = true
+    return [CAUSES[cause ?? 'slow']]
   }
 
   #isNew(id: unknown): boolean {
@@ -117,12 +220,12 @@ export class Story {
   }
 
   /** One line for all servers, now and then. */
-  #tellReplicated({ events, position, clock, time }: LogRecord, who: string | null): string[] {
+  #tellReplicated({ events, position, clock, time }: LogRecord, who: string): string[] {
     this.#positions.set(who, Number(position))
     const [first] = this.#positions.keys()
     if (who === first) this.#events += Number(events)
     const now = Number(time)
-    if (now - this.#toldAt < (who === null ? OWN_REPLICATED_MS : REPLICATED_MS) || this.#events === 0) return []
+    if (now - this.#toldAt < REPLICATED_MS || this.#events === 0) return []
     const reached = Math.min(...this.#positions.values())
     const where = this.#positions.size === 1 ? '' : ` on ${this.#positions.size} servers`
     const line = `${count(this.#events, 'event')} replicated${where}, up to position ${reached}; Lamport time ${clock}`
@@ -133,36 +236,39 @@ export class Story {
   }
 }
 
-function tellView({ members, quorum, left_out, stopped, back, joined }: LogRecord): string[] {
-  const rest = members as number[]
+/** pino's levels are 30, 40, 50, and 60 for fatal errors. */
+export const levelOf = ({ level }: LogRecord): LogLevel =>
+  Number(level) >= 50 ? 'error' : Number(level) >= 40 ? 'warn' : 'info'
+
+const calm = (text: string): Sentence => ({ level: 'info', text })
+const span = (ms: unknown): string => (Math.abs(Number(ms)) < 1000 ? `${Math.abs(Number(ms))} ms` : seconds(Number(ms)))
+
+/** Only the loss of a server is a warning, whatever else has changed with it. */
+function tellView({ members, quorum, left_out, stopped, back, joined, restarted }: LogRecord): Line[] {
+  if (!isList(members)) return []
+  if (restarted === true || (isList(joined) && joined.length === members.length))
+    return [calm(`${servers(members)} ${are(members)} the cluster; writes need ${quorum} of them`)]
   const gone = (left_out as number[]).filter((rank) => !(stopped as number[]).includes(rank))
-  const goOn = `${servers(rest)} ${rest.length === 1 ? 'goes' : 'go'} on`
+  const goOn = `${servers(members)} ${members.length === 1 ? 'goes' : 'go'} on`
   const lines: string[] = []
-  if (isList(gone)) lines.push(`${servers(gone)} ${are(gone)} gone; ${goOn}`)
   if (isList(stopped)) lines.push(`${servers(stopped)} ${stopped.length === 1 ? 'has' : 'have'} stopped; ${goOn}`)
   for (const { rank, away_ms, copied } of (back ?? []) as Back[])
     lines.push(`server ${rank} is back after ${seconds(away_ms)} and has copied ${count(copied, 'event')}`)
-  if (!isList(joined)) return lines
-  const isFirst = joined.length === rest.length
-  lines.push(
-    isFirst ? `${servers(rest)} ${are(rest)} the cluster; writes need ${quorum} of them` : `${servers(joined)} joined`,
-  )
-  return lines
+  if (isList(joined)) lines.push(`${servers(joined)} joined`)
+  return [...(isList(gone) ? [`${servers(gone)} ${are(gone)} gone; ${goOn}`] : []), ...lines.map(calm)]
 }
 
-const isList = (value: unknown): value is number[] => Array.isArray(value) && value.length > 0
-const are = (ranks: readonly number[]): string => (ranks.length === 1 ? 'is' : 'are')
-
-/** `server 2`, or `servers 1, 2 and 4`. */
-function servers(ranks: readonly number[]): string {
-  if (ranks.length === 1) return `server ${ranks[0]}`
-  return `servers ${ranks.slice(0, -1).join(', ')} and ${ranks.at(-1)}`
+/** A server that is still starting knows no other servers, silent or not. */
+function tellRefDown({ ref, silent }: LogRecord): string {
+  if (silent === undefined) return `ref is down: no server can start without it (${ref})`
+  if (isList(silent)) return `ref is down: nothing is ordered, as ${servers(silent)} ${are(silent)} gone too`
+  return 'ref is down: the servers go on, but none can join or leave'
 }
 
-function tellMessage({ user, channel, to, text }: LogRecord, columns: number): string {
-  if (to !== undefined) return `${user} has sent a direct message to ${to}`
-  const line = `#${channel}  ${user}: ${text}`
-  return line.length > columns ? `${line.slice(0, columns - 1)}…` : line
+function tellMessage({ user, channel, to, text, event_clock }: LogRecord, columns: number): string {
+  const clock = event_clock === undefined ? '' : `clock ${event_clock}  `
+  const line = to === undefined ? `#${channel}  ${user}: ${text}` : `${user} has sent a direct message to ${to}`
+  return cut(`${clock}${line}`, Math.min(columns, clock.length + CHAT_COLUMNS))
 }
 
 function tellHeartbeats({ heard, silent }: LogRecord): string {
@@ -170,7 +276,7 @@ function tellHeartbeats({ heard, silent }: LogRecord): string {
   return `heartbeats come from ${servers(heard)}${isList(silent) ? `, but not from ${servers(silent)}` : ''}`
 }
 
-function tellClocks({ correction_ms: corrections }: LogRecord): string[] {
+function tellClocks({ correction_ms: corrections = {} }: LogRecord): string[] {
   return Object.entries(corrections as Record<string, number>)
     .filter(([, ms]) => Math.abs(ms) >= NOTABLE_CLOCK_MS)
     .map(
@@ -178,10 +284,6 @@ function tellClocks({ correction_ms: corrections }: LogRecord): string[] {
         `the clock of server ${rank} was ${seconds(ms)} ${ms > 0 ? 'behind' : 'ahead'} and is being corrected`,
     )
 }
-
-const count = (number: number, what: string): string =>
-  `${number.toLocaleString('en')} ${what}${number === 1 ? '' : 's'}`
-const seconds = (ms: number): string => `${(Math.abs(ms) / 1000).toFixed(1)} s`
 
 const tellAudit = ({ msg, suppressed }: LogRecord): string =>
   suppressed === undefined ? String(msg) : `${msg} (${suppressed} more were not logged)`

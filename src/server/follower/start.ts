@@ -72,7 +72,9 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
   const stopTelling = everySecond(() => {
     const events = position() - toldPosition
     toldPosition = position()
-    if (events > 0) logger.info({ events, position: toldPosition }, 'replicated')
+    const origins = Object.fromEntries(session?.follower.untold ?? [])
+    session?.follower.untold.clear()
+    if (events > 0) logger.info({ events, origins, position: toldPosition }, 'replicated')
   })
 
   // If one of the next three functions fails, its error ends the process.

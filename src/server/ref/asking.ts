@@ -8,6 +8,7 @@ import { decode, encode } from '../../protocol/codec.ts'
 import { type Data, isMap, readClock } from '../../protocol/envelope.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
 import { overNetwork } from '../faults.ts'
+import { createContact } from './contact.ts'
 
 const ASK_AGAIN_MS = 1000
 /** The maximum number of messages that wait for a connection. */
@@ -47,12 +48,14 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
   const { logger, messages, complain, clock, time } = context
   const asked = new Map<string, (data: Data) => void>()
   let lastId = 0
+  const contact = peer === 'ref' ? createContact(logger, url) : null
   const receive = overNetwork((body) => {
     const envelope = readEnvelope(body)
     if (envelope === null) return complain(`discarded an invalid message from ${peer}`)
     const { service, id, data } = envelope
     clock.merge(data.clock)
     messages?.received(peer === 'ref' ? 'ref>server' : 'server>tool', body, readClock(data.clock) ?? 0, clock.now)
+    contact?.heard(performance.now())
     const resolve = typeof id === 'string' ? asked.get(id) : undefined
     if (resolve !== undefined) resolve(data)
     else if (service === 'heartbeat' || service === 'view') onAnswer?.(data)
@@ -82,11 +85,17 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
   }
 
   return {
-    tell: (service, data) => send(service, undefined, data),
+    tell(service, data) {
+      send(service, undefined, data)
+      if (service === 'heartbeat') contact?.sent(data, line.isOpen, performance.now())
+    },
     async ask(service, data, limitMs = Number.POSITIVE_INFINITY) {
       const id = `${identity}-${++lastId}`
       const remind = (): void => logger.info({ [peer]: url, service }, `waiting for ${peer}`)
-      const again = (): void => send(service, id, data)
+      const again = (): void => {
+        send(service, id, data)
+        contact?.asked(line.isOpen, performance.now())
+      }
       const answered = new Promise<Data>((resolve) => {
         asked.set(id, (answer) => {
           if (answer.retriable !== true) resolve(answer)

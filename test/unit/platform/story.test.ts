@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { createTeller } from '../../../src/platform/process/pretty.ts'
 import { type LogRecord, STOPPING } from '../../../src/platform/process/story.ts'
+import { decodeRequest } from '../../../src/protocol/codec.ts'
 
 const at = (seconds: number): number => Date.parse('2026-12-22T19:54:50') + seconds * 1000
 
@@ -59,14 +60,14 @@ test('without a majority there is one warning, and one line when it is back', ()
     [1, 'console', 'the cluster does not answer', { level: 40 }],
     [1, 'bot-1', 'no answer yet, trying again', { level: 40 }],
     [9, 'ref', 'a majority again'],
-    [10, 'console', 'the cluster does not answer', { level: 40 }],
+    [10, 'console', 'the cluster does not answer', { level: 40, cause: 'broker' }],
   ])
   assert.deepEqual(
     lines.map((line) => line.slice(10)),
     [
       'ref       WARN no majority: writes wait until 2 of 3 servers are there',
       'ref       there is a majority again: writes go on',
-      'console   WARN no server answers',
+      'console   WARN the broker is down: no request reaches the servers',
     ],
   )
 })
@@ -108,13 +109,13 @@ test('replicated events are one line for all servers every few seconds', () => {
   )
 })
 
-test('clocks that are off by little are not worth a line, and unknown warnings are shown as they are', () => {
+test('clocks that are off by little are not worth a line, and an unknown warning has the usual form', () => {
   const lines = tell([
     [0, 'server-1', 'round', { correction_ms: { 1: -3, 2: 2100.5, 3: null } }],
     [1, 'server-1', 'disk trouble', { level: 40, free: 5 }],
   ])
   assert.equal(lines[0]!.slice(10), 'server-1  the clock of server 2 was 2.1 s behind and is being corrected')
-  assert.match(lines[1]!, /WARN {2}server-1: disk trouble {2}free=5$/)
+  assert.equal(lines[1], '19:54:51  server-1  WARN disk trouble (free: 5)')
 })
 
 test("a container's lines fit 100 columns after Docker's prefix, and do not repeat its name", () => {
@@ -133,4 +134,114 @@ test('security events are told, whatever their level', () => {
   ])
   assert.match(added!, /broker +key 0123abcd of ana was added$/)
   assert.match(refused!, /WARN refused a connection \(7 more were not logged\)$/)
+})
+
+/** Tells the records of a process that has a log of its own, and gives the lines without their time. */
+const tellOwn = (records: readonly [number, string, LogRecord?][]): string[] =>
+  tell(records.map(([seconds, msg, fields = {}]) => [seconds, undefined, msg, fields])).map((line) => line.slice(10))
+
+test('a server shows the clock of each message, the origins of replicated events, and its heartbeats', () => {
+  const five = Object.fromEntries([10, 1, 2, 3, 4].map((rank) => [`server-${rank}@2`, 2]))
+  const lines = tellOwn([
+    [0, 'said', { id: 'a', user: 'ana', channel: 'samba', text: 'Olá', event_clock: 41, clock: 50 }],
+    [0, 'said', { id: 'b', user: 'ana', to: 'rui', event_clock: 51, clock: 60 }],
+    [1, 'replicated', { events: 2, origins: { 'server-2@1': 2 } }],
+    [2, 'replicated', { events: 10, origins: five }],
+    [3, 'replicated', { events: 1, origins: { 'server-1@2': 1 } }],
+    [9, 'heartbeat', { rank: 2, position: 13, answered: true, clock: 99 }],
+  ])
+  assert.deepEqual(lines, [
+    'clock 41  #samba  ana: Olá',
+    'clock 51  ana has sent a direct message to rui',
+    'replicated 2 events from server-2@1',
+    'replicated 7 events from server-1@2, server-2@2, server-3@2',
+    'replicated 4 events from server-4@2, server-10@2',
+    'heartbeat to ref: rank 2, clock 99, position 13',
+  ])
+})
+
+test('a broker sums up what it has passed on, and loses no count', () => {
+  const lines = tellOwn([10, 15, 20, 25].map((seconds) => [seconds, 'requests', { requests: 500, replies: 499 }]))
+  assert.deepEqual(lines, ['passed on 500 requests and 499 replies', 'passed on 1,500 requests and 1,497 replies'])
+})
+
+test('a bot shows what it sends and hears, but no text of a direct message', () => {
+  const own = { user: 'nara', channel: 'fado', text: 'Boa noite' }
+  const lines = tellOwn([
+    [0, 'sent a message', own],
+    [0, 'received', own],
+    [1, 'received', own],
+    [1, 'received', { user: 'rui', channel: 'fado', text: `\n${'音'.repeat(60)}` }],
+    [2, 'received a direct message', { user: 'rui', text: 'a secret' }],
+  ])
+  assert.deepEqual(lines, [
+    'sent to #fado: Boa noite',
+    'heard nara on #fado: Boa noite',
+    `heard rui on #fado: \\n${'音'.repeat(24)}…`,
+    'heard a direct message from rui',
+  ])
+})
+
+test('the common log leaves out routine work, and says once that ref is down and once that it is back', () => {
+  const lines = tell([
+    [0, 'broker', 'requests', { requests: 3, replies: 3 }],
+    [0, 'bot-1', 'sent a message', { channel: 'fado', text: 'x' }],
+    [0, 'server-1', 'heartbeat', { rank: 1 }],
+    [1, 'server-1', 'ref is down', { level: 40, silent: [] }],
+    [1, 'server-3', 'ref is down', { level: 40, silent: [] }],
+    [5, 'server-3', 'ref is down', { level: 40, silent: [2] }],
+    [6, 'console', 'the cluster does not answer', { level: 40, cause: 'ref' }],
+    [9, 'server-1', 'ref is back', { away_ms: 9000 }],
+    [9, 'server-3', 'ref is back', { away_ms: 9100 }],
+    [9, 'broker', 'no worker', { level: 40, backEnd: 'mean' }],
+  ])
+  assert.deepEqual(
+    lines.map((line) => line.slice(20)),
+    [
+      'WARN ref is down: the servers go on, but none can join or leave',
+      'WARN ref is down: nothing is ordered, as server 2 is gone too',
+      'ref is back after 9.0 s',
+      'WARN no worker for mean is connected: its requests fail',
+    ],
+  )
+})
+
+test('a server that joins is no warning, and neither is a start that lacks a server yet', () => {
+  const change = { level: 40, ...view([1, 2], { left_out: [3], joined: [1] }) }
+  assert.deepEqual(
+    tellOwn([
+      [0, 'new view', change],
+      [1, 'new view', { ...change, restarted: true }],
+    ]),
+    [
+      'WARN server 3 is gone; servers 1 and 2 go on',
+      'server 1 joined',
+      'servers 1 and 2 are the cluster; writes need 2 of them',
+    ],
+  )
+})
+
+test('any warning or error is a sentence that breaks between words', () => {
+  const fields = { why: 'the disk\nis odd', freeBytes: 5, files: ['a.jsonl', 'b.jsonl'], clock: 3, suppressed: 2 }
+  const err = { message: 'no room', stack: 'Error: no room\n    at here (a.js:1:1)' }
+  const lines = tellOwn([
+    [0, 'something that has no sentence of its own has gone wrong', { level: 40, ...fields }],
+    [0, 'ref crashed', { level: 60, err }],
+  ])
+  assert.deepEqual(lines, [
+    'WARN something that has no sentence of its own has gone wrong: the',
+    '     disk\\nis odd (free bytes: 5; files: a.jsonl, b.jsonl; 2 more were',
+    '     not logged)',
+    'ERROR ref crashed: no room',
+    'at here (a.js:1:1)',
+  ])
+})
+
+test('a flood of records of any kind is summed up', () => {
+  const flood = Array.from({ length: 500 }, (): [number, string, LogRecord] => [0, 'refused', { level: 40 }])
+  assert.deepEqual(tellOwn([...flood, [1, 'published']]).slice(9), ['WARN refused', '… and 490 more lines like those'])
+})
+
+test('a request that is text is told to send MessagePack', () => {
+  assert.throws(() => decodeRequest(Buffer.from('{"service":"users"}')), /send MessagePack/)
 })

@@ -1,16 +1,18 @@
 /** The newest log lines of the processes, newest first. */
 import { useState } from 'preact/hooks'
-import type { LogLine } from '../../../protocol/summary.ts'
+import type { LogLine, Sentence } from '../../../protocol/summary.ts'
 import { request } from '../api.ts'
 import { usePoll } from '../poll.ts'
 import { capitalised, processNamed, t } from '../words.ts'
 
 const POLL_MS = 2000
 
+type Told = Sentence & Pick<LogLine, 'time' | 'process'>
+
 export function Log({ processes }: { processes: string[] }) {
   const [filter, setFilter] = useState({ process: '', level: 'info', text: '' })
   const [isPaused, setPaused] = useState(false)
-  const [lines, setLines] = useState<LogLine[] | null>(null)
+  const [lines, setLines] = useState<Told[] | null>(null)
   const [problem, setProblem] = useState('')
   usePoll(
     POLL_MS,
@@ -22,7 +24,7 @@ export function Log({ processes }: { processes: string[] }) {
       )
       if (signal.aborted) return
       setProblem(answer instanceof Error ? answer.message : describeUnread(answer.unread))
-      if (!(answer instanceof Error)) setLines(answer.lines.reverse())
+      if (!(answer instanceof Error)) setLines(answer.lines.flatMap(toldOf).reverse())
     },
     [filter, isPaused],
   )
@@ -80,6 +82,9 @@ export function Log({ processes }: { processes: string[] }) {
   )
 }
 
+const toldOf = ({ time, process, sentences }: LogLine): Told[] =>
+  sentences.map((sentence) => ({ ...sentence, time, process }))
+
 function describeUnread(unread: string[] = []): string {
   const names = unread.map(processNamed).join(', ')
   return names && t(`these lines lack the log of: ${names}`, `nestas linhas falta o log de: ${names}`)
@@ -87,15 +92,14 @@ function describeUnread(unread: string[] = []): string {
 
 const TIME = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' })
 
-function Line({ line: { time, process, level, text, fields } }: { line: LogLine }) {
-  const details = Object.entries(fields).map(([name, value]) => `${name}=${JSON.stringify(value)}`)
+function Line({ line: { time, process, level, text } }: { line: Told }) {
   return (
     <li>
       <time class="faint">{TIME.format(time)}</time>
       <b>{process}</b>
       <span>
         {level !== 'info' && <b class={level === 'warn' ? 'warn' : 'bad'}>{level.toUpperCase()} </b>}
-        {text} <code class="faint">{details.join(' ')}</code>
+        {text}
       </span>
     </li>
   )

@@ -1,0 +1,75 @@
+/** Logs when the cluster stops answering the console, with the cause, and when it answers again. */
+import type { Credentials } from '../../platform/keys/pair.ts'
+import type { Config } from '../../platform/process/config.ts'
+import type { Logger } from '../../platform/process/logger.ts'
+import type { Cause } from '../../platform/process/story.ts'
+import { dial } from '../../platform/zmtp/zmtp.ts'
+import { readRoster } from './servers.ts'
+
+const LIMIT_MS = 1500
+/** A cluster that has never answered may be starting for this long, ms. */
+const START_MS = 15_000
+
+type Addresses = Pick<Config, 'brokerUrls' | 'refUrl'>
+
+/** @returns a function to call after each check, with the reason if it has failed */
+export function createOutageLog(
+  logger: Logger,
+  config: Addresses,
+  key: Credentials | undefined,
+): (why: string | undefined) => void {
+  let quietUntil = performance.now() + START_MS
+  let isAnswering = false
+  let isLooking = false
+  let told: Cause | null = null
+  return (why) => {
+    if (why === undefined) {
+      if (!isAnswering) logger.info('the cluster answers')
+      isAnswering = true
+      quietUntil = 0
+      told = null
+      return
+    }
+    isAnswering = false
+    if (isLooking || performance.now() < quietUntil) return
+    isLooking = true
+    void findCause(config, key).then((cause) => {
+      isLooking = false
+      // When a missing process is back, the servers need a moment. That is no new cause.
+      if (isAnswering || cause === told || (cause === 'slow' && told !== null)) return
+      told = cause
+      logger.warn({ why, cause }, 'the cluster does not answer')
+    })
+  }
+}
+
+async function findCause({ brokerUrls, refUrl }: Addresses, key: Credentials | undefined): Promise<Cause> {
+  const [roster, ...brokers] = await Promise.all([
+    readRoster(refUrl, LIMIT_MS).catch(() => null),
+    ...brokerUrls.map((url) => isUp(url, key)),
+  ])
+  if (!brokers.includes(true)) return 'broker'
+  if (roster === null) return 'ref'
+  const running = roster.servers.filter(({ alive }) => alive).length
+  if (running === 0) return 'servers'
+  return running < (roster.view?.quorum ?? 0) ? 'majority' : 'slow'
+}
+
+/** Whether a process takes part in a handshake, even if it refuses the key. */
+function isUp(url: string, credentials: Credentials | undefined): Promise<boolean> {
+  return new Promise((resolve) => {
+    const end = (hasAnswered: boolean): void => {
+      clearTimeout(timer)
+      resolve(hasAnswered)
+      setImmediate(() => line.close())
+    }
+    const timer = setTimeout(end, LIMIT_MS, false)
+    const line = dial(url, {
+      credentials,
+      heartbeats: false,
+      onMessage() {},
+      onOpen: () => end(true),
+      onRefused: () => end(true),
+    })
+  })
+}

@@ -1,0 +1,69 @@
+/** The parts from which the sentences of the log are made, and the sentence for a record that has none of its own. */
+import { escapeJson, escapeUnit } from '../../protocol/escape.ts'
+
+export type LogRecord = Record<string, unknown>
+
+const SHORT: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' }
+
+/** Escapes every character that could forge or reorder a line. */
+export function escapeControls(text: string): string {
+  return escapeJson(text.toWellFormed().replace(/\p{Cc}/gu, (c) => SHORT[c] ?? escapeUnit(c)))
+}
+
+export const isList = (value: unknown): value is number[] => Array.isArray(value) && value.length > 0
+export const are = (ranks: readonly number[]): string => (ranks.length === 1 ? 'is' : 'are')
+export const seconds = (ms: number): string => `${(Math.abs(ms) / 1000).toFixed(1)} s`
+
+export const count = (number: unknown, what: string, plural = `${what}s`): string =>
+  `${Number(number).toLocaleString('en')} ${number === 1 ? what : plural}`
+
+/** `a`, or `a, b and c`. */
+export const listed = (items: readonly unknown[]): string =>
+  items.length === 1 ? String(items[0]) : `${items.slice(0, -1).join(', ')} and ${items.at(-1)}`
+
+/** `server 2`, or `servers 1, 2 and 4`. */
+export const servers = (ranks: readonly number[]): string => `server${ranks.length === 1 ? '' : 's'} ${listed(ranks)}`
+
+/** East Asian scripts and emoji, which take two columns. */
+const WIDE =
+  /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff00-\uff60\u{20000}-\u{3ffff}\p{Emoji_Presentation}]/u
+
+/** Escapes a line with a user's text, and cuts it to a number of columns. */
+export function cut(line: string, columns: number): string {
+  let kept = ''
+  let used = 0
+  const whole = escapeControls(line.slice(0, 2 * columns + 2))
+  for (const character of whole) {
+    used += WIDE.test(character) ? 2 : 1
+    if (used > columns) return `${kept}…`
+    if (used < columns) kept += character
+  }
+  return whole
+}
+
+/** Fields that every record has, or that are shown in another place. */
+const UNSAID: ReadonlySet<string> = new Set(['level', 'time', 'pid', 'role', 'msg', 'clock', 'err', 'startError'])
+/** Fields that continue the sentence. */
+const REASONS: ReadonlySet<string> = new Set(['why', 'reason', 'wrong', 'description', 'error'])
+
+/** Tells any record: `message: reason (field: value; field: value)`. */
+export function tellPlainly({ suppressed, ...record }: LogRecord): string {
+  const fields = Object.entries(record).filter(([name, value]) => !UNSAID.has(name) && value !== undefined)
+  const reasons = fields.filter(([name]) => REASONS.has(name)).map(([, value]) => inWords(value))
+  const thrown = (record.err as { message?: unknown } | null | undefined)?.message ?? record.err
+  const details = fields
+    .filter(([name]) => !REASONS.has(name))
+    .map(([name, value]) => `${name.replace(/_|(?<=[a-z])(?=[A-Z])/g, ' ').toLowerCase()}: ${inWords(value)}`)
+  if (suppressed !== undefined) details.push(`${suppressed} more were not logged`)
+  const sentence = [record.msg ?? '', ...reasons, ...(thrown == null ? [] : [inWords(thrown)])].join(': ')
+  return details.length === 0 ? sentence : `${sentence} (${details.join('; ')})`
+}
+
+/** Lists and maps get spaces, so that a line can break in them. */
+function inWords(value: unknown): string {
+  if (typeof value !== 'object' || value === null) return String(value)
+  const parts = Array.isArray(value)
+    ? value.map(inWords)
+    : Object.entries(value).map(([name, inner]) => `${name} ${inWords(inner)}`)
+  return parts.length === 0 ? 'none' : parts.join(', ')
+}

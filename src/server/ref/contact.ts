@@ -1,0 +1,63 @@
+/** Logs a server's contact with ref: a heartbeat now and then, and when ref stops answering and answers again. */
+import type { Logger } from '../../platform/process/logger.ts'
+import type { Data } from '../../protocol/envelope.ts'
+
+const TELL_MS = 9500
+/** Heartbeats go out every second, and in between if there is news. Only one a second counts as missed. */
+const APART_MS = 900
+/** The number of missed heartbeats after which ref is down, if there is no connection to it. */
+const DOWN_AFTER = 3
+/** The same for an open connection. One to a ref that stands still is closed before that. */
+const UNHEARD_AFTER = 8
+/** The same for the requests of a server that starts. ref may be starting too. */
+const ABSENT_AFTER = 10
+
+export type Contact = {
+  /** Call this for each heartbeat. @param now monotonic, ms */
+  sent(report: Data, isConnected: boolean, now: number): void
+  /** Call this each time a request is sent or repeated. */
+  asked(isConnected: boolean, now: number): void
+  /** Call this for each message from ref. */
+  heard(now: number): void
+}
+
+export function createContact(logger: Pick<Logger, 'info' | 'warn'>, url: string): Contact {
+  let toldAt = Number.NEGATIVE_INFINITY
+  // Heartbeats are counted, not seconds, so that a server that was paused itself does not blame ref.
+  let missed = 0
+  let missedAt = Number.NEGATIVE_INFINITY
+  let heardAt: number | null = null
+  /** The last warning, while ref does not answer. */
+  let warned: string | null = null
+  const warn = (text: string, silent?: unknown): void => {
+    if (warned !== `${text} ${silent}`) logger.warn({ ref: url, silent }, text)
+    warned = `${text} ${silent}`
+  }
+  return {
+    sent({ rank, position, silent = [] }, isConnected, now) {
+      heardAt ??= now
+      if (now - missedAt >= APART_MS) {
+        if (!isConnected && missed >= DOWN_AFTER) warn('ref is down', silent)
+        else if (missed >= UNHEARD_AFTER && warned === null) warn('ref does not answer', silent)
+        missed++
+        missedAt = now
+      }
+      if (now - toldAt < TELL_MS) return
+      toldAt = now
+      logger.info({ rank, position, answered: warned === null }, 'heartbeat')
+    },
+    asked(isConnected, now) {
+      heardAt ??= now
+      if (!isConnected && ++missed > ABSENT_AFTER) warn('ref is down')
+    },
+    heard(now) {
+      if (warned !== null) {
+        const text = warned.startsWith('ref is down') ? 'ref is back' : 'ref answers again'
+        logger.info({ away_ms: Math.round(now - (heardAt ?? now)) }, text)
+      }
+      warned = null
+      missed = 0
+      heardAt = now
+    },
+  }
+}
