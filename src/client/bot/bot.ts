@@ -3,6 +3,7 @@
  * subscribes to up to three. Then it works in rounds: it picks a channel and sends ten messages to it, and sometimes sends a
  * direct message or plays a track. It logs the messages that it receives, and retries failed requests.
  */
+import { createFew } from '../../platform/process/few.ts'
 import type { Logger } from '../../platform/process/logger.ts'
 import { readTimestamp } from '../../protocol/envelope.ts'
 import { CallError, type Client, type Data } from '../client.ts'
@@ -32,8 +33,6 @@ const MUSIC_ROUNDS = 2
 /** The names that `compasso conformance` creates. Bots stay away from them, so as not to disturb its rules. */
 const OF_CONFORMANCE = /^cf[0-9a-f]{8}-/
 const RETRY_MS = 1000
-/** Up to this many received messages per second are logged at level info. Any further ones are only counted there. */
-const SHOWN_A_SECOND = 5
 
 /** Runs until the signal is aborted. Errors of the cluster do not end it. */
 export async function runBot(options: BotOptions): Promise<void> {
@@ -42,6 +41,7 @@ export async function runBot(options: BotOptions): Promise<void> {
   logger.info({ user: name }, 'logged in')
   options.onReady()
   const show = createDisplay(logger)
+  const isShown = createFew((messages) => logger.info({ messages }, 'sent further messages in that second'))
   void listen(options, name, show)
   const subscribed = new Set<string>()
   const ask = (service: string, data: Data): Promise<Data | null> => insist(options, service, data)
@@ -54,14 +54,14 @@ export async function runBot(options: BotOptions): Promise<void> {
       void listen(options, channel, show)
     }
     if (channels.length === 0) await pause(RETRY_MS, signal)
-    else await chat(options, pick(channels, options.random))
+    else await chat(options, pick(channels, options.random), isShown)
     if (options.random() < 1 / DIRECT_ROUNDS) await writeToSomebody(options)
     if (options.random() < 1 / MUSIC_ROUNDS) await listenToMusic()
   }
 }
 
 /** Sends ten messages to a channel, `rate` per second. */
-async function chat(options: BotOptions, channel: string): Promise<void> {
+async function chat(options: BotOptions, channel: string, isShown: (time: number) => boolean): Promise<void> {
   const { logger, name, rate, random, signal } = options
   let sent = 0
   for (; sent < MESSAGES_A_ROUND && !signal.aborted; sent++) {
@@ -72,6 +72,7 @@ async function chat(options: BotOptions, channel: string): Promise<void> {
       return
     }
     logger.debug({ channel, message }, 'published')
+    if (isShown(Date.now())) logger.info({ user: name, channel, text: message }, 'sent a message')
     await pause(1000 / rate, signal)
   }
   logger.info({ channel, messages: sent }, 'published')
@@ -129,24 +130,16 @@ async function listen(options: BotOptions, topic: string, show: (map: Data) => v
 
 /** Logs received messages with the times at which they were sent and received, a few per second. */
 function createDisplay(logger: Logger): (map: Data) => void {
-  let second = 0
-  let shown = 0
+  const isShown = createFew((messages) => logger.info({ messages }, 'received further messages in that second'))
   return (map) => {
     const now = Date.now()
-    const current = Math.floor(now / 1000)
-    if (current !== second) {
-      if (shown > SHOWN_A_SECOND)
-        logger.info({ messages: shown - SHOWN_A_SECOND }, 'received further messages in that second')
-      second = current
-      shown = 0
-    }
     const sentAt = readTimestamp(map.timestamp)
     const sent = sentAt === null ? null : new Date(sentAt).toISOString()
     const received = new Date(now).toISOString()
     const direct = map.type === 'message'
     const user = direct ? (map.src ?? map.from) : map.user
     const fields = { user, ...(direct ? {} : { channel: map.channel }), text: map.message, sent, received }
-    if (++shown > SHOWN_A_SECOND) logger.debug(fields, 'received')
+    if (!isShown(now)) logger.debug(fields, 'received')
     else logger.info(fields, direct ? 'received a direct message' : 'received')
   }
 }
