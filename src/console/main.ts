@@ -23,6 +23,7 @@ import { HTTP_LIMITS } from './limits.ts'
 import { servedAt } from './openrpc-server.ts'
 import { addOperatorRoutes } from './operate/routes.ts'
 import { addPastRoute } from './past/route.ts'
+import { createOutageLog } from './watch/outage.ts'
 import { findProcesses } from './watch/processes.ts'
 import { addLineRoute, addLiveRoute } from './watch/routes.ts'
 import { askWith, keepRoster } from './watch/servers.ts'
@@ -81,14 +82,14 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
     await closed
   })
   logger.info({ host: config.bindHost, port, brokers: config.brokerUrls }, 'listening; waiting for a server to answer')
+  const logOutage = createOutageLog(logger, config, clientKey)
   void watchCluster(client, stopping.signal, (nowReady, reason) => {
     if (nowReady !== ready) {
       // A process can be reported as down only if it has been seen once.
       void processes.list()
       void roster.refresh()
-      if (nowReady) logger.info('the cluster answers')
-      else logger.warn({ why: reason }, 'the cluster does not answer')
     }
+    logOutage(reason)
     ready = nowReady
     why = reason
     setHealth(ready, reason === undefined ? {} : { why: reason })
