@@ -89,6 +89,9 @@ test('Servers shows rates and bounds, says who is in trouble and why, and filter
     return (await page.locator('.trend', { hasText: /mean \d/ }).count()) > 0
   }, 'the rate of a service')
 
+  await shows(page, '.log-lines', /heartbeat to ref: rank \d, clock \d+/)
+  assert.doesNotMatch(await page.locator('.log-lines').innerText(), /\w=/)
+
   await useLab(cluster, '/faults', { kind: 'disk', servers: [3], seconds: 60 })
   await shows(page, '.process-card', /server 3.*refuses writes: its disk is full/)
   await page.getByLabel('Level').selectOption('error')

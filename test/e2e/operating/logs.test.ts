@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
+import { connect } from '../../../src/client/client.ts'
 import { type ProcessPlan, planCluster } from '../../../src/cluster/plan.ts'
 import { type Config, loadConfig } from '../../../src/platform/process/config.ts'
 import type { LogLine } from '../../../src/protocol/summary.ts'
@@ -18,6 +19,7 @@ const running = new Map<string, ChildProcess>()
 const logs = new Map<string, string>()
 let config: Config
 let plans: ProcessPlan[]
+let client: ReturnType<typeof connect>
 
 function start(name: string): void {
   const { role, env } = plans.find((plan) => plan.name === name)!
@@ -35,15 +37,19 @@ const shows = (name: string, pattern: RegExp): Promise<unknown> =>
   )
 
 before(async () => {
-  const base = { REPLICAS: '1', BOTS: '1', BOT_RATE: '20', DATA_DIR: dataDir }
+  const base = { REPLICAS: '1', BOTS: '1', BOT_RATE: '20', DATA_DIR: dataDir, BROKER_ROUTES: 'mean=5566' }
   const env = { ...base, PORT_OFFSET: String(await freeOffset(base)) }
   config = loadConfig(env)
   plantKey(config.keysDir)
   plans = planCluster(config, env)
   for (const { name } of plans) start(name)
+  // The broker gives up on this call while the first tests run.
+  client = connect({ broker: config.brokerUrls })
+  client.call('mean', { values: [1] }, { deadlineMs: 120_000 }).catch(() => {})
 })
 
 after(async () => {
+  await client.close(0)
   await Promise.all([...running.values()].map((child) => endProcess(child)))
   rmSync(dataDir, { recursive: true, force: true })
 })
@@ -67,6 +73,10 @@ test("the console serves the sentences of a process's log beside the fields", as
   const { text } = said.sentences.at(-1)!
   assert.ok(text.startsWith(`clock ${said.fields.event_clock}  `), text)
   await waitFor(() => logs.get('server-1')!.includes(text), `"${text}" in the server's own log`)
+})
+
+test('the broker names the service that has no worker', async () => {
+  await shows('broker', /WARN no worker for mean/)
 })
 
 test('a missing ref and a missing broker are named, and so is the return of ref', async () => {
