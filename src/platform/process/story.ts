@@ -181,7 +181,8 @@ export class Story {
       case 'the cluster answers': {
         const wasUnanswered = this.#isUnanswered
         this.#isUnanswered = false
-        return wasUnanswered ? ['the cluster answers again'] : []
+        if (wasUnanswered) return ['the cluster answers again']
+        return who === null ? ['the cluster answers'] : []
       }
       case 'connected to RabbitMQ':
         return [`connected to RabbitMQ ${record.version} at ${record.url}`]
