@@ -1,6 +1,6 @@
 /**
- * Writes the log to standard output without ever waiting for its reader. Text leaves at once if there is room, so a crash
- * loses none. Otherwise it waits in memory, and when too much waits, further records are only counted.
+ * Writes the log to standard output without ever waiting for its reader. Text leaves at once if there is room, so a
+ * crash loses none. Otherwise it waits in memory, and when too much waits, further records are only counted.
  */
 import { writeSync } from 'node:fs'
 

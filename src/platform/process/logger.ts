@@ -49,8 +49,8 @@ const withClock = (clock: () => number): Pick<pino.LoggerOptions, 'mixin' | 'mix
 export type LogStream = { write(line: string, who?: string): void }
 
 /**
- * Writes records to standard output, as JSON or as pretty lines. If nobody reads the output, the process goes on. Only at
- * the level debug does it wait for a slow reader, because `compasso lamport` needs every record.
+ * Writes records to standard output, as JSON or as pretty lines. If nobody reads the output, the process goes on.
+ * Only at the level debug does it wait for a slow reader, because `compasso lamport` needs every record.
  */
 export function createLogStream({ logFormat, logLevel }: Pick<Config, 'logLevel' | 'logFormat'>): LogStream {
   const isDebug = logLevel === 'debug'

@@ -83,8 +83,8 @@ const OWN_WIDTH = 82
 const MARKS = { info: ['', 0], warn: ['WARN ', 33], error: ['ERROR ', 31] } as const
 
 /**
- * Creates the formatter for people, who want to know what happens. Most records have no line. Without `who`, a line does
- * not name its process: the log has only one, and Docker puts the container's name in front.
+ * Creates the formatter for people, who want to know what happens. Most records have no line. Without `who`, a line
+ * does not name its process: the log has only one, and Docker puts the container's name in front.
  */
 export function createTeller(colors: boolean = isColorSupported, width = terminalWidth): PrettyLine {
   const story = new Story()

@@ -1,4 +1,4 @@
-/** The logs of processes that run apart, as containers do. The tests share one cluster, and end its processes one by one. */
+/** The logs of processes that run apart, as containers do. The tests share one cluster. */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
