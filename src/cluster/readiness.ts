@@ -1,7 +1,7 @@
 /** Waits until all processes have reported that they are ready. */
 import type { Logger } from '../platform/process/logger.ts'
 
-/** The interval between two log records with the processes that are not ready. */
+/** The interval at which the processes that are not ready are logged, unless they are the same as last time. */
 const REMIND_MS = 10_000
 
 /**
@@ -17,9 +17,11 @@ export function awaitReadiness(
 ): (name: string, isReady: boolean) => void {
   const ready = new Set<string>()
   let done = false
+  let said = ''
   const remind = (): void => {
     const missing = names.filter((name) => !ready.has(name)).join(' ')
-    logger.warn({ missing }, 'waiting for processes that are not ready')
+    if (missing !== said) logger.warn({ missing }, 'waiting for processes that are not ready')
+    said = missing
   }
   const reminder = setInterval(remind, REMIND_MS)
   signal.addEventListener('abort', () => clearInterval(reminder))
