@@ -12,8 +12,10 @@ import type { RoleContext } from '../platform/process/role.ts'
 import { StartError } from '../platform/process/start-error.ts'
 import { trace } from '../platform/process/trace.ts'
 import { createComplaints } from '../platform/sockets/complaints.ts'
+import { createChanges } from '../platform/store/changes.ts'
 import { watchSpace } from '../platform/store/disk-full.ts'
 import { followerPath, savedPath } from '../platform/store/format.ts'
+import { type Guard, guardFiles } from '../platform/store/guard.ts'
 import type { StoreOptions } from '../platform/store/store.ts'
 import type { Data } from '../protocol/envelope.ts'
 import type { Endpoint, Instance } from '../protocol/replica.ts'
@@ -30,7 +32,7 @@ import { createInspection } from './peers/inspection.ts'
 import { createPeers } from './peers/peers.ts'
 import { createPublisher } from './peers/publisher.ts'
 import { connectLink } from './ref/asking.ts'
-import { createMending } from './ref/mending.ts'
+import { createGiver, createMending } from './ref/mending.ts'
 import { findPlace } from './ref/rank.ts'
 import { createApplication, withStoreHash } from './services/index.ts'
 import { answerTool, type Tools } from './status.ts'
@@ -106,7 +108,14 @@ export async function startServer({
   let tools: Tools = mending.tools
   measure(() => serverReadings(tools, app.logs))
   const readable = (log: string) => tools.readable(log)
-  const files = { file: createFileService(readable, complain), ...createInspection(readable, complain) }
+  const changes = createChanges(logger)
+  let guard: Guard | null = null
+  const files = {
+    file: createFileService(readable, complain),
+    ...createInspection(readable),
+    changes: changes.list,
+    look: (limitMs: number) => guard?.look(limitMs),
+  }
   const peers = await createPeers(context, {
     url: listenUrl(config.peerPort),
     onMessage: (message) => engine?.onMessage?.(message),
@@ -129,11 +138,10 @@ export async function startServer({
     others: mending.of({ rank, name, endpoint, onBeat: (detail: Data) => setHealth(false, detail) }),
     onFailure: (error) => fatal(`${directory}: ${error.message}; the content of the disk is uncertain`),
     onFull: () => space.full(),
-    onDamage(text) {
-      logger.error(
-        `${directory} is damaged: ${text}. Stopping; the next start repairs it with bytes from the other servers`,
-      )
-      process.kill(process.pid, 'SIGTERM')
+    changes,
+    guard(opened) {
+      guard = guardFiles(disk, opened, createGiver(context, mending.servers))
+      return guard
     },
   }
 

@@ -3,6 +3,7 @@
  * that repair their files.
  */
 import type { Readable } from '../platform/files/lines.ts'
+import type { FileChange } from '../protocol/changes.ts'
 import { decodeRequest, encode } from '../protocol/codec.ts'
 import { type Data, errorReply, type Request, readBody, replyEnvelope } from '../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../protocol/errors.ts'
@@ -17,7 +18,14 @@ export type Tools = {
 }
 
 export type FileService = (data: Data) => Promise<Data | Refusal>
-type FileServices = Record<'file' | 'line' | 'checksums', FileService>
+type FileServices = Record<'file' | 'line' | 'checksums', FileService> & {
+  changes(): FileChange[]
+  /** Checks the public files now; see `Guard`. */
+  look(limitMs: number): Promise<void> | undefined
+}
+
+/** How long `status` with `look` waits for the check of the files. */
+const LOOK_MS = 500
 
 /** Answers a request. Never rejects. */
 export async function answerTool(
@@ -39,7 +47,7 @@ export async function answerTool(
   messages?.received('tool>server', body, carried, clock.now)
   const replies = []
   for (const request of requests) {
-    const answered = request.wrong ?? (await answer(request, tools, batch ? null : files, time))
+    const answered = request.wrong ?? (await answer(request, tools, files, batch, time))
     replies.push(replyEnvelope(request.service, request.id, stamped(answered, context)))
   }
   const reply = encode(batch ? replies : replies[0])
@@ -53,16 +61,20 @@ function stamped(answered: Data | Refusal, context: ServerContext): Data {
   return 'code' in answered ? errorReply(answered as Refusal, timestamp, clock) : { ...answered, timestamp, clock }
 }
 
-/** Finds the answer to one request. @param files null in a batch, whose reply must fit into one frame */
-function answer(
+/** Finds the answer to one request. The reply to a batch must fit into one frame, so it has no bytes of files. */
+async function answer(
   { service, data }: Request,
   tools: Tools,
-  files: FileServices | null,
+  files: FileServices,
+  batch: boolean,
   time: ClusterTime,
-): Data | Refusal | Promise<Data | Refusal> {
-  if (service === 'status') return tools.status()
+): Promise<Data | Refusal> {
+  if (service === 'status') {
+    if (data.look === true && !batch) await files.look(LOOK_MS)
+    return { ...tools.status(), changes: files.changes() }
+  }
   if (service === 'file' || service === 'line' || service === 'checksums')
-    return files?.[service](data) ?? refuse('bad_request', `${service} must not be in a batch`)
+    return batch ? refuse('bad_request', `${service} must not be in a batch`) : files[service](data)
   // The services `clock` and `election` of the course's protocol, for servers in other languages.
   if (service === 'clock') return { time: time.now() }
   if (service === 'election') return { election: 'OK' }

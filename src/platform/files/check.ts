@@ -120,14 +120,15 @@ async function readAll(file: Readable, from: number, to: number): Promise<void> 
 
 /**
  * Checks the part that `checkFiles` left out, slowly, while the server runs.
+ * @param file gives the file for each chunk, since a repair may replace it
  * @param signal ends the check early
  * @throws {DamageError}
  */
-export async function readRest(file: Readable, unread: number, signal: AbortSignal): Promise<void> {
+export async function readRest(file: () => Readable, unread: number, signal: AbortSignal): Promise<void> {
   if (unread === 0) return
   const room = Buffer.allocUnsafeSlow(ROOM_BYTES)
   for (let at = 0; at < unread && !signal.aborted; at += CHUNK_BYTES) {
-    await file.read(at, Math.min(at + CHUNK_BYTES, unread), room)
+    await file().read(at, Math.min(at + CHUNK_BYTES, unread), room)
     await sleep(PAUSE_MS)
   }
 }

@@ -3,7 +3,7 @@
  * are kept in memory: every read is compared with them, and a checkpoint can state them without reading the files
  * again.
  */
-import { closeSync, fdatasync, openSync, writeSync } from 'node:fs'
+import { closeSync, fdatasync, fstatSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { quote } from '../../protocol/errors.ts'
@@ -12,10 +12,21 @@ import type { Query } from '../../protocol/service.ts'
 import { isFull, type WriterOptions } from '../journal/writer.ts'
 import type { Readable } from './lines.ts'
 import { type Page, queryLines } from './query.ts'
-import { BlockSums, type FileState } from './sums.ts'
+import { BlockSums, type FileState, type Sums } from './sums.ts'
+
+/** The lines that were written after the part which `after` covers. `room` is how many more bytes are kept. */
+export type Recent = { after: Sums; lines: Uint8Array[]; room: number }
 
 type PublicFile = {
   descriptor: number
+  /** The descriptor for appending; see foreign-writes.ts. It is closed with the file. */
+  appender: number
+  /** The length that the file has unless somebody else has changed it. */
+  end: number
+  /** Whether there is a sign that somebody else has changed the file. */
+  isSuspect: boolean
+  /** If somebody changes the file's length, the next lines land at a wrong place, so a repair takes them from here. */
+  recent: Recent | null
   /** Lines that are not completely in the file yet. `written` counts the bytes that are. */
   pending: { lines: Uint8Array; written: number }[]
   /** The checksums of the written part. */
@@ -31,12 +42,18 @@ export function publicPath(directory: string, log: string): string {
 
 const dataSync = promisify(fdatasync)
 const RETRY_MS = 1000
+/** How many bytes of a file's latest lines stay in memory between two looks of the guard. */
+const RECENT_BYTES = 1 << 20
+/** Reads and fsyncs that began before a repair get this long to end. */
+const RETIRED_MS = 60_000
 
 export type PublicFilesOptions = WriterOptions & { directory: string }
 
 export class PublicFiles {
   readonly #options: PublicFilesOptions
   readonly #files = new Map<string, PublicFile>()
+  /** The descriptors of files that a repair has replaced. */
+  readonly #retired = new Set<number>()
   #retry: NodeJS.Timeout | null = null
   #whenWritten: (() => void)[] = []
 
@@ -45,9 +62,60 @@ export class PublicFiles {
   }
 
   /** Opens a file, or creates it. @param sums the checksums of its current content, if it has any */
-  open(log: string, sums: BlockSums = new BlockSums()): void {
+  open(log: string, sums?: BlockSums): void {
     const descriptor = openSync(publicPath(this.#options.directory, log), 'a+')
-    this.#files.set(log, { descriptor, pending: [], sums, dirty: true })
+    this.#files.set(log, {
+      descriptor,
+      appender: descriptor,
+      end: sums === undefined ? 0 : fstatSync(descriptor).size,
+      isSuspect: false,
+      recent: null,
+      pending: [],
+      sums: sums ?? new BlockSums(),
+      dirty: true,
+    })
+    if (sums === undefined) this.forgetLines(log)
+  }
+
+  /** The part of an open file that the guard works with. */
+  file(log: string): Pick<PublicFile, 'appender' | 'isSuspect'> & Readonly<Pick<PublicFile, 'descriptor' | 'end'>> {
+    return this.#files.get(log)!
+  }
+
+  /** Whether a file ends in lines of an earlier run that the log engine has not come to yet. */
+  hasUnconfirmed(log: string): boolean {
+    const { end, sums, pending } = this.#files.get(log)!
+    return end > sums.length + (pending[0]?.written ?? 0)
+  }
+
+  /** Drops the lines in memory, because they have landed where they belong, and begins to keep the next ones. */
+  forgetLines(log: string): void {
+    const file = this.#files.get(log)!
+    file.recent = { after: file.sums.snapshot(), lines: [], room: RECENT_BYTES }
+  }
+
+  /** Keeps all further lines in memory, for a repair. The caller takes them out. */
+  keepLines(log: string): Recent {
+    const file = this.#files.get(log)!
+    if (file.recent === null) this.forgetLines(log)
+    return Object.assign(file.recent!, { room: Number.POSITIVE_INFINITY })
+  }
+
+  /** Goes on in another file, which holds all written lines durably. */
+  continueIn(log: string, descriptor: number): void {
+    const file = this.#files.get(log)!
+    const old = file.descriptor
+    if (file.appender !== old) closeSync(file.appender)
+    this.#retired.add(old)
+    setTimeout(() => this.#retired.delete(old) && closeSync(old), RETIRED_MS).unref()
+    Object.assign(file, { descriptor, appender: descriptor, end: file.sums.length, isSuspect: false })
+    if (file.pending[0] !== undefined) file.pending[0].written = 0
+    this.forgetLines(log)
+  }
+
+  /** Reports that the content of the disk is uncertain. */
+  fail(error: Error): void {
+    this.#options.onFailure(error)
   }
 
   /** Appends whole lines. */
@@ -72,8 +140,10 @@ export class PublicFiles {
   /** All files, up to their last written line. */
   readable(): Readable[] {
     return this.logs.map((log) => {
-      const { descriptor, sums } = this.#files.get(log)!
-      return sums.readable(log, descriptor)
+      const file = this.#files.get(log)!
+      return file.sums.readable(log, file.descriptor, () => {
+        file.isSuspect = true
+      })
     })
   }
 
@@ -113,7 +183,9 @@ export class PublicFiles {
 
   close(): void {
     if (this.#retry !== null) clearTimeout(this.#retry)
-    for (const { descriptor } of this.#files.values()) closeSync(descriptor)
+    const open = [...this.#files.values()].flatMap(({ descriptor, appender }) => [descriptor, appender])
+    for (const descriptor of new Set([...open, ...this.#retired])) closeSync(descriptor)
+    this.#retired.clear()
   }
 
   /** Resolves when all appended lines are in the files. */
@@ -134,8 +206,11 @@ export class PublicFiles {
       for (let next = file.pending[0]; next !== undefined; next = file.pending[0]) {
         const { lines } = next
         while (next.written < lines.length) {
-          next.written += writeSync(file.descriptor, lines, next.written)
+          const count = writeSync(file.appender, lines, next.written)
+          next.written += count
+          file.end += count
         }
+        remember(file, lines)
         file.sums.update(lines)
         file.pending.shift()
       }
@@ -151,4 +226,11 @@ export class PublicFiles {
     for (const file of this.#files.values()) if (file.pending.length > 0) this.#write(file)
     this.#tellWritten()
   }
+}
+
+function remember(file: PublicFile, lines: Uint8Array): void {
+  if (file.recent === null) return
+  file.recent.room -= lines.length
+  if (file.recent.room < 0) file.recent = null
+  else file.recent.lines.push(lines)
 }

@@ -3,6 +3,7 @@
  * functions are asynchronous, because a file may not be in the page cache.
  */
 import { read } from 'node:fs'
+import { open, stat } from 'node:fs/promises'
 
 const PROBE_BYTES = 4096
 /** Enough for `{"n":9007199254740991,`. */
@@ -14,6 +15,17 @@ const DIGITS_AT = 5
 /** Reads bytes [start, end) of a file, or as many as there are. */
 export async function readRange(descriptor: number, start: number, end: number): Promise<Buffer> {
   return fillFrom(descriptor, start, Buffer.allocUnsafeSlow(Math.max(0, end - start)))
+}
+
+/** Reads bytes [start, end) of whatever file a path names now; none if there is no file that can be read. */
+export async function readAt(path: string, start: number, end: number): Promise<Buffer> {
+  try {
+    if (!(await stat(path)).isFile()) return Buffer.alloc(0)
+    const file = await open(path)
+    return await readRange(file.fd, start, end).finally(() => file.close())
+  } catch {
+    return Buffer.alloc(0)
+  }
 }
 
 /** Fills a buffer with a file's bytes from `start` on; returns the part of the buffer that was filled. */

@@ -67,12 +67,24 @@ export class BlockSums {
     return bytes.toString('base64')
   }
 
-  /** The file up to its current length, whatever is appended later. */
-  readable(log: string, descriptor: number): Readable {
+  /** The checksums up to the current length, whatever is appended later. */
+  snapshot(): Sums {
     const length = this.#length
     const last = this.#last
-    const sumOf = (block: number): number => ((block + 1) * BLOCK_BYTES > length ? last : this.#sums[block]!)
-    const read: Readable['read'] = (start, end, room) => readChecked(log, descriptor, length, sumOf, start, end, room)
+    return { length, of: (block) => ((block + 1) * BLOCK_BYTES > length ? last : this.#sums[block]!) }
+  }
+
+  /**
+   * The file up to its current length, whatever is appended later.
+   * @param onDamage called when a read finds damage
+   */
+  readable(log: string, descriptor: number, onDamage?: () => void): Readable {
+    const { length, of } = this.snapshot()
+    const read: Readable['read'] = (start, end, room) =>
+      readChecked(log, descriptor, length, of, start, end, room).catch((error) => {
+        if (error instanceof DamageError) onDamage?.()
+        throw error
+      })
     const checksum = async (end: number): Promise<number> => {
       if (end === 0 || length === 0) return 0
       const earlier = Math.floor((Math.min(end, length) - 1) / BLOCK_BYTES)
@@ -96,6 +108,36 @@ export class BlockSums {
     this.#sums[block] = this.#last
     this.#last = 0
   }
+}
+
+/** The checksums of the first `length` bytes of a file, by the number of the block. */
+export type Sums = { length: number; of(block: number): number }
+
+/** The offsets of the blocks that do not match. @param at the offset of `bytes` in the file, where a block begins */
+export function wrongBlocks(sums: Sums, bytes: Uint8Array, at: number): number[] {
+  const wrong: number[] = []
+  for (let from = 0; from < bytes.length; from += BLOCK_BYTES)
+    if (crc32(bytes.subarray(from, from + BLOCK_BYTES)) !== sums.of((at + from) / BLOCK_BYTES)) wrong.push(at + from)
+  return wrong
+}
+
+/**
+ * Replaces the wrong blocks of `bytes` with those of `offered` that match. If the offer ends inside a block, as a
+ * backup does, the rest of that block stays.
+ * @param at the offset of both in the file, where a block begins
+ * @returns the number of blocks replaced
+ */
+export function takeBlocks(sums: Sums, bytes: Uint8Array, at: number, offered: Uint8Array): number {
+  let taken = 0
+  for (const offset of wrongBlocks(sums, bytes, at)) {
+    const from = offset - at
+    const block = Buffer.from(bytes.subarray(from, from + BLOCK_BYTES))
+    block.set(offered.subarray(from, from + block.length))
+    if (wrongBlocks(sums, block, offset).length > 0) continue
+    bytes.set(block, from)
+    taken++
+  }
+  return taken
 }
 
 /** A public file's state in a checkpoint. Up to format 2, it was one SHA-256 digest of the whole file. */

@@ -9,6 +9,7 @@
  * - A public file is damaged: it is rebuilt from its own undamaged blocks and other servers' bytes, and must then match
  *   the checkpoint. The journal stays, so what this server acknowledged still counts.
  */
+import { constants } from 'node:fs'
 import { type FileHandle, mkdir, open, readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -17,15 +18,15 @@ import type { DamagedFile } from '../files/check.ts'
 import { showChecked } from '../files/checked-json.ts'
 import { publicPath } from '../files/files.ts'
 import { readRange } from '../files/lines.ts'
-import { BLOCK_BYTES, BlockSums, FileCheck } from '../files/sums.ts'
+import { BLOCK_BYTES, BlockSums, FileCheck, takeBlocks, wrongBlocks } from '../files/sums.ts'
 import { segmentPath } from '../journal/segments.ts'
 import type { Logger } from '../process/logger.ts'
+import type { Changes } from './changes.ts'
 import { savedPath } from './format.ts'
 import type { Loaded } from './load.ts'
 
 /** The number of bytes per request to another server. */
-const CHUNK_BYTES = 512 * 1024
-const REMIND_MS = 5000
+export const CHUNK_BYTES = 512 * 1024
 const AGAIN_MS = 500
 
 /** Supplies bytes of other servers' public files. */
@@ -41,7 +42,10 @@ export type Giver = {
   next(log: string): void
 }
 
-export type MendOptions = { directory: string; logger: Logger; onFull(): void }
+export type MendOptions = { directory: string; logger: Logger; changes: Changes; onFull(): void }
+
+/** Where a public file is rebuilt. */
+export const mendedPath = (directory: string, log: string): string => `${publicPath(directory, log)}.mended`
 
 /**
  * Moves damaged files aside that cannot be repaired. If it returns true, the directory must be loaded again; false
@@ -67,18 +71,18 @@ export async function setAside(options: MendOptions, loaded: Loaded): Promise<bo
  * again.
  */
 export async function repairFiles(options: MendOptions, loaded: Pick<Loaded, 'damages'>, giver: Giver): Promise<void> {
-  const { directory, logger } = options
+  const { directory, logger, changes } = options
   const files = loaded.damages.filter((damage) => damage.of === 'file')
-  for (const { text } of files)
+  for (const { log, text } of files) {
+    changes.found(log, text)
     logger.error(`${directory} is damaged: ${text}. Repairing it with bytes from the other servers`)
-  const repairs = files.map((damaged): Repair => ({ damaged, ...begin(damaged) }))
-  for (let remindAt = 0; ; await sleep(AGAIN_MS)) {
-    for (const one of repairs) if (await repair(options, one, giver)) return
-    if (performance.now() < remindAt) continue
-    const wanted = files.map((file) => `the first ${file.state.bytes} bytes of ${file.log}.jsonl`).join(', ')
-    logger.warn(`waiting for a server that can supply ${wanted}; until then, this server takes no part in the cluster`)
-    remindAt = performance.now() + REMIND_MS
   }
+  const repairs = files.map((damaged): Repair => ({ damaged, ...begin(damaged) }))
+  for (; ; await sleep(AGAIN_MS))
+    for (const one of repairs) {
+      if (await repair(options, one, giver)) return changes.repaired(one.damaged.log)
+      changes.stuck(one.damaged.log)
+    }
 }
 
 async function setJournalAside({ directory, logger }: MendOptions, loaded: Loaded, text: string): Promise<void> {
@@ -102,7 +106,7 @@ async function moveAside(directory: string, goes: (name: string) => boolean): Pr
   return aside
 }
 
-async function makeAside(directory: string): Promise<string> {
+export async function makeAside(directory: string): Promise<string> {
   const aside = join(directory, `damaged-${new Date().toISOString().replaceAll(/[:.]/g, '-')}`)
   await mkdir(aside, { recursive: true })
   return aside
@@ -126,15 +130,16 @@ async function repair(options: MendOptions, repair: Repair, giver: Giver): Promi
   const { directory, logger } = options
   const { damaged } = repair
   const path = publicPath(directory, damaged.log)
-  const mended = `${path}.mended`
+  const mended = mendedPath(directory, damaged.log)
   const old = await open(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return null
     throw error
   })
-  const file = await open(mended, repair.at === 0 ? 'w' : 'r+')
+  const file = await open(mended, constants.O_RDWR | constants.O_CREAT)
   try {
     const difference = await fill(options, file, old, repair, giver)
     if (difference === null) return false
+    await file.truncate(damaged.state.bytes)
     if (old !== null) await copyTail(options, old, file, damaged.state.bytes)
     await file.sync()
     const aside = await makeAside(directory)
@@ -166,7 +171,16 @@ async function fill(
 ): Promise<string | null> {
   const { check, range, damaged } = repair
   const { log, state } = damaged
-  const own = old === null || 'sha256' in state ? null : BlockSums.stated(state).readable(log, old.fd)
+  const sums = 'sha256' in state ? null : BlockSums.stated(state)
+  const own = old === null ? null : sums?.readable(log, old.fd)
+  /** An unfinished repair of a running server may hold lines that no other file has at their place. */
+  const takeLeft = async (at: number): Promise<{ bytes: Uint8Array; isOwn: boolean } | null> => {
+    if (sums === null || at % BLOCK_BYTES !== 0) return null
+    const bytes = Buffer.alloc(Math.min(BLOCK_BYTES, state.bytes - at))
+    bytes.set(await readOld(file, at, bytes.length))
+    if (old !== null) takeBlocks(sums.snapshot(), bytes, at, await readOld(old, at, bytes.length))
+    return wrongBlocks(sums.snapshot(), bytes, at).length === 0 ? { bytes, isOwn: false } : null
+  }
   while (repair.at < state.bytes) {
     const { at } = repair
     const take = async (most: number): Promise<{ bytes: Uint8Array; isOwn: boolean } | null> => {
@@ -178,13 +192,14 @@ async function fill(
       return given === null || given.length === 0 ? null : { bytes: given, isOwn: false }
     }
     // A damaged block keeps back what surrounds it, here and on the other servers, so then the blocks are taken one by one.
-    const taken = (await take(CHUNK_BYTES)) ?? (await take(BLOCK_BYTES - (at % BLOCK_BYTES)))
+    const taken = (await takeLeft(at)) ?? (await take(CHUNK_BYTES)) ?? (await take(BLOCK_BYTES - (at % BLOCK_BYTES)))
     if (taken === null) return null
     const { bytes, isOwn } = taken
     check.update(bytes)
     await writeAll(options, file, bytes, at)
     if (!isOwn && old !== null) compare(bytes, await readOld(old, at, bytes.length), at, range)
     repair.at += bytes.length
+    options.changes.advanced(log)
   }
   if (!check.isRight()) {
     options.logger.error(

@@ -11,6 +11,7 @@ import { PublicFiles, publicPath } from '../files/files.ts'
 import { Journal } from '../journal/journal.ts'
 import { segmentPath } from '../journal/segments.ts'
 import { StartError, unusable } from '../process/start-error.ts'
+import { wayOut } from './changes.ts'
 import { type Saved, savedPath, suspectPath } from './format.ts'
 import { type Damage, type Loaded, loadDirectory } from './load.ts'
 import { type Giver, repairFiles, setAside } from './mend.ts'
@@ -66,7 +67,7 @@ async function refusal(directory: string, damages: readonly Damage[]): Promise<S
   const texts: string[] = []
   for (const damage of damages) texts.push(damage.of === 'file' ? await describeDamage(directory, damage) : damage.text)
   const why = 'no other server can supply the lost data, so nothing was changed'
-  return new StartError(`${directory} is damaged: ${texts.join('; ')}: ${why}`)
+  return new StartError(`${directory} is damaged: ${texts.join('; ')}: ${why}. To go on, ${wayOut()}`)
 }
 
 function standingOf({ saved, journal, files }: Loaded): Standing {

@@ -16,7 +16,9 @@ import type { Readable } from '../files/lines.ts'
 import type { Journal } from '../journal/journal.ts'
 import { isFull, type WriterOptions } from '../journal/writer.ts'
 import type { Logger } from '../process/logger.ts'
-import { FORMAT, type Saved, savedPath, suspectPath } from './format.ts'
+import type { Changes } from './changes.ts'
+import { FORMAT, type Saved, savedPath } from './format.ts'
+import type { Guard } from './guard.ts'
 import type { Giver } from './mend.ts'
 import { keepWindow } from './window.ts'
 
@@ -26,6 +28,7 @@ const MOST_HINTS = 4
 export class Store {
   readonly #options: StoreOptions
   readonly #files: PublicFiles
+  readonly #guard: Guard | undefined
   readonly #journal: Journal
   readonly #window: Window
   /** The content of `server.json`. */
@@ -39,6 +42,7 @@ export class Store {
     this.#saved = saved
     this.#options = options
     this.#files = files
+    this.#guard = options.guard?.(files)
     this.#journal = journal
     this.#window = window
   }
@@ -104,25 +108,16 @@ export class Store {
 
   /**
    * Checks in the background what the start has not checked: the given number of bytes at the beginning of each public
-   * file.
+   * file. A read that finds damage alerts the guard.
    */
   readRest(unread: readonly [log: string, bytes: number][]): void {
-    const { directory, logger, onDamage, onFailure } = this.#options
     const run = async (): Promise<void> => {
-      for (const [log, bytes] of unread) await readRest(this.readable(log)!, bytes, this.#closing.signal)
+      for (const [log, bytes] of unread)
+        await readRest(() => this.readable(log)!, bytes, this.#closing.signal).catch((error: Error) => {
+          if (!(error instanceof DamageError)) throw error
+        })
     }
-    this.#reading = run().catch(async (error: Error) => {
-      if (!(error instanceof DamageError)) return onFailure(error)
-      try {
-        await replaceFile(suspectPath(directory), `${error.message}\n`)
-        onDamage(error.message)
-      } catch (failure) {
-        if (!isFull(failure as Error)) return onFailure(failure as Error)
-        logger.error(
-          `${directory} is damaged: ${error.message}. Restart this server when there is room on the disk to repair it`,
-        )
-      }
-    })
+    this.#reading = run().catch(this.#options.onFailure)
   }
 
   /**
@@ -133,6 +128,7 @@ export class Store {
   async close(last: CheckpointEffect | null = null): Promise<void> {
     this.#closing.abort()
     await this.#reading
+    await this.#guard?.stop()
     if (last !== null) this.checkpoint(last, () => {})
     await this.#checkpoint
     await this.#journal.close()
@@ -166,8 +162,9 @@ export type StoreOptions = WriterOptions & {
   app: Application
   logger: Logger
   others: Others
-  /** Called when the background check finds damage. The next start repairs it. */
-  onDamage(text: string): void
+  changes: Changes
+  /** Starts to guard the public files once they are open. */
+  guard?(files: PublicFiles): Guard
   /** See `JournalOptions`. */
   segmentBytes?: number
   /** `CHECKED_AT_ONCE` by default. */

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { areSame } from '../../core/follower/fold.ts'
 import { describeForgotten, type Follower } from '../../core/follower/state.ts'
 import { retryWhenFull } from '../../platform/files/atomic.ts'
-import { type CheckedFile, checkFiles, closeFiles, openDamaged } from '../../platform/files/check.ts'
+import { type CheckedFile, checkFiles, closeFiles, type DamagedFile, openDamaged } from '../../platform/files/check.ts'
 import { publicPath } from '../../platform/files/files.ts'
 import { type Readable, readRange } from '../../platform/files/lines.ts'
 import { StartError } from '../../platform/process/start-error.ts'
@@ -111,13 +111,12 @@ export async function completeFiles(
   try {
     for (let isExtended = false; ; isExtended = true) {
       const { whole, damaged } = await checkFiles(disk.directory, files, Number.POSITIVE_INFINITY)
+      for (const log of whole.keys()) disk.changes.repaired(log)
       if (damaged.length === 0) return whole
       const all = new Map([...whole, ...(await openDamaged(disk.directory, damaged))])
       lend(all)
       if (isExtended) await repairFiles(disk, { damages: damaged.map((damage) => ({ of: 'file', ...damage })) }, giver)
-      else
-        for (const { log, state } of damaged)
-          await retryWhenFull(() => extend(context, giver, disk.directory, log, state.bytes), disk.onFull)
+      else for (const file of damaged) await retryWhenFull(() => extend(disk, giver, file), disk.onFull)
       lend(null)
       await closeFiles(all)
     }
@@ -127,22 +126,25 @@ export async function completeFiles(
 }
 
 async function extend(
-  { complain }: ServerContext,
+  { directory, changes }: StoreOptions,
   giver: Giver,
-  directory: string,
-  log: string,
-  length: number,
+  { log, state, text }: DamagedFile,
 ): Promise<void> {
   const path = publicPath(directory, log)
-  await appendFile(path, '')
-  for (let { size } = await stat(path); size < length; ) {
-    const bytes = await giver.give(log, size, length)
+  // A person may put a good copy in the file's place at any time.
+  const sizeNow = async (): Promise<number> => {
+    await appendFile(path, '')
+    return (await stat(path)).size
+  }
+  for (let size = await sizeNow(); size < state.bytes; size = await sizeNow()) {
+    const bytes = await giver.give(log, size, state.bytes)
     if (bytes === null) {
-      complain(`waiting for a server that can supply ${log}.jsonl`, { from: size, to: length })
+      changes.found(log, text)
+      changes.stuck(log)
       await sleep(AGAIN_MS)
-    } else {
+    } else if (size === (await sizeNow())) {
       await appendFile(path, bytes)
-      size += bytes.length
+      changes.advanced(log)
     }
   }
 }

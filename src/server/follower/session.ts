@@ -56,6 +56,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   const outcomes = createOutcomes(context, publisher, follower.state as ChatState, (query, upTo) =>
     directory.files.query(query, upTo),
   )
+  const guard = disk.guard?.(directory.files)
   let connection: Connection | null = null
   let closing: Promise<void> | null = null
 
@@ -122,6 +123,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
     clearInterval(ticker)
     steps.stop()
     connection?.close()
+    await guard?.stop()
     if (!space.isFull) await directory.checkpoint(checkpointOf(follower))
     directory.files.close()
   }

@@ -37,10 +37,7 @@ export function createFileService(readable: (log: string) => Readable | null, co
   }
 }
 
-/** Warns that a public file could not be read; at most once every few seconds. */
+/** Warns that a public file could not be read. Damage is left out, because its repair reports it once. */
 export function complainOfDamage(complain: Complain, error: Error): void {
-  const what = error instanceof DamageError ? 'is damaged' : 'cannot be read'
-  complain(`a public file ${what}, and that part is not given to anybody; restart this server to repair it`, {
-    damage: error.message,
-  })
+  if (!(error instanceof DamageError)) complain('a public file cannot be read', { why: error.message })
 }

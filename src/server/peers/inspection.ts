@@ -1,18 +1,16 @@
 /** The services `checksums` and `line`, with which the console looks into a server's public files without copying them. */
 import { DamageError } from '../../platform/files/damage.ts'
 import { offsetAfter, type Readable } from '../../platform/files/lines.ts'
-import type { Complain } from '../../platform/sockets/complaints.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { FileService } from '../status.ts'
-import { complainOfDamage } from './file-service.ts'
 
 /** The maximum number of reads at the same time. `file` has its own limit, so the console cannot hold up a repair. */
 const MOST_READS = 8
 
 /** @param readable finds the readable part of a public file; null if there is none */
-export function createInspection(readable: (log: string) => Readable | null, complain: Complain) {
+export function createInspection(readable: (log: string) => Readable | null) {
   /**
    * For each file in `bytes` that exists here: its length, and the checksum of that many bytes at its beginning. The
    * checksum is null if the file is damaged.
@@ -26,7 +24,6 @@ export function createInspection(readable: (log: string) => Readable | null, com
       if (file?.checksum === undefined) continue
       const checksum = await file.checksum(Number(end)).catch((error: Error) => {
         if (!(error instanceof DamageError)) throw error
-        complainOfDamage(complain, error)
         return null
       })
       files[log] = { length: file.length, checksum }

@@ -22,6 +22,8 @@ export type Mending = {
   /** Handles the data of an answer from ref. */
   take(data: Data): void
   of(patient: Patient): Others
+  /** The other servers, as ref has listed them last. */
+  servers(): Server[]
 }
 
 export function createMending(context: ServerContext, ref: PeerLink): Mending {
@@ -59,6 +61,7 @@ export function createMending(context: ServerContext, ref: PeerLink): Mending {
     take(data) {
       if (Array.isArray(data.servers)) servers = readServers(data.servers, instance)
     },
+    servers: () => servers,
     of: (patient) => ({
       async areThere() {
         const status = await ref.ask('status', { instance })

@@ -115,7 +115,7 @@ test('a single server refuses to start, reports what is damaged and where, and c
   await one.settled()
 })
 
-test('a running server does not pass on damaged bytes, and a restart repairs them', async (t) => {
+test('a running server does not pass on damaged bytes, and repairs them', async (t) => {
   const one = await startLives(t, 3)
   await one.running.ready
   await one.write(150)
@@ -149,11 +149,8 @@ test('a running server does not pass on damaged bytes, and a restart repairs the
   } finally {
     await client.close(0)
   }
-  assert.ok(said(running, 'server-1', /^a public file is damaged, and that part is not given to anybody/))
-
-  const before = running.starts('server-1')
-  running.kill('server-1')
-  await running.back('server-1', before)
+  await waitFor(() => said(running, 'server-1', /^publications\.jsonl was repaired /), 'the repair')
+  assert.equal(running.starts('server-1'), 1)
   await one.write(20)
   await one.settled()
 })

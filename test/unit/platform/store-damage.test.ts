@@ -258,7 +258,7 @@ test('until somebody can give a file it waits, tells how it stands, and gives wh
   logged.length = 0
   const opening = open(directory, { others })
   await waitFor(
-    () => logged.some(({ msg }) => /^waiting for a server that can supply the first \d+ bytes/.test(String(msg))),
+    () => logged.some(({ msg }) => /^no server has a good copy of publications\.jsonl/.test(String(msg))),
     'a line that says so',
   )
   const standing = others.standing!

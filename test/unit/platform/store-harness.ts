@@ -8,7 +8,11 @@ import type { Effect, Input } from '../../../src/core/types.ts'
 import { makeCopied } from '../../../src/core/views/copy.ts'
 import { reportOf } from '../../../src/core/views/report.ts'
 import { lastCheckpoint } from '../../../src/core/writes/checkpoint.ts'
+import type { PublicFiles } from '../../../src/platform/files/files.ts'
 import { createLogger } from '../../../src/platform/process/logger.ts'
+import { createChanges } from '../../../src/platform/store/changes.ts'
+import type { Guard } from '../../../src/platform/store/guard.ts'
+import type { MendOptions } from '../../../src/platform/store/mend.ts'
 import { openStore } from '../../../src/platform/store/open.ts'
 import type { Others, Standing, Store } from '../../../src/platform/store/store.ts'
 import { type Instance, makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
@@ -90,7 +94,7 @@ export type ServerOptions = {
   others?: Others
   segmentBytes?: number
   checkedAtOnce?: number
-  onDamage?: (text: string) => void
+  guard?: (options: MendOptions, files: PublicFiles) => Guard
 }
 
 let lives = 0
@@ -101,7 +105,7 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
   const { checkpointBytes = 20_000, others = ALONE, segmentBytes = 256 << 10 } = options
   const onFailure = (error: Error): never => assert.fail(error)
   const onFull = (): never => assert.fail('full')
-  const { checkedAtOnce = 1 << 20, onDamage = (text) => assert.fail(text) } = options
+  const { checkedAtOnce = 1 << 20, guard } = options
   const opening = {
     directory,
     rank: RANK,
@@ -109,12 +113,12 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
     logger,
     onFailure,
     onFull,
-    onDamage,
+    changes: createChanges(logger, 0),
     others,
     segmentBytes,
     checkedAtOnce,
   }
-  const { store, restored } = await openStore(opening)
+  const { store, restored } = await openStore({ ...opening, ...(guard && { guard: (files) => guard(opening, files) }) })
   const instance = `life-${++lives}` as Instance
   const replica = createReplica(RANK, instance, app, restored, { checkpointBytes, windowPositions: 1000 })
   const replies: unknown[] = []

@@ -1,6 +1,6 @@
 /** What makes a start quick however long the history is: the window that a clean stop leaves, and old parts that are checked later. */
 import assert from 'node:assert/strict'
-import { copyFileSync, existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { crc32 } from 'node:zlib'
@@ -19,18 +19,7 @@ import { StartError } from '../../../src/platform/process/start-error.ts'
 import { type Saved, sha256Of } from '../../../src/platform/store/format.ts'
 import { loadDirectory } from '../../../src/platform/store/load.ts'
 import { createApplication } from '../../../src/server/services/index.ts'
-import { waitFor } from '../../e2e/support/wait.ts'
-import {
-  copyOf,
-  fill,
-  logged,
-  newDirectory,
-  open,
-  othersWith,
-  removeDirectories,
-  request,
-  start,
-} from './store-harness.ts'
+import { copyOf, fill, newDirectory, open, othersWith, removeDirectories, request, start } from './store-harness.ts'
 
 after(removeDirectories)
 
@@ -109,33 +98,6 @@ test('a kept window means the same in every version, or WINDOW_FORMAT is another
   assert.equal(crc32(shown), 931950133)
   const read = readWindow(4, shown)!
   assert.deepEqual(idsOf(read), idsOf(window))
-})
-
-test('damage in an old part is found while the server runs, and the next start repairs it', async () => {
-  const copy = copyOf(directory)
-  flip(copy, 'publications.jsonl', 10)
-  const found: string[] = []
-  const options = { others: othersWith(directory), checkedAtOnce: 1000 }
-  const server = await open(copy, { ...options, onDamage: (text) => found.push(text) })
-  await waitFor(() => found.length > 0, 'the damage to be found')
-  assert.deepEqual(found, ['publications.jsonl, bytes 0 to 16384 differ from what was written (CRC-32)'])
-  await assert.rejects(server.store.copy(0, 10, 1 << 20), /differ from what was written/)
-  await server.stop()
-  const again = await open(copy, options)
-  assert.deepEqual(readFileSync(join(copy, 'publications.jsonl')), readFileSync(join(directory, 'publications.jsonl')))
-  assert.equal(existsSync(join(copy, 'suspect')), false)
-  await again.close()
-})
-
-test('without room to repair what is found a server goes on, and says so', async () => {
-  const copy = copyOf(directory)
-  flip(copy, 'publications.jsonl', 10)
-  symlinkSync('/dev/full', join(copy, 'suspect.new'))
-  logged.length = 0
-  const server = await open(copy, { others: othersWith(directory), checkedAtOnce: 1000 })
-  const told = (): boolean => logged.some(({ msg }) => /Restart this server when there is room/.test(String(msg)))
-  await waitFor(told, 'a line that says so')
-  await server.close()
 })
 
 test('damage at the end, which is found at once, has old parts checked, too', async () => {

@@ -1,0 +1,232 @@
+/**
+ * Notices when somebody changes a public file under a running server, and repairs it. Both engines use it.
+ *
+ * - G1: Within seconds, the path of a public file names the open file again, and that holds exactly what was written.
+ *   If no source has the bytes, the server says so once, keeps trying, and keeps every later line.
+ * - G2: The checksums in memory decide what is right. Every block of a repair matches them, wherever it comes from.
+ * - G3: A repair loses no line and doubles none, and a crash during it leaves the old file or the whole new one.
+ * - G4: The changed copy is kept aside. A change that leaves the bytes alone is not reported.
+ * - G5: An append makes no further system call, and a large file is read again only after a sign of a change.
+ */
+import { type BigIntStats, type FSWatcher, fstatSync, rmSync, statSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { DamageError } from '../files/damage.ts'
+import { type PublicFiles, publicPath } from '../files/files.ts'
+import { watchForeignWrites } from '../files/foreign-writes.ts'
+import { readAt } from '../files/lines.ts'
+import { BLOCK_BYTES } from '../files/sums.ts'
+import { everySecond } from '../process/every-second.ts'
+import { type Giver, type MendOptions, mendedPath } from './mend.ts'
+import { Rebuild } from './rebuild.ts'
+
+/** A file up to this size is read whenever its times have changed, which takes about a millisecond. */
+export const SMALL_BYTES = 1 << 20
+const CHUNK_BYTES = 1 << 20
+/** After a large file was read in vain, it rests this many times as long, whatever `touch` does to it. */
+const REST_FACTOR = 3
+const AGAIN_MS = 500
+/** How long a stop waits for repairs. The whole process has 5 s. */
+const STOP_MS = 700
+
+export type Guard = {
+  /** Looks at all files now. Resolves when the checks and repairs are done, or after `limitMs`. */
+  look(limitMs: number): Promise<void>
+  /** Looks a last time, because an open file that has lost its name ends with the process. */
+  stop(): Promise<void>
+}
+
+/** What the guard knows of one file. */
+type Watch = {
+  log: string
+  path: string
+  /** The time of the last change, and the length, at the last look. */
+  seen: { changedAt: bigint; end: number } | null
+  /** Undefined while the file is small; null if the system cannot report other programs' writes. */
+  watcher?: FSWatcher | null | undefined
+  /** Without a watcher, a large file that grows is read in turns, one chunk a second. This is the next one. */
+  turn: number
+  restsUntil: number
+  /** The check or repair that is running. */
+  work: Promise<void> | null
+}
+
+/** @param giver is closed whenever no repair needs it */
+export function guardFiles(options: MendOptions, files: PublicFiles, giver: Giver & { close(): void }): Guard {
+  const { directory, logger, changes } = options
+  const watches = new Map<string, Watch>()
+  const stopping = new AbortController()
+  const { signal } = stopping
+  let room: Buffer | undefined
+  let repairs = 0
+
+  const watchOf = (log: string): Watch => {
+    if (!watches.has(log))
+      watches.set(log, { log, path: publicPath(directory, log), seen: null, turn: 0, restsUntil: 0, work: null })
+    return watches.get(log)!
+  }
+
+  /** Starts to watch a file that is large. */
+  const listen = (watch: Watch): void => {
+    const file = files.file(watch.log)
+    if (watch.watcher !== undefined || file.end <= SMALL_BYTES) return
+    const foreign = watchForeignWrites(watch.path, file.descriptor, () => {
+      file.isSuspect = true
+    })
+    watch.watcher = foreign?.watcher ?? null
+    if (foreign !== null) file.appender = foreign.appender
+    // Since the last look at the small file, nobody has watched it.
+    if (watch.seen !== null) file.isSuspect = true
+    watch.seen = null
+  }
+
+  /** Everything before the first `await` sees the file at one moment, because appends are synchronous. */
+  const examine = async (watch: Watch): Promise<void> => {
+    const { log, path } = watch
+    const file = files.file(log)
+    listen(watch)
+    if (files.hasUnconfirmed(log)) return
+    const own = fstatSync(file.descriptor, { bigint: true })
+    const named = statSync(path, { bigint: true, throwIfNoEntry: false })
+    if (named === undefined) return repair(watch, `${log}.jsonl was deleted`)
+    if (named.ino !== own.ino || named.dev !== own.dev) return replaced(watch, own, named)
+    const size = Number(own.size)
+    if (size !== file.end) return repair(watch, `${log}.jsonl has ${size} bytes instead of ${file.end}`)
+    files.forgetLines(log)
+    const damage = await read(watch, ...rangeToRead(watch, own))
+    if (damage !== null) await repair(watch, damage)
+  }
+
+  const rangeToRead = (watch: Watch, own: BigIntStats): [from: number, to: number] => {
+    const file = files.file(watch.log)
+    const { end } = file
+    const { seen } = watch
+    watch.seen = { changedAt: own.ctimeNs, end }
+    const hasGrown = seen !== null && seen.end !== end
+    const isTouched = seen !== null && seen.changedAt !== own.ctimeNs
+    if (end <= SMALL_BYTES ? seen === null || hasGrown || isTouched : isTouched && !hasGrown) file.isSuspect = true
+    if (file.isSuspect && performance.now() >= watch.restsUntil) {
+      file.isSuspect = false
+      return [0, end]
+    }
+    if (watch.watcher !== null || !hasGrown) return [0, 0]
+    const from = watch.turn < end ? watch.turn : 0
+    watch.turn = from + CHUNK_BYTES
+    return [from, watch.turn]
+  }
+
+  /** @returns the first damage in the range, if any */
+  const read = async (watch: Watch, from: number, to: number): Promise<string | null> => {
+    if (from === to) return null
+    const file = files.find(watch.log)!
+    const began = performance.now()
+    // The files are read at the same time, so whoever finds the buffer taken makes another one.
+    const buffer = room ?? Buffer.allocUnsafeSlow(CHUNK_BYTES + 2 * BLOCK_BYTES)
+    room = undefined
+    try {
+      for (let at = from; at < to && !signal.aborted; at += CHUNK_BYTES) await file.read(at, at + CHUNK_BYTES, buffer)
+    } catch (error) {
+      if (error instanceof DamageError) return error.message
+      throw error
+    } finally {
+      room = buffer
+    }
+    if (to - from > CHUNK_BYTES) watch.restsUntil = performance.now() + REST_FACTOR * (performance.now() - began)
+    return null
+  }
+
+  /** A copy with the same bytes is harmless. It may lack the lines that were appended while it was made. */
+  const replaced = async (watch: Watch, own: BigIntStats, named: BigIntStats): Promise<void> => {
+    const { log, path } = watch
+    const good = files.find(log)!
+    const size = Number(named.size)
+    const least = own.mtimeNs >= named.birthtimeNs ? files.keepLines(log).after.length : good.length
+    let isSame = named.isFile() && size >= least && size <= good.length
+    for (let at = 0; isSame && at < size && !signal.aborted; at += CHUNK_BYTES) {
+      const to = Math.min(at + CHUNK_BYTES, size)
+      const bytes = await good.read(at, to).catch(() => null)
+      isSame = bytes?.equals(await readAt(path, at, to)) ?? false
+    }
+    await repair(watch, isSame ? null : `${log}.jsonl was replaced by a different file`)
+  }
+
+  /** @param text what is wrong; null if only the name has to be taken back */
+  const repair = async (watch: Watch, text: string | null): Promise<void> => {
+    const { log } = watch
+    if (signal.aborted) return
+    if (text !== null) {
+      changes.found(log, text)
+      logger.warn(`${text}. Repairing it`)
+    }
+    const rebuild = new Rebuild(options, files, log)
+    repairs++
+    try {
+      for (let failure = ''; !signal.aborted; await sleep(AGAIN_MS, null, { signal }).catch(() => {})) {
+        try {
+          if (await rebuild.fill(giver, signal))
+            return finished(watch, text, rebuild, await rebuild.finish(text !== null))
+          if (!signal.aborted) changes.stuck(log)
+        } catch (error) {
+          const { code = 'error', message } = error as NodeJS.ErrnoException
+          changes.found(log, `${log}.jsonl was replaced`)
+          if (code !== failure) logger.error(`${log}.jsonl cannot be repaired yet: ${message}`)
+          failure = code
+        }
+      }
+    } finally {
+      if (--repairs === 0) giver.close()
+      await rebuild.close()
+    }
+  }
+
+  const finished = (watch: Watch, text: string | null, { donor }: Rebuild, aside: string | null): void => {
+    watch.watcher?.close()
+    watch.watcher = undefined
+    watch.seen = null
+    listen(watch)
+    changes.repaired(watch.log)
+    if (text === null) return
+    const kept = aside === null ? '' : `; the changed file is kept in ${aside}`
+    logger.warn(`${watch.log}.jsonl was repaired with bytes from ${donor ?? 'this server'}${kept}`)
+  }
+
+  const unreadable = new Set<string>()
+  const lookAtAll = (): void => {
+    if (signal.aborted) return
+    for (const watch of files.logs.map(watchOf))
+      watch.work ??= examine(watch)
+        .catch(({ message }: Error) => {
+          if (!unreadable.has(watch.log)) logger.warn(`${watch.log}.jsonl cannot be checked: ${message}`)
+          unreadable.add(watch.log)
+        })
+        .finally(() => {
+          watch.work = null
+        })
+  }
+  const allDone = (): Promise<unknown> => Promise.all([...watches.values()].map(({ work }) => work))
+  const look = async (limitMs: number): Promise<void> => {
+    const ended = new AbortController()
+    const lookAnew = async (watch: Watch): Promise<void> => {
+      // A check that is running has begun before the caller's question.
+      await watch.work
+      lookAtAll()
+      await watch.work
+    }
+    await Promise.race([Promise.all(files.logs.map(watchOf).map(lookAnew)), sleep(limitMs, null, ended)])
+    ended.abort()
+  }
+
+  // The start has found the files whole, so what an interrupted repair has left is of no use.
+  for (const log of files.logs) rmSync(mendedPath(directory, log), { force: true })
+  lookAtAll()
+  const stopLooking = everySecond(lookAtAll)
+  return {
+    look,
+    async stop() {
+      stopLooking()
+      await look(STOP_MS)
+      stopping.abort()
+      await allDone()
+      for (const { watcher } of watches.values()) watcher?.close()
+    },
+  }
+}
