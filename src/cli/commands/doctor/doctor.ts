@@ -11,7 +11,7 @@ import { type Finding, type State, wrong } from './finding.ts'
 const HELP = `
 Checks the version of Node, the environment variables, the data directory (permissions, free space), whether broker, proxy,
 ref and gateway answer, and the state, version and clock of every server. If no cluster is running, checks that its ports
-are free, and names the programs that use them.
+are free, and names the programs that use them. Names the public files that somebody has changed.
 The exit code is 1 if something is wrong. Warnings do not count.
 
 Examples:
@@ -37,6 +37,7 @@ export function addDoctor(program: Command): void {
 async function examine(): Promise<Finding[]> {
   const { checkCluster, probeAll } = await import('./cluster.ts')
   const { checkConfig, checkData, checkNode, checkPorts } = await import('./machine.ts')
+  const { checkFiles } = await import('./files.ts')
   const { config, findings } = checkConfig()
   const first = [checkNode(), ...findings]
   if (config === null) return first
@@ -52,6 +53,7 @@ async function examine(): Promise<Finding[]> {
   }
   first.push(...(await attempt('ports', () => checkPorts(config, present))))
   first.push(...(await attempt('cluster', () => checkCluster(config, present))))
+  first.push(...(await attempt('files', () => checkFiles(config, present))))
   return first
 }
 

@@ -3,6 +3,8 @@ import { type Command, Option } from 'commander'
 import { compareServers, type FileReport, type LogReport, serversIn } from '../../../platform/files/compare.ts'
 import { loadConfig } from '../../../platform/process/config.ts'
 import { escapeControls } from '../../../platform/process/pretty.ts'
+import type { ChangedFile } from '../../../platform/store/audit.ts'
+import { noGoodCopy, wayOut } from '../../../platform/store/changes.ts'
 import { EXIT } from '../../cluster/failure.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
 import { describeGap, GAP_ADVICE, isBeingWritten } from '../logs/gap.ts'
@@ -18,6 +20,7 @@ Compares each file with the longest copy of it. The result is "identical", "pref
 differs. In a running cluster a prefix is correct, because the servers do not write at exactly the same time.
 The SHA-256 begins as sha256sum prints it; --json has all of it.
 The longest copies together must have every position up to the last one; a missing position is a gap.
+Each file must also match the checksums that its server has saved, which shows the same change on all servers.
 The exit code is 1 if a file differs or is damaged, if there is a gap, or if there is nothing to compare.
 
 Examples:
@@ -43,9 +46,25 @@ async function verify(dataDir: string, json: boolean): Promise<number> {
   const differing = logs.flatMap((log) => log.servers).filter((report) => report.result === 'differs').length
   const prefixes = logs.length > 0 && differing === 0
   const flaw = await findFlaw(dataDir)
-  if (json) printJson({ dataDir, servers, prefixes, ...flaw, files: logs })
-  else show(dataDir, servers, logs, differing, flaw)
-  return prefixes && flaw === null ? EXIT.ok : EXIT.failed
+  const { findChangedFiles } = await import('../../../platform/store/audit.ts')
+  const changed = await findChangedFiles(dataDir, servers)
+  if (json) printJson({ dataDir, servers, prefixes, ...flaw, changed, files: logs })
+  else {
+    show(dataDir, servers, logs, differing, flaw, changed.length > 0)
+    for (const line of advice(changed, differing > 0 || flaw?.damage !== undefined)) print(line)
+  }
+  return prefixes && flaw === null && !changed.some(({ isLost }) => isLost) ? EXIT.ok : EXIT.failed
+}
+
+/** Names the changed files, and says what to do. */
+function advice(changed: readonly ChangedFile[], isOtherwiseWrong: boolean): string[] {
+  const lost = new Set(changed.filter(({ isLost }) => isLost).map(({ log }) => log))
+  const lines = changed
+    .filter(({ log }) => !lost.has(log))
+    .map(({ server, log }) => `CHANGED: ${server}/${log}.jsonl does not hold what its server wrote`)
+  if (lines.length > 0 || (isOtherwiseWrong && lost.size === 0))
+    lines.push('a server repairs its files within seconds, or when it starts; then verify again')
+  return [...lines, ...[...lost].map((log) => `CHANGED: ${noGoodCopy(log)}: ${wayOut()}`)]
 }
 
 async function findFlaw(dataDir: string): Promise<Flaw | null> {
@@ -66,18 +85,20 @@ function show(
   logs: readonly LogReport[],
   differing: number,
   flaw: Flaw | null,
+  isChanged: boolean,
 ): void {
   const folder = escapeControls(dataDir)
   if (servers.length === 0)
     return print(`nothing to compare: ${folder} has no server-<rank> folders — choose another directory with --data`)
+  if (logs.length === 0 && isChanged) return
   if (logs.length === 0) return print(`nothing to compare: no server in ${folder} has written a file yet`)
   const reports = logs.flatMap((log) => log.servers)
   const behind = logs.some((log) => log.servers.some((report) => report.result === 'prefix'))
   const same = behind ? 'every file is a prefix of the longest' : 'all files are identical'
   const sum = differing > 0 ? `FILES DIFFER: ${differing} of ${reports.length}` : same
   printTable(HEAD, logs.flatMap(rowsOf))
-  if (differing > 0 || flaw === null) print(`${sum} (${servers.length} servers, ${logs.length} files)`)
-  if (flaw?.gap !== undefined) print(`GAP: ${describeGap(flaw.gap)}\n${GAP_ADVICE}`)
+  if (differing > 0 || (flaw === null && !isChanged)) print(`${sum} (${servers.length} servers, ${logs.length} files)`)
+  if (flaw?.gap !== undefined) print(`GAP: ${describeGap(flaw.gap)}${isChanged ? '' : `\n${GAP_ADVICE}`}`)
   if (flaw?.damage !== undefined) print(`DAMAGE: ${escapeControls(flaw.damage)}`)
 }
 

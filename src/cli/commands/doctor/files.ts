@@ -1,0 +1,63 @@
+/** The check of `doctor` that concerns the public files: whether they hold what their servers wrote. */
+import { serversIn } from '../../../platform/files/compare.ts'
+import type { Config } from '../../../platform/process/config.ts'
+import { commandName } from '../../../platform/process/installation.ts'
+import { findChangedFiles } from '../../../platform/store/audit.ts'
+import { noGoodCopy, wayOut } from '../../../platform/store/changes.ts'
+import { type FileChange, readChanges } from '../../../protocol/changes.ts'
+import { ask } from '../../cluster/ask.ts'
+import { findClusterKey } from '../../cluster/keys.ts'
+import { readStatus } from '../status/read.ts'
+import { type Finding, warning, wrong } from './finding.ts'
+
+/** How many bytes at the end of a file are read if its server does not check it. `verify` reads everything. */
+const READ_BYTES = 64 << 20
+
+type Answer = { rank: number; changes: FileChange[] }
+
+/** A server that has loaded its files knows best. The folders of all others are read here. */
+export async function checkFiles(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
+  // The other checks say why the servers cannot be asked.
+  const answers = present.has('ref') ? await askServers(config).catch(() => []) : []
+  const folders = await serversIn(config.dataDir)
+  const unasked = folders.filter((name) => !answers.some(({ rank }) => name === `server-${rank}`))
+  const read = (await findChangedFiles(config.dataDir, unasked, READ_BYTES)).map(({ server, log, isLost }): Answer => {
+    const text = `${log}.jsonl does not hold what the server wrote`
+    return {
+      rank: Number(server.slice('server-'.length)),
+      changes: [{ log, state: isLost ? 'lost' : 'repairing', text }],
+    }
+  })
+  return findingsOf([...answers, ...read])
+}
+
+async function askServers(config: Config): Promise<Answer[]> {
+  const { rows } = await readStatus(config)
+  const { credentials } = await findClusterKey(config)
+  const answers = rows.map(async ({ rank, endpoint, status }): Promise<Answer[]> => {
+    if (status === null || endpoint == null) return []
+    const answer = await ask({ url: endpoint.peer, credentials }, 'status', { look: true }).catch(() => status)
+    const changes = readChanges(answer.changes)
+    const isStarting = answer.state === 'loading' || answer.state === 'repairing'
+    return isStarting && !changes.some(({ state }) => state === 'lost') ? [] : [{ rank, changes }]
+  })
+  return (await Promise.all(answers)).flat()
+}
+
+function findingsOf(answers: readonly Answer[]): Finding[] {
+  const all = answers.flatMap(({ rank, changes }) => changes.map((change) => ({ rank, ...change })))
+  const lost = new Set(all.filter(({ state }) => state === 'lost').map(({ log }) => log))
+  const verify = `${commandName()} verify`
+  const others = all
+    .filter(({ log }) => !lost.has(log))
+    .map(({ rank, state, text }) =>
+      state === 'repaired'
+        ? warning(
+            'files',
+            `server ${rank}: ${text}, and the server has repaired it`,
+            'only read these files; a server undoes every change',
+          )
+        : wrong('files', `server ${rank}: ${text}`, `the server repairs it when it runs; then check with ${verify}`),
+    )
+  return [...[...lost].map((log) => wrong('files', noGoodCopy(log), wayOut())), ...others]
+}
