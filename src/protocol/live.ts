@@ -1,4 +1,5 @@
 /** What the console tells its pages on the stream `GET /live`. This file has only types, and browsers use them too. */
+import type { FileChange } from './changes.ts'
 import type { ClockStatus } from './clock-status.ts'
 import type { TraceBatch } from './trace.ts'
 
@@ -20,6 +21,8 @@ export type LiveServer = {
   position: number | null
   digest: string | null
   time: ClockStatus | null
+  /** Its public files that are damaged or were repaired lately; missing if there are none. */
+  changes?: FileChange[]
 }
 
 /** A public file whose first `bytes` bytes are not the same on all servers. */

@@ -1,12 +1,24 @@
 /** The state of the cluster in one sentence, which every view shows. */
-import type { LiveStatus } from '../../protocol/live.ts'
+import type { FileChange } from '../../protocol/changes.ts'
+import type { LiveServer, LiveStatus } from '../../protocol/live.ts'
 import { connection, isAnswering, isServing, status } from './live.ts'
 import { capitalised, list, number, serversNamed, stateNamed, t } from './words.ts'
 
 type Judgement = [mood: 'good' | 'warn' | 'bad' | 'faint', text: string]
 
+/** The files in a state of repair, each with the ranks of its servers. */
+function filesThatAre(wanted: FileChange['state'], servers: readonly LiveServer[]): [log: string, ranks: number[]][] {
+  const files = new Map<string, number[]>()
+  for (const { rank, changes = [] } of servers)
+    for (const { log, state } of changes) if (state === wanted) files.set(log, [...(files.get(log) ?? []), rank])
+  return [...files]
+}
+
 function judge({ servers, view, comparison, processes }: LiveStatus): Judgement {
-  if (comparison?.differences.length) return ['bad', t('The files differ', 'Os arquivos diferem')]
+  if (filesThatAre('lost', servers).length > 0)
+    return ['bad', t('A file has no good copy', 'Um arquivo não tem cópia boa')]
+  if (comparison?.differences.length || filesThatAre('repairing', servers).length > 0)
+    return ['bad', t('The files differ', 'Os arquivos diferem')]
   if (servers.length === 0) return ['warn', t('No server is known yet', 'Ainda não há servidores')]
   const able = servers.filter((server) => isAnswering(server) && server.state !== 'cut-off' && server.state !== 'full')
   if (able.length < (view?.quorum ?? 1))
@@ -39,9 +51,51 @@ export function Verdict() {
   )
 }
 
-/** Says which files differ, and on which servers. */
+/** Says which files differ, are being repaired or were repaired lately, and on which servers. */
 export function Differences() {
-  const differences = status.value?.comparison?.differences ?? []
+  const servers = status.value?.servers ?? []
+  const [lost, repairing] = [filesThatAre('lost', servers), filesThatAre('repairing', servers)]
+  const named = [...lost, ...repairing].map(([log]) => log)
+  return (
+    <>
+      {lost.map(([log]) => (
+        <p key={log} class="notice bad" role="alert">
+          {t('No server has a good copy of', 'Nenhum servidor tem uma cópia boa de')} <code>{log}.jsonl</code>.{' '}
+          {t(
+            'If a server is down, start it. Otherwise put the unchanged file back from a backup, or stop the cluster ' +
+              'and delete all its data with the command',
+            'Se um servidor está fora do ar, inicie-o. Senão, restaure o arquivo original de um backup, ou pare o ' +
+              'cluster e apague todos os dados com o comando',
+          )}{' '}
+          <code>reset</code>.
+        </p>
+      ))}
+      {repairing.map(([log, ranks]) => (
+        <p key={log} class="notice bad" role="alert">
+          <code>{log}.jsonl</code>{' '}
+          {t(
+            `is damaged on ${serversNamed(...ranks)}, and is being repaired.`,
+            `está danificado e em reparo: ${serversNamed(...ranks)}.`,
+          )}
+        </p>
+      ))}
+      {filesThatAre('repaired', servers).map(([log, ranks]) => (
+        <p key={log} class="notice repaired" role="note">
+          <code>{log}.jsonl</code>{' '}
+          {t(
+            `was changed on ${serversNamed(...ranks)}, and has been repaired.`,
+            `foi alterado e já está reparado: ${serversNamed(...ranks)}.`,
+          )}
+        </p>
+      ))}
+      <Compared except={named} />
+    </>
+  )
+}
+
+/** What the comparison of the checksums has found. */
+function Compared({ except }: { except: readonly string[] }) {
+  const differences = (status.value?.comparison?.differences ?? []).filter(({ log }) => !except.includes(log))
   if (differences.length === 0) return null
   return (
     <div class="notice bad" role="alert">

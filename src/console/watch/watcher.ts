@@ -2,6 +2,7 @@
 import { createInterface } from 'node:readline'
 import { z } from 'zod'
 import { createBell, endedBy, onAbort } from '../../client/waiting.ts'
+import { readChanges } from '../../protocol/changes.ts'
 import { readClockStatus } from '../../protocol/clock-status.ts'
 import type { Comparison, LiveServer, LiveStatus } from '../../protocol/live.ts'
 import { compareChecksums } from './comparison.ts'
@@ -109,6 +110,7 @@ async function readServer(
     // The next round begins at once, and finds out what has happened.
     if (answer === null && ended.aborted && before !== undefined) return before
     const { data } = STATUS.safeParse(answer)
+    const changes = readChanges(answer?.changes)
     if (data !== undefined)
       return {
         rank,
@@ -116,9 +118,11 @@ async function readServer(
         position: data.position,
         digest: data.digest ?? null,
         time: readClockStatus(data.time),
+        ...(changes.length > 0 && { changes }),
       }
   }
-  return { position: null, digest: null, time: null, ...before, rank, state: isDown ? 'down' : 'unreachable' }
+  const { changes: _, ...last } = before ?? {}
+  return { position: null, digest: null, time: null, ...last, rank, state: isDown ? 'down' : 'unreachable' }
 }
 
 /** A server that is cut off never learns that the others have left it out, so it still calls itself `installed`. */

@@ -149,9 +149,17 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
     await page.getByRole('button', { name: /^Kill/ }).waitFor()
     await moreAcknowledged()
     await waitFor(() => publications().includes('lab-', length), 'a message in the file')
-    const file = await open(join(cluster.dataDir, 'server-1', 'publications.jsonl'), 'r+')
-    await file.write('X', publications().indexOf('lab-', length))
-    await file.close()
+    const at = publications().indexOf('lab-', length)
+    // The servers undo the change as long as one of them has the line, in its file or in memory.
+    await waitFor(async () => {
+      for (const rank of [1, 2, 3]) {
+        const file = await open(join(cluster.dataDir, `server-${rank}`, 'publications.jsonl'), 'r+')
+        if ((await file.stat()).size > at) await file.write(String(rank), at)
+        await file.close()
+      }
+      return cluster.records().filter(({ msg }) => String(msg).startsWith('no server has a good copy')).length === 3
+    }, 'no server to have a good copy')
+    await page.getByText('No server has a good copy of publications.jsonl').waitFor()
     await press(page, 'Check the files now')
     assert.equal(await page.locator('.grade h2').textContent(), 'You broke the promise')
     const [download] = await Promise.all([page.waitForEvent('download'), press(page, 'Save report')])
