@@ -8,6 +8,7 @@
  * - G4: The changed copy is kept aside. A change that leaves the bytes alone is not reported.
  * - G5: An append makes no further system call, and a large file is read again only after a sign of a change.
  */
+import { setMaxListeners } from 'node:events'
 import { type BigIntStats, type FSWatcher, fstatSync, rmSync, statSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DamageError } from '../files/damage.ts'
@@ -25,22 +26,28 @@ const CHUNK_BYTES = 1 << 20
 /** After a large file was read in vain, it rests this many times as long, whatever `touch` does to it. */
 const REST_FACTOR = 3
 const AGAIN_MS = 500
+const REMEMBERED_LOOKS = 60
 /** How long a stop waits for repairs. The whole process has 5 s. */
-const STOP_MS = 700
+const STOP_MS = 1000
 
 export type Guard = {
   /** Looks at all files now. Resolves when the checks and repairs are done, or after `limitMs`. */
   look(limitMs: number): Promise<void>
   /** Looks a last time, because an open file that has lost its name ends with the process. */
-  stop(): Promise<void>
+  stop(limitMs?: number): Promise<void>
 }
+
+/** The time of a file's last change, and its length, at one look. */
+type Seen = { changedAt: bigint; end: number }
 
 /** What the guard knows of one file. */
 type Watch = {
   log: string
   path: string
-  /** The time of the last change, and the length, at the last look. */
-  seen: { changedAt: bigint; end: number } | null
+  /** Null if the file has not been looked at yet. */
+  seen: Seen | null
+  /** The latest looks at which the file had grown, oldest first. */
+  growth: Seen[]
   /** Undefined while the file is small; null if the system cannot report other programs' writes. */
   watcher?: FSWatcher | null | undefined
   /** Without a watcher, a large file that grows is read in turns, one chunk a second. This is the next one. */
@@ -56,12 +63,30 @@ export function guardFiles(options: MendOptions, files: PublicFiles, giver: Give
   const watches = new Map<string, Watch>()
   const stopping = new AbortController()
   const { signal } = stopping
+  // Each file's repair listens.
+  setMaxListeners(0, signal)
   let room: Buffer | undefined
   let repairs = 0
+  const folder = statSync(directory, { bigint: true }).ino
+  /** A new folder of the same name may belong to another process, so nothing is repaired in it. */
+  const isOwnFolder = (): boolean => statSync(directory, { bigint: true, throwIfNoEntry: false })?.ino === folder
+  const said = new Set<string>()
+  const sayOnce = (text: string): void => {
+    if (!said.has(text)) logger.error(text)
+    said.add(text)
+  }
 
   const watchOf = (log: string): Watch => {
     if (!watches.has(log))
-      watches.set(log, { log, path: publicPath(directory, log), seen: null, turn: 0, restsUntil: 0, work: null })
+      watches.set(log, {
+        log,
+        path: publicPath(directory, log),
+        seen: null,
+        growth: [],
+        turn: 0,
+        restsUntil: 0,
+        work: null,
+      })
     return watches.get(log)!
   }
 
@@ -83,6 +108,14 @@ export function guardFiles(options: MendOptions, files: PublicFiles, giver: Give
   const examine = async (watch: Watch): Promise<void> => {
     const { log, path } = watch
     const file = files.file(log)
+    if (!isOwnFolder()) {
+      changes.found(log, `${log}.jsonl is gone with the server's folder`)
+      return sayOnce(
+        `${directory} was deleted or moved. Put it back, or restart this server to copy it from the others`,
+      )
+    }
+    // The folder is back.
+    changes.repaired(log)
     listen(watch)
     if (files.hasUnconfirmed(log)) return
     const own = fstatSync(file.descriptor, { bigint: true })
@@ -102,6 +135,7 @@ export function guardFiles(options: MendOptions, files: PublicFiles, giver: Give
     const { seen } = watch
     watch.seen = { changedAt: own.ctimeNs, end }
     const hasGrown = seen !== null && seen.end !== end
+    if (seen?.end !== end) watch.growth = [...watch.growth, watch.seen].slice(-REMEMBERED_LOOKS)
     const isTouched = seen !== null && seen.changedAt !== own.ctimeNs
     if (end <= SMALL_BYTES ? seen === null || hasGrown || isTouched : isTouched && !hasGrown) file.isSuspect = true
     if (file.isSuspect && performance.now() >= watch.restsUntil) {
@@ -139,7 +173,9 @@ export function guardFiles(options: MendOptions, files: PublicFiles, giver: Give
     const { log, path } = watch
     const good = files.find(log)!
     const size = Number(named.size)
-    const least = own.mtimeNs >= named.birthtimeNs ? files.keepLines(log).after.length : good.length
+    const begun = named.birthtimeNs
+    const before = own.mtimeNs < begun ? undefined : watch.growth.findLast(({ changedAt }) => changedAt <= begun)
+    const least = before?.end ?? good.length
     let isSame = named.isFile() && size >= least && size <= good.length
     for (let at = 0; isSame && at < size && !signal.aborted; at += CHUNK_BYTES) {
       const to = Math.min(at + CHUNK_BYTES, size)
@@ -162,7 +198,8 @@ export function guardFiles(options: MendOptions, files: PublicFiles, giver: Give
     try {
       for (let failure = ''; !signal.aborted; await sleep(AGAIN_MS, null, { signal }).catch(() => {})) {
         try {
-          if (await rebuild.fill(giver, signal))
+          if (!isOwnFolder()) continue
+          if ((await rebuild.fill(giver, signal)) && isOwnFolder())
             return finished(watch, text, rebuild, await rebuild.finish(text !== null))
           if (!signal.aborted) changes.stuck(log)
         } catch (error) {
@@ -189,15 +226,11 @@ export function guardFiles(options: MendOptions, files: PublicFiles, giver: Give
     logger.warn(`${watch.log}.jsonl was repaired with bytes from ${donor ?? 'this server'}${kept}`)
   }
 
-  const unreadable = new Set<string>()
   const lookAtAll = (): void => {
     if (signal.aborted) return
     for (const watch of files.logs.map(watchOf))
       watch.work ??= examine(watch)
-        .catch(({ message }: Error) => {
-          if (!unreadable.has(watch.log)) logger.warn(`${watch.log}.jsonl cannot be checked: ${message}`)
-          unreadable.add(watch.log)
-        })
+        .catch(({ message }: Error) => sayOnce(`${watch.log}.jsonl cannot be checked: ${message}`))
         .finally(() => {
           watch.work = null
         })
@@ -221,9 +254,9 @@ export function guardFiles(options: MendOptions, files: PublicFiles, giver: Give
   const stopLooking = everySecond(lookAtAll)
   return {
     look,
-    async stop() {
+    async stop(limitMs = STOP_MS) {
       stopLooking()
-      await look(STOP_MS)
+      await look(limitMs)
       stopping.abort()
       await allDone()
       for (const { watcher } of watches.values()) watcher?.close()

@@ -9,7 +9,7 @@
  * - A public file is damaged: it is rebuilt from its own undamaged blocks and other servers' bytes, and must then match
  *   the checkpoint. The journal stays, so what this server acknowledged still counts.
  */
-import { constants } from 'node:fs'
+import { constants, existsSync } from 'node:fs'
 import { type FileHandle, mkdir, open, readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -83,6 +83,20 @@ export async function repairFiles(options: MendOptions, loaded: Pick<Loaded, 'da
       if (await repair(options, one, giver)) return changes.repaired(one.damaged.log)
       changes.stuck(one.damaged.log)
     }
+}
+
+/**
+ * Ends a repair that a running server began, without other servers. That succeeds if a person has put back the bytes
+ * that were missing then.
+ * @returns whether a file was repaired. Then the directory must be loaded again.
+ */
+export async function resumeRepair(options: MendOptions, loaded: Pick<Loaded, 'damages'>): Promise<boolean> {
+  const nobody: Giver = { name: '', give: async () => null, next() {} }
+  for (const damaged of loaded.damages) {
+    if (damaged.of !== 'file' || !existsSync(mendedPath(options.directory, damaged.log))) continue
+    if (await repair(options, { damaged, ...begin(damaged) }, nobody)) return true
+  }
+  return false
 }
 
 async function setJournalAside({ directory, logger }: MendOptions, loaded: Loaded, text: string): Promise<void> {

@@ -14,7 +14,7 @@ import { StartError, unusable } from '../process/start-error.ts'
 import { wayOut } from './changes.ts'
 import { type Saved, savedPath, suspectPath } from './format.ts'
 import { type Damage, type Loaded, loadDirectory } from './load.ts'
-import { type Giver, repairFiles, setAside } from './mend.ts'
+import { type Giver, repairFiles, resumeRepair, setAside } from './mend.ts'
 import { type Standing, Store, type StoreOptions } from './store.ts'
 
 /**
@@ -51,6 +51,7 @@ async function loadWhole(options: StoreOptions): Promise<Loaded & { recovery: No
     }
     const repairing = (giver: Giver): Promise<void> => repairFiles(options, loaded, giver)
     try {
+      if (await resumeRepair(options, loaded)) continue
       if (!(await others.areThere())) throw await refusal(directory, damages)
       if (await setAside(options, loaded)) continue
       // An undamaged block in a damaged file may be exactly what another server needs.

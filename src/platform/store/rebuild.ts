@@ -47,7 +47,7 @@ export class Rebuild {
     for (this.#addRecent(); !signal.aborted; this.#addRecent()) {
       if (this.#copied < this.#sums.length) await this.#copyOwn(copy)
       else if (this.#wrong.length === 0) return true
-      else if (await this.#correct(copy, this.#wrong[0]!, giver)) this.#wrong.shift()
+      else if (await this.#correct(copy, this.#wrong[0]!, giver, signal)) this.#wrong.shift()
       else break
     }
     return false
@@ -101,7 +101,7 @@ export class Rebuild {
   }
 
   /** @returns whether the chunk is right now */
-  async #correct(copy: FileHandle, at: number, giver: Giver): Promise<boolean> {
+  async #correct(copy: FileHandle, at: number, giver: Giver, signal: AbortSignal): Promise<boolean> {
     const end = Math.min(at + CHUNK_BYTES, this.#sums.length)
     const chunk = await readRange(copy.fd, at, end)
     const take = async (from: number, bytes: Uint8Array): Promise<boolean> => {
@@ -111,7 +111,7 @@ export class Rebuild {
       return true
     }
     const ask = async (from: number, to: number): Promise<boolean> => {
-      const given = await giver.give(this.#log, from, to)
+      const given = signal.aborted ? null : await unlessAborted(giver.give(this.#log, from, to), signal)
       if (given === null) return false
       const isGood = await take(from, given)
       if (isGood) this.donor = giver.name
@@ -137,6 +137,15 @@ export class Rebuild {
     this.#end += bytes.length
     this.#recent.lines = []
   }
+}
+
+/** A stop cannot wait until every other server has had its turn. */
+function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | null> {
+  return new Promise((resolve, reject) => {
+    const giveUp = (): void => resolve(null)
+    signal.addEventListener('abort', giveUp)
+    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', giveUp))
+  })
 }
 
 async function writeChunk(file: FileHandle, bytes: Buffer, at: number): Promise<void> {

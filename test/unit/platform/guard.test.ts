@@ -1,7 +1,7 @@
 /** Public files that somebody changes while they are open: the invariants of guard.ts, on real files. */
 import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import { PublicFiles } from '../../../src/platform/files/files.ts'
 import { createChanges } from '../../../src/platform/store/changes.ts'
@@ -143,6 +143,31 @@ for (const size of [40_000, 3 * SMALL_BYTES])
     assert.deepEqual([said(), states(), asides()], [[], [], []])
   })
 
+test('an identical copy is harmless although the file has grown while it was made', async (t) => {
+  const { path, guard, write, good } = await guarded(t, 40_000, () => null)
+  fs.copyFileSync(path, `${path}.tmp`)
+  if (fs.statSync(`${path}.tmp`).birthtimeMs === 0) return t.skip('this file system has no times of birth')
+  // The times of files advance in steps of some milliseconds.
+  await waitFor(() => Date.now() > fs.statSync(`${path}.tmp`).birthtimeMs + 20, 'a later time')
+  write()
+  await guard.look(LONG_MS)
+  fs.renameSync(`${path}.tmp`, path)
+  await guard.look(LONG_MS)
+  assert.deepEqual([fs.readFileSync(path), said()], [good(), []])
+})
+
+test('a new folder of the same name is left alone', async (t) => {
+  const { path, guard, states } = await guarded(t, 40_000, () => null)
+  fs.renameSync(dirname(path), join(newDirectory(), 'moved'))
+  fs.mkdirSync(dirname(path))
+  fs.writeFileSync(path, 'of another process')
+  await guard.look(LONG_MS)
+  await guard.look(LONG_MS)
+  assert.deepEqual([fs.readFileSync(path, 'utf8'), states()], ['of another process', ['repairing']])
+  assert.equal(said().length, 1)
+  assert.match(said()[0]!, /was deleted or moved/)
+})
+
 test('a large file is not read again, whether it grows or not', { skip: process.platform !== 'linux' }, async (t) => {
   const { guard, write } = await guarded(t, 3 * SMALL_BYTES, () => null)
   const bytesRead = (): number => Number(/rchar: (\d+)/.exec(fs.readFileSync('/proc/self/io', 'utf8'))![1])
@@ -176,20 +201,21 @@ for (const [what, putBack] of [
 test('a stop right after a replacement leaves a directory that opens without help', async () => {
   const directory = newDirectory()
   const server = await start(directory, {
-    guard: (options, files) =>
-      guardFiles(
+    guard(options, files) {
+      const guard = guardFiles(
         options,
         files,
         giverOf(() => null),
-      ),
+      )
+      return { ...guard, stop: () => guard.stop(LONG_MS) }
+    },
   })
   await fill(server, 5)
   const good = fs.readFileSync(join(directory, NAME))
   replace(join(directory, NAME), resaved)
   await server.stop()
-  // On a slow disk the stop may give up waiting, but then it has said what it found.
   assert.ok(said().includes('publications.jsonl was replaced by a different file. Repairing it'))
-  await (await open(directory, { others: { ...othersWith(directory), areThere: async () => true } })).close()
+  await (await open(directory)).close()
   assert.deepEqual(fs.readFileSync(join(directory, NAME)), good)
 })
 
@@ -244,6 +270,6 @@ test('lines written while there was no good copy survive a restart, when the bac
   await again.stop()
   const later = fs.readFileSync(path)
   fs.writeFileSync(path, backup)
-  await (await open(directory, { others: othersWith(copyOf(directory)) })).close()
+  await (await open(directory)).close()
   assert.deepEqual(fs.readFileSync(path), Buffer.concat([backup, later]))
 })
