@@ -1,7 +1,7 @@
 /** A person changes public files with the usual tools: under running servers, and on all servers of a stopped cluster. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { appendFileSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
@@ -36,7 +36,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       } finally {
         await client.close(0)
       }
-      const hasIt = (path: string): boolean => readFileSync(path, 'utf8').includes(message)
+      const hasIt = (path: string): boolean => existsSync(path) && readFileSync(path, 'utf8').includes(message)
       await waitFor(() => areEqual(cluster.publicFiles()) && paths.every(hasIt), `equal files with ${message}`)
     }
     await cluster.ready
