@@ -1,4 +1,4 @@
-/** A person changes public files with the usual tools: under running servers, and on all servers of a stopped cluster. */
+/** A person changes public files with the usual tools: under running servers, and on all stopped ones. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { appendFileSync, existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'

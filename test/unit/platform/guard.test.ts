@@ -105,7 +105,7 @@ const CHANGES: [what: string, needsOther: boolean, change: (path: string) => voi
 
 for (const size of [40_000, 3 * SMALL_BYTES])
   for (const [what, needsOther, change] of CHANGES)
-    test(`a growing file of ${size} bytes that ${what} is repaired ${needsOther ? 'by another server' : 'alone'}`, async (t) => {
+    test(`a file of ${size} bytes that ${what} is repaired${needsOther ? '' : ' alone'}`, async (t) => {
       const one = await guarded(t, size, (good) => (needsOther ? good : null))
       for (const round of [1, 2]) {
         await one.guard.look(LONG_MS)
@@ -184,7 +184,7 @@ for (const [what, putBack] of [
   ['cp', fs.copyFileSync],
   ['mv', fs.renameSync],
 ] as const)
-  test(`without a good copy the server says so once, takes no wrong bytes, and goes on after ${what} of a backup`, async (t) => {
+  test(`a server without a good copy says so once, and goes on after ${what} of a backup`, async (t) => {
     const one = await guarded(t, 40_000, (good) => Buffer.alloc(good.length, 'x'))
     fs.copyFileSync(one.path, `${one.path}.bak`)
     fs.truncateSync(one.path, 150)
