@@ -11,9 +11,10 @@ import { PublicFiles, publicPath } from '../files/files.ts'
 import { Journal } from '../journal/journal.ts'
 import { segmentPath } from '../journal/segments.ts'
 import { StartError, unusable } from '../process/start-error.ts'
+import { wayOut } from './changes.ts'
 import { type Saved, savedPath, suspectPath } from './format.ts'
 import { type Damage, type Loaded, loadDirectory } from './load.ts'
-import { type Giver, repairFiles, setAside } from './mend.ts'
+import { type Giver, repairFiles, resumeRepair, setAside } from './mend.ts'
 import { type Standing, Store, type StoreOptions } from './store.ts'
 
 /**
@@ -50,6 +51,7 @@ async function loadWhole(options: StoreOptions): Promise<Loaded & { recovery: No
     }
     const repairing = (giver: Giver): Promise<void> => repairFiles(options, loaded, giver)
     try {
+      if (await resumeRepair(options, loaded)) continue
       if (!(await others.areThere())) throw await refusal(directory, damages)
       if (await setAside(options, loaded)) continue
       // An undamaged block in a damaged file may be exactly what another server needs.
@@ -66,7 +68,7 @@ async function refusal(directory: string, damages: readonly Damage[]): Promise<S
   const texts: string[] = []
   for (const damage of damages) texts.push(damage.of === 'file' ? await describeDamage(directory, damage) : damage.text)
   const why = 'no other server can supply the lost data, so nothing was changed'
-  return new StartError(`${directory} is damaged: ${texts.join('; ')}: ${why}`)
+  return new StartError(`${directory} is damaged: ${texts.join('; ')}: ${why}. To go on, ${wayOut()}`)
 }
 
 function standingOf({ saved, journal, files }: Loaded): Standing {
