@@ -34,6 +34,7 @@ if (process.getuid() === 0 && !changesKeys) {
   process.setuid(uid)
 }
 if (role === 'server' && !process.env.SERVER_NAME) process.env.SERVER_NAME = (await containerName()) ?? ''
+if (role === 'client' && !process.env.BOT_NUMBER) process.env.BOT_NUMBER = (await containerName())?.split('-')[1] ?? ''
 process.title = program.pathname
 process.argv.splice(1, 2, program.pathname)
 await import(program.href)
@@ -52,13 +53,14 @@ async function takeClusterKey(directory) {
 /**
  * What Docker Compose calls this container: `server-2` for `compasso-server-2`. The server asks for that rank, so people see one name in
  * `docker compose ps`, `compasso status`, the log and the data folder. Docker's DNS knows it. Null elsewhere.
+ * A bot takes its number from `client_auto-2`, because the host name changes whenever the container is made anew.
  */
 async function containerName() {
   const addresses = Object.values(networkInterfaces()).flat()
   for (const { address } of addresses.filter(({ family, internal }) => family === 'IPv4' && !internal)) {
     // Not `reverse`, which looks into /etc/hosts, where Docker writes the container's id.
     const names = await resolvePtr(`${address.split('.').reverse().join('.')}.in-addr.arpa`).catch(() => [])
-    const found = names.map((name) => /(?:^|[-_])(server)[-_](\d+)(?:\.|$)/.exec(name)).find(Boolean)
+    const found = names.map((name) => /(?:^|[-_])(server|client_auto)[-_](\d+)(?:\.|$)/.exec(name)).find(Boolean)
     if (found !== undefined) return `${found[1]}-${found[2]}`
   }
   return null

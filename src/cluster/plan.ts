@@ -51,6 +51,8 @@ export function planCluster(config: Config, env: Environment): ProcessPlan[] {
     const name = `server-${index + 1}`
     return plan(name, 'server', FIRST_SERVER + index, { SERVER_NAME: name, PEER_PORT: '0' })
   }
+  const bot = (index: number): ProcessPlan =>
+    plan(`bot-${index + 1}`, 'client', firstBot + index, { BOT_NUMBER: String(index + 1) })
   const plans = [
     plan('ref', 'ref', 0),
     plan('broker', 'broker', 1),
@@ -58,7 +60,7 @@ export function planCluster(config: Config, env: Environment): ProcessPlan[] {
     plan('console', 'console', 3),
     ...(config.amqpUrl === null ? [] : [plan('amqp', 'amqp', 4)]),
     ...Array.from({ length: config.replicas }, (_, index) => server(index)),
-    ...Array.from({ length: config.bots }, (_, index) => plan(`bot-${index + 1}`, 'client', firstBot + index)),
+    ...Array.from({ length: config.bots }, (_, index) => bot(index)),
   ]
   const addresses = plans.map(({ healthPort }) => `${reachable(config.bindHost)}:${healthPort}`)
   for (const { role, env } of plans) if (role === 'console') env.HEALTH_ADDRESSES = addresses.join(',')

@@ -51,7 +51,7 @@ let aheadMs = 0
 
 function takeStatus(next: LiveStatus): void {
   aheadMs = next.at - Date.now()
-  // A bot has a new name after each start.
+  // A process that has left the cluster needs no note.
   for (const name of notes.keys()) if (!next.processes.some((process) => process.name === name)) notes.delete(name)
   batch(() => {
     connection.value = 'open'

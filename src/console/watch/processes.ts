@@ -59,7 +59,7 @@ export function findProcesses(addresses: readonly string[], token: string): Proc
     const check = async (url: string): Promise<void> => {
       try {
         const process = await identify(url)
-        // A container may come back with another address. A bot comes back with another name, too.
+        // A container may come back with another address. A bot may come back with another name, too.
         for (const old of known.values())
           if (old.state === 'down' && (old.name === process.name || old.role === 'client')) known.delete(old.url)
         known.set(url, process)

@@ -67,6 +67,8 @@ export type Config = {
   bots: number
   /** Messages per second of each bot. */
   botRate: number
+  /** Which bot this process is, from 1; 0 if nobody has said so. */
+  botNumber: number
   /** An absolute path. */
   dataDir: string
   /** The permissions of data files, as for chmod. */
@@ -282,6 +284,7 @@ const VARIABLES = {
   REPLICAS: whole(1, 99, 3),
   BOTS: whole(0, 99, 2),
   BOT_RATE: rate,
+  BOT_NUMBER: whole(0, 999, 0),
   DATA_DIR: (text?: string): string => path(text) ?? 'data',
   DATA_MODE: variable((text) => {
     demand(/^0?6(00|[46][04])$/.test(text), '600, 640, 644, 660 or 664')
@@ -357,6 +360,7 @@ function assemble(given: Given): Config {
     replicas: given.REPLICAS,
     bots: given.BOTS,
     botRate: given.BOT_RATE,
+    botNumber: given.BOT_NUMBER,
     dataDir: resolve(given.DATA_DIR),
     dataMode: given.DATA_MODE,
     servicesDir: given.SERVICES_DIR === undefined ? null : resolve(given.SERVICES_DIR),
