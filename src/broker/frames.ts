@@ -21,6 +21,13 @@ export function readClient(frames: Buffer[]): ClientMessage | null {
   return { route, body: frames[delimiter + 1]! }
 }
 
+/** The size of the frame in which the client library numbers its batches. */
+const BATCH_NUMBER_BYTES = 6
+
+/** Whether a message comes from the client library, which repeats a request after `unavailable`. */
+export const isFromLibrary = (route: readonly Buffer[]): boolean =>
+  route.length === 2 && route[1]!.length === BATCH_NUMBER_BYTES
+
 /** Why `readClient` has returned null. */
 export const whyNotClient = (frames: Buffer[]): string =>
   delimiterOf(frames, 1) === -1

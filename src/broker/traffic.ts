@@ -12,12 +12,12 @@ import type { Logger } from '../platform/process/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/process/message-log.ts'
 import { type Complain, createComplaints } from '../platform/sockets/complaints.ts'
 import { endsWithWideClock, firstClock, withLastClock } from '../protocol/carried.ts'
-import { type Refusal, refuse } from '../protocol/errors.ts'
+import { noWorkerFor, type Refusal, refuse } from '../protocol/errors.ts'
 import { fromJson, isJson, toJson } from '../protocol/json.ts'
 import { mayHandBack, stampClock, stampedBy, stampNumber, writeStamp } from '../protocol/stamp.ts'
 import { refusalReply, requestsIn, serviceOf, unavailableReply } from './bodies.ts'
 import { Dispatch, type DispatchLimits, type Request } from './dispatch.ts'
-import { readClient, readWorker, whyNotClient } from './frames.ts'
+import { isFromLibrary, readClient, readWorker, whyNotClient } from './frames.ts'
 
 /** The part of a back end that `Traffic` uses. */
 export type Outlet = {
@@ -54,6 +54,14 @@ const NOTHING = {
   late: 0,
   undeliverable: 0,
   malformed: 0,
+}
+
+/** Why a request for the back end of a single service is refused at once, or null. */
+function whyNotQueued({ name, workers, waiting }: Outlet, route: readonly Buffer[]): string | null {
+  // The library asks again by itself, so it can know the reason at once. Other clients wait here for a worker.
+  if (workers === 0 && isFromLibrary(route)) return noWorkerFor(name)
+  // A full back end must not stop the broker from reading: requests for other services may follow.
+  return waiting >= MAX_WAITING ? `too many requests are waiting for back end "${name}"` : null
 }
 
 export class Traffic {
@@ -129,12 +137,10 @@ export class Traffic {
     const index = this.routes.size === 0 ? MAIN : (this.routes.get(serviceOf(body) ?? '') ?? MAIN)
     const outlet = this.outlets[index]!
     const request = this.#dispatch.add(index, route, body, requestsIn(body), now, wantsJson)
-    // A full back end of a single service must not stop the broker from reading: requests for other services may
-    // follow.
-    if (index !== MAIN && outlet.waiting >= MAX_WAITING) {
-      this.#dispatch.remove(request)
-      this.#refuse(request, `too many requests are waiting for back end "${outlet.name}"`, now)
-    } else outlet.send(request)
+    const reason = index === MAIN ? null : whyNotQueued(outlet, route)
+    if (reason === null) return outlet.send(request)
+    this.#dispatch.remove(request)
+    this.#refuse(request, reason, now)
   }
 
   /** Makes the frames of a request for a worker. The request is stamped, and counted as sent. */
@@ -229,11 +235,8 @@ export class Traffic {
     }
     for (const request of givenUp) {
       const { name, workers } = this.outlets[request.backEnd]!
-      this.#refuse(
-        request,
-        workers === 0 ? `back end "${name}" has no worker` : `back end "${name}" has not replied`,
-        now,
-      )
+      const absent = request.backEnd === MAIN ? 'no server is connected to the broker' : noWorkerFor(name)
+      this.#refuse(request, workers === 0 ? absent : `back end "${name}" has not replied`, now)
     }
   }
 

@@ -33,6 +33,13 @@ export const refuse = (code: ErrorCode, description: string): Refusal => ({ code
 
 export const isRetriable = (code: ErrorCode): boolean => RETRIABLE.has(code)
 
+const NO_WORKER = 'no worker for '
+
+/** Why the broker refuses a request for a service of BROKER_ROUTES to which no worker is connected. */
+export const noWorkerFor = (service: string): string => `${NO_WORKER}${service}`
+
+export const lacksWorker = ({ description }: { description: string }): boolean => description.startsWith(NO_WORKER)
+
 /** The error fields of a reply. `message` repeats `description`, because old clients read one or the other. */
 export function errorData(refusal: Refusal): Record<string, unknown> {
   return {

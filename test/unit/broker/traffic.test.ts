@@ -180,3 +180,17 @@ test('a JSON request reaches its worker as MessagePack, and every answer to it i
     ['OK', 'internal', 'unavailable'],
   )
 })
+
+test('a route without a worker refuses the library at once, and keeps the request of another client waiting', () => {
+  const { traffic, replies, outlet } = start()
+  const queued: Request[] = []
+  outlet({ name: 'mean', workers: 0, open: false, send: (request) => void queued.push(request) })
+  traffic.routes.set('mean', 1)
+  const reasons = (): unknown[] =>
+    replies.map((frames) => (decode(frames.at(-1)!) as { data: { description: string } }).data.description)
+  traffic.request([Buffer.from('library'), Buffer.alloc(6, 1), EMPTY, ask('mean')], 0)
+  traffic.request([Buffer.from('plain'), EMPTY, ask('mean')], 0)
+  assert.deepEqual([reasons(), queued.length], [['no worker for mean'], 1])
+  traffic.sweep(10_000)
+  assert.deepEqual(reasons(), ['no worker for mean', 'no worker for mean'])
+})
