@@ -1,11 +1,13 @@
 /** The process of one automatic client (bot). */
 import { runRole } from '../platform/process/role.ts'
 import { runBot } from './bot/bot.ts'
-import { randomName } from './bot/names.ts'
+import { botName, numberAt } from './bot/names.ts'
 import { connect } from './client.ts'
 
 /** When the process stops, calls in flight may take this long. */
 const GRACE_MS = 1500
+/** If somebody has put a password on its name, a bot takes the name of a number that is so much higher. */
+const SPARE_NUMBERS = 120
 
 runRole('client', async ({ config, logger, clientKey, onStop, setHealth, setClock }) => {
   const client = connect({ broker: config.brokerUrls, proxy: config.proxyOutUrls, key: clientKey, log: logger })
@@ -15,8 +17,12 @@ runRole('client', async ({ config, logger, clientKey, onStop, setHealth, setCloc
     abort.abort()
     await client.close(GRACE_MS)
   })
-  const name = randomName(Math.random)
-  const onReady = (): void => setHealth(true, { name })
-  logger.info({ name, brokers: config.brokerUrls, proxies: config.proxyOutUrls }, 'bot started')
-  await runBot({ client, logger, name, rate: config.botRate, random: Math.random, signal: abort.signal, onReady })
+  // Bots on one host have different health ports, unless each takes any free one.
+  const first = config.botNumber || numberAt(config.name, config.healthPort || process.pid)
+  for (let number = first; !abort.signal.aborted; number += SPARE_NUMBERS) {
+    const name = botName(number)
+    const onReady = (): void => setHealth(true, { name })
+    logger.info({ name, brokers: config.brokerUrls, proxies: config.proxyOutUrls }, 'bot started')
+    await runBot({ client, logger, name, rate: config.botRate, random: Math.random, signal: abort.signal, onReady })
+  }
 })

@@ -1,14 +1,14 @@
 /**
- * The automatic client of the course. It logs in under a random name, creates a channel if there are fewer than five, and
- * subscribes to up to three. Then it works in rounds: it picks a channel and sends ten messages to it, and sometimes sends a
- * direct message or plays a track. It logs the messages that it receives, and retries failed requests.
+ * The automatic client of the course. It logs in, creates one of the bots' five channels if any is missing, and
+ * subscribes to up to three. Then it works in rounds: it picks one and sends ten messages to it, and sometimes writes to
+ * another bot or plays a track. It logs the messages that it receives, and retries failed requests.
  */
 import type { Logger } from '../../platform/process/logger.ts'
 import { readTimestamp } from '../../protocol/envelope.ts'
 import { CallError, type Client, type Data } from '../client.ts'
 import { pause } from '../waiting.ts'
 import { createListener } from './music.ts'
-import { pick, type Random, randomChannel, randomText, sample } from './names.ts'
+import { BOT_CHANNELS, isBotName, pick, type Random, randomText, sample } from './names.ts'
 
 export type BotOptions = {
   client: Client
@@ -23,22 +23,19 @@ export type BotOptions = {
   onReady(): void
 }
 
-const CHANNELS_WANTED = 5
 const SUBSCRIPTIONS = 3
 const MESSAGES_A_ROUND = 10
 /** On average, one round in DIRECT_ROUNDS sends a direct message, and one in MUSIC_ROUNDS plays a track. */
 const DIRECT_ROUNDS = 2
 const MUSIC_ROUNDS = 2
-/** The names that `compasso conformance` creates. Bots stay away from them, so as not to disturb its rules. */
-const OF_CONFORMANCE = /^cf[0-9a-f]{8}-/
 const RETRY_MS = 1000
 /** Up to this many received messages per second are logged at level info. Any further ones are only counted there. */
 const SHOWN_A_SECOND = 5
 
-/** Runs until the signal is aborted. Errors of the cluster do not end it. */
+/** Runs until the signal is aborted, unless the login is refused. Other errors of the cluster do not end it. */
 export async function runBot(options: BotOptions): Promise<void> {
   const { logger, name, signal } = options
-  await insist(options, 'login', { user: name })
+  if ((await insist(options, 'login', { user: name })) === null) return pause(RETRY_MS, signal)
   logger.info({ user: name }, 'logged in')
   options.onReady()
   const show = createDisplay(logger)
@@ -77,23 +74,22 @@ async function chat(options: BotOptions, channel: string): Promise<void> {
   logger.info({ channel, messages: sent }, 'published')
 }
 
-/** Lists all channels, and creates one first if there are fewer than CHANNELS_WANTED. */
+/** Lists the bots' channels, and creates one first if any is missing. */
 async function someChannels(options: BotOptions): Promise<string[]> {
-  const channels = namesIn(await insist(options, 'channels', {}), 'channels').filter(
-    (name) => !OF_CONFORMANCE.test(name),
-  )
-  if (channels.length >= CHANNELS_WANTED) return channels
-  const channel = randomChannel(options.random)
-  if ((await insist(options, 'channel', { channel, user: options.name })) === null) return channels
+  const all = namesIn(await insist(options, 'channels', {}), 'channels')
+  const channels = BOT_CHANNELS.filter((name) => all.includes(name))
+  const channel = BOT_CHANNELS.find((name) => !channels.includes(name))
+  if (channel === undefined) return channels
+  const reply = await insist(options, 'channel', { channel, user: options.name })
+  if (reply === null) return channels
+  if (reply.existed === true) return [...channels, channel]
   options.logger.info({ channel }, 'created a channel')
   return [...channels, channel]
 }
 
 async function writeToSomebody(options: BotOptions): Promise<void> {
   const { logger, name, random } = options
-  const others = namesIn(await insist(options, 'users', {}), 'users').filter(
-    (user) => user !== name && !OF_CONFORMANCE.test(user),
-  )
+  const others = namesIn(await insist(options, 'users', {}), 'users').filter((user) => user !== name && isBotName(user))
   if (others.length === 0) return
   const dst = pick(others, random)
   const reply = await insist(options, 'message', { src: name, dst, message: randomText(random) })
@@ -102,7 +98,8 @@ async function writeToSomebody(options: BotOptions): Promise<void> {
 
 /**
  * Repeats a request until it is answered.
- * @returns null if the request was refused for good, or the bot is stopping
+ * @returns `existed: true` if another bot or an earlier run has made the same thing; null if the request was refused
+ *   for good, or the bot is stopping
  */
 async function insist(options: BotOptions, service: string, data: Data): Promise<Data | null> {
   const { client, logger, signal } = options
@@ -112,6 +109,7 @@ async function insist(options: BotOptions, service: string, data: Data): Promise
     } catch (error) {
       if (!(error instanceof CallError)) throw error
       if (signal.aborted) break
+      if (error.code === 'already_exists' && service !== 'login') return { existed: true }
       const { code, description } = error
       logger.warn({ service, code, description }, error.retriable ? 'no answer yet, trying again' : 'refused')
       if (!error.retriable) return null

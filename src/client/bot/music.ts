@@ -28,8 +28,10 @@ export function createListener(user: string, ask: Ask, random: Random, logger: L
     logger.info({ title, artist }, 'played')
     if (kept.size >= ENOUGH || kept.has(String(id))) return
     if (kept.size === 0 && (await ask('playlist.create', { user, name: PLAYLIST })) === null) return
-    if ((await ask('playlist.add', { user, name: PLAYLIST, track: id })) === null) return
+    const added = await ask('playlist.add', { user, name: PLAYLIST, track: id })
+    if (added === null) return
     kept.add(String(id))
+    if (added.existed === true) return
     logger.info({ playlist: PLAYLIST, title }, 'added to a playlist')
   }
 }

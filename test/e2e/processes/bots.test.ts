@@ -27,15 +27,14 @@ test('bots log in, create channels, subscribe, publish, write to each other, and
     assert.ok(channels.delete(user), 'a bot hears what is sent to it')
     assert.ok(channels.size >= 1 && channels.size <= 3, `${bot} subscribed to ${[...channels]}`)
   }
-  // Bots create channels while there are fewer than five. Several bots that check at the same moment may each create one more.
   const channels = file(cluster, 'channels')
-  assert.ok(channels.length >= 1 && channels.length < 5 + BOTS, `${channels.length} channels`)
+  assert.ok(channels.length >= 1 && channels.length <= 5, `${channels.length} channels`)
   const users = file(cluster, 'logins').map(({ user }) => user)
   assert.equal(new Set(users).size, BOTS)
   cluster.assertPrefixes()
 })
 
-test('bots go on when a server, the broker or the proxy dies; a bot that dies comes back with another name', async (t) => {
+test('bots go on when a server, the broker or the proxy dies; a bot that dies comes back with the same name', async (t) => {
   const cluster = await startCluster({ bots: 2, env: { BOT_RATE: '20' } })
   t.after(() => cluster.stop())
   await cluster.ready
@@ -46,9 +45,9 @@ test('bots go on when a server, the broker or the proxy dies; a bot that dies co
     const count = file(cluster, 'publications').length
     await waitFor(() => file(cluster, 'publications').length >= count + 20, `20 publications after ${name} died`)
   }
-  const names = (): number => new Set(file(cluster, 'logins').map(({ user }) => user)).size
-  await waitFor(() => names() >= 3, 'the new bot to log in')
-  assert.equal(names(), 3)
+  const logins = (): unknown[] => file(cluster, 'logins').map(({ user }) => user)
+  await waitFor(() => logins().length >= 3, 'the bot to log in again')
+  assert.deepEqual([...new Set(logins())].sort(), ['bot-ana', 'bot-bento'])
   const received = (): number => cluster.records().filter(({ msg }) => msg === 'received').length
   const before = received()
   await waitFor(() => received() > before, 'bots to print what they receive')

@@ -7,19 +7,19 @@ import { createStream, type Stream } from '../../../src/client/stream.ts'
 
 type Line = Record<string, unknown> & { msg: string }
 
-const OF_CONFORMANCE = 'cf545f493d-1-samba'
+const OF_OTHERS = ['choro', 'lobby', 'samba-5u', 'bossa-9x', 'cf545f493d-1-samba']
 
 /** A cluster of one process: channels, users, and what was published, straight to its subscribers. */
 function fakeCluster(fail: (service: string, count: number) => CallError | null) {
   const channels: string[] = []
-  const users = ['somebody']
+  const users = ['rita', 'ana', 'gal-fkl0', 'bot-bento']
   const calls: { service: string; data: Data }[] = []
   const streams = new Map<string, Stream<Data>>()
   const services: Record<string, (data: Data) => Data> = {
     login: (data) => ({ status: 'sucesso', size: users.push(String(data.user)) }),
     users: () => ({ users }),
     channel: (data) => ({ status: 'sucesso', size: channels.push(String(data.channel)) }),
-    channels: () => ({ channels: [...channels, OF_CONFORMANCE], users: [...channels, OF_CONFORMANCE] }),
+    channels: () => ({ channels: [...channels, ...OF_OTHERS], users: [...channels, ...OF_OTHERS] }),
     publish(data) {
       streams.get(String(data.channel))?.push({ type: 'publication', ...data, timestamp: Date.now() }, 100)
       return { status: 'OK' }
@@ -62,7 +62,7 @@ async function run(fail: (service: string, count: number) => CallError | null, e
   await runBot({
     client: cluster.client,
     logger,
-    name: 'ana-0001',
+    name: 'bot-ana',
     rate: 1000,
     random: Math.random,
     signal: abort.signal,
@@ -75,19 +75,19 @@ async function run(fail: (service: string, count: number) => CallError | null, e
 
 const count = (calls: string[], service: string): number => calls.filter((one) => one === service).length
 
-test('a bot does what the course says', async () => {
+test('a bot does what the course says, but only among bots', async () => {
   const done = (calls: string[]) =>
     count(calls, 'publish') >= 80 && count(calls, 'message') >= 1 && count(calls, 'play') >= 2
   const { calls, channels, streams, lines, ready } = await run(() => null, done)
   assert.equal(calls[0]!.service, 'login')
   assert.equal(ready, 1)
   assert.equal(channels.length, 5)
-  assert.ok(calls.every(({ data }) => data.channel !== OF_CONFORMANCE))
-  assert.ok(streams.has('ana-0001'), 'it hears its direct messages')
+  assert.ok(calls.every(({ data }) => !OF_OTHERS.includes(String(data.channel))))
+  assert.ok(streams.has('bot-ana'), 'it hears its direct messages')
   assert.equal(streams.size, 4, 'itself and three channels')
   for (const { service, data } of calls) {
     if (service === 'publish') assert.ok(channels.includes(String(data.channel)) && String(data.message).length > 0)
-    if (service === 'message') assert.equal(data.dst, 'somebody')
+    if (service === 'message') assert.equal(data.dst, 'bot-bento')
   }
   const services = calls.map(({ service }) => service)
   assert.deepEqual(
@@ -117,4 +117,20 @@ test('a bot survives refusals and silence', async () => {
   assert.equal(calls[1]!.service, 'login', 'it asks again')
   assert.ok(lines.some(({ msg }) => msg === 'no answer yet, trying again'))
   assert.ok(lines.some(({ msg }) => msg === 'refused'))
+})
+
+test('a bot uses the channel and the playlist that exist already, without a warning', async () => {
+  const exists = new CallError('already_exists', 'it exists', false)
+  const fail = (service: string) => (service === 'channel' || service === 'playlist.create' ? exists : null)
+  const { calls, lines } = await run(fail, (all) => all.includes('playlist.add'))
+  for (const wanted of ['publish', 'playlist.add']) assert.ok(calls.some(({ service }) => service === wanted))
+  assert.ok(lines.every(({ msg }) => msg !== 'refused' && msg !== 'created a channel'))
+})
+
+test('a bot whose name has a password does not act under that name', async () => {
+  const { calls, ready } = await run(
+    () => new CallError('unauthorised', 'it has a password', false),
+    (all) => all.length > 1,
+  )
+  assert.deepEqual([calls.map(({ service }) => service), ready], [['login'], 0])
 })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { randomChannel, randomName, randomText, sample } from '../../../src/client/bot/names.ts'
+import { BOT_CHANNELS, botName, isBotName, numberAt, randomText, sample } from '../../../src/client/bot/names.ts'
 import { createRecent } from '../../../src/client/recent.ts'
 import { createStream } from '../../../src/client/stream.ts'
 import { createUlids } from '../../../src/client/ulid.ts'
@@ -75,12 +75,21 @@ test('a reader that leaves is noticed', async () => {
   assert.equal(left, 1)
 })
 
-test('the names that bots draw are good names', () => {
-  for (let i = 0; i < 200; i++) {
-    assert.equal(checkName(randomName(Math.random), 'user'), null)
-    assert.equal(checkName(randomChannel(Math.random), 'channel'), null)
-    assert.ok(randomText(Math.random).length > 10)
-  }
+test('every bot has a good name of its own, which follows from its number or its place', () => {
+  const numbers = [
+    ...Array.from({ length: 999 }, (_, i) => i + 1),
+    numberAt('a', 1),
+    numberAt('a', 2),
+    numberAt('b', 1),
+  ]
+  const names = numbers.map(botName)
+  assert.equal(new Set(names).size, numbers.length)
+  assert.deepEqual([names[0], names[1], names[12]], ['bot-ana', 'bot-bento', 'bot-ana-2'])
+  assert.equal(botName(numberAt('b', 1)), names.at(-1))
+  for (const name of names) assert.deepEqual([checkName(name, 'user'), isBotName(name)], [null, true])
+  assert.deepEqual(['ana', 'ana-0001', 'bot-1', 'bot-anabela'].filter(isBotName), [])
+  for (const channel of BOT_CHANNELS) assert.equal(checkName(channel, 'channel'), null)
+  assert.ok(randomText(Math.random).length > 10)
   assert.equal(new Set(sample([1, 2, 3, 4, 5], 3, Math.random)).size, 3)
   assert.deepEqual(sample([], 3, Math.random), [])
 })
