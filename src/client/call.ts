@@ -17,6 +17,9 @@ export type Call = {
   hadNoRoom: boolean
   /** Why the last attempt failed. */
   error: CallError | null
+  /** What the last refusal of any attempt said, also of one that was replaced by a later attempt. */
+  why?: string | undefined
+  onRetry?: ((refusal: CallError) => void) | undefined
   resolve(data: Data): void
   /** @param reason a CallError, or the reason with which the caller aborted the call */
   reject(reason: unknown): void

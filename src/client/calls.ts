@@ -12,6 +12,7 @@
 import type { Clock } from '../core/lamport.ts'
 import { decode } from '../protocol/codec.ts'
 import { isMap } from '../protocol/envelope.ts'
+import { lacksWorker } from '../protocol/errors.ts'
 import { encodeBatches } from './batches.ts'
 import { type Batch, type Call, firstDeadline } from './call.ts'
 import { CallError, errorIn } from './error.ts'
@@ -23,6 +24,8 @@ export type CallTableOptions = {
   brokers: number
   /** Sends a body to a broker under a batch number. The body may get lost. */
   transmit(broker: number, batch: number, body: Uint8Array): void
+  /** Whether there is a connection to any broker. */
+  isConnected?(): boolean
   /** The `timestamp` for requests, in milliseconds since 1970. */
   timestamp(now: number): number
   /** A number in [0, 1), for jitter. */
@@ -202,16 +205,22 @@ export class CallTable {
       call.hadNoRoom = true
       if (call.batch === number) this.#askAlone(call)
     } else if (!error.retriable) this.#reject(call, error)
-    // If the call has been sent again since, only the later attempt counts.
-    else if (call.batch === number) this.#retryLater(call, error, now)
+    else {
+      call.why = error.description
+      // If the call has been sent again since, only the later attempt counts.
+      if (call.batch === number) this.#retryLater(call, error, now)
+    }
   }
 
   #retryLater(call: Call, error: CallError, now: number): void {
-    call.error = error
+    // A call that waits for a worker until its deadline has timed out.
+    call.error = lacksWorker(error) ? new CallError('timeout', error.description, true) : error
     call.batch = 0
     const at = now + this.#backOff(FIRST_PAUSE_MS, call.attempts++)
-    if (at >= call.deadline) this.#reject(call, error)
-    else this.#delayed.push({ call, at })
+    if (at >= call.deadline) return this.#reject(call, call.error)
+    this.#delayed.push({ call, at })
+    // The caller's code must not run while the table is being changed.
+    if (call.onRetry !== undefined) queueMicrotask(() => call.onRetry?.(error))
   }
 
   #reject(call: Call, reason: unknown): void {
@@ -223,9 +232,15 @@ export class CallTable {
   #expire(batch: Batch, now: number): void {
     for (const call of batch.calls) {
       if (call.settled || now < call.deadline) continue
-      this.#reject(call, call.error ?? new CallError('timeout', `no reply to ${call.envelope.service} in time`, true))
+      this.#reject(call, call.error ?? this.#timeout(call))
     }
     batch.deadline = firstDeadline(batch.calls)
+  }
+
+  #timeout({ envelope, why }: Call): CallError {
+    const cause = this.#options.isConnected?.() === false ? 'there is no connection to a broker' : why
+    const late = `no reply to ${envelope.service} in time`
+    return new CallError('timeout', cause === undefined ? late : `${late}: ${cause}`, true)
   }
 
   #resend(batch: Batch, number: number, now: number): void {

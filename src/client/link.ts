@@ -13,7 +13,7 @@ export type LinkOptions = {
   onReply(batch: number, body: Buffer): void
 }
 
-export type BrokerLink = { send(batch: number, body: Uint8Array): void; close(): void }
+export type BrokerLink = { send(batch: number, body: Uint8Array): void; isConnected(): boolean; close(): void }
 
 type Waiting = { batch: number; body: Uint8Array }
 
@@ -77,6 +77,7 @@ export function connectBroker(url: string, { credentials, onHandshake, isWanted,
       if (waiting.length === 0 && isOpen()) write({ batch, body })
       else wait({ batch, body })
     },
+    isConnected: () => line.isOpen,
     close() {
       waiting = []
       line.close()

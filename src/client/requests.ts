@@ -42,6 +42,7 @@ export function createRequests(
       messages?.sent('client>broker', body, clock.now)
       links[broker]!.send(batch, body)
     },
+    isConnected: () => links.some((link) => link.isConnected()),
     timestamp: () => Date.now(),
     random: Math.random,
     onFailover: (from, to) => complain('a broker is silent, trying another', { from: urls[from], to: urls[to] }),
@@ -88,7 +89,7 @@ export function createRequests(
   }
   let closed = false
   return {
-    call(service, data, { id, deadlineMs = DEADLINE_MS, signal, alone = false } = {}) {
+    call(service, data, { id, deadlineMs = DEADLINE_MS, signal, alone = false, onRetry } = {}) {
       if (signal?.aborted) return Promise.reject(signal.reason)
       if (closed) return Promise.reject(new CallError('unavailable', 'the client is closed', false))
       if (table.pending >= MOST_PENDING) return Promise.reject(new CallError('unavailable', TOO_MANY, true))
@@ -109,6 +110,8 @@ export function createRequests(
           alone,
           hadNoRoom: false,
           error: null,
+          why: undefined,
+          onRetry,
           resolve,
           reject,
         }

@@ -1,6 +1,7 @@
 /** The public types of the client library. */
 import type { Data } from '../protocol/envelope.ts'
 import type { ServiceTypes } from '../server/services/types.ts'
+import type { CallError } from './error.ts'
 
 /** Receives the library's warnings: a pino logger, or `console`. At level debug, a pino logger also gets every message. */
 export type ClientLog = {
@@ -38,6 +39,8 @@ export type CallOptions = {
   signal?: AbortSignal | undefined
   /** Sends the call in a message of its own, never in a batch. Its publication is then never part of an array. */
   alone?: boolean | undefined
+  /** Called with each refusal after which the library tries again, so that a program can show why it waits. */
+  onRetry?: ((refusal: CallError) => void) | undefined
 }
 
 /** The names of the services that come with Compasso, aliases included. */

@@ -10,6 +10,9 @@ import { codeOf, isRecorded, SUCCESS } from './window.ts'
 
 export const UNAVAILABLE = (why: string): Outcome => ({ refusal: refuse('unavailable', `${why}; try again`) })
 
+/** A server that hears no quorum says so to the retry. With a quorum, a silent member holds writes up until ref acts. */
+const LATE = UNAVAILABLE('the write was not finished in time: a server is slow or down, and ref may be down too')
+
 /** Answers waiters of `durable` services whose events are on a quorum's disks, and notifies the subscribers. */
 export function answerDurable(r: Replica): void {
   if (r.own === null) return
@@ -62,7 +65,7 @@ export function expireWaiters(r: Replica): void {
   let dropped = 0
   for (const waiter of r.requests.writes.values()) {
     if (waiter.deadline > r.now) break
-    for (const token of waiter.tokens) reply(r, token, UNAVAILABLE('no quorum of servers has confirmed it in time'))
+    for (const token of waiter.tokens) reply(r, token, LATE)
     waiter.tokens.length = 0
     // A retry makes a new refusal. This one is dropped, because with its request it may be large.
     if (waiter.refusal === null) continue

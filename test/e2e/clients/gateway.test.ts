@@ -275,7 +275,8 @@ test('healthz shows whether requests would succeed', async () => {
     const now = await health()
     return now.ready ? null : now
   }, 'healthz to notice that the broker is silent')
-  assert.deepEqual([unwell.status, unwell.why], [503, 'timeout: no reply to history in time'])
+  assert.equal(unwell.status, 503)
+  assert.match(unwell.why!, /^timeout: no reply to history in time/)
   assert.equal(await cluster.isReady('console'), false, 'the port for health says the same')
   cluster.kill('broker', 'SIGCONT')
   await waitFor(async () => (await health()).ready, 'healthz to notice that the broker is back')
