@@ -2,6 +2,7 @@
  * The contract of a service: one object in one file. The core orders and applies its events without knowing the service
  * itself.
  */
+import { closest } from './closest.ts'
 import type { Data } from './envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from './errors.ts'
 import { STORE_HASH } from './names.ts'
@@ -237,16 +238,18 @@ export type Application<State = unknown> = {
   writes: readonly string[]
   /** For each log, the write service whose `apply` changes the state. The lines of other logs are never parsed. */
   folds: ReadonlyMap<string, WriteService<State>>
+  /** How many plug-ins are loaded. */
+  plugins?: number
   /** The state before the first event. Each start rebuilds the state from the public files. */
   create(): State
 }
 
-export function unknownService({ services }: Application, name: string): Refusal {
-  const names = [...services.keys()]
-    .filter((one) => one !== STORE_HASH)
-    .sort()
-    .join(', ')
-  return refuse('unknown_service', `unknown service ${quote(name)}; there are ${names}`)
+export function unknownService({ services, plugins }: Application, name: string): Refusal {
+  const names = [...services.keys()].filter((one) => one !== STORE_HASH).sort()
+  const meant = closest(name.toLowerCase(), names)
+  const guess = meant === undefined ? '' : ` (did you mean ${meant}?)`
+  const hint = meant === undefined && plugins === 0 ? '; no plug-in is loaded, see SERVICES_DIR' : ''
+  return refuse('unknown_service', `unknown service ${quote(name)}${guess}; there are ${names.join(', ')}${hint}`)
 }
 
 /** Says how this server's write services differ from those of the server with this rank. */

@@ -1,6 +1,6 @@
 /** Refuses fields that a service does not have. Servers ignore them for the sake of old clients, so a typing error would be lost. */
 
-import { closest } from '../../platform/text/closest.ts'
+import { closest } from '../../protocol/closest.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { EXIT, Failure } from './failure.ts'
 import { inOrder, type KnownService, usageOf } from './fields.ts'

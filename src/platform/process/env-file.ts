@@ -3,7 +3,7 @@
  * or is refused if the wrong one would open another folder. No message shows a value, which may be a secret.
  */
 import { existsSync } from 'node:fs'
-import { closest } from '../text/closest.ts'
+import { closest } from '../../protocol/closest.ts'
 import { readText, TextError } from '../text/decode.ts'
 import { interpolate, parseStatements, type Statement } from './env-syntax.ts'
 

@@ -2,7 +2,11 @@
 
 /** The name that was probably meant: the one that is at most two typing errors away. */
 export function closest(name: string, names: readonly string[]): string | undefined {
-  const near = names.map((one) => ({ one, errors: distance(name, one) })).sort((a, b) => a.errors - b.errors)
+  // The lengths alone rule out most names, so a long word from a stranger costs nothing.
+  const near = names
+    .filter((one) => Math.abs(one.length - name.length) <= 2)
+    .map((one) => ({ one, errors: distance(name, one) }))
+    .sort((a, b) => a.errors - b.errors)
   return near[0] !== undefined && near[0].errors <= Math.min(2, name.length / 2) ? near[0].one : undefined
 }
 
