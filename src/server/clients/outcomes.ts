@@ -14,6 +14,7 @@ import { complainOfDamage } from '../peers/file-service.ts'
 import type { Publisher } from '../peers/publisher.ts'
 import { account } from '../services/chat/account.ts'
 import { asMessages, isCourseQuery } from '../services/chat/course-history.ts'
+import { findOnline, isOnlineQuery } from '../services/chat/online.ts'
 import type { ChatState } from '../services/chat/state.ts'
 import { createLookups, type Lookups } from './lookups.ts'
 import { answer, answerFound, hasRoom, type Token } from './replies.ts'
@@ -35,6 +36,7 @@ export function createOutcomes(
   /** The queries for direct messages whose reader has shown a token. */
   const proven = new WeakSet<Query>()
   const lookups = createLookups(async (query, upTo) => {
+    if (isOnlineQuery(query)) return findOnline((page) => look(page, upTo), context.time.now())
     const page = await lookPrivately(query, upTo)
     return isCourseQuery(query) ? asMessages(page) : page
   })

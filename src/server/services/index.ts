@@ -8,6 +8,7 @@ import { getHistory, privateHistory } from './chat/course-history.ts'
 import { history } from './chat/history.ts'
 import { login } from './chat/login.ts'
 import { message } from './chat/message.ts'
+import { online } from './chat/online.ts'
 import { publications } from './chat/publications.ts'
 import { publish } from './chat/publish.ts'
 import { type ChatState, createChat } from './chat/state.ts'
@@ -69,8 +70,8 @@ export const ALIASES = {
   busca: search,
 } as const
 
-/** Services that only some of the course's clients call. A plug-in may have a service with the same name, and then wins. */
-const REPLACEABLE: readonly Service<State>[] = [getHistory, privateHistory]
+/** A plug-in may have a service with the name of one of these, and then wins. */
+const REPLACEABLE: readonly Service<State>[] = [getHistory, privateHistory, online]
 
 export type State = ChatState &
   MusicState & {
@@ -103,6 +104,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
   return {
     services,
     host,
+    plugins: plugins.length,
     logs: logsOf(all),
     folds: new Map(folding.map((service) => [service.log, service])),
     writes: [`rules ${RULES}`, ...own.filter(isWriter).map(describeWriter), ...plugins.flatMap(describeWriters)].sort(),

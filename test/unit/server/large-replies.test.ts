@@ -19,5 +19,12 @@ test('a service that answers with pages of a public file says that its replies a
       assert.equal(service.largeReplies, true, service.name)
     }
   }
-  assert.deepEqual([...new Set(paging)].sort(), ['get_history', 'history', 'plays', 'private_history', 'publications'])
+  assert.deepEqual([...new Set(paging)].sort(), [
+    'get_history',
+    'history',
+    'online',
+    'plays',
+    'private_history',
+    'publications',
+  ])
 })
