@@ -2,7 +2,18 @@
 
 import { Command } from 'commander'
 import { version } from '../platform/process/version.ts'
-import { fitHelp } from './terminal/fit.ts'
+import { terminalWidth } from '../platform/process/wrap.ts'
+import { fitHelp, fitTable } from './terminal/fit.ts'
+
+const DESCRIPTION = 'A replicated messaging and RPC cluster on ZeroMQ.'
+
+const SHORT_HELP = `
+Examples:
+  npx compasso                   a prompt with history and completion
+  npx compasso tail              what is said, live
+  npx compasso COMMAND --help    the options of a command, with examples
+  npx compasso help all          what each command does; addresses, exit codes
+`
 
 const HELP = `
 Without a command, npx compasso opens a prompt with history and completion.
@@ -58,6 +69,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
       load: async () => (await import('./commands/chat.ts')).addChat,
     },
     { names: ['login', 'logout', 'password'], load: async () => (await import('./commands/login.ts')).addLogin },
+    one('who', async () => (await import('./commands/who.ts')).addWho),
     one('history', async () => (await import('./commands/history.ts')).addHistory),
     one('tail', async () => (await import('./commands/tail/tail.ts')).addTail),
   ],
@@ -69,6 +81,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     one('menu', async () => (await import('./commands/menu/menu.ts')).addMenu),
     one('call', async () => (await import('./commands/call.ts')).addCall),
     one('completion', async () => (await import('./commands/completion.ts')).addCompletion),
+    one('version', async () => (await import('./commands/version.ts')).addVersion),
   ],
 }
 
@@ -76,17 +89,28 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
 export const commandOverview = (): string[][] =>
   Object.entries(COMMANDS).map(([title, entries]) => [title, entries.flatMap(({ names }) => names).join(' ')])
 
+export const commandNames = (): string[] => [...commandOverview().flatMap(([, names]) => names!.split(' ')), 'help']
+
+/** The help that fits a screen of 80 × 24. */
+export const shortHelp = (width = Math.min(80, terminalWidth())): string =>
+  ['Usage: compasso [command] [options]', '', DESCRIPTION, '', ...fitTable(commandOverview(), width), SHORT_HELP].join(
+    '\n',
+  )
+
+/** The help with a line for each command. @param program with all commands loaded */
+export const fullHelp = (program: Command): string => fitHelp(Command.prototype.helpInformation.call(program) + HELP)
+
 /**
  * Creates the program. Errors of the command line are thrown, not printed.
  * @param typed the first word that was typed. If it is a command, only that command is loaded, otherwise all are
  */
 export async function createProgram(typed?: string): Promise<Command> {
   const program = new Command('compasso')
-    .description('A replicated messaging and RPC cluster on ZeroMQ.')
+    .description(DESCRIPTION)
     .version(version(), '-V, --version')
     .exitOverride()
     .configureOutput({ outputError: () => {}, writeOut: (text) => process.stdout.write(fitHelp(text)) })
-    .addHelpText('after', HELP)
+  program.helpInformation = () => shortHelp()
   const groups = Object.entries(COMMANDS)
   const wanted = groups
     .flatMap(([, entries]) => entries)
@@ -95,6 +119,6 @@ export async function createProgram(typed?: string): Promise<Command> {
     program.commandsGroup(title)
     for (const entry of entries) if (wanted === undefined || entry === wanted) (await entry.load())(program)
   }
-  program.helpCommand('help [command]', 'Show the help of a command.')
+  program.helpCommand('help [command]', 'Show the help of a command; help all lists all commands.')
   return program
 }

@@ -8,11 +8,12 @@ import { TextError } from '../platform/text/decode.ts'
 import { findGarbled, NOT_UTF8 } from '../platform/text/replaced.ts'
 import { runInDocker } from './cluster/docker.ts'
 import { EXIT, Failure, fileError, hintFor } from './cluster/failure.ts'
-import { createProgram } from './program.ts'
+import { explainGuess } from './guesses.ts'
+import { createProgram, fullHelp } from './program.ts'
 import { say } from './terminal/output.ts'
 
 /** These commands show the warnings about `.env` in their own way, or run whenever a shell starts. */
-const UNWARNED: ReadonlySet<string> = new Set(['start', 'doctor', 'completion'])
+const UNWARNED: ReadonlySet<string> = new Set(['start', 'doctor', 'completion', 'version'])
 let hasWarned = false
 
 /** Sets `process.exitCode`. @param words the command line, without `compasso` */
@@ -21,6 +22,9 @@ export async function runCommand(words: readonly string[]): Promise<void> {
   try {
     const garbled = findGarbled(words)
     if (garbled !== -1) throw new Failure(`argument ${garbled + 1} ${NOT_UTF8}`, EXIT.usage)
+    if (/^(help|--help|-h) (all|--all)$/.test(words.join(' '))) return void process.stdout.write(fullHelp(program))
+    const guess = explainGuess(words)
+    if (guess !== null) throw new Failure(guess, EXIT.usage)
     if (!UNWARNED.has(words[0] ?? '')) warnOnce()
     // A container cannot see `.env`, so `doctor` has not examined it there.
     if (await runInDocker(words)) warnOnce()
@@ -51,8 +55,9 @@ function explain(error: unknown, command: readonly string[]): { line: string; ex
   return { line: code === undefined ? String(stack) : refused, exitCode: EXIT.failed }
 }
 
-function explainCall({ code, message, retriable }: CallError): { line: string; exitCode: number } {
-  const hint = hintFor(code)
+function explainCall(error: CallError): { line: string; exitCode: number } {
+  const { message, retriable } = error
+  const hint = hintFor(error)
   const line = escapeControls(hint === undefined ? message : `${message} — ${hint}`)
   return { line, exitCode: retriable ? EXIT.unreachable : EXIT.failed }
 }

@@ -1,4 +1,5 @@
 /** How a command fails: one line that a person can read, and an exit code for programs. */
+import { CallError } from '../../client/error.ts'
 
 /** The exit codes. docs/cli.md and `--help` list them too. */
 export const EXIT = {
@@ -47,9 +48,17 @@ const HINTS: Readonly<Record<string, string>> = {
   unknown_user: 'npx compasso users lists all users; npx compasso login NAME adds one',
   unknown_service: 'npx compasso call lists all services',
   unauthorised: 'npx compasso login NAME asks for the password',
-  unavailable:
-    'perhaps a majority of the servers is not running, and a write may still take effect; see npx compasso status',
-  timeout: 'the request may have taken effect or not; npx compasso status shows which servers are running',
 }
 
-export const hintFor = (code: string): string | undefined => HINTS[code]
+/** A call that got no final answer. Its description is the cause that was found. */
+export class Unanswered extends CallError {
+  readonly advice: string
+
+  constructor(code: string, cause: string, advice: string) {
+    super(code, cause, true)
+    this.advice = advice
+  }
+}
+
+export const hintFor = (error: CallError): string | undefined =>
+  error instanceof Unanswered ? `a write may still take effect; ${error.advice}` : HINTS[error.code]

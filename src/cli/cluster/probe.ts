@@ -50,12 +50,9 @@ export async function requireThere(who: string, urls: readonly string[]): Promis
 }
 
 const START = 'npm start'
-/** In Docker, only containers can reach ref, so the cluster may be running although ref does not answer here. */
-const START_OR_DOCKER = `${START}; with Docker, run the command in a container: docker compose exec ref compasso status`
 
 const DESCRIPTIONS: { readonly [P in Exclude<Presence, 'there'>]: (who: string, where: string) => string } = {
-  refused: (who, where) =>
-    `no ${who} at ${where} — is the cluster running? Start it with ${who === 'ref' ? START_OR_DOCKER : START}`,
+  refused: (who, where) => `no ${who} at ${where} — is the cluster running? Start it with ${START}`,
   silent: (who, where) => `no answer from the ${who} at ${where} within ${LIMIT_MS / 1000} s — see npx compasso doctor`,
   other: (who, where) =>
     `the program at ${where} is not a ${who} — another program uses this port; see npx compasso doctor`,

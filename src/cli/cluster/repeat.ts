@@ -1,25 +1,30 @@
 /** What a command needs so that its user can repeat a request safely after it got no answer. */
 import { randomBytes } from 'node:crypto'
 import type { CallError } from '../../client/error.ts'
+import { commandName } from '../../platform/process/installation.ts'
 import { shellWord } from '../../platform/text/shell.ts'
-import { EXIT, Failure } from './failure.ts'
+import { EXIT, Failure, Unanswered } from './failure.ts'
 import { secondsBetween } from './numbers.ts'
 
 const DAY_SECONDS = 86_400
 
 export const DEADLINE_OPTION = [
   '--deadline <seconds>',
-  'how long to try',
+  'how long to try (default: 15, or about 2 if the service has no worker)',
   secondsBetween(0.001, DAY_SECONDS),
-  15 as number,
 ] as const
+
+/** The `deadlineMs` of a call for the value of `--deadline`. */
+export const inMs = (seconds: number | undefined): number | undefined => seconds && seconds * 1000
 
 /** An idempotency key that is short enough to type. */
 export const newId = (): string => randomBytes(8).toString('hex')
 
 /** The failure of a request whose outcome is not known. @param outcome what may still happen */
-export const undecided = ({ code }: CallError, outcome: string, id: string): Failure =>
-  new Failure(
-    `${code}: no majority of the servers has answered, but ${outcome} — see npx compasso status; to try again safely, add --id ${shellWord(id)}`,
+export function undecided(error: CallError, outcome: string, id: string): Failure {
+  const advice = error instanceof Unanswered ? error.advice : `see ${commandName()} status`
+  return new Failure(
+    `${error.message}; ${outcome} — ${advice}; to try again safely, add --id ${shellWord(id)}`,
     EXIT.unreachable,
   )
+}

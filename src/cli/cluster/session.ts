@@ -2,12 +2,13 @@
 
 import { userInfo } from 'node:os'
 import type { CallOptions, Client, Data, ReplyOf, RequestOf, ServiceName } from '../../client/client.ts'
-import { loadConfig } from '../../platform/process/config.ts'
+import { type Config, loadConfig } from '../../platform/process/config.ts'
 import { say } from '../terminal/output.ts'
+import { requireProcess } from './down.ts'
 import { EXIT, Failure } from './failure.ts'
 import { clientCredentials } from './keys.ts'
-import { requireThere } from './probe.ts'
 import { savedTokens } from './tokens.ts'
+import { callAndExplain } from './waiting.ts'
 
 export type SessionOptions = {
   /** Whether the command also subscribes. */
@@ -18,7 +19,6 @@ export type SessionOptions = {
   anonymous?: boolean
 }
 
-const PATIENCE_MS = 1000
 const STALE = 'this answer is stale: it may lack the newest changes — see npx compasso status'
 let interruption = new AbortController()
 
@@ -36,8 +36,8 @@ export async function withClient<T>(use: (client: Client) => Promise<T>, options
   const { signal } = interruption
   const config = loadConfig()
   const { brokerUrls, proxyOutUrls } = config
-  await requireThere('broker', brokerUrls)
-  if (options.proxy === true) await requireThere('proxy', proxyOutUrls)
+  await requireProcess('broker', config)
+  if (options.proxy === true) await requireProcess('proxy', config)
   const { connect } = await import('../../client/client.ts')
   const client = connect({
     broker: brokerUrls,
@@ -46,18 +46,17 @@ export async function withClient<T>(use: (client: Client) => Promise<T>, options
     ...(options.proxy === true && { proxy: proxyOutUrls }),
   })
   try {
-    return await use(options.quiet === true ? client : attended(client, signal))
+    return await use(options.quiet === true ? client : attended(client, config, signal))
   } finally {
     await client.close(0)
   }
 }
 
 /** A client for which a person waits: it says why an answer takes long and when it is stale, and can be interrupted. */
-function attended(client: Client, signal: AbortSignal): Client {
+function attended(client: Client, config: Config, signal: AbortSignal): Client {
   let wasStale = false
   const call = async (service: string, data: Data, options?: CallOptions): Promise<Data> => {
-    const timer = setTimeout(say, PATIENCE_MS, 'no answer yet: the servers are busy, or wait for a majority')
-    const reply = await client.call(service, data, { signal, ...options }).finally(() => clearTimeout(timer))
+    const reply = await callAndExplain(client, config, service, data, { signal, ...options })
     // One line is enough for all pages of a list.
     const isSaid = wasStale && (data?.after != null || data?.before != null)
     wasStale = reply.stale === true

@@ -5,18 +5,19 @@ import type { Data } from '../../client/client.ts'
 import { CallError } from '../../client/error.ts'
 import { loadConfig } from '../../platform/process/config.ts'
 import { escapeControls } from '../../platform/process/pretty.ts'
-import { closest } from '../../platform/text/closest.ts'
+import { closest } from '../../protocol/closest.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
 import { inOrder, readWords, usageOf } from '../cluster/fields.ts'
-import { DEADLINE_OPTION, newId, undecided } from '../cluster/repeat.ts'
-import { allServices } from '../cluster/services.ts'
+import { DEADLINE_OPTION, inMs, newId, undecided } from '../cluster/repeat.ts'
+import { allServices, servicesOfGateway } from '../cluster/services.ts'
 import { withClient } from '../cluster/session.ts'
 import { refuseUnknownFields } from '../cluster/unknown-fields.ts'
+import { explainUnloaded } from '../cluster/unloaded.ts'
 import { printJson, printTable, say } from '../terminal/output.ts'
 import { printReply } from '../terminal/reply.ts'
 
-type Options = { data?: Data; id?: string; deadline: number; json?: true }
+type Options = { data?: Data; id?: string; deadline?: number; json?: true }
 
 const HELP = `
 Give the values in the order of the service's fields, or as field=value. A text that contains "=" needs field=value too.
@@ -69,15 +70,21 @@ async function call(
         )
       : undefined
   const typo = new Failure(`there is no service ${JSON.stringify(name)} — did you mean ${meant}?`, EXIT.usage)
+  const unloaded = service === null ? explainUnloaded(name, loadConfig().servicesDir) : null
   // A worker behind BROKER_ROUTES may have any name, and takes fields by their names.
-  if (meant !== undefined && words.some((word) => !word.includes('='))) throw typo
+  if (words.some((word) => !word.includes('='))) {
+    // Only the gateway knows which plug-ins are loaded.
+    if (unloaded !== null && (await servicesOfGateway()) !== null) throw new Failure(unloaded, EXIT.usage)
+    if (meant !== undefined) throw typo
+  }
   const all = { ...data, ...readWords(service, words) }
   // Such a worker may also replace a service of the servers, and have further fields.
   if (service !== null && !loadConfig().brokerRoutes.has(name)) refuseUnknownFields(service, all)
   try {
-    return await withClient((client) => client.call(name, all, { id, deadlineMs: deadline * 1000 }))
+    return await withClient((client) => client.call(name, all, { id, deadlineMs: inMs(deadline) }))
   } catch (error) {
     if (!(error instanceof CallError)) throw error
+    if (error.code === 'unknown_service' && unloaded !== null) throw new Failure(`${error.code}: ${unloaded}`)
     if (error.code === 'unknown_service' && meant !== undefined) throw typo
     if (error.code === 'bad_request' && service !== null)
       throw new Failure(`${error.message} — usage: npx compasso call ${name} ${usageOf(service)}`, EXIT.usage)

@@ -1,22 +1,28 @@
 /** The commands for the chat: `publish`, `message`, `channel`, `channels`, `users`. */
 
 import type { Command } from 'commander'
+import type { NameKind } from '../../client/spelling.ts'
 import { escapeControls } from '../../platform/process/pretty.ts'
 import { request, withClient } from '../cluster/session.ts'
 import { namesAfter } from '../names.ts'
 import { JSON_OPTION, print, printJson, say } from '../terminal/output.ts'
 import { addMessage, addPublish } from './publish.ts'
+import { NOBODY_ONLINE, readOnline } from './who.ts'
 
 type Options = { json?: true }
 
 export function addChat(program: Command): void {
   addPublish(program)
   addMessage(program)
-  addNames(program, {
-    name: 'channels',
-    description: 'List all channels.',
-    none: 'there are no channels yet — npx compasso channel NAME creates one',
-  })
+  program
+    .command('channels')
+    .description('List all channels.')
+    .option('--json', 'print JSON: {"channels": […]}')
+    .addHelpText('after', '\nExamples:\n  npx compasso channels\n  npx compasso channels --json')
+    .action(async (options: Options) => {
+      const none = 'there are no channels yet — npx compasso channel NAME creates one'
+      printNames('channels', await allNames('channels'), none, options)
+    })
   program
     .command('channel')
     .description('Create a channel.')
@@ -28,26 +34,32 @@ export function addChat(program: Command): void {
       if (json === true) printJson(reply)
       else print(`${escapeControls(channel)} has been created`)
     })
-  addNames(program, {
-    name: 'users',
-    description: 'List all users who have ever logged in.',
-    none: 'nobody has logged in yet — npx compasso login NAME',
-  })
+  program
+    .command('users')
+    .description('List all users who have ever logged in.')
+    .option('--online', 'list those who have logged in or written in the last five minutes, like who')
+    .option('--json', 'print JSON: {"users": […]}')
+    .addHelpText('after', '\nExamples:\n  npx compasso users\n  npx compasso users --online --json')
+    .action(async (options: Options & { online?: true }) => {
+      if (options.online !== true)
+        return printNames(
+          'users',
+          await allNames('users'),
+          'nobody has logged in yet — npx compasso login NAME',
+          options,
+        )
+      const { users, stale } = await readOnline()
+      printNames('users', { names: users.map(({ user }) => user), stale }, NOBODY_ONLINE, options)
+    })
 }
 
-type Names = { name: 'channels' | 'users'; description: string; none: string }
+type Names = { names: string[]; stale?: boolean | undefined }
 
-/** Adds a command that prints all names of one kind, each on its own line. */
-function addNames(program: Command, { name, description, none }: Names): void {
-  program
-    .command(name)
-    .description(description)
-    .option('--json', `print JSON: {"${name}": […]}`)
-    .addHelpText('after', `\nExamples:\n  npx compasso ${name}\n  npx compasso ${name} --json`)
-    .action(async ({ json }: Options) => {
-      const { names, stale } = await withClient((client) => namesAfter(client, name))
-      if (json === true) printJson({ [name]: names, stale })
-      else if (names.length === 0) say(none)
-      else for (const one of names) print(escapeControls(one))
-    })
+const allNames = (kind: NameKind): Promise<Names> => withClient((client) => namesAfter(client, kind))
+
+/** Prints each name on its own line. @param none what to say if there are no names */
+function printNames(kind: NameKind, { names, stale }: Names, none: string, { json }: Options): void {
+  if (json === true) printJson({ [kind]: names, stale })
+  else if (names.length === 0) say(none)
+  else for (const one of names) print(escapeControls(one))
 }

@@ -2,8 +2,8 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { loadConfig } from '../../platform/process/config.ts'
 import { ask } from '../cluster/ask.ts'
+import { requireProcess } from '../cluster/down.ts'
 import { findClusterKey } from '../cluster/keys.ts'
-import { requireThere } from '../cluster/probe.ts'
 import { print, printJson } from '../terminal/output.ts'
 
 const HELP = `
@@ -24,7 +24,7 @@ export function addForget(program: Command): void {
     .addHelpText('after', HELP)
     .action(async (rank: number, { json }: { json?: true }) => {
       const config = loadConfig()
-      await requireThere('ref', [config.refUrl])
+      await requireProcess('ref', config)
       const ref = { url: config.refUrl, credentials: (await findClusterKey(config)).credentials }
       const { ranks } = await ask(ref, 'forget', { rank })
       if (json === true) printJson({ rank, ranks })

@@ -4,12 +4,12 @@ import type { Data } from '../../client/client.ts'
 import { CallError } from '../../client/error.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
 import { wholeBetween } from '../cluster/numbers.ts'
-import { DEADLINE_OPTION, newId, undecided } from '../cluster/repeat.ts'
+import { DEADLINE_OPTION, inMs, newId, undecided } from '../cluster/repeat.ts'
 import { userOption, withClient } from '../cluster/session.ts'
 import { linesOfInput } from '../terminal/input.ts'
 import { JSON_OPTION, print, printJson, printJsonLine, say } from '../terminal/output.ts'
 
-type Options = { user: string; count: number; id?: string; deadline: number; json?: true }
+type Options = { user: string; count: number; id?: string; deadline?: number; json?: true }
 
 const MOST_REPEATS = 1_000_000
 /** Leaves room in the protocol's limit for the number of the message. */
@@ -95,7 +95,7 @@ async function send(service: string, address: Data, words: readonly string[], op
         if (words.length === 0 && message.trim() === '') continue
         for (let repeat = 0; repeat < count; repeat++) {
           const key = sent === 0 ? id : `${id}#${sent + 1}`
-          const reply = await client.call(service, { ...address, message }, { id: key, deadlineMs: deadline * 1000 })
+          const reply = await client.call(service, { ...address, message }, { id: key, deadlineMs: inMs(deadline) })
           sent++
           if (json === true) printReply(reply)
         }

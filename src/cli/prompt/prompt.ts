@@ -22,9 +22,9 @@ import { argumentsOf, protect, splitLine } from './words.ts'
  * of its own, which Ctrl-C can end at any point.
  */
 const QUICK: ReadonlySet<string> = new Set([
-  ...['publish', 'message', 'channels', 'channel', 'users', 'login', 'history'],
+  ...['publish', 'message', 'channels', 'channel', 'users', 'who', 'login', 'history'],
   ...['catalog', 'play', 'plays', 'hits', 'playlist'],
-  ...['call', 'status', 'clocks', 'help'],
+  ...['call', 'status', 'clocks', 'help', 'version'],
 ])
 const MAIN = join(import.meta.dirname, '..', 'main.js')
 
@@ -60,9 +60,10 @@ export async function openPrompt(): Promise<void> {
 const withoutProgram = (line: string): string => line.replace(/^\s*(npx\s+)?compasso(\s+|$)/, '')
 
 async function run(words: readonly string[]): Promise<void> {
-  // The whole help is taller than a small terminal.
   if (words.join(' ') === 'help')
-    return print([...fitTable(commandOverview()), 'help COMMAND explains one of them.'].join('\n'))
+    return print(
+      [...fitTable(commandOverview()), 'help COMMAND explains one of them, help all each in a line.'].join('\n'),
+    )
   if (QUICK.has(words[0]!) && !isWatching(words)) return runCommand(words)
   const user = words[0] === 'menu' ? ['--user', defaultUser()] : []
   await handOver(process.execPath, [MAIN, words[0]!, ...user, ...words.slice(1)])

@@ -415,7 +415,7 @@ test('without a majority, publish says so while it waits, and then how to try ag
   t.after(() => signal('SIGCONT'))
   signal('SIGSTOP')
   const waiting = startCommand(words('publish patient once --deadline 2'), env)
-  await waiting.printed('wait for a majority')
+  await waiting.printed('no answer yet: ')
   const { code, errors } = await waiting.ended
   signal('SIGCONT')
   assert.equal(code, 3)

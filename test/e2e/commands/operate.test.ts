@@ -26,7 +26,7 @@ test('status, verify and forget on a running cluster', async (t) => {
   const shown = await compasso(['status'], env)
   assert.equal(shown.code, 0)
   assert.match(shown.out, /^ref tcp:\S+: view \d+, members 1, 2, 3 of 3 servers, quorum 2\nrank +name +origin/)
-  assert.match(shown.out, /^ +2 +server-2 +server-2@\d+ +\d+ +installed +\d/m)
+  assert.match(shown.out, /^ +2 +server-2 +server-2@\d+ +\d+ +serving +\d/m)
 
   const watching = startCommand(['status', '--watch', '0.2', '--json'], env)
   await watching.printed(/\n.*\n/)
@@ -95,7 +95,7 @@ const mistakes: [what: string, args: string[], env: Record<string, string>, code
     ['status'],
     { REF_URL: 'tcp://127.0.0.1:9' },
     3,
-    /^compasso: no ref at tcp:\/\/127\.0\.0\.1:9 — is the cluster running\? Start it with npm start; with Docker, [^\n]+ docker compose exec ref compasso status\n$/,
+    /^compasso: no ref at tcp:\/\/127\.0\.0\.1:9 — is the cluster running\? Start it with npm start\n$/,
   ],
   ['an invalid variable', ['status'], { REF_URL: 'x' }, 2, /^compasso: REF_URL must be tcp:\/\/host:port, got "x"\n$/],
   [

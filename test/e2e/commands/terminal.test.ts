@@ -84,7 +84,7 @@ test('Ctrl-C ends a question, listening, tail and status --watch', { skip }, asy
   await terminal.shows('rui: live \\u001b[2J\\u001b[H')
   await interrupt()
   await start(terminal, 'status --watch 0.2')
-  await terminal.shows(/server-1@\d+ +\d+ +installed .* [0-9a-f]{8}$/m)
+  await terminal.shows(/server-1@\d+ +\d+ +serving .* [0-9a-f]{8}$/m)
   await interrupt()
 })
 

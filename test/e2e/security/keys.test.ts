@@ -64,7 +64,7 @@ test('the command line needs only the file, and says what is missing without it'
   assert.equal(without.code, 1)
   assert.match(without.errors, /this port requires a key — KEY_FILE/)
   assert.match((await asOperator('users')).out, /\bana\b/)
-  assert.match((await asOperator('status')).out, /server-1 .* installed/)
+  assert.match((await asOperator('status')).out, /server-1 .* serving/)
   assert.match((await asOperator('keys', 'list')).out, /ana +\w{8} +a client\n *calculator +\w{8} +workers of mean/)
   assert.match((await asOperator('keys', 'add', 'ana', '--out', fileOf('second'))).errors, /ana has a key already/)
   assert.ok(!existsSync(fileOf('second')))

@@ -1,8 +1,12 @@
 /** What every command has to have. */
 import assert from 'node:assert/strict'
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'node:test'
-import type { Command } from 'commander'
-import { createProgram } from '../../../src/cli/program.ts'
+import { pathToFileURL } from 'node:url'
+import { Command } from 'commander'
+import { explainGuess, OTHER_WORDS } from '../../../src/cli/guesses.ts'
+import { commandNames, createProgram, fullHelp, shortHelp } from '../../../src/cli/program.ts'
 
 const program = await createProgram()
 
@@ -51,4 +55,66 @@ test('one command alone is the same as among all', async () => {
   }
   assert.equal((await createProgram('tail')).commands.length, 1)
   assert.equal((await createProgram('nonsense')).commands.length, program.commands.length)
+})
+
+test('the help fits a screen of 80 × 24 with room to spare, and names every command', () => {
+  const help = shortHelp(80)
+  assert.equal(helpOf(program), shortHelp())
+  assert.ok(help.split('\n').length <= 22, help)
+  assert.doesNotMatch(help, /.{81}/)
+  const words = help.slice(0, help.indexOf('Examples:')).split(/\s+/)
+  for (const command of program.commands) {
+    assert.ok(words.includes(command.name()), command.name())
+    assert.match(fullHelp(program), new RegExp(`^  ${command.name()} `, 'm'))
+  }
+  assert.match(fullHelp(program), /Exit codes:/)
+})
+
+test('every file that adds a command is in the list of commands', async () => {
+  const folder = join(import.meta.dirname, '..', '..', '..', 'src', 'cli', 'commands')
+  const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((path) =>
+    /^(?:([\w-]+)[\\/]\1|[\w-]+)\.js$/.test(path),
+  )
+  const added = new Set<string>(['start', 'help'])
+  for (const path of paths)
+    for (const [name, add] of Object.entries(await import(pathToFileURL(join(folder, path)).href))) {
+      if (!/^add[A-Z]/.test(name)) continue
+      const empty = new Command()
+      ;(add as (program: Command) => void)(empty)
+      for (const command of empty.commands) added.add(command.name())
+    }
+  assert.deepEqual([...added].sort(), commandNames().sort())
+})
+
+test('words that people try get the command or the advice that they need', () => {
+  const expected: [line: string, answer: RegExp][] = [
+    ['export all.csv', /Did you mean logs export\?/],
+    ['help export', /Did you mean logs export\?/],
+    ['Status', /Did you mean status\?/],
+    ['subscribe choro', /Did you mean tail\?/],
+    ['monitoring', /Did you mean monitoring-token\?/],
+    ['stop', /Ctrl-C.*docker compose down/],
+    ['restart --help', /docker compose restart/],
+    ['delete', /cannot be deleted/],
+    ['channel delete choro', /cannot be deleted/],
+    ['channel choro --delete', /cannot be deleted/],
+    ['logs', /docker compose logs -f.*logs export/],
+    ['logs -f server', /docker compose logs -f/],
+    ['nonsense', /^unknown command 'nonsense' — /],
+  ]
+  for (const [line, answer] of expected) assert.match(explainGuess(line.split(' ')) ?? '', answer, line)
+  for (const line of [
+    'version',
+    'help',
+    '--version',
+    'logs export',
+    'logs --help',
+    'help logs',
+    'channel delete --json',
+  ])
+    assert.equal(explainGuess(line.split(' ')), null, line)
+  for (const [meant, words] of Object.entries(OTHER_WORDS)) {
+    assert.ok(commandNames().includes(meant.split(' ')[0]!), meant)
+    for (const word of words.split(' ')) assert.ok(explainGuess([word])?.includes(`mean ${meant}?`), word)
+  }
 })

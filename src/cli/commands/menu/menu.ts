@@ -4,8 +4,8 @@ import type { Command } from 'commander'
 import { CallError } from '../../../client/error.ts'
 import { loadConfig } from '../../../platform/process/config.ts'
 import { escapeControls } from '../../../platform/process/pretty.ts'
+import { requireProcess } from '../../cluster/down.ts'
 import { Failure, hintFor } from '../../cluster/failure.ts'
-import { requireThere } from '../../cluster/probe.ts'
 import { allServices } from '../../cluster/services.ts'
 import { defaultUser, withClient } from '../../cluster/session.ts'
 import { fitTable } from '../../terminal/fit.ts'
@@ -91,12 +91,12 @@ async function attempt(
   entry: Entry & { run(context: MenuContext): Promise<void> },
 ): Promise<void> {
   try {
-    await requireThere('broker', loadConfig().brokerUrls)
+    await requireProcess('broker', loadConfig())
     await entry.run(context)
   } catch (error) {
     if (error instanceof Failure) print(`✗ ${escapeControls(error.message)}`)
     else if (error instanceof CallError)
-      print(`✗ ${escapeControls([error.description, hintFor(error.code)].filter(Boolean).join(' — '))}`)
+      print(`✗ ${escapeControls([error.description, hintFor(error)].filter(Boolean).join(' — '))}`)
     else throw error
   }
 }

@@ -4,9 +4,9 @@ import { z } from 'zod/v3'
 import type { Credentials } from '../../../platform/keys/pair.ts'
 import type { Config } from '../../../platform/process/config.ts'
 import { AskError, ask } from '../../cluster/ask.ts'
+import { requireProcess } from '../../cluster/down.ts'
 import { Failure } from '../../cluster/failure.ts'
 import { findClusterKey } from '../../cluster/keys.ts'
-import { requireThere } from '../../cluster/probe.ts'
 
 // The objects are loose, so that --json also prints fields that are not listed here.
 const loose = <Shape extends z.ZodRawShape>(shape: Shape) => z.object(shape).passthrough()
@@ -41,14 +41,19 @@ type ServerStatus = z.infer<typeof SERVER>
 /** A server as ref describes it, and its own status; null if it does not answer. */
 export type Row = Listed & { status: ServerStatus | null }
 
-/** Asks ref, then all servers. @throws {Failure} if ref does not answer */
-export async function readStatus(config: Config): Promise<{ ref: RefStatus; rows: Row[] }> {
+/** Asks ref. @returns its answer, and the key that it took @throws {Failure} if ref does not answer */
+export async function readRef(config: Config): Promise<{ ref: RefStatus; credentials: Credentials }> {
   const { refUrl } = config
   if (config.keyFile !== null)
     throw new Failure("this needs the cluster's own key — run it on the cluster's machine, without KEY_FILE")
-  await requireThere('ref', [refUrl])
+  await requireProcess('ref', config)
   const { credentials } = await findClusterKey(config)
-  const ref = parse(REF, refUrl, await ask({ url: refUrl, credentials }, 'status'))
+  return { ref: parse(REF, refUrl, await ask({ url: refUrl, credentials }, 'status')), credentials }
+}
+
+/** Asks ref, then all servers. @throws {Failure} if ref does not answer */
+export async function readStatus(config: Config): Promise<{ ref: RefStatus; rows: Row[] }> {
+  const { ref, credentials } = await readRef(config)
   const rows = await Promise.all(
     withAbsent(ref).map(async (listed) => ({ ...listed, status: await askServer(listed, credentials) })),
   )

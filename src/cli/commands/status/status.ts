@@ -11,7 +11,7 @@ type Options = { watch?: number | true; json?: true }
 
 const HELP = `
 States:
-  installed    is a member, takes requests and orders events
+  serving      is healthy: a member that takes requests and orders events (in JSON: installed)
   frozen       changes to a new view
   learner      copies files, to become a member
   following    with LOG_URL: follows the log and takes requests
@@ -78,6 +78,7 @@ function asJson(refUrl: string, { ref, rows, security }: Seen): Record<string, u
 
 /** Enough digits to see whether two digests differ. --json has all. */
 const DIGEST_SHOWN = 8
+const inPlainWords = (state: string): string => (state === 'installed' ? 'serving' : state)
 const HEAD = ['rank', 'name', 'origin', 'view', 'state', 'position', 'behind', 'clock', 'digest']
 
 export function describeStatus(refUrl: string, { ref, rows, security }: Seen): string[] {
@@ -86,7 +87,7 @@ export function describeStatus(refUrl: string, { ref, rows, security }: Seen): s
     const { status } = row
     const known = [status?.position ?? '-', status === null ? '-' : most - status.position]
     const marks = [status?.clock ?? '-', status?.digest?.slice(0, DIGEST_SHOWN) ?? '-']
-    const about = [row.rank, row.name, status?.origin ?? '-', String(status?.view ?? '-'), stateOf(row)]
+    const about = [row.rank, row.name, status?.origin ?? '-', String(status?.view ?? '-'), inPlainWords(stateOf(row))]
     return [...about, ...known, ...marks]
   })
   const stalled = lacksMajority(ref)

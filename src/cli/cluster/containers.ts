@@ -1,0 +1,42 @@
+/** Finds the containers of the cluster, if it runs under Docker Compose on this machine. */
+import { execFile } from 'node:child_process'
+import type { Config } from '../../platform/process/config.ts'
+
+const LABEL = 'com.docker.compose'
+const LIMIT_MS = 10_000
+
+/** `state` is Docker's: running, paused, restarting, exited … */
+export type Container = Record<'name' | 'project' | 'service' | 'ports' | 'state', string>
+
+export const isRunning = ({ state }: Container): boolean => state === 'running'
+
+/**
+ * The containers of the project that publishes the broker's port, stopped ones included.
+ * @returns none if there is no such project or no Docker; null if this user may not ask Docker
+ */
+export async function findContainers({ brokerUrls, proxyOutUrls }: Config): Promise<Container[] | null> {
+  const all = await listContainers()
+  if (all === null) return null
+  const around = (url: string): Container[] => {
+    const publisher = all.find(({ ports }) => ports.includes(`:${new URL(url).port}->`))
+    return all.filter(({ project }) => project !== '' && project === publisher?.project)
+  }
+  const ofBroker = around(brokerUrls[0]!)
+  if (ofBroker.length > 0) return ofBroker
+  // A stopped container publishes no port. A project whose broker runs on another port is another cluster.
+  const ofProxy = around(proxyOutUrls[0]!)
+  return ofProxy.some((one) => one.service === 'broker' && isRunning(one)) ? [] : ofProxy
+}
+
+function listContainers(): Promise<Container[] | null> {
+  const format = `{{.Names}}\t{{.Label "${LABEL}.project"}}\t{{.Label "${LABEL}.service"}}\t{{.Ports}}\t{{.State}}`
+  const read = (line: string): Container => {
+    const [name = '', project = '', service = '', ports = '', state = ''] = line.split('\t')
+    return { name, project, service, ports, state }
+  }
+  return new Promise((resolve) => {
+    execFile('docker', ['ps', '--all', '--format', format], { timeout: LIMIT_MS }, (_, out, errors) =>
+      resolve(/permission denied/i.test(errors) ? null : (out.match(/.+/g) ?? []).map(read)),
+    )
+  })
+}

@@ -1,0 +1,72 @@
+/** Tells a cluster that has lost one process from a cluster that is not running, and says how to get the process back. */
+import type { Config } from '../../platform/process/config.ts'
+import { startCommand } from '../../platform/process/installation.ts'
+import { type Container, findContainers, isRunning } from './containers.ts'
+import { EXIT, Failure } from './failure.ts'
+import { describePresence, isLocal, type Presence, probe } from './probe.ts'
+
+/** What is wrong, and what to do about it. */
+export type Cause = { what: string; advice: string }
+
+const PROCESSES = {
+  broker: { variable: 'BROKER_URL', what: 'the broker is down: no request reaches the servers' },
+  proxy: { variable: 'PROXY_OUT_URL', what: 'the proxy is down: subscribers hear nothing' },
+  ref: { variable: 'REF_URL', what: 'ref is down: nothing is ordered while a server is missing too' },
+}
+export type Process = keyof typeof PROCESSES
+
+export const urlsOf = (who: Process, config: Config): readonly string[] =>
+  ({ broker: config.brokerUrls, proxy: config.proxyOutUrls, ref: [config.refUrl] })[who]
+
+/** `there` if one of the process's endpoints answers, else what is at the first. */
+export async function presenceOf(who: Process, config: Config): Promise<Presence> {
+  const found = await Promise.all(urlsOf(who, config).map(probe))
+  return found.includes('there') ? 'there' : found[0]!
+}
+
+/** Checks that a process of the cluster can be reached. @throws {Failure} with the cause if it cannot */
+export async function requireProcess(who: Process, config: Config): Promise<void> {
+  const presence = await presenceOf(who, config)
+  if (presence !== 'there') throw new Failure(await describeAbsence(who, presence, config), EXIT.unreachable)
+}
+
+/** What is wrong, followed by ` — ` and what to do about it. */
+export async function describeAbsence(who: Process, presence: Presence, config: Config): Promise<string> {
+  const where = urlsOf(who, config).join(', ')
+  const cause = await whyDown(who, presence, config)
+  if (cause !== null) return `${cause.what} — ${cause.advice}`
+  // In Docker, only containers can reach ref.
+  if (who === 'ref' && presence === 'refused' && (await presenceOf('broker', config)) === 'there')
+    return `no ref at ${where}, although the broker answers — set REF_URL; with Docker, run the command in a container: docker compose exec server compasso status`
+  return describePresence(presence, who, where)
+}
+
+/** Null if nothing shows that the rest of the cluster runs without this process. */
+export async function whyDown(who: Process, presence: Presence, config: Config): Promise<Cause | null> {
+  const url = urlsOf(who, config)[0]!
+  const { variable, what } = PROCESSES[who]
+  // Within a Compose project, a process has its own name as host name, and the name ends with its container.
+  const isInCompose = url.startsWith(`tcp://${who}:`)
+  if (presence !== 'refused' && !(isInCompose && presence === 'unknown')) return null
+  const others = (Object.keys(PROCESSES) as Process[]).filter(
+    (other) => other !== who && isLocal(urlsOf(other, config)[0]!) === isLocal(url),
+  )
+  if (!(await Promise.all(others.map((other) => presenceOf(other, config)))).includes('there')) return null
+  if (isInCompose) return { what, advice: `run docker compose start ${who}` }
+  const containers = isLocal(url) ? await findContainers(config) : []
+  if (containers === null && who === 'ref') return null
+  if (containers === null || containers.length === 0)
+    return {
+      what,
+      advice: `nothing listens at ${url}; start it again, which ${startCommand()} does by itself, or check ${variable}`,
+    }
+  const own = containers.filter(({ service }) => service === who)
+  return own.some(isRunning) ? null : { what, advice: reviving(own) }
+}
+
+/** The advice for containers that do not run. */
+export function reviving(containers: readonly Container[]): string {
+  if (containers.length === 0) return 'run docker compose up -d'
+  const verb = containers.every(({ state }) => state === 'paused') ? 'unpause' : 'start'
+  return `run docker ${verb} ${containers.map(({ name }) => name).join(' ')}`
+}

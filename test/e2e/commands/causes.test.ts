@@ -1,0 +1,88 @@
+/** Commands name the process that is missing, and show who is online. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { delimiter, join } from 'node:path'
+import { after, before, test } from 'node:test'
+import { connect } from '../../../src/client/client.ts'
+import { type Cluster, startCluster, waitFor } from '../support/cluster.ts'
+import { compasso } from '../support/command.ts'
+
+const tools = mkdtempSync(join(tmpdir(), 'compasso-tools-'))
+let cluster: Cluster
+let env: Record<string, string>
+
+/** Commands ask this `docker`, which lists these containers and prints any other command. */
+function showContainers(...containers: [service: string, state: string, port?: number][]): void {
+  const lines = containers.map(([service, state, port], index) =>
+    [`c-${service}-${index}`, 'c', service, port ? `127.0.0.1:${port}->1/tcp` : '', state].join('\t'),
+  )
+  const script = `#!/bin/sh\nif [ "$1" = ps ]; then echo '${lines.join('\n')}'; else echo docker "$@"; fi\n`
+  writeFileSync(join(tools, 'docker'), script, { mode: 0o755 })
+}
+
+before(async () => {
+  showContainers()
+  cluster = await startCluster({ env: { BROKER_ROUTES: 'mean=5566' } })
+  await cluster.ready
+  env = {
+    PORT_OFFSET: String(cluster.portOffset),
+    DATA_DIR: cluster.dataDir,
+    PATH: tools + delimiter + process.env.PATH,
+  }
+})
+after(async () => {
+  process.kill(cluster.launcherPid, 'SIGCONT')
+  await cluster.stop()
+  rmSync(tools, { recursive: true })
+})
+
+const run = (line: string): ReturnType<typeof compasso> => compasso(line.split(' '), env)
+
+async function fails(line: string, reason: RegExp): Promise<void> {
+  const { code, errors } = await run(line)
+  assert.match(errors, reason)
+  assert.equal(code, 3)
+}
+
+/** Ends processes for good: the launcher, which would start them again, is paused. */
+async function lose(...names: string[]): Promise<void> {
+  process.kill(cluster.launcherPid, 'SIGSTOP')
+  for (const name of names) cluster.kill(name)
+  for (const name of names) await waitFor(async () => !(await cluster.isReady(name)), `${name} to end`)
+}
+
+test('who lists the users who have logged in or written, and the library suggests a service', async (t) => {
+  const client = connect({ broker: cluster.config.brokerUrls })
+  t.after(() => client.close(0))
+  await client.call('login', { user: 'rita' })
+  await client.call('message', { src: 'ana', dst: 'rita', message: 'oi' })
+  await waitFor(async () => {
+    const answers = [await client.call('online', {}), await client.call('online', {}), await client.call('online', {})]
+    return answers.every(({ users }) => (users as unknown[]).length === 2)
+  }, 'the servers to know both users')
+  assert.match((await run('who')).out, /^user +last seen\nana +\d+ \w+ ago\nrita +\d+ \w+ ago\n$/)
+  assert.equal((await run('users --online')).out, 'ana\nrita\n')
+  await assert.rejects(client.call('pubish', {}), /unknown_service: .*did you mean publish\?/)
+  await assert.rejects(client.call('double', {}), /unknown_service: .*SERVICES_DIR/)
+})
+
+test('a route without a worker is named', () => fails('call mean 1 2', /^compasso: unavailable: no worker for mean — /))
+
+test('a missing ref is named, also if a server is missing too', async () => {
+  await lose('ref', 'server-2')
+  await Promise.all([
+    fails('status', /^compasso: ref is down: nothing is ordered .* or check REF_URL\n$/),
+    fails('call login newbie --deadline 2', /^compasso: \w+: (?!.*majority).*ref is down/),
+  ])
+  showContainers(['broker', 'running', cluster.config.brokerPort], ['ref', 'exited'])
+  await fails('status', /^compasso: ref is down: .* — run docker start c-ref-1\n$/)
+  assert.match((await run('doctor')).out, /ref is down[^→]*→ run docker start c-ref-1\n/)
+})
+
+test('a missing broker is named, and status still finds the container of ref', async () => {
+  await lose('broker')
+  showContainers(['proxy', 'running', cluster.config.proxyOutPort], ['broker', 'exited'], ['ref', 'running'])
+  await fails('channels', /^compasso: the broker is down: .* — run docker start c-broker-1\n$/)
+  assert.equal((await run('status')).out, 'docker exec c-ref-2 compasso status\n')
+})
