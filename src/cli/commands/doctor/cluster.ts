@@ -6,6 +6,7 @@ import { StartError } from '../../../platform/process/start-error.ts'
 import { version } from '../../../platform/process/version.ts'
 import { type ClockStatus, readClockStatus } from '../../../protocol/clock-status.ts'
 import { isMap } from '../../../protocol/envelope.ts'
+import { type Process, whyDown } from '../../cluster/down.ts'
 import { gatewayUrl, getJson } from '../../cluster/http.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
@@ -29,10 +30,12 @@ export async function probeAll(config: Config): Promise<{ present: ReadonlySet<s
       present: new Set(),
       findings: [wrong('cluster', `not running: there is no broker at ${all[0]!.url}`, 'start it: npm start')],
     }
-  return {
-    present: new Set(all.filter((_, index) => found[index] === 'there').map(({ who }) => who)),
-    findings: all.map(({ who, url }, index) => presenceFinding(who, url, found[index]!)),
-  }
+  const present = new Set(all.filter((_, index) => found[index] === 'there').map(({ who }) => who))
+  const findings = all.map(async ({ who, url }, index) => {
+    const down = who === 'gateway' || present.has(who) ? null : await whyDown(who as Process, found[index]!, config)
+    return down === null ? presenceFinding(who, url, found[index]!) : wrong(who, down.what, down.advice)
+  })
+  return { present, findings: await Promise.all(findings) }
 }
 
 function presenceFinding(who: string, url: string, presence: Presence): Finding {
