@@ -33,9 +33,11 @@ export const OTHER_WORDS: Readonly<Record<string, string>> = {
 
 const stopping = (): string => `press Ctrl-C where ${startCommand()} runs`
 const deleting = (): string =>
-  `messages, channels and users cannot be deleted — ${commandName()} reset wipes a stopped cluster, ${commandName()} playlist delete removes a playlist`
+  `messages, channels and users cannot be deleted — ${commandName()} reset wipes a stopped cluster, ` +
+  `${commandName()} playlist delete removes a playlist`
 const logging = (): string =>
-  `the log is the output of ${startCommand()}; with Docker, run docker compose logs -f — ${commandName()} logs export writes the stored events`
+  `the log is the output of ${startCommand()}; with Docker, run docker compose logs -f — ` +
+  `${commandName()} logs export writes the stored events`
 
 /** Words for which there is no command, and how it is done. */
 const ADVICE: readonly [words: string, advice: () => string][] = [

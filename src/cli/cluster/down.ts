@@ -1,4 +1,4 @@
-/** Tells a cluster that has lost one process from a cluster that is not running, and says how to get the process back. */
+/** Tells a cluster that has lost one process from one that is not running, and says how to get the process back. */
 import type { Config } from '../../platform/process/config.ts'
 import { startCommand } from '../../platform/process/installation.ts'
 import { type Container, findContainers, isRunning } from './containers.ts'
@@ -13,6 +13,8 @@ const PROCESSES = {
   proxy: { variable: 'PROXY_OUT_URL', what: 'the proxy is down: subscribers hear nothing' },
   ref: { variable: 'REF_URL', what: 'ref is down: nothing is ordered while a server is missing too' },
 }
+const IN_A_CONTAINER = 'with Docker, run the command in a container: docker compose exec server compasso status'
+
 export type Process = keyof typeof PROCESSES
 
 export const urlsOf = (who: Process, config: Config): readonly string[] =>
@@ -37,7 +39,7 @@ export async function describeAbsence(who: Process, presence: Presence, config: 
   if (cause !== null) return `${cause.what} — ${cause.advice}`
   // In Docker, only containers can reach ref.
   if (who === 'ref' && presence === 'refused' && (await presenceOf('broker', config)) === 'there')
-    return `no ref at ${where}, although the broker answers — set REF_URL; with Docker, run the command in a container: docker compose exec server compasso status`
+    return `no ref at ${where}, although the broker answers — set REF_URL; ${IN_A_CONTAINER}`
   return describePresence(presence, who, where)
 }
 

@@ -1,7 +1,7 @@
 /**
  * The automatic client of the course. It logs in, creates one of the bots' five channels if any is missing, and
- * subscribes to up to three. Then it works in rounds: it picks one and sends ten messages to it, and sometimes writes to
- * another bot or plays a track. It logs the messages that it receives, and retries failed requests.
+ * subscribes to up to three. Then it works in rounds: it picks one and sends ten messages to it, and sometimes writes
+ * to another bot or plays a track. It logs the messages that it receives, and retries failed requests.
  */
 import type { Logger } from '../../platform/process/logger.ts'
 import { readTimestamp } from '../../protocol/envelope.ts'

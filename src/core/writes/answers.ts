@@ -10,7 +10,7 @@ import { codeOf, isRecorded, SUCCESS } from './window.ts'
 
 export const UNAVAILABLE = (why: string): Outcome => ({ refusal: refuse('unavailable', `${why}; try again`) })
 
-/** A server that hears no quorum says so to the retry. With a quorum, a silent member holds writes up until ref acts. */
+/** Without a quorum, the retry is told so. With one, a silent member holds writes up until ref acts. */
 const LATE = UNAVAILABLE('the write was not finished in time: a server is slow or down, and ref may be down too')
 
 /** Answers waiters of `durable` services whose events are on a quorum's disks, and notifies the subscribers. */
