@@ -14,7 +14,10 @@ export type LiveProcess = {
 
 export type LiveServer = {
   rank: number
-  /** As in `compasso status`; or `cut-off` if it hears no quorum, or `full` if its disk is. */
+  /**
+   * As in `compasso status`; or `full` if its disk is. If it hears no quorum, it is `cut-off`, unless the fault is with
+   * the others: then it is `alone`, or in a `minority` with others like it.
+   */
   state: string
   /** These three are from its last answer; null if it has never answered. */
   position: number | null

@@ -37,6 +37,8 @@ export const bars = new Map<string, Bar[]>()
 
 export const isServing = ({ state }: LiveServer): boolean => state === 'installed' || state === 'following'
 export const isAnswering = ({ state }: LiveServer): boolean => state !== 'down' && state !== 'unreachable'
+/** Whether it is healthy, but has lost too many of the others. */
+export const isSurvivor = ({ state }: LiveServer): boolean => state === 'alone' || state === 'minority'
 
 /** Whether the cluster is under load. The page then draws less, because the browser often shares a machine with it. */
 export function isBusy(): boolean {

@@ -1,6 +1,6 @@
 /** The state of the cluster in one sentence, which every view shows. */
 import type { LiveStatus } from '../../protocol/live.ts'
-import { connection, isAnswering, isServing, status } from './live.ts'
+import { connection, isAnswering, isServing, isSurvivor, status } from './live.ts'
 import { capitalised, list, number, serversNamed, stateNamed, t } from './words.ts'
 
 type Judgement = [mood: 'good' | 'warn' | 'bad' | 'faint', text: string]
@@ -9,7 +9,7 @@ function judge({ servers, view, comparison, processes }: LiveStatus): Judgement 
   if (comparison?.differences.length) return ['bad', t('The files differ', 'Os arquivos diferem')]
   if (servers.length === 0) return ['warn', t('No server is known yet', 'Ainda não há servidores')]
   const able = servers.filter((server) => isAnswering(server) && server.state !== 'cut-off' && server.state !== 'full')
-  if (able.length < (view?.quorum ?? 1))
+  if (able.length < (view?.quorum ?? 1) || servers.some(isSurvivor))
     return ['bad', t('No majority: writes wait', 'Sem maioria: as escritas esperam')]
   const troubled = servers.find((server) => !isAnswering(server)) ?? servers.find((server) => !isServing(server))
   if (troubled !== undefined) {

@@ -39,6 +39,8 @@ export function stateNamed(state: string): string {
     learner: t('joining', 'entrando'),
     'catching-up': t('catching up', 'atualizando'),
     'cut-off': t('cut off', 'isolado'),
+    alone: t('alone, waits for a majority', 'sozinho, espera a maioria'),
+    minority: t('waiting for a majority', 'esperando a maioria'),
     loading: t('loading', 'carregando'),
     repairing: t('repairing', 'em reparo'),
     full: t('out of space', 'sem espaço'),

@@ -7,6 +7,7 @@ import type { Comparison, LiveServer, LiveStatus } from '../../protocol/live.ts'
 import { compareChecksums } from './comparison.ts'
 import { httpGet, type Process, type Processes } from './processes.ts'
 import { ask, type KeptRoster, type Roster } from './servers.ts'
+import { nameSurvivors } from './survivors.ts'
 
 const ROUND_MS = 900
 /** A server that takes longer to answer is shown as unreachable. */
@@ -77,13 +78,14 @@ export async function watch({ processes, roster, logs }: Watched, listener: List
     const stateOf = (name: string) => all.find((process) => process.name === name)?.state
     for (const process of all) if (mayAnswer(process.state) && !traced.has(process.url)) void follow(process)
     const known = mayAnswer(stateOf('ref')) ? await roster.refresh() : roster.last
-    servers = await Promise.all(
+    const answers = await Promise.all(
       known.servers.map((listed) => {
         const before = servers.find(({ rank }) => rank === listed.rank)
         const name = `server-${listed.rank}`
         return readServer(listed, stateOf(name), before, endOf(name).signal)
       }),
     )
+    servers = nameSurvivors(answers, known, servers)
     if (signal.aborted) return
     if (performance.now() >= compareAt) void compare(known.servers)
     const shown = all.map(({ url: _, ...process }) => process)

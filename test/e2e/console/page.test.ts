@@ -221,6 +221,8 @@ test('the page says when a server is down or cut off, when a file is damaged, an
   await shows(page, '.verdict', 'Server 2 is down')
   await useLab(cluster, '/faults', { kind: 'cut', servers: [1], seconds: 60 })
   await shows(page, '.strip-row[data-rank="1"]', 'cut off')
+  await shows(page, '.strip-row[data-rank="3"]', 'alone, waits for a majority')
+  assert.equal(await page.locator('.strip-row[data-rank="3"] .absence').count(), 0)
   await shows(page, '.verdict', 'No majority')
   await page.evaluate(`location.hash = 'messages/channel/choro'`)
   await page.locator('.conversation .notice').waitFor()

@@ -1,7 +1,7 @@
 /** The last half minute in real time: when each server was there, and a bar for each position that it wrote. */
 import type { LiveServer, LiveStatus } from '../../../protocol/live.ts'
 import { BreakButton } from '../lab/faults.tsx'
-import { bars, isAnswering, isServing, now, STRIP_MS, status, statuses } from '../live.ts'
+import { bars, isAnswering, isServing, isSurvivor, now, STRIP_MS, status, statuses } from '../live.ts'
 import type { Choice } from '../score/story.tsx'
 import { prefersStillness } from '../settings.ts'
 import { useWidth } from '../width.ts'
@@ -60,7 +60,9 @@ function absencesOf(history: readonly LiveStatus[], rank: number): Absence[] {
     const server = servers.find((one) => one.rank === rank)
     if (server === undefined) continue
     const last = absences.at(-1)
-    if (last?.to === null) last.to = isServing(server) ? at : null
+    // A survivor may notice the loss of the others a moment before they do.
+    if (last?.to === null && last.state === 'cut-off' && isSurvivor(server)) absences.pop()
+    else if (last?.to === null) last.to = isServing(server) ? at : null
     else if (!isAnswering(server) || server.state === 'cut-off')
       absences.push({ from: at, to: null, state: server.state })
   }
