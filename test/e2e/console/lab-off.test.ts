@@ -52,6 +52,7 @@ describe('without the Lab', { skip: hasNoBrowser() }, () => {
     await page.getByRole('link', { name: 'Now', exact: true }).click()
     await page.locator('main > .strip .strip-row').waitFor()
     assert.equal(await page.getByRole('button', { name: 'Break' }).count(), 0)
+    assert.equal(await page.getByText('Take the first lesson').count(), 0)
   })
 
   test('a simulated run is played, and its broken promise is marked', async (t) => {

@@ -1,5 +1,6 @@
 /** The first screen: the last half minute of every server, and the story of one message. */
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { lab } from '../lab/state.ts'
 import { isBusy, isServing, now, status } from '../live.ts'
 import { Composer, findPosition } from '../messages/composer.tsx'
 import { linkTo, route } from '../route.ts'
@@ -53,7 +54,9 @@ export function Now() {
           'Each server keeps a copy of a chat. The broker brings it requests, and the proxy takes news to the listeners. ',
           'Cada servidor guarda uma cópia de um chat. O broker traz os pedidos, e o proxy leva as novidades a quem ouve. ',
         )}
-        <a href={linkTo('lab', 1)}>{t('New here? Take the first lesson.', 'Primeira vez? Faça a primeira lição.')}</a>
+        {lab.value !== null && (
+          <a href={linkTo('lab', 1)}>{t('New here? Take the first lesson.', 'Primeira vez? Faça a primeira lição.')}</a>
+        )}
       </p>
       <Strip shown={shown} onChoose={choose} />
       <div ref={stage}>
