@@ -60,7 +60,7 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
       (http) => addLineRoute(http, watched),
       (http) => addOperatorRoutes(http, processes),
       (http) => addPastRoute(http, app, roster),
-      (app) => addLabRoutes(app, config, client),
+      (app) => addLabRoutes(app, { config, logger, clusterKey, client, watched }),
     ],
     guard: { corsOrigin: config.httpCorsOrigin, ownNames: [config.advertiseHost, ...config.httpHosts] },
     trustedProxy: config.httpTrustedProxy,

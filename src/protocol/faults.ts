@@ -27,3 +27,15 @@ export type LabNotice = { lab: 'faults'; faults: Fault[]; isAnswer: boolean; pau
 
 /** From the launcher to a server: all faults that the server has to act out itself. */
 export type ServerFaults = { lab: 'act'; isCut: boolean; delayMs: number; clockMs: number; isDiskFull: boolean }
+
+/** @param faults those of one server */
+export function actsOf(faults: readonly Fault[]): ServerFaults {
+  const find = (kind: FaultKind): Fault | undefined => faults.find((fault) => fault.kind === kind)
+  return {
+    lab: 'act',
+    isCut: find('cut') !== undefined,
+    delayMs: find('delay')?.ms ?? 0,
+    clockMs: find('clock')?.ms ?? 0,
+    isDiskFull: find('disk') !== undefined,
+  }
+}

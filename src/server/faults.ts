@@ -1,16 +1,19 @@
-/** Acts out the Lab's faults that no signal can cause. Only the launcher can ask for them, over its IPC channel. */
+/** Acts out the Lab's faults that no signal can cause. They come from the launcher, or from the orders in `LAB_DIR`. */
 import type { SpaceWatch } from '../platform/store/disk-full.ts'
 import type { ServerFaults } from '../protocol/faults.ts'
+import type { OwnOrders } from './lab-orders.ts'
 
 let faults = { isCut: false, delayMs: 0, clockMs: 0 }
 
 /** Node keeps the launcher's earlier messages until this is called. */
-export function listenForFaults(space: SpaceWatch): void {
-  process.on('message', (message: ServerFaults) => {
+export function listenForFaults(space: SpaceWatch, orders: OwnOrders | null): void {
+  const act = (message: ServerFaults): void => {
     if (message.lab !== 'act') return
     faults = message
     space.pretendFull(message.isDiskFull)
-  })
+  }
+  process.on('message', act)
+  orders?.obey(act)
 }
 
 /** The machine's wall clock, ms since 1970. */

@@ -24,6 +24,7 @@ import { createIntake } from './clients/intake.ts'
 import type { ServerContext } from './context.ts'
 import type { Engine, ServerParts } from './engine.ts'
 import { listenForFaults } from './faults.ts'
+import { followOrders } from './lab-orders.ts'
 import { serverReadings } from './metrics.ts'
 import { createFileService } from './peers/file-service.ts'
 import { createInspection } from './peers/inspection.ts'
@@ -84,6 +85,8 @@ export async function startServer({
   const mending = createMending(context, ref)
   const { rank, directory, lock } = await findPlace(config, ref, logger)
   onStop(() => lock.release())
+  const orders = followOrders({ config, clusterKey, logger }, rank)
+  await orders?.waitWhileDead()
   applyDataMode(directory, config, logger)
   setHealth(false, { rank, state: 'loading' })
   time.begin(config, rank)
@@ -97,7 +100,7 @@ export async function startServer({
     },
     (error) => fatal(`${directory} cannot be used: ${error.message}`),
   )
-  listenForFaults(space)
+  listenForFaults(space, orders)
 
   // The other servers can connect before this one has loaded its files: they may need its undamaged blocks.
   const listenUrl = (port: number): string => `tcp://${config.bindHost}:${port === 0 ? '*' : port}`

@@ -9,9 +9,12 @@ const PROXY_HEADERS = ['forwarded', 'via', 'x-forwarded-for', 'x-forwarded-host'
 export const tokenOf = ({ headers }: Pick<FastifyRequest, 'headers'>): string | undefined =>
   /^Bearer (\S+)$/i.exec(headers.authorization ?? '')?.[1] ?? COOKIE_VALUE.exec(headers.cookie ?? '')?.[1]
 
-/** Whether the request comes from this machine, and no reverse proxy says that it has passed it on. */
-export const isFromThisMachine = ({ socket, headers }: FastifyRequest): boolean =>
-  socket.remoteAddress?.startsWith('127.') === true && PROXY_HEADERS.every((name) => headers[name] === undefined)
+/** Whether a reverse proxy says that it has passed the request on. */
+export const isProxied = ({ headers }: FastifyRequest): boolean =>
+  PROXY_HEADERS.some((name) => headers[name] !== undefined)
+
+export const isFromThisMachine = (request: FastifyRequest): boolean =>
+  request.socket.remoteAddress?.startsWith('127.') === true && !isProxied(request)
 
 /** Whose share a request uses. The programs of this machine have one address, so their names tell them apart. */
 export const callerOf = (request: FastifyRequest): string =>

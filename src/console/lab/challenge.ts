@@ -1,7 +1,8 @@
 /** "Break the promise": clients publish while the player breaks servers. Then every OK is looked up in every file. */
 import type { FaultOrder } from '../../protocol/faults.ts'
 import type { ChallengeState, Copy, Said, Verdict } from '../../protocol/lab.ts'
-import { beginExperiment, type Experiment, type Surroundings } from './experiment.ts'
+import { beginExperiment, type Experiment } from './experiment.ts'
+import type { Surroundings } from './surroundings.ts'
 
 const SECONDS = 180
 /** Together the writers send up to 40 messages per second. */

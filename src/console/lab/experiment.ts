@@ -1,21 +1,20 @@
 /** What lessons and the challenge do to the real cluster: send messages, break servers, wait, and read the files. */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { CallError, type Client, type Publication } from '../../client/client.ts'
-import type { Config } from '../../platform/process/config.ts'
+import { CallError, type Publication } from '../../client/client.ts'
 import { type FaultKind, MOST_FAULT_SECONDS } from '../../protocol/faults.ts'
 import type { Copy, Line, Observation, Said } from '../../protocol/lab.ts'
-import { findDifferences, followCopies } from './files.ts'
-import type { Launcher } from './launcher.ts'
+import { httpGet } from '../watch/processes.ts'
+import { followCopies } from './files.ts'
 import { readServers, type ServerStatus } from './servers.ts'
+import type { Surroundings } from './surroundings.ts'
 
 const CHANNEL = 'lab'
 const PUBLICATIONS = 'publications.jsonl'
 const POLL_MS = 100
+const FLUSH_MS = 1000
 /** The limit for each wait. A lesson's faults last longer, so they never heal in the middle of one. */
 const PATIENCE_MS = 40_000
-
-export type Surroundings = { config: Config; client: Client; launcher: Launcher; servers: number[] }
 
 export type SayOptions = { id?: string; deadlineMs?: number }
 
@@ -27,15 +26,16 @@ export type Experiment = Awaited<ReturnType<typeof beginExperiment>>
  * @param observe receives what the learner is to see
  */
 export async function beginExperiment(
-  { config, client, launcher, servers }: Surroundings,
+  surroundings: Surroundings,
   signal: AbortSignal,
   observe: (observation: Observation) => void,
 ) {
+  const { config, client, processes, breaker, files } = surroundings
+  const servers = surroundings.servers()
   /** The ids of all requests begin with this name. */
   const name = `lab-${randomBytes(4).toString('hex')}`
   let requests = 0
-  const follow = (file: string) => followCopies(config.dataDir, servers, file, name)
-  const publications = await follow(PUBLICATIONS)
+  const follow = (file: string, among: readonly number[] = servers) => followCopies(files, among, file, name)
   const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal })
   const look = (among: readonly number[] = servers): Promise<ServerStatus[]> =>
     until('the servers to answer', () => readServers(config.refUrl, among))
@@ -58,7 +58,7 @@ export async function beginExperiment(
     } catch (error) {
       if (!(error instanceof CallError)) throw error
       if (error.code === 'unauthorised')
-        throw new Error(`the Lab writes as ${data.user}, but that name has a password; use DATA_DIR=/tmp/lab npm start`)
+        throw new Error(`the Lab writes as ${data.user}, but that name has a password; start with another DATA_DIR`)
       answer = error.code
     }
     return { id, answer, ms: Math.round(performance.now() - from) }
@@ -71,7 +71,7 @@ export async function beginExperiment(
   /** Waits until these servers have written everything that was answered so far, whatever that is. */
   async function settle(among: readonly number[] = servers): Promise<void> {
     // A login comes after all earlier answers in the order, and the files are written in that order.
-    const logins = await follow('logins.jsonl')
+    const logins = await follow('logins.jsonl', among)
     const { id } = await call('login', { user: 'ana' })
     const { n } = await until('a login to reach a file', async () =>
       (await logins()).flatMap(({ lines }) => lines).find((line) => line.id === id),
@@ -83,21 +83,22 @@ export async function beginExperiment(
 
   async function copiesOf(messages: readonly { id: string }[]): Promise<Copy[]> {
     const ids = new Set(messages.map(({ id }) => id))
-    return (await publications()).map(({ server, lines }) => ({ server, lines: lines.filter(({ id }) => ids.has(id)) }))
+    return (await publications()).map((copy) => ({ ...copy, lines: copy.lines.filter(({ id }) => ids.has(id)) }))
   }
 
   async function heal(): Promise<void> {
     signal.throwIfAborted()
-    await launcher.heal()
+    await breaker.heal()
     await until('all servers to work together', async () => (await look()).every(({ isWorking }) => isWorking))
   }
 
   async function breakQuietly(kind: FaultKind, targets: number[], ms = 0): Promise<void> {
     signal.throwIfAborted()
-    await launcher.break({ kind, servers: targets, seconds: MOST_FAULT_SECONDS, ms })
+    await breaker.break({ kind, servers: targets, seconds: MOST_FAULT_SECONDS, ms })
   }
 
   await heal()
+  const publications = await follow(PUBLICATIONS)
   await call('channel', { channel: CHANNEL })
   return {
     name,
@@ -113,7 +114,20 @@ export async function beginExperiment(
     copiesOf,
     heal,
     breakQuietly,
-    differences: () => findDifferences(config.dataDir, servers),
+    differences: () => files.differences(servers),
+    /**
+     * A trace is sent in batches, so a killed server takes its end with it. A new reader makes it send the batch at once.
+     * @returns a function that does this to a server, within a few milliseconds
+     */
+    async prepareFlush(): Promise<(server: number) => Promise<void>> {
+      const all = await processes.list()
+      return async (server) => {
+        const url = all.find(({ name }) => name === `server-${server}`)?.url
+        const trace =
+          url && (await httpGet(`${url}/trace`, AbortSignal.timeout(FLUSH_MS), processes.token).catch(() => {}))
+        if (trace) trace.destroy()
+      }
+    },
     async break(kind: FaultKind, targets: number[], ms = 0): Promise<void> {
       await breakQuietly(kind, targets, ms)
       observe({ type: 'fault', kind, servers: targets, ms })

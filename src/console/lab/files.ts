@@ -1,41 +1,61 @@
-/** Reads what an experiment has left in the servers' public files. It reads the disk, so a server may be dead. */
+/** Reads what an experiment has left in the servers' public files. */
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import { compareServers } from '../../platform/files/compare.ts'
-import { NEWLINE } from '../../platform/files/lines.ts'
+import { NEWLINE, type Readable } from '../../platform/files/lines.ts'
 import type { Copy, Line } from '../../protocol/lab.ts'
+
+const PIECE_BYTES = 512 * 1024
+
+export type Files = {
+  /** A server's file at its present length; null if it cannot be read while the server is paused or dead. */
+  open(server: number, file: string): Promise<Pick<Readable, 'length' | 'read'> | null>
+  /** The places where a server's file differs from the others. */
+  differences(servers: readonly number[]): Promise<string[]>
+}
+
+/** Reads the disk, so a server may be dead. */
+export const diskFiles = (dataDir: string): Files => ({
+  async open(server, file) {
+    const path = join(dataDir, `server-${server}`, file)
+    return { length: await sizeOf(path), read: (start, end) => buffer(createReadStream(path, { start, end: end - 1 })) }
+  },
+  differences: (servers) => findDifferences(dataDir, servers),
+})
 
 /**
  * Follows every server's copy of a file from its present end.
  * @returns a function that gives the lines so far whose id begins with `prefix`; calls must not overlap
  */
 export async function followCopies(
-  dataDir: string,
+  files: Files,
   servers: readonly number[],
   file: string,
   prefix: string,
 ): Promise<() => Promise<Copy[]>> {
-  const readers = await Promise.all(servers.map((server) => follow(join(dataDir, `server-${server}`, file), prefix)))
-  return () => Promise.all(servers.map(async (server, index) => ({ server, lines: await readers[index]!() })))
+  const readers = await Promise.all(servers.map((server) => follow(files, server, file, prefix)))
+  return () => Promise.all(readers.map((read) => read()))
 }
 
-async function follow(path: string, prefix: string): Promise<() => Promise<Line[]>> {
+async function follow(files: Files, server: number, name: string, prefix: string): Promise<() => Promise<Copy>> {
   const mark = `"id":"${prefix}`
   const lines: Line[] = []
-  let offset = await sizeOf(path)
+  let offset = (await files.open(server, name))?.length ?? 0
   return async () => {
-    const size = await sizeOf(path)
-    if (size <= offset) return [...lines]
+    const file = await files.open(server, name)
+    if (file === null) return { server, lines: [...lines], isUnread: true }
     let rest = Buffer.alloc(0)
-    for await (const piece of createReadStream(path, { start: offset, end: size - 1 })) {
-      const bytes = Buffer.concat([rest, piece])
+    for (; offset < file.length; offset = Math.min(offset + PIECE_BYTES, file.length)) {
+      const bytes = Buffer.concat([rest, await file.read(offset, Math.min(offset + PIECE_BYTES, file.length))])
       const end = bytes.lastIndexOf(NEWLINE) + 1
       for (const text of bytes.toString('utf8', 0, end).split('\n')) if (text.includes(mark)) lines.push(parse(text))
-      offset += end
       rest = bytes.subarray(end)
     }
-    return [...lines]
+    // A server that is killed in the middle of a line writes that line anew.
+    offset -= rest.length
+    return { server, lines: [...lines] }
   }
 }
 
@@ -58,7 +78,7 @@ function parse(text: string): Line {
 export const serverOf = (origin: string): number => Number.parseInt(origin.slice('server-'.length), 10)
 
 /** The places where a server's file is not the beginning of the longest copy, as `compasso verify` finds them. */
-export async function findDifferences(dataDir: string, servers: readonly number[]): Promise<string[]> {
+async function findDifferences(dataDir: string, servers: readonly number[]): Promise<string[]> {
   const folders = servers.map((server) => `server-${server}`)
   return (await compareServers(dataDir, folders)).flatMap(({ file, servers: copies }) =>
     copies.flatMap(({ server, differsAt }) => (differsAt === null ? [] : `${server}/${file}:${differsAt.line}`)),

@@ -1,16 +1,13 @@
 /** The routes under `/lab`. Each answers with the Lab's whole state. docs/lab.md describes them. */
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
-import type { Client } from '../../client/client.ts'
-import type { Config } from '../../platform/process/config.ts'
 import { FAULT_KINDS, type FaultKind, MOST_FAULT_SECONDS, USUAL_FAULT_SECONDS } from '../../protocol/faults.ts'
 import type { LabState } from '../../protocol/lab.ts'
-import { isFromThisMachine } from '../access/caller.ts'
 import { HttpError } from '../http-error.ts'
 import { readQuery } from '../query.ts'
 import { type Challenge, runChallenge } from './challenge.ts'
-import { connectLauncher } from './launcher.ts'
 import { LESSONS, type LessonRun, runLesson } from './lessons/run.ts'
+import { findSurroundings, type LabContext } from './surroundings.ts'
 
 const BODY_BYTES = 4096
 const DAY_MS = 86_400_000
@@ -21,14 +18,10 @@ const AMOUNTS_MS: Partial<Record<FaultKind, { least: number; usual: number; most
 /** With fewer servers, none may fail. */
 const LEAST_SERVERS = 3
 
-/** Only a console that the launcher has started can have a Lab. Its faults and lessons need the built-in engine. */
-const hasLab = (config: Config): boolean => config.lab && config.logAddress === null && process.connected === true
-
-export function addLabRoutes(app: FastifyInstance, config: Config, client: Client): void {
-  if (!hasLab(config)) return
-  const launcher = connectLauncher()
-  const servers = Array.from({ length: config.replicas }, (_, index) => index + 1)
-  const surroundings = { config, client, launcher, servers }
+export function addLabRoutes(app: FastifyInstance, context: LabContext): void {
+  const surroundings = findSurroundings(context)
+  if (surroundings === null) return
+  const { breaker, servers } = surroundings
   // There is one cluster, so there is one experiment at a time, which all pages see.
   let lesson: LessonRun | null = null
   let challenge: Challenge | null = null
@@ -39,8 +32,8 @@ export function addLabRoutes(app: FastifyInstance, config: Config, client: Clien
     challenge = null
   }
   const state = (): LabState => ({
-    servers,
-    faults: launcher.faults().map(({ seconds, until, ...what }) => ({
+    servers: servers(),
+    faults: breaker.faults().map(({ seconds, until, ...what }) => ({
       what: lesson?.hidesFaults() ? null : what,
       seconds,
       leftMs: Math.max(0, until - Date.now()),
@@ -62,31 +55,37 @@ export function addLabRoutes(app: FastifyInstance, config: Config, client: Clien
     scope.addHook('onRequest', async (request) => {
       const { origin, host } = request.headers
       // By default, nginx adds no header, but speaks HTTP/1.0.
-      if (!isFromThisMachine(request) || request.raw.httpVersion === '1.0')
-        throw new HttpError(404, 'there is no Lab behind a reverse proxy')
+      if (!surroundings.isLocal(request) || request.raw.httpVersion === '1.0')
+        throw new HttpError(404, 'there is no Lab behind a reverse proxy, or for other machines')
       if (origin !== undefined && origin !== `http://${host}`)
         throw new HttpError(403, "only the console's own page may use the Lab")
     })
-    scope.addHook('onClose', async () => stopExperiment())
+    scope.addHook('onClose', async () => {
+      stopExperiment()
+      void breaker.heal()
+    })
 
     scope.get('/lab', async () => state())
-    post('/lab/faults', faultSchema(servers.length), (asked) => {
+    post('/lab/faults', z.looseObject({}), async (body) => {
+      await surroundings.countServers()
+      const asked = readQuery(faultSchema(servers().length), body)
       const order = { ...asked, ms: amountOf(asked.kind, asked.ms) }
       if (lesson?.isBusy()) throw new HttpError(409, 'a lesson is using the cluster; wait, or heal everything')
       const phase = challenge?.state().phase
       if (phase === 'preparing' || phase === 'judging')
         throw new HttpError(409, 'the challenge is healing the cluster; wait a moment')
       challenge?.note(order)
-      return launcher.break(order)
+      return breaker.break(order)
     })
     post('/lab/heal', nothing, () => {
       // Without its faults, a lesson would come to a wrong result.
       if (lesson?.isBusy()) stopExperiment()
-      return launcher.heal()
+      return breaker.heal()
     })
-    post('/lab/lesson', z.strictObject({ number: z.int().min(1).max(LESSONS.length) }), ({ number }) => {
-      if (servers.length < LEAST_SERVERS)
-        throw new HttpError(409, `the lessons need ${LEAST_SERVERS} servers or more; REPLICAS is ${servers.length}`)
+    post('/lab/lesson', z.strictObject({ number: z.int().min(1).max(LESSONS.length) }), async ({ number }) => {
+      await surroundings.countServers()
+      if (servers().length < LEAST_SERVERS)
+        throw new HttpError(409, `the lessons need ${LEAST_SERVERS} servers or more; REPLICAS is ${servers().length}`)
       stopExperiment()
       lesson = runLesson(surroundings, number)
     })
@@ -96,7 +95,8 @@ export function addLabRoutes(app: FastifyInstance, config: Config, client: Clien
       if (!choices.includes(choice)) throw new HttpError(400, `choice must be one of: ${choices.join(', ')}`)
       lesson.predict(choice)
     })
-    post('/lab/challenge', nothing, () => {
+    post('/lab/challenge', nothing, async () => {
+      await surroundings.countServers()
       stopExperiment()
       challenge = runChallenge(surroundings)
     })

@@ -79,6 +79,8 @@ export type Config = {
   clockDriftPpm: PerRank
   /** Whether the console may ask the launcher to break servers. Never true if other machines can reach the cluster. */
   lab: boolean
+  /** The folder through which the console orders faults under Docker Compose; null if there is no such Lab. */
+  labDir: string | null
   logLevel: 'debug' | 'info' | 'warn' | 'error'
   logFormat: 'pretty' | 'json'
 }
@@ -292,6 +294,7 @@ const VARIABLES = {
   CLOCK_SKEW_MS: perRank('milliseconds', DAY_MS),
   CLOCK_DRIFT_PPM: perRank('parts per million', MOST_DRIFT_PPM),
   LAB: flag('1'),
+  LAB_DIR: path,
   LOG_LEVEL: oneOf('debug, info, warn or error', ['debug', 'info', 'warn', 'error'], 'info', { warning: 'warn' }),
   LOG_FORMAT: oneOf('pretty or json', ['pretty', 'json'], undefined),
 }
@@ -303,7 +306,7 @@ export const VARIABLE_NAMES: readonly string[] = Object.keys(VARIABLES)
 
 const NAMES: Names = {
   own: VARIABLE_NAMES,
-  paths: ['DATA_DIR', 'KEYS_DIR', 'KEY_FILE', 'SERVICES_DIR'],
+  paths: ['DATA_DIR', 'KEYS_DIR', 'KEY_FILE', 'LAB_DIR', 'SERVICES_DIR'],
   secrets: ['AMQP_URL', 'LOG_URL'],
 }
 
@@ -316,6 +319,7 @@ function assemble(given: Given): Config {
   const proxyInPort = at('PROXY_IN_PORT')
   const proxyOutPort = at('PROXY_OUT_PORT')
   const refPort = at('REF_PORT')
+  const mayHaveLab = given.LAB === '1' && given.ACCESS !== 'keys' && given.HTTP_HOSTS.length === 0
   return {
     portOffset: given.PORT_OFFSET,
     bindHost: given.BIND_HOST,
@@ -363,11 +367,8 @@ function assemble(given: Given): Config {
     name: given.SERVER_NAME ?? hostname(),
     clockSkewMs: given.CLOCK_SKEW_MS,
     clockDriftPpm: given.CLOCK_DRIFT_PPM,
-    lab:
-      given.LAB === '1' &&
-      given.ACCESS !== 'keys' &&
-      given.HTTP_HOSTS.length === 0 &&
-      given.BIND_HOST.startsWith('127.'),
+    lab: mayHaveLab && given.BIND_HOST.startsWith('127.'),
+    labDir: mayHaveLab && given.LAB_DIR !== undefined && given.LOG_URL === null ? resolve(given.LAB_DIR) : null,
     logLevel: given.LOG_LEVEL,
     logFormat: given.LOG_FORMAT ?? (process.stdout.isTTY ? 'pretty' : 'json'),
   }

@@ -106,6 +106,10 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
         await page.locator('.flight[role].backwards').first().press('Enter')
         await page.getByText('Found it').waitFor()
       }
+      if (lesson === 3) {
+        await page.locator('.lesson-score .story').getByText('Bravo!').first().waitFor()
+        await page.locator('.lesson-score').getByText('Safe after').waitFor()
+      }
       if (LOOKED_AT.includes(lesson)) await assertAccessible(page)
       await page.getByRole('link', { name: 'Next:' }).press('Enter')
     }

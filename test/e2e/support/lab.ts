@@ -1,7 +1,8 @@
 /** Uses the routes of a cluster's Lab. */
 import assert from 'node:assert/strict'
 import type { LabState } from '../../../src/protocol/lab.ts'
-import type { Cluster } from './cluster.ts'
+
+type Cluster = { config: { httpPort: number } }
 
 export const labUrl = (cluster: Cluster, path = ''): string => `http://127.0.0.1:${cluster.config.httpPort}/lab${path}`
 

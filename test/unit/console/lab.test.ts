@@ -1,13 +1,17 @@
-/** The Lab's graders notice what a healthy cluster never shows them. */
+/** The Lab's graders, orders and switches, in cases that a healthy cluster never shows them. */
 import assert from 'node:assert/strict'
 import { appendFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { judge } from '../../../src/console/lab/challenge.ts'
-import { findDifferences, followCopies } from '../../../src/console/lab/files.ts'
+import { diskFiles, followCopies } from '../../../src/console/lab/files.ts'
 import { whoIsFirst } from '../../../src/console/lab/lessons/lesson.ts'
+import { nameSurvivors } from '../../../src/console/watch/survivors.ts'
+import { makeClusterKey, readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { openOrders } from '../../../src/platform/lab/orders.ts'
 import { loadConfig } from '../../../src/platform/process/config.ts'
+import type { Fault } from '../../../src/protocol/faults.ts'
 
 const line = (user: string, id = `lab-${user}`): string =>
   `${JSON.stringify({ n: 1, clock: 1, origin: 'server-2@1', id, time: 0, user, message: 'olá' })}\n`
@@ -19,7 +23,7 @@ async function twoServers(t: TestContext) {
   for (const server of [1, 2]) mkdirSync(join(folder, `server-${server}`))
   const append = (server: number, text: string) =>
     appendFileSync(join(folder, `server-${server}/publications.jsonl`), text)
-  return { folder, append, copies: await followCopies(folder, [1, 2], 'publications.jsonl', 'lab-') }
+  return { folder, append, copies: await followCopies(diskFiles(folder), [1, 2], 'publications.jsonl', 'lab-') }
 }
 
 test('lost, doubled and reordered lines are found', async (t) => {
@@ -31,7 +35,7 @@ test('lost, doubled and reordered lines are found', async (t) => {
     doubled: ['server-1: lab-bento'],
   })
   assert.equal(whoIsFirst(await copies()), 'differs')
-  assert.deepEqual(await findDifferences(folder, [1, 2]), ['server-2/publications.jsonl:1'])
+  assert.deepEqual(await diskFiles(folder).differences([1, 2]), ['server-2/publications.jsonl:1'])
 })
 
 test('a line counts when it is complete, and only if it belongs to the experiment', async (t) => {
@@ -47,4 +51,48 @@ test('there is no Lab with LAB=0, or beyond loopback', () => {
   assert.equal(loadConfig({}).lab, true)
   for (const env of [{ LAB: '0' }, { LAB: '1', BIND_HOST: '0.0.0.0' }, { LAB: '1', BIND_HOST: '192.168.0.2' }])
     assert.equal(loadConfig(env).lab, false)
+})
+
+test('in a container there is a Lab only with LAB_DIR, and only if nothing switches it off', () => {
+  const open = { BIND_HOST: '0.0.0.0', ACCESS: 'open' }
+  assert.equal(loadConfig(open).labDir, null)
+  const compose = { ...open, LAB_DIR: '/lab', HTTP_HOSTS: '' }
+  assert.deepEqual([loadConfig(compose).labDir, loadConfig(compose).lab], ['/lab', false])
+  for (const env of [{ LAB: '0' }, { ACCESS: 'keys' }, { HTTP_HOSTS: 'localhost' }, { LOG_URL: 'etcd://etcd:2379' }])
+    assert.equal(loadConfig({ ...compose, ...env }).labDir, null)
+})
+
+test("an order counts only with the cluster's key, and only for its time", async (t) => {
+  const { folder } = await twoServers(t)
+  const [own, foreign] = ['own', 'foreign'].map((name) => {
+    makeClusterKey(join(folder, name))
+    return openOrders(folder, readClusterKey(join(folder, name)))
+  })
+  const ending = (inMs: number): Fault => ({ kind: 'kill', server: 1, seconds: 60, ms: 0, until: Date.now() + inMs })
+  const fault = ending(60_000)
+  assert.deepEqual(own!.read(), [])
+  own!.write([fault, ending(-1), ending(3_600_000)])
+  assert.deepEqual(own!.read(), [fault])
+  foreign!.write([fault])
+  assert.deepEqual(own!.read(), [])
+})
+
+test('a server that has lost the others is not called cut off', () => {
+  const serversIn = (states: string) =>
+    states.split(' ').map((state, index) => ({ rank: index + 1, state, position: 0, digest: null, time: null }))
+  const named = (states: string, heardByRef: number[], before = 'installed'): string => {
+    const servers = serversIn(states)
+    const roster = {
+      view: { number: 1, quorum: (servers.length + 1) / 2 },
+      servers: servers.map(({ rank }) => ({ rank, alive: heardByRef.includes(rank), peer: null })),
+    }
+    return nameSurvivors(servers, roster, serversIn(before))
+      .map(({ state }) => state)
+      .join(' ')
+  }
+  assert.equal(named('cut-off down unreachable', [1]), 'alone down unreachable')
+  assert.equal(named('cut-off cut-off cut-off', [1]), 'alone cut-off cut-off')
+  assert.equal(named('cut-off cut-off down down down', [1, 2]), 'minority minority down down down')
+  assert.equal(named('cut-off installed installed', [1, 2, 3]), 'cut-off installed installed')
+  assert.equal(named('cut-off frozen frozen', [1, 2, 3], 'alone'), 'alone frozen frozen')
 })

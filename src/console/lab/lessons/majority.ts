@@ -9,20 +9,21 @@ const NOTICE_MS = 1200
 const TRYING_MS = 3000
 
 export const whatOkMeans: Lesson = async (lab, predict) => {
-  // The score is that of an earlier message, because a killed server takes the end of its trace with it.
-  const greeting = await lab.say('bento', 'Olá!')
-  lab.observe({ type: 'said', ...greeting })
-  lab.observe({ type: 'score', n: (await lab.lineOf(greeting)).n, byClocks: false })
+  lab.observe({ type: 'said', ...(await lab.say('bento', 'Olá!')) })
 
   await predict(['lost', 'waits', 'safe'])
   const heard = await lab.listen()
+  const flushTrace = await lab.prepareFlush()
   const said = await lab.say('ana', 'Bravo!')
   // An OK does not say which server sent it. The publication does, and it leaves that server at the same moment.
   await lab.wait(1)
   const server = heard[0] === undefined ? (await lab.lineOf(said)).server : serverOf(heard[0].origin)
   lab.observe({ type: 'said', ...said })
+  await flushTrace(server)
   await lab.break('kill', [server])
   const survivors = (await lab.showFiles([said], [server])).filter((copy) => copy.server !== server)
+  const line = survivors.flatMap(({ lines }) => lines)[0]
+  if (line !== undefined) lab.observe({ type: 'score', n: line.n, byClocks: false })
   await lab.heal()
   lab.observe({ type: 'healed' })
   if (allHave(survivors, 1)) return 'safe'

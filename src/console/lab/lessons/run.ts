@@ -1,7 +1,8 @@
 /** Runs a lesson, and keeps its state for the page. */
 import { once } from 'node:events'
 import type { LessonState, Observation } from '../../../protocol/lab.ts'
-import { beginExperiment, type Surroundings } from '../experiment.ts'
+import { beginExperiment } from '../experiment.ts'
+import type { Surroundings } from '../surroundings.ts'
 import { clockThatLies, heardBeforeSaid } from './clocks.ts'
 import { detective } from './detective.ts'
 import type { Lesson } from './lesson.ts'
@@ -51,7 +52,7 @@ export function runLesson(surroundings: Surroundings, number: number): LessonRun
   }
   /** Once this lesson is stopped, the faults may be those of the next one. */
   const healOwnFaults = async (): Promise<void> => {
-    if (!signal.aborted) await surroundings.launcher.heal()
+    if (!signal.aborted) await surroundings.breaker.heal()
   }
   const play = async (): Promise<void> => {
     try {

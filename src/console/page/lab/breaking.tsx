@@ -54,13 +54,15 @@ export function Commands() {
         {t(
           <>
             This page cannot break this cluster. The buttons, the lessons and the challenge need <code>npm start</code>{' '}
-            with the built-in engine, on loopback, and without <code>LAB=0</code>, <code>ACCESS=keys</code> or{' '}
-            <code>HTTP_HOSTS</code>. Under Docker, type these commands. Their faults do not heal by themselves.
+            or <code>docker compose up</code> on this machine, with the built-in engine, on loopback, and without{' '}
+            <code>LAB=0</code>, <code>ACCESS=keys</code> or <code>HTTP_HOSTS</code>. Under Docker, you can type these
+            commands instead. Their faults do not heal by themselves.
           </>,
           <>
-            Esta página não pode quebrar este cluster. Os botões, as lições e o desafio exigem <code>npm start</code>{' '}
-            com o motor embutido, em loopback e sem <code>LAB=0</code>, <code>ACCESS=keys</code> ou{' '}
-            <code>HTTP_HOSTS</code>. No Docker, digite estes comandos. Essas falhas não se consertam sozinhas.
+            Esta página não pode quebrar este cluster. Os botões, as lições e o desafio exigem <code>npm start</code> ou{' '}
+            <code>docker compose up</code> nesta máquina, com o motor embutido, em loopback e sem <code>LAB=0</code>,{' '}
+            <code>ACCESS=keys</code> ou <code>HTTP_HOSTS</code>. No Docker, você pode digitar estes comandos. Essas
+            falhas não se consertam sozinhas.
           </>,
         )}
       </p>

@@ -115,7 +115,7 @@ export function FaultPanel({ servers }: { servers: number[] }) {
   )
 }
 
-/** The button in a server's row. A server that the launcher has not started has none. */
+/** The button in a server's row. A server that the Lab cannot break has none. */
 export function BreakButton({ server }: { server: number }) {
   const dialog = useRef<HTMLDialogElement>(null)
   const heading = useId()

@@ -116,13 +116,14 @@ function Files({ file, copies, broken }: Of<'files'>) {
         {t('The number on the left is the position in the order.', 'O número à esquerda é a posição na ordem.')}
       </figcaption>
       <div class="slips">
-        {copies.map(({ server, lines }) => (
+        {copies.map(({ server, lines, isUnread }) => (
           <div key={server} class={`slip file-copy ${broken.includes(server) ? 'broken' : ''}`}>
             <p>
               <b>{serversNamed(server)}</b>{' '}
               {broken.includes(server) && <span class="bad">✕ {t('broken', 'com falha')}</span>}
             </p>
-            {lines.length === 0 && <p class="faint">{t('nothing yet', 'nada ainda')}</p>}
+            {isUnread && <p class="faint">{t('cannot be read until it is back', 'só pode ser lido quando voltar')}</p>}
+            {lines.length === 0 && !isUnread && <p class="faint">{t('nothing yet', 'nada ainda')}</p>}
             {lines.map(({ n, user, text, clock }) => (
               <p key={n}>
                 <span class={colourOf(user)}>

@@ -1,14 +1,26 @@
-/** The console's end of the IPC channel to the launcher, which carries out all faults. */
+/** The two ways in which the console has servers broken. */
+import { createFaultList } from '../../platform/lab/fault-list.ts'
+import type { Orders } from '../../platform/lab/orders.ts'
+import type { Logger } from '../../platform/process/logger.ts'
 import type { Fault, FaultOrder, LabNotice, LabRequest } from '../../protocol/faults.ts'
 
-export type Launcher = {
+export type Breaker = {
   faults(): readonly Fault[]
-  /** Both resolve when the launcher has acted. */
+  /** Both resolve when the order is on its way to the servers. */
   break(order: FaultOrder): Promise<void>
   heal(): Promise<void>
 }
 
-export function connectLauncher(): Launcher {
+/** Without a launcher, the servers read their orders themselves. @throws if the orders cannot be written */
+export function orderFaults(orders: Orders, logger: Logger): Breaker {
+  const list = createFaultList(logger, () => orders.write(list.all()))
+  // This heals the faults of a console that has died.
+  orders.write([])
+  return { faults: list.all, break: async (order) => list.begin(order), heal: async () => list.heal() }
+}
+
+/** The console's end of the IPC channel to the launcher, which carries out all faults. */
+export function connectLauncher(): Breaker {
   let newest: LabNotice | undefined
   const waiting: (() => void)[] = []
   process.on('message', (notice: LabNotice) => {
