@@ -25,6 +25,8 @@ RUN printf '#!/bin/sh\nexec node /app/scripts/container.mjs compasso "$@"\n' >/u
   && chmod 755 /usr/local/bin/compasso
 # For the volume of the same name, which gets this mode: the data's owner can be any user.
 RUN mkdir -m 1777 /locks
+# For the Lab's volume, which only the console can write to.
+RUN mkdir -m 777 /lab
 COPY --from=build /app/dist/src dist/src
 # Starts as root only to become whoever owns /data, see there.
 ENTRYPOINT ["node", "--max-semi-space-size=4", "--heap-growing-percent=100", "/app/scripts/container.mjs"]

@@ -15,6 +15,10 @@ x-keys: &keys keys:/keys
 # If the data folder cannot hold sockets, its locks are in TMPDIR, which ref and the servers must then share.
 x-locks: &locks locks:/locks
 
+# The console orders the Lab's faults here, and the servers read them (docs/lab.md).
+x-lab: &lab lab:/lab
+x-lab-orders: &lab-orders lab:/lab:ro
+
 x-process: &process
   # Built once, by the service ref; all services use it.
   image: ${IMAGE:-compasso}
@@ -55,6 +59,10 @@ x-environment: &environment
   # Clients need no key, because their ports are published on 127.0.0.1 only.
   ACCESS: ${ACCESS:-open}
   KEYS_DIR: /keys
+  # The Lab lets whoever reaches the console break servers. Read docs/security.md before you publish that port more widely.
+  LAB: ${LAB:-1}
+  LAB_DIR: /lab
+  HTTP_HOSTS: ${HTTP_HOSTS:-}
   BROKER_URL: tcp://broker:5555
   BROKER_BACK_URL: tcp://broker:5556
   PROXY_IN_URL: tcp://proxy:5557
@@ -124,7 +132,7 @@ services:
     <<: *process
     command: [server]
     environment: *locking
-    volumes: [*keys, *locks, *data, *plugins]
+    volumes: [*keys, *locks, *data, *plugins, *lab-orders]
     depends_on: [ref]
     deploy:
       replicas: ${REPLICAS:-3}
@@ -132,12 +140,13 @@ services:
   console:
     <<: *process
     command: [console]
-    volumes: [*keys, *plugins]
+    volumes: [*keys, *plugins, *lab]
     environment:
       <<: *environment
       HEALTH_ADDRESSES: ref:9100,broker:9100,proxy:9100,gateways:9100,server:9100,client_auto:9100
       HTTP_CORS_ORIGIN: ${HTTP_CORS_ORIGIN:-}
-      HTTP_HOSTS: console,${HTTP_HOSTS:-localhost}
+      # Other containers may ask the gateway under this name.
+      ADVERTISE_HOST: console
       HTTP_TRUSTED_PROXY: ${HTTP_TRUSTED_PROXY:-}
       # The port is open only to this machine, whose programs come from the address of Docker's bridge.
       HTTP_RATE: ${HTTP_RATE:-0}
@@ -192,5 +201,6 @@ services:
 
 volumes:
   keys:
+  lab:
   locks:
   rabbitmq:
