@@ -26,7 +26,7 @@ export type LessonState = {
 
 /** A line of a public file. `server` took the request; `text` is the message, or the name of a new channel. */
 export type Line = { n: number; id: string; clock: number; time: number; server: number; user: string; text: string }
-/** The lines of an experiment in one server's file. `isUnread`: the server is away, so these are the last known lines. */
+/** The lines of an experiment in one server's file. `isUnread`: the server is away, so there may be more. */
 export type Copy = { server: number; lines: Line[]; isUnread?: true }
 /** A request, and its answer: `OK` or the code of an error. */
 export type Said = { id: string; user: string; text: string; answer: string; ms: number }

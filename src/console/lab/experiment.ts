@@ -116,7 +116,7 @@ export async function beginExperiment(
     breakQuietly,
     differences: () => files.differences(servers),
     /**
-     * A trace is sent in batches, so a killed server takes its end with it. A new reader makes it send the batch at once.
+     * A trace is sent in batches, so a killed server takes its end with it. A new reader gets it sent at once.
      * @returns a function that does this to a server, within a few milliseconds
      */
     async prepareFlush(): Promise<(server: number) => Promise<void>> {
