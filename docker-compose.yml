@@ -59,7 +59,7 @@ x-environment: &environment
   # Clients need no key, because their ports are published on 127.0.0.1 only.
   ACCESS: ${ACCESS:-open}
   KEYS_DIR: /keys
-  # The Lab lets whoever reaches the console break servers. Read docs/security.md before you publish that port more widely.
+  # The Lab lets whoever reaches the console break servers. Before you publish more widely: docs/security.md.
   LAB: ${LAB:-1}
   LAB_DIR: /lab
   HTTP_HOSTS: ${HTTP_HOSTS:-}
