@@ -10,6 +10,7 @@ import { applyMutant, MUTANTS } from '../../../sim/mutants/mutants.ts'
 import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../support/browser.ts'
 import { type Cluster, startCluster } from '../support/cluster.ts'
 import { labUrl, postLab } from '../support/lab.ts'
+import { crossedLabels } from '../support/score.ts'
 
 const ROOT = join(import.meta.dirname, '../../../..')
 
@@ -73,12 +74,14 @@ describe('without the Lab', { skip: hasNoBrowser() }, () => {
     await drop(readFileSync(good, 'utf8'))
     await page.getByText(/Seed 7 .* every promise was kept/).waitFor()
     assert.ok((await page.locator('.flight').count()) > 10)
+    assert.deepEqual(await crossedLabels(page), [])
     await page.getByRole('button', { name: 'Step forward' }).click()
     await page.locator('.playhead').waitFor({ state: 'attached' })
 
     await page.locator('input[type="file"]').setInputFiles(bad)
     await page.locator('.grade').getByText(failure).waitFor()
     assert.equal(await page.locator('.mark text').textContent(), 'promise broken')
+    assert.deepEqual(await crossedLabels(page), [])
     await assertAccessible(page)
   })
 })

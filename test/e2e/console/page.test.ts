@@ -10,6 +10,7 @@ import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, startBrowser }
 import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
 import { compasso } from '../support/command.ts'
 import { useLab } from '../support/lab.ts'
+import { crossedLabels, isMarkInView } from '../support/score.ts'
 
 const skip = hasNoBrowser()
 let cluster: Cluster
@@ -67,7 +68,7 @@ test('what somebody says becomes the story, and the keyboard steps through it', 
     'console sends the request',
     `${maker} takes it`,
     'that is a majority',
-    'the answer',
+    'console has the answer',
     `position ${n} in`,
   ])
     await shows(page, '.timeline li', step)
@@ -97,6 +98,52 @@ test('what somebody says becomes the story, and the keyboard steps through it', 
   await page.getByRole('button', { name: 'Português' }).click()
   await shows(page, '.timeline li', 'é a maioria')
   assert.doesNotMatch(await page.innerText('body'), /\b(the|server|events|on disk)\b/)
+})
+
+test('nothing crosses a label of the score, and the safe moment is in view, also on a phone', { skip }, async (t) => {
+  const [desktop, phone] = [
+    { width: 1280, height: 800 },
+    { width: 390, height: 844 },
+  ]
+  const page = await openConsole(t, browser, cluster, 'now', { viewport: desktop })
+  await traced(page)
+  const long = 'A title that goes on and on. '.repeat(12).trim()
+  await client.call('login', { user: 'lia' })
+  await client.call('message', { src: 'lia', dst: 'lia', message: 'To myself' })
+  for (const message of ['Short', long]) await client.call('publish', { user: 'lia', channel: 'lobby', message })
+  const { n: login } = await waitFor(
+    () => linesOf(cluster.publicFiles(), 'server-1', 'logins.jsonl').find(({ user }) => user === 'lia'),
+    'the login',
+  )
+  const events = [
+    ['logins', login],
+    ['messages', (await lineWith('messages.jsonl', 'To myself')).n],
+    ['publications', (await lineWith('publications.jsonl', 'Short')).n],
+    ['publications', (await lineWith('publications.jsonl', long)).n],
+  ]
+  const others = page.getByLabel('Show other messages')
+  const titleHeights = new Set<number>()
+  for (const [log, n] of events) {
+    await page.evaluate(`location.hash = 'now/${log}/${n}'`)
+    for (const step of ['majority', 'every server']) await shows(page, `[data-position="${n}"] .timeline li`, step)
+    for (const viewport of [phone, desktop]) {
+      await page.setViewportSize(viewport)
+      await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))')
+      titleHeights.add((await page.locator('.story h2').boundingBox())!.height)
+      const arrows: number[] = []
+      for (const showsOthers of [true, false]) {
+        await others.setChecked(showsOthers)
+        assert.deepEqual(await crossedLabels(page), [])
+        assert.ok(await isMarkInView(page), `the mark of ${log} ${n} is in view at ${viewport.width} px`)
+        arrows.push(await page.locator('.flight').count())
+      }
+      assert.ok(arrows[0]! > arrows[1]!, 'other messages are drawn only on request')
+    }
+  }
+  assert.equal(titleHeights.size, 1)
+  await page.evaluate('scrollTo(0, 0)')
+  const box = (await page.locator('.composer').boundingBox())!
+  assert.ok(box.y + box.height <= desktop.height, 'the box for saying something is above the fold')
 })
 
 test('Messages pages through a channel, searches it, shows new messages, and says where one came from', {
@@ -195,6 +242,7 @@ test('Clocks has the offsets of `compasso clocks`, and by wrong clocks arrows ru
   assert.equal(await page.locator('.backwards').count(), 0)
   await page.getByLabel('Draw by the machines’ own clocks').check()
   await page.locator('.backwards', { hasText: 'before it was sent' }).first().waitFor({ state: 'attached' })
+  assert.deepEqual(await crossedLabels(page), [])
   await assertAccessible(page)
   // Each round measures the offsets anew, so the two readings agree only within their errors.
   await waitFor(async () => {

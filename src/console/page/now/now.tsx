@@ -56,6 +56,9 @@ export function Now() {
         <a href={linkTo('lab', 1)}>{t('New here? Take the first lesson.', 'Primeira vez? Faça a primeira lição.')}</a>
       </p>
       <Strip shown={shown} onChoose={choose} />
+      <div class="say first">
+        <Composer place={place} onSent={show} />
+      </div>
       <div ref={stage}>
         {shown === null ? (
           <div class="invitation">
@@ -74,9 +77,6 @@ export function Now() {
             </button>
           </Story>
         )}
-      </div>
-      <div class="say">
-        <Composer place={place} onSent={show} />
       </div>
     </>
   )

@@ -96,6 +96,12 @@ export function mainMessagesOf({ notes, focus }: Journey, line: PublicLine): Not
   return notes.filter((note) => ends.has(note))
 }
 
+/** What a score shows until somebody asks for more: the main messages, and every step. */
+export function outlineOf(journey: Journey, line: PublicLine): Note[] {
+  const kept = new Set([...mainMessagesOf(journey, line), ...journey.steps.map(({ note }) => note)])
+  return journey.notes.filter((note) => kept.has(note))
+}
+
 const byTime = (a: Note, b: Note): number => a.at - b.at
 const isSent =
   (link: string) =>

@@ -25,9 +25,12 @@ export function arrowsOf(notes: readonly Note[]): Arrow[] {
   })
 }
 
-/** The least distance between two notes of a process, and between the ends of an arrow, in pixels. */
+/** The distance between two notes of a process, and between the ends of an arrow, in pixels at zoom 1. */
 const NOTE_GAP = 17
 const ARROW_GAP = 22
+/** At any zoom, the notes of a process are this far apart, and each note is a step to the right of the one before. */
+const LEAST_GAP = 13
+const LEAST_STEP = 2
 
 /** Time is elastic: half a millisecond takes 9 pixels, and a second about 100. */
 const widthOf = (ms: number): number => 9 * Math.log2(1 + 2 * Math.max(0, ms))
@@ -36,22 +39,25 @@ const widthOf = (ms: number): number => 9 * Math.log2(1 + 2 * Math.max(0, ms))
  * Gives each note its distance from the left. Every arrow points to the right, whatever the clocks say, unless
  * `byClocks` is set: then the notes are placed by the clocks of their machines alone.
  * @param notes each process's notes must be in the order in which they happened
+ * @param zoom stretches or squeezes the score; at 0 the notes are as close as they can be
  * @returns the places, from left to right
  */
-export function layOut(notes: readonly Note[], byClocks = false): Map<Note, number> {
+export function layOut(notes: readonly Note[], byClocks = false, zoom = 1): Map<Note, number> {
   const senders = new Map<Note, Note>(arrowsOf(notes).map(({ from, to }) => [to, from]))
   const timeOf = byClocks ? ownTime : (note: Note) => note.at
   const ordered = byClocks ? notes.toSorted((a, b) => ownTime(a) - ownTime(b)) : byCauses(notes, senders)
   const places = new Map<Note, number>()
   const lastOf = new Map<string, number>()
-  let right = 0
+  const noteGap = Math.max(LEAST_GAP, NOTE_GAP * zoom)
+  const arrowGap = Math.max(LEAST_GAP, ARROW_GAP * zoom)
+  let right = -LEAST_STEP
   let time = ordered[0] === undefined ? 0 : timeOf(ordered[0])
   for (const note of ordered) {
     const sender = senders.get(note)
     right = Math.max(
-      right + widthOf(timeOf(note) - time),
-      (lastOf.get(note.process) ?? -NOTE_GAP) + NOTE_GAP,
-      ((sender && places.get(sender)) ?? -ARROW_GAP) + ARROW_GAP,
+      right + Math.max(LEAST_STEP, widthOf(timeOf(note) - time) * zoom),
+      (lastOf.get(note.process) ?? -noteGap) + noteGap,
+      ((sender && places.get(sender)) ?? -arrowGap) + arrowGap,
     )
     time = Math.max(time, timeOf(note))
     places.set(note, right)

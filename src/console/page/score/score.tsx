@@ -1,26 +1,19 @@
 /** Draws a score: a line for each process, a note for each thing it does, and a bar line for each position in the order. */
-import type { ReadonlySignal } from '@preact/signals'
+import type { ReadonlySignal, Signal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
-import { useEffect, useId, useMemo } from 'preact/hooks'
+import { useId, useLayoutEffect, useMemo } from 'preact/hooks'
 import { useWidth } from '../width.ts'
-import { number, processNamed, t } from '../words.ts'
+import { locale, processNamed, t } from '../words.ts'
 import { describeArrow, describeNote, voiceOf } from './describe.ts'
-import { type Arrow, arrowsOf, isServer, layOut, type Note } from './notes.ts'
+import { type Engraving, engrave, type Label, type Manuscript } from './engraving.ts'
+import { BASELINE, type Stroke } from './labels.ts'
+import { type Arrow, isServer, layOut, type Note } from './notes.ts'
+import type { Slur } from './slurs.ts'
+import { fontOf, fontsLoaded, typesetterOf } from './typesetter.ts'
 
-export type ScoreProps = {
-  /** Each process's notes must be in the order in which they happened. Keep the array the same between renders. */
-  notes: readonly Note[]
+export type ScoreProps = Manuscript & {
   /** The notes to draw in full colour; by default all. */
   focus?: ReadonlySet<Note> | undefined
-  labels?: ReadonlyMap<Note, string | undefined> | undefined
-  /** Processes that get a line even if they have no notes. */
-  processes?: readonly string[] | undefined
-  /** A moment to point out, with a text after it. With `before`, the time up to it is shaded. */
-  mark?: { note: Note; text: string; before?: string } | undefined
-  /** The number on the bar line, in the score of a single event. */
-  position?: number | undefined
-  /** Places the notes by their machines' own clocks, and shows their Lamport times. */
-  byClocks?: boolean | undefined
   /** How much has been played, as a place of `layOut`. Infinity shows everything. */
   played?: ReadonlySignal<number> | undefined
   /** Makes the arrows buttons. */
@@ -28,39 +21,25 @@ export type ScoreProps = {
   picked?: Arrow | null | undefined
 }
 
-type Point = { x: number; y: number }
-
-const TOP = 50
-const LINE_GAP = 38
-const SERVER_GAP = 52
-const BOTTOM = 34
-const MARGIN = 48
-const MOST_STRETCH = 3
-
 export function Score(props: ScoreProps) {
-  const { notes, focus, labels, mark, byClocks = false, played, onPick, picked } = props
+  const { notes, focus, mark, event, byClocks = false, played, onPick, picked } = props
   const [sheet, room] = useWidth<HTMLElement>()
   const places = useMemo(() => layOut(notes, byClocks), [notes, byClocks])
-  const arrows = useMemo(() => arrowsOf(notes), [notes])
-  const lines = linesOf([...notes.map(({ process }) => process), ...(props.processes ?? [])])
-  const height = Math.max(TOP, ...lines.values()) + BOTTOM
-  // A short story is stretched to fill the room. A long one is never shrunk: it scrolls.
-  const length = [...places.values()].at(-1) || 1
-  const stretch = Math.min(MOST_STRETCH, Math.max(1, (room - 2 * MARGIN) / length))
-  const width = Math.max(room, Math.floor(length * stretch + 2 * MARGIN))
-  const xOf = (place: number): number => MARGIN + place * stretch
-  const pointOf = (note: Note): Point => ({ x: xOf(places.get(note) ?? 0), y: lines.get(note.process) ?? 0 })
+  const engraving = useMemo(
+    () => engrave(props, room, typesetterOf(event !== undefined)),
+    [places, mark?.note, mark?.text, room, locale(), fontsLoaded.value],
+  )
+  const { width, height, lines, points, scroll } = engraving
+  const xOf = (place: number): number => xOfPlace(place, places, points)
   const isBright = (note: Note): boolean => focus?.has(note) ?? true
   const active = new Set(notes.map(({ process }) => process))
 
-  useEffect(
+  useLayoutEffect(
     () =>
-      played?.subscribe((place) => {
-        if (Number.isFinite(place)) sheet.current?.scrollTo(xOf(place) - room * 0.7, 0)
-        // The story of one event is read from its beginning.
-        else if (props.position !== undefined) sheet.current?.scrollTo(0, 0)
-      }),
-    [played, stretch, room],
+      played?.subscribe((place) =>
+        sheet.current?.scrollTo(Number.isFinite(place) ? xOf(place) - room * 0.7 : scroll, 0),
+      ),
+    [played, engraving],
   )
 
   return (
@@ -81,37 +60,31 @@ export function Score(props: ScoreProps) {
             />
           ))}
           <Curtain played={played} xOf={xOf} height={height}>
-            {mark && <Mark mark={mark} x={pointOf(mark.note).x} width={width} height={height} />}
-            <BarLines notes={notes} pointOf={pointOf} position={props.position} />
-            {arrows.map((arrow, index) => (
+            <Mark engraving={engraving} isShaded={mark?.before !== undefined} />
+            <path class="bar-line" d={engraving.bars.map(pathOf).join('')} />
+            {engraving.arrows.map(({ arrow, ...slur }, index) => (
               <Flight
                 key={index}
                 arrow={arrow}
-                pointOf={pointOf}
+                slur={slur}
                 text={describeArrow(arrow, byClocks)}
                 look={arrow.to === picked?.to ? 'picked' : isBright(arrow.to) ? '' : 'dim'}
                 onPick={isBright(arrow.to) ? onPick : undefined}
               />
             ))}
-            {notes.map((note, index) => {
-              if (note.kind === 'ordered' || note.kind === 'counted') return null
-              const { x, y } = pointOf(note)
-              return (
+            {[...points].map(([note, { x, y }], index) =>
+              note.kind === 'ordered' || note.kind === 'counted' ? null : (
                 <g
                   key={index}
                   transform={`translate(${x} ${y})`}
-                  class={`${'link' in note ? voiceOf(note.link) : ''} ${isBright(note) ? '' : 'dim'}`}
+                  class={`${colourOf(note)} ${isBright(note) ? '' : 'dim'}`}
                 >
                   <title>{describeNote(note)}</title>
                   <NoteHead kind={note.kind} />
                 </g>
-              )
-            })}
-            <Labels
-              notes={[...places.keys()].filter(isBright)}
-              pointOf={pointOf}
-              textOf={(note) => (byClocks ? ('link' in note ? String(note.clock) : undefined) : labels?.get(note))}
-            />
+              ),
+            )}
+            <Labels labels={engraving.labels.filter(({ look }) => look !== 'mark')} />
           </Curtain>
         </svg>
       </section>
@@ -120,19 +93,15 @@ export function Score(props: ScoreProps) {
   )
 }
 
-/** The height of each process's line: clients at the top, servers at the bottom, and the others between them. */
-function linesOf(processes: readonly string[]): Map<string, number> {
-  const section = (name: string): number => (isServer(name) ? 2 : /^(broker|proxy|ref)\b/.test(name) ? 1 : 0)
-  const sorted = [...new Set(processes)].sort(
-    (a, b) => section(a) - section(b) || a.localeCompare(b, 'en', { numeric: true }),
-  )
-  let y = TOP - LINE_GAP
-  return new Map(
-    sorted.map((name) => {
-      y += isServer(name) ? SERVER_GAP : LINE_GAP
-      return [name, y]
-    }),
-  )
+const pathOf = ({ from, to }: Stroke): string => `M${from.x} ${from.y}L${to.x} ${to.y}`
+const colourOf = (note: Note | undefined): string => (note !== undefined && 'link' in note ? voiceOf(note.link) : '')
+
+/** Where a place of the player is on the sheet. Between two notes, the playhead moves evenly. */
+function xOfPlace(place: number, places: ReadonlyMap<Note, number>, points: Engraving['points']): number {
+  const stops = [...places].map(([note, at]) => ({ at, x: points.get(note)!.x }))
+  const before = stops.findLast(({ at }) => at <= place) ?? { at: 0, x: 0 }
+  const after = stops.find(({ at }) => at > place)
+  return before.x + (place - before.at) * (after ? (after.x - before.x) / (after.at - before.at) : 1)
 }
 
 /** The names stay in view while the score scrolls. A brace joins the servers, like the staves of one instrument. */
@@ -182,79 +151,51 @@ function Curtain({ played, xOf, height, children }: CurtainProps) {
   )
 }
 
-/** The approximate width of a letter in a label, pixels. */
-const LETTER = 6.6
-const LABEL_DROP = 23
-
-function Mark({
-  mark,
-  x,
-  width,
-  height,
-}: {
-  mark: NonNullable<ScoreProps['mark']>
-  x: number
-  width: number
-  height: number
-}) {
+function Mark({ engraving: { mark, labels, height }, isShaded }: { engraving: Engraving; isShaded: boolean }) {
   const id = useId()
-  const fitsRight = mark.before !== undefined || x + mark.text.length * LETTER < width
+  if (mark === undefined) return null
   return (
     <g class="mark">
-      {mark.before !== undefined && (
+      {isShaded && (
         <>
           <linearGradient id={id}>
             <stop offset="0" stop-opacity="0" />
             <stop offset="1" stop-opacity="0.16" />
           </linearGradient>
-          <rect width={x} height={height} fill={`url(#${id})`} />
-          <text x={x - 10} y="16" text-anchor="end">
-            {mark.before}
-          </text>
+          <rect width={mark.to.x} height={height} fill={`url(#${id})`} />
         </>
       )}
-      <path d={`M${x} 0V${height}`} />
-      <text x={fitsRight ? x + 10 : x - 10} y="16" text-anchor={fitsRight ? 'start' : 'end'}>
-        {mark.text}
-      </text>
+      <path d={pathOf(mark)} />
+      <Labels labels={labels.filter(({ look }) => look === 'mark')} />
     </g>
   )
 }
 
-type Placed = { notes: readonly Note[]; pointOf(note: Note): Point }
-
-/** A bar line crosses each server's line where that server wrote the position. So it bends where a server lags. */
-function BarLines({ notes, pointOf, position }: Placed & Pick<ScoreProps, 'position'>) {
-  const bars = new Map<number, Point[]>()
-  for (const note of notes) {
-    if (note.kind !== 'ordered') continue
-    const n = position ?? note.last
-    bars.set(n, [...(bars.get(n) ?? []), pointOf(note)])
-  }
-  return [...bars].map(([n, points]) => {
-    const [first, ...rest] = points.sort((a, b) => a.y - b.y) as [Point, ...Point[]]
-    const bends = rest.map(
-      ({ x, y }, index) => `C${points[index]!.x} ${y - 18} ${x} ${y - 34} ${x} ${y - 12}V${y + 12}`,
-    )
-    return (
-      <g key={n} class="bar-line">
-        <path d={`M${first.x} ${first.y - 16}V${first.y + 12}${bends.join('')}v4`} />
-        <text x={first.x} y={first.y - 22}>
-          {position !== undefined && t('position ', 'posição ')}
-          {number(n)}
-        </text>
-      </g>
-    )
-  })
+/** A label has the colour of its note. `textLength` holds it in its box, whatever font the browser uses. */
+function Labels({ labels }: { labels: readonly Label[] }) {
+  return labels.map(({ text, look, box, note }, index) => (
+    <text
+      key={index}
+      class={`label ${colourOf(note)}`}
+      style={{ font: fontOf(look) }}
+      x={box.left}
+      y={box.top + BASELINE}
+      textLength={box.right - box.left}
+    >
+      {text}
+    </text>
+  ))
 }
 
-type FlightProps = Pick<ScoreProps, 'onPick'> & Pick<Placed, 'pointOf'> & { arrow: Arrow; text: string; look: string }
+type FlightProps = Pick<ScoreProps, 'onPick'> & { arrow: Arrow; slur: Slur; text: string; look: string }
 
-/** An arrow is drawn from left to right, and then turned towards its receiver. */
-function Flight({ arrow, pointOf, text, look, onPick }: FlightProps) {
-  const [from, to] = [pointOf(arrow.from), pointOf(arrow.to)]
-  const tip = Math.hypot(to.x - from.x, to.y - from.y) - 6
-  const degrees = (Math.atan2(to.y - from.y, to.x - from.x) * 180) / Math.PI
+/** The shaft ends inside the arrow's head, and the head ends at the edge of the note. */
+function Flight({ arrow, slur, text, look, onPick }: FlightProps) {
+  const { from, control, to } = slur
+  const angle = Math.atan2(to.y - control.y, to.x - control.x)
+  const back = Math.min(10, Math.hypot(to.x - control.x, to.y - control.y))
+  const end = { x: to.x - back * Math.cos(angle), y: to.y - back * Math.sin(angle) }
+  const curve = `M${from.x} ${from.y}Q${control.x} ${control.y} ${end.x} ${end.y}`
   const button = onPick && {
     role: 'button' as const,
     tabindex: 0,
@@ -267,15 +208,11 @@ function Flight({ arrow, pointOf, text, look, onPick }: FlightProps) {
     },
   }
   return (
-    <g
-      class={`flight ${voiceOf(arrow.from.link)} ${look} ${to.x < from.x ? 'backwards' : ''}`}
-      transform={`translate(${from.x} ${from.y}) rotate(${degrees})`}
-      {...button}
-    >
+    <g class={`flight ${voiceOf(arrow.from.link)} ${look} ${to.x < from.x ? 'backwards' : ''}`} {...button}>
       <title>{text}</title>
-      <rect y="-7" width={Math.max(0, tip)} height="14" rx="7" />
-      <path class="shaft" d={`M5 0H${tip - 6}`} />
-      <path d={`M${tip} 0l-9 -3.4v6.8z`} />
+      <path class="halo" d={curve} />
+      <path class="shaft" d={curve} />
+      <path d="M-6 0l-9 -3.4v6.8z" transform={`translate(${to.x} ${to.y}) rotate(${(angle * 180) / Math.PI})`} />
     </g>
   )
 }
@@ -286,53 +223,40 @@ function NoteHead({ kind }: { kind: 'sent' | 'received' | 'stored' }) {
   return <path class="fermata" d="M-7 -5a7 7 0 0 1 14 0M-1 -7a1 1 0 1 0 2 0a1 1 0 1 0 -2 0" />
 }
 
-/** A label that has no room is left out. The list below the score has them all. */
-function Labels({ notes, pointOf, textOf }: Placed & { textOf(note: Note): string | undefined }) {
-  const taken = new Map<number, number>()
-  return notes.map((note, index) => {
-    const text = textOf(note)
-    if (text === undefined) return null
-    const { x, y } = pointOf(note)
-    const half = (text.length * LETTER) / 2
-    // Arrows reach the clients from below, so their labels are better placed above.
-    const [above, below] = [y + LABEL_DROP - LINE_GAP, y + LABEL_DROP]
-    const row = (isServer(note.process) ? [below, above] : [above, below]).find(
-      (height) => x - half >= (taken.get(height) ?? Number.NEGATIVE_INFINITY),
-    )
-    if (row === undefined) return null
-    taken.set(row, x + half + 10)
-    return (
-      <text key={index} class="label" x={x} y={row}>
-        {text}
-      </text>
-    )
-  })
-}
-
-export function Legend() {
-  const stroke = <path class="shaft" d="M-9 0H9" />
-  const bend = <path class="shaft" d="M-4 -9V-4C-4 2 4 -2 4 4V9" />
+/** @param showsOthers whether the other messages are drawn; without it, the score has no others */
+export function Legend({ showsOthers }: { showsOthers?: Signal<boolean> | undefined }) {
+  const arrow = <path class="shaft" d="M-10 0H8m-5 -3l5 3l-5 3" />
   const signs: [look: string, sign: ComponentChildren, text: string][] = [
-    ['', NoteHead({ kind: 'sent' }), t('sends', 'envia')],
-    ['', NoteHead({ kind: 'received' }), t('receives', 'recebe')],
+    ['ask', arrow, t('request, reply', 'pedido, resposta')],
+    ['copy', arrow, t('copy', 'cópia')],
+    ['ack', arrow, t('“I have it”', '“já tenho”')],
+    ['tell', arrow, t('to subscribers', 'aos assinantes')],
     ['lowered', NoteHead({ kind: 'stored' }), t('on disk', 'no disco')],
-    ['', bend, t('each server writes it to its file', 'cada servidor o escreve no arquivo')],
-    ['ask', stroke, t('request and reply', 'pedido e resposta')],
-    ['copy', stroke, t('copy', 'cópia')],
-    ['ack', stroke, t('“I have it”', '“já tenho”')],
-    ['tell', stroke, t('to subscribers', 'aos assinantes')],
-    ['dim', stroke, t('other messages', 'outras mensagens')],
   ]
   return (
-    <ul class="legend" aria-label={t('Legend', 'Legenda')}>
-      {signs.map(([look, sign, text]) => (
-        <li key={text}>
-          <svg viewBox="-10 -10 20 20" width="20" height="20" aria-hidden="true">
-            <g class={look}>{sign}</g>
-          </svg>
-          {text}
-        </li>
-      ))}
-    </ul>
+    <div class="legend">
+      <ul aria-label={t('Legend', 'Legenda')}>
+        {signs.map(([look, sign, text]) => (
+          <li key={text}>
+            <svg viewBox="-10 -10 20 20" width="20" height="20" aria-hidden="true">
+              <g class={look}>{sign}</g>
+            </svg>
+            {text}
+          </li>
+        ))}
+      </ul>
+      {showsOthers && (
+        <label>
+          <input
+            type="checkbox"
+            checked={showsOthers.value}
+            onChange={({ currentTarget }) => {
+              showsOthers.value = currentTarget.checked
+            }}
+          />
+          {t('Show other messages', 'Mostrar outras mensagens')}
+        </label>
+      )}
+    </div>
   )
 }

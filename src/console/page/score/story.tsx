@@ -1,13 +1,14 @@
 /** The story of one event: what it says, its score, and its timeline in words. */
-import { type ReadonlySignal, useSignal } from '@preact/signals'
+import { type ReadonlySignal, signal, useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import type { PublicLine } from '../../../protocol/live.ts'
 import { request } from '../api.ts'
 import { bars, isServing, notes, now, status } from '../live.ts'
+import { useWidth } from '../width.ts'
 import { capitalised, duration, number, processNamed, t } from '../words.ts'
 import { describeArrow, describeStep, labelOf } from './describe.ts'
-import { findJourney, type Journey, type Milestone, mainMessagesOf, makerOf } from './journey.ts'
+import { findJourney, type Journey, type Milestone, mainMessagesOf, makerOf, outlineOf } from './journey.ts'
 import { arrowsOf, layOut, type Note } from './notes.ts'
 import { END, Player, type PlayerProps } from './player.tsx'
 import { Legend, Score, type ScoreProps } from './score.tsx'
@@ -16,6 +17,14 @@ import { Legend, Score, type ScoreProps } from './score.tsx'
 const SETTLE_MS = 700
 /** When a story is looked for again, in ms after it was chosen. A server that was away writes the event late. */
 const LOOKS_MS = [0, 500, 1000, 2000, 4000, 8000, 16_000, 32_000, 64_000]
+
+/** A title shrinks between these sizes to fit one row, in pixels. At the smallest, two rows take the same height. */
+const TITLE_SIZES = { least: 16, most: 30 }
+/** The usual width of a letter in a title, as a part of its size. */
+const TITLE_LETTER = 0.52
+
+/** The choice holds for every story that follows. */
+const showsOthers = signal(false)
 
 export type Choice = { log: string; position: number }
 
@@ -93,7 +102,9 @@ export function Story(props: StoryProps) {
 function Traced({ line, journey, servers, byClocks = false, ...props }: StoryProps & Found & { journey: Journey }) {
   const played = useSignal(END)
   const { steps } = journey
-  const drawn = useMemo(() => (byClocks ? mainMessagesOf(journey, line) : journey.notes), [journey, byClocks])
+  const outline = useMemo(() => (byClocks ? mainMessagesOf : outlineOf)(journey, line), [journey, byClocks])
+  const hasOthers = !byClocks && journey.notes.length > outline.length
+  const drawn = hasOthers && showsOthers.value ? journey.notes : outline
   const places = useMemo(() => layOut(drawn, byClocks), [drawn])
   const began = steps[0]!.note.at
   const noteOf = (milestone: Milestone) => steps.find((step) => step.milestone === milestone)?.note
@@ -146,18 +157,18 @@ function Traced({ line, journey, servers, byClocks = false, ...props }: StoryPro
         labels={new Map(steps.map(({ note, milestone }) => [note, labelOf(milestone)]))}
         processes={servers}
         mark={mark}
-        position={line.n}
+        event={{ position: line.n, written: journey.written }}
         byClocks={byClocks}
         played={played}
         onPick={props.onPick}
         picked={props.picked}
       />
-      <Legend />
+      <Legend showsOthers={hasOthers ? showsOthers : undefined} />
       {!byClocks && <Timeline timeline={timeline} played={played} />}
       <details class="transcript" onToggle={props.onUse}>
         <summary>{t('Every arrow, in words', 'Cada seta, em palavras')}</summary>
         <ol>
-          {arrowsOf([...places.keys()].filter((note) => journey.focus.has(note))).map((arrow, index) => (
+          {arrowsOf([...places.keys()]).map((arrow, index) => (
             <li key={index}>{describeArrow(arrow, byClocks)}</li>
           ))}
         </ol>
@@ -228,10 +239,15 @@ function Title({ line, children }: { line: PublicLine; children: ComponentChildr
     skipped: t('A request that had no effect', 'Um pedido que não teve efeito'),
   }
   const isSaid = line.message !== undefined
+  const title = isSaid ? `“${line.message}”` : (kinds[line.log] ?? t('An event', 'Um evento'))
+  const [box, width] = useWidth()
+  const size = Math.max(TITLE_SIZES.least, Math.min(TITLE_SIZES.most, width / (title.length * TITLE_LETTER)))
   return (
-    <div class="story-title">
-      <p class="faint">{isSaid ? `${line.user} ${t('in', 'em')} #${line.channel}` : `${line.log}.jsonl`}</p>
-      <h2>{isSaid ? `“${line.message}”` : (kinds[line.log] ?? t('An event', 'Um evento'))}</h2>
+    <div class="story-title" ref={box}>
+      <p class="faint byline">{isSaid ? `${line.user} ${t('in', 'em')} #${line.channel}` : `${line.log}.jsonl`}</p>
+      <h2 class={size === TITLE_SIZES.least ? 'long' : ''} style={{ fontSize: `${size}px` }} title={title}>
+        {title}
+      </h2>
       <p class="faint">{children}</p>
     </div>
   )
