@@ -1,6 +1,6 @@
 /** Plays a run of the simulator. A run has tens of thousands of notes, so the score shows one passage at a time. */
 import { useSignal } from '@preact/signals'
-import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { useMemo, useState } from 'preact/hooks'
 import type { Moment, Recording } from '../../../protocol/recording.ts'
 import { describeArrow } from '../score/describe.ts'
 import { arrowsOf, isServer, layOut, type Note } from '../score/notes.ts'
@@ -121,32 +121,33 @@ type PassageProps = Pick<Recording, 'records'> & { after: number; moment: Moment
 
 function Passage({ records, after, moment, servers }: PassageProps) {
   const played = useSignal(END)
-  const box = useRef<HTMLDivElement>(null)
+  const showsOthers = useSignal(false)
   const first = Math.max(0, after - NOTES_BEFORE)
   const notes = useMemo(
     () => records.slice(first, after + NOTES_AFTER).map((record): Note => ({ ...record, skewMs: 0 })),
     [records, after],
   )
   const note = notes[after - 1 - first]!
-  useLayoutEffect(() => {
-    const sheet = box.current!.querySelector('.sheet')!
-    sheet.scrollTo(layOut(notes).get(note)! - sheet.clientWidth * 0.6, 0)
-  }, [notes, moment])
+  const causes = useMemo(() => (moment?.isBroken ? causesOf(note, notes) : undefined), [notes, moment])
+  const drawn = useMemo(
+    () => (causes && !showsOthers.value ? notes.filter((one) => causes.has(one)) : notes),
+    [notes, causes, showsOthers.value],
+  )
   return (
-    <div ref={box} class={moment?.isBroken ? 'broken-promise' : ''}>
-      <Player played={played} stops={[...layOut(notes).values()]} />
+    <div class={moment?.isBroken ? 'broken-promise' : ''}>
+      <Player played={played} stops={[...layOut(drawn).values()]} />
       <Score
-        notes={notes}
+        notes={drawn}
         processes={servers}
         played={played}
-        focus={moment?.isBroken ? causesOf(note, notes) : undefined}
+        focus={causes}
         mark={{ note, text: moment ? markOf(moment) : timeOf(note.at) }}
       />
-      <Legend />
+      <Legend showsOthers={causes && showsOthers} />
       <details class="transcript">
         <summary>{t('Every arrow, in words', 'Cada seta, em palavras')}</summary>
         <ol>
-          {arrowsOf(notes).map((arrow) => (
+          {arrowsOf(drawn).map((arrow) => (
             <li key={arrow.to}>{describeArrow(arrow, false)}</li>
           ))}
         </ol>
