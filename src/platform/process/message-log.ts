@@ -69,8 +69,11 @@ const digestOf = (message: Message): string =>
 
 const SHORT_LENGTH = 6
 const END_BYTES = 64
-/** Brokers and proxies replace the clock in the last bytes of a body (protocol/carried.ts). */
-const CLOCK_BYTES = 8
+/**
+ * Brokers and proxies replace the clock at the end of a body, and shorten it from 64 to 32 bits (protocol/carried.ts).
+ * A name leaves the clock out, with the byte for its type.
+ */
+const clockBytesOf = (body: Uint8Array): number => (body.at(-9) === 0xcf ? 9 : 5)
 /** If even the longest password reaches into an end, the name of its field is within this many bytes of that end. */
 const SEARCHED_BYTES = 2048
 
@@ -81,8 +84,8 @@ const hasPasswordAtEnd = (body: Uint8Array): boolean =>
 function shortNameOf(whole: Message): string {
   if (typeof whole === 'string') return whole.slice(-SHORT_LENGTH)
   const message = hasPasswordAtEnd(whole) ? beforePassword(whole) : whole
-  const end = message.length - CLOCK_BYTES
-  let hash = message.length
+  const end = message.length - clockBytesOf(message)
+  let hash = end
   for (let at = 0; at < end; at = at === END_BYTES ? Math.max(at + 1, end - END_BYTES) : at + 1)
     hash = Math.imul(hash ^ message[at]!, 0x01000193)
   return (hash >>> 8).toString(36)
