@@ -103,9 +103,13 @@ const typesetterOf = ({ letter }: Scene): Typesetter => ({
 /** Points on everything that is drawn, a few pixels apart. */
 function* inkOf({ width, lines, arrows, bars, mark, points }: Engraving): Generator<Point> {
   const staves = [...lines.values()].map((y) => ({ from: { x: 0, y }, to: { x: width, y } }))
-  const straight = [...staves, ...bars, ...(mark ? [mark] : [])].map((stroke) => ({ ...stroke, control: stroke.from }))
+  const heads = arrows.map(({ to, target }) => ({ from: to, to: target }))
+  const straight = [...staves, ...heads, ...bars, ...(mark ? [mark] : [])].map((stroke) => ({
+    ...stroke,
+    control: stroke.from,
+  }))
   for (const { from, control, to } of [...straight, ...arrows]) {
-    const steps = Math.ceil(Math.hypot(to.x - from.x, to.y - from.y) / 3)
+    const steps = 1 + Math.ceil(Math.hypot(to.x - from.x, to.y - from.y) / 3)
     for (let step = 0; step <= steps; step++) {
       const between = (a: number, b: number): number => a + ((b - a) * step) / steps
       const along = (axis: 'x' | 'y') => between(between(from[axis], control[axis]), between(control[axis], to[axis]))

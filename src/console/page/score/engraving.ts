@@ -71,9 +71,11 @@ export function engrave(manuscript: Manuscript, room: number, typesetter: Typese
   const barStrokes = bars.flatMap(({ strokes }) => strokes)
   const markX = mark && xs.get(mark.note)
   const markStroke = markX === undefined ? undefined : upright(markX, 0, lowest + BAR_REACH)
+  const foot = lowest + BAR_REACH + LABEL_GAP
+  const height = foot + TEXT_HEIGHT + 1
   const staves = [...lines.values()].map((y) => ({ from: { x: 0, y }, to: { x: width, y } }))
   const paper = new Paper(
-    width,
+    { width, height },
     [...staves, ...arrows.flatMap(piecesOf), ...barStrokes, ...(markStroke ? [markStroke] : [])],
     signs.map(({ box }) => box),
   )
@@ -84,7 +86,6 @@ export function engrave(manuscript: Manuscript, room: number, typesetter: Typese
     if (box !== undefined) labels.push({ ...label, box })
   }
   // Above the first line and below the last there are rows that no arrow reaches, so these texts always have room.
-  const foot = lowest + BAR_REACH + LABEL_GAP
   if (markX !== undefined) {
     for (const [row, text] of heading.before.entries())
       write({ text, look: 'mark' }, (size) => [textBox(markX - MARK_GAP - size, row * TEXT_HEIGHT, size)])
@@ -97,11 +98,15 @@ export function engrave(manuscript: Manuscript, room: number, typesetter: Typese
   }
   for (const [note, point] of points) {
     const text = manuscript.byClocks ? ('link' in note ? String(note.clock) : undefined) : manuscript.labels?.get(note)
-    if (text !== undefined) write({ text, look: 'note', note }, (size) => beside(point.x, rowsAt(note, point.y), size))
+    if (text === undefined) continue
+    // The Lamport times are what a score by the clocks is about, so they may stand further from their notes.
+    const distances = manuscript.byClocks ? [0, 6, 12, 18, 23] : isServer(note.process) ? [0, 6] : [0]
+    write({ text, look: 'note', note }, (size) =>
+      distances.flatMap((distance) => beside(point.x, rowsAt(note, point.y, distance), size)),
+    )
   }
   const isMarkInView = markX === undefined || markX + heading.right <= room
   const scroll = isMarkInView ? 0 : markX - Math.max(heading.left, Math.min(room * 0.6, room - heading.right))
-  const height = foot + TEXT_HEIGHT + 1
   return { width, height, lines, points, arrows, bars: barStrokes, mark: markStroke, labels, scroll }
 }
 
@@ -198,10 +203,10 @@ const signOf = ({ kind }: Note, { x, y }: Point): Box =>
     : { left: x - 7, right: x + 7, top: y - LABEL_GAP, bottom: y + LABEL_GAP }
 
 /** The tops of the rows beside a note. Arrows reach the clients from below, so their labels are better placed above. */
-function rowsAt(note: Note, y: number): number[] {
-  const [above, below] = [y - LABEL_GAP - TEXT_HEIGHT, y + LABEL_GAP]
-  if (note.kind === 'stored') return [below, y - FERMATA_HEIGHT - TEXT_HEIGHT, above]
-  return isServer(note.process) ? [below, above, below + LABEL_GAP, above - LABEL_GAP] : [above, below]
+function rowsAt(note: Note, y: number, distance: number): number[] {
+  const [above, below] = [y - LABEL_GAP - TEXT_HEIGHT - distance, y + LABEL_GAP + distance]
+  if (note.kind === 'stored') return [below, y - FERMATA_HEIGHT - TEXT_HEIGHT - distance, above]
+  return isServer(note.process) ? [below, above] : [above, below]
 }
 
 /** Places for a text in these rows: centred on `x`, then further and further aside, until it is just beside `x`. */

@@ -23,11 +23,13 @@ export const textBox = (left: number, top: number, width: number): Box => ({
 /** Everything that is on the paper already. */
 export class Paper {
   readonly #width: number
+  readonly #height: number
   readonly #strokes: readonly Stroke[]
   readonly #boxes: Box[]
 
-  constructor(width: number, strokes: readonly Stroke[], signs: readonly Box[]) {
+  constructor({ width, height }: { width: number; height: number }, strokes: readonly Stroke[], signs: readonly Box[]) {
     this.#width = width
+    this.#height = height
     this.#strokes = strokes
     this.#boxes = [...signs]
   }
@@ -44,6 +46,7 @@ export class Paper {
   }
 
   #isFree(box: Box): boolean {
+    if (box.top < 0 || box.bottom > this.#height) return false
     const around = grown(box, CLEARANCE, CLEARANCE)
     return !this.#boxes.some((other) => overlap(box, other)) && !this.#strokes.some((one) => crosses(one, around))
   }

@@ -189,13 +189,10 @@ function Labels({ labels }: { labels: readonly Label[] }) {
 
 type FlightProps = Pick<ScoreProps, 'onPick'> & { arrow: Arrow; slur: Slur; text: string; look: string }
 
-/** The shaft ends inside the arrow's head, and the head ends at the edge of the note. */
 function Flight({ arrow, slur, text, look, onPick }: FlightProps) {
-  const { from, control, to } = slur
-  const angle = Math.atan2(to.y - control.y, to.x - control.x)
-  const back = Math.min(10, Math.hypot(to.x - control.x, to.y - control.y))
-  const end = { x: to.x - back * Math.cos(angle), y: to.y - back * Math.sin(angle) }
-  const curve = `M${from.x} ${from.y}Q${control.x} ${control.y} ${end.x} ${end.y}`
+  const { from, control, to, target } = slur
+  const degrees = (Math.atan2(target.y - to.y, target.x - to.x) * 180) / Math.PI
+  const curve = `M${from.x} ${from.y}Q${control.x} ${control.y} ${to.x} ${to.y}`
   const button = onPick && {
     role: 'button' as const,
     tabindex: 0,
@@ -208,11 +205,11 @@ function Flight({ arrow, slur, text, look, onPick }: FlightProps) {
     },
   }
   return (
-    <g class={`flight ${voiceOf(arrow.from.link)} ${look} ${to.x < from.x ? 'backwards' : ''}`} {...button}>
+    <g class={`flight ${voiceOf(arrow.from.link)} ${look} ${target.x < from.x ? 'backwards' : ''}`} {...button}>
       <title>{text}</title>
       <path class="halo" d={curve} />
       <path class="shaft" d={curve} />
-      <path d="M-6 0l-9 -3.4v6.8z" transform={`translate(${to.x} ${to.y}) rotate(${(angle * 180) / Math.PI})`} />
+      <path d="M-6 0l-9 -3.4v6.8z" transform={`translate(${target.x} ${target.y}) rotate(${degrees})`} />
     </g>
   )
 }
