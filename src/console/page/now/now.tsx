@@ -59,6 +59,9 @@ export function Now() {
         )}
       </p>
       <Strip shown={shown} onChoose={choose} />
+      <div class="say first">
+        <Composer place={place} onSent={show} />
+      </div>
       <div ref={stage}>
         {shown === null ? (
           <div class="invitation">
@@ -77,9 +80,6 @@ export function Now() {
             </button>
           </Story>
         )}
-      </div>
-      <div class="say">
-        <Composer place={place} onSent={show} />
       </div>
     </>
   )
