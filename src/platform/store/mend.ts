@@ -1,6 +1,6 @@
 /**
- * Repairs a damaged directory, so that it can be loaded again. Damaged files are moved into a folder `damaged-<time>`,
- * where a person can examine them; nothing is deleted. Every step can be interrupted: the next start continues.
+ * Repairs a damaged directory, so that it can be loaded again. Damaged files are set aside (aside.ts), where a person
+ * can examine them; nothing is deleted. Every step can be interrupted: the next start continues.
  *
  * - `server.json` is damaged: nothing in the directory can be trusted. Everything is moved aside, and the server starts
  *   empty.
@@ -9,7 +9,7 @@
  * - A public file is damaged: it is rebuilt from its own undamaged blocks and other servers' bytes, and must then match
  *   the checkpoint. The journal stays, so what this server acknowledged still counts.
  */
-import { type FileHandle, mkdir, open, readdir, rename } from 'node:fs/promises'
+import { type FileHandle, open, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { replaceFile, retryWhenFull, syncPath } from '../files/atomic.ts'
@@ -20,7 +20,9 @@ import { readRange } from '../files/lines.ts'
 import { BLOCK_BYTES, BlockSums, FileCheck } from '../files/sums.ts'
 import { segmentPath } from '../journal/segments.ts'
 import type { Logger } from '../process/logger.ts'
-import { savedPath } from './format.ts'
+import { privateFolder } from '../process/private-folder.ts'
+import { asideName, makeAside, movablePaths, moveAside } from './aside.ts'
+import { SAVED_FILE, savedPath } from './format.ts'
 import type { Loaded } from './load.ts'
 
 /** The number of bytes per request to another server. */
@@ -53,7 +55,10 @@ export async function setAside(options: MendOptions, loaded: Loaded): Promise<bo
   const all = damaged('all')
   const journal = damaged('journal')
   if (all !== undefined) {
-    const aside = await moveAside(directory, (name) => !/^(?:damaged-|\.?lock-)/.test(name))
+    const stays = [privateFolder(directory), join(directory, SAVED_FILE)]
+    const paths = [...(await movablePaths(directory)), ...(await movablePaths(privateFolder(directory)))]
+    const goes = paths.filter((path) => !stays.includes(path))
+    const aside = await moveAside(directory, goes)
     logger.error(
       { aside },
       `${directory} is damaged: ${all}. Its content was moved to ${aside}; everything is copied from the other servers`,
@@ -83,8 +88,8 @@ export async function repairFiles(options: MendOptions, loaded: Pick<Loaded, 'da
 
 async function setJournalAside({ directory, logger }: MendOptions, loaded: Loaded, text: string): Promise<void> {
   const { saved, journal } = loaded
-  const isSegment = (name: string): boolean => journal.used.some((number) => segmentPath('', number) === name)
-  const aside = await moveAside(directory, isSegment)
+  const segments = journal.used.map((number) => segmentPath(privateFolder(directory), number))
+  const aside = await moveAside(directory, segments)
   const begun = { ...saved, journal: [{ segment: journal.next, groups: 0, bytes: 0 }] }
   await replaceFile(savedPath(directory), showChecked(begun))
   const { position } = saved.checkpoint
@@ -92,20 +97,6 @@ async function setJournalAside({ directory, logger }: MendOptions, loaded: Loade
     { aside, position },
     `${directory} is damaged: ${text}. The journal was moved to ${aside}; everything after position ${position} is copied from the other servers`,
   )
-}
-
-async function moveAside(directory: string, goes: (name: string) => boolean): Promise<string> {
-  const aside = await makeAside(directory)
-  for (const name of await readdir(directory)) if (goes(name)) await rename(join(directory, name), join(aside, name))
-  await syncPath(aside)
-  await syncPath(directory)
-  return aside
-}
-
-async function makeAside(directory: string): Promise<string> {
-  const aside = join(directory, `damaged-${new Date().toISOString().replaceAll(/[:.]/g, '-')}`)
-  await mkdir(aside, { recursive: true })
-  return aside
 }
 
 /** How far a file is rebuilt, and which bytes of the old file were wrong so far. */
@@ -126,7 +117,7 @@ async function repair(options: MendOptions, repair: Repair, giver: Giver): Promi
   const { directory, logger } = options
   const { damaged } = repair
   const path = publicPath(directory, damaged.log)
-  const mended = `${path}.mended`
+  const mended = join(privateFolder(directory), `${damaged.log}.mended`)
   const old = await open(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return null
     throw error
@@ -138,7 +129,7 @@ async function repair(options: MendOptions, repair: Repair, giver: Giver): Promi
     if (old !== null) await copyTail(options, old, file, damaged.state.bytes)
     await file.sync()
     const aside = await makeAside(directory)
-    if (old !== null) await rename(path, join(aside, `${damaged.log}.jsonl`))
+    if (old !== null) await rename(path, join(aside, asideName(`${damaged.log}.jsonl`)))
     await syncPath(aside)
     await rename(mended, path)
     await syncPath(directory)
