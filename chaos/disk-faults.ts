@@ -75,8 +75,8 @@ const damaged: Fault = {
     hostile.bringUp(target)
     await hostile.whole()
     // The damaged files that the server moved aside would fill the small disk after a while.
-    for (const name of readdirSync(directory)) {
-      if (name.startsWith('damaged-')) rmSync(join(directory, name), { recursive: true })
+    for (const name of readdirSync(join(directory, 'private'))) {
+      if (name.startsWith('damaged-')) rmSync(join(directory, 'private', name), { recursive: true })
     }
     return { what: `${target}, ${done ?? 'nothing there'}`, fired: done !== null }
   },

@@ -1,7 +1,6 @@
 /** Starts a server: creates its parts in the order in which they need each other, and connects them. */
 
 import { randomBytes } from 'node:crypto'
-import { existsSync } from 'node:fs'
 import { createClock, merge } from '../core/lamport.ts'
 import { rawAt } from '../core/time/physical.ts'
 import { applyDataMode } from '../platform/files/data-mode.ts'
@@ -13,7 +12,8 @@ import { StartError } from '../platform/process/start-error.ts'
 import { trace } from '../platform/process/trace.ts'
 import { createComplaints } from '../platform/sockets/complaints.ts'
 import { watchSpace } from '../platform/store/disk-full.ts'
-import { followerPath, savedPath } from '../platform/store/format.ts'
+import { FOLLOWER_FILE, SAVED_FILE } from '../platform/store/format.ts'
+import { hasCheckpoint } from '../platform/store/layout.ts'
 import type { StoreOptions } from '../platform/store/store.ts'
 import type { Data } from '../protocol/envelope.ts'
 import type { Endpoint, Instance } from '../protocol/replica.ts'
@@ -166,12 +166,13 @@ export async function startServer({
     publisher.close()
     await peers.close()
   })
+  await lock.moveInside()
 }
 
 async function startEngine(context: ServerContext, parts: ServerParts): Promise<Engine> {
   const { logAddress } = parts.config
   const { directory } = parts.disk
-  if (existsSync(logAddress === null ? followerPath(directory) : savedPath(directory)))
+  if (hasCheckpoint(directory, logAddress === null ? FOLLOWER_FILE : SAVED_FILE))
     throw new StartError(`${directory} was written ${logAddress === null ? 'with' : 'without'} LOG_URL; ${ONE_ENGINE}`)
   if (logAddress === null) return startBuiltinEngine(context, parts)
   // The log engine and its AMQP library are loaded only if they are used.

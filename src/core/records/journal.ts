@@ -1,10 +1,10 @@
 /**
  * The records of the journal and their format on disk.
  *
- * A segment `journal-<n>.jsonl` is a sequence of groups. A group is some records, followed by a line
+ * A segment `journal-<n>.wal` is a sequence of groups. A group is some records, followed by a line
  * `{"commit":k,"segment":n,"crc":…}` with the CRC-32 of the group's bytes before that line. k counts 1, 2, 3 … in a
- * segment. Segments are preallocated or recycled, so after the last group there are zeros or the groups of another
- * segment.
+ * segment. Segments are preallocated or recycled, so after the last group there are empty lines, zeros or the groups
+ * of another segment.
  *
  * The records `{"events":…}` and `{"copied":…}` are each followed by raw lines of the stated length. The others are one
  * line.

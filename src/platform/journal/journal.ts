@@ -6,6 +6,8 @@
  * An invalid group at the end was torn by a crash; an invalid group before a valid one is damaged. So that damage to
  * the last acknowledged group can be detected too, the journal appends an empty group after a moment without writes.
  * The next real group overwrites it.
+ *
+ * The first files are short, so that an idle server needs little room. The more is written, the longer new files are.
  */
 import { closeSync, fdatasyncSync, writeSync } from 'node:fs'
 import { idleNote, makeGroup, nextNote } from '../../core/records/journal.ts'
@@ -15,6 +17,13 @@ import { createWriter, isFull, type Writer, type WriterOptions } from './writer.
 
 /** The maximum number of free files, made from old segments or prepared in advance. */
 const MOST_FREE = 3
+/** The length of the first files, bytes. */
+const FIRST_BYTES = 256 << 10
+/**
+ * A new file is up to this many times as long as all that this run has written. So it is ready before the shorter files
+ * are full, and the full length is reached after a few MiB.
+ */
+const GROWTH = 4
 /** The time without writes after which an empty group is appended. */
 const IDLE_MS = 100
 /**
@@ -26,13 +35,14 @@ const SECTOR_BYTES = 4096
 const NOTE_BYTES = 128
 
 export type JournalOptions = WriterOptions & {
+  /** The folder of the journal's files. */
   directory: string
   /**
    * What a restart found: segments (needed until the first checkpoint), free files, and the number for the next
    * segment.
    */
   found: { used: number[]; free: number[]; next: number }
-  /** The length of a segment, a multiple of 4 KiB; 16 MiB by default. */
+  /** The full length of a segment, a multiple of 4 KiB; 16 MiB by default. */
   segmentBytes?: number
 }
 
@@ -43,9 +53,13 @@ export class Journal {
   /** `#older` has the numbers of all older segments, `#open` those of them that this run wrote. */
   #older: number[]
   readonly #open = new Map<number, Segment>()
+  /** Oldest first, and used in this order. */
   #free: number[]
   #lastFree: number
   #preparing: Promise<void> | null = null
+  /** The bytes that this run has written, and the length of the last file that it has prepared. */
+  #written = 0
+  #preparedBytes = FIRST_BYTES
   readonly #writer: Writer
   #idle: NodeJS.Timeout | null = null
   /** `#touched`: a group was written since the timer was set. `#marked`: an empty group protects the last one. */
@@ -63,7 +77,7 @@ export class Journal {
     this.#free = [...free]
     this.#lastFree = Math.max(0, ...free)
     // Segments of earlier runs are never continued, because their ends may be torn.
-    this.#current = makeSegment(options.directory, next, this.#free.pop())
+    this.#current = makeSegment(options.directory, next, this.#free.shift())
     this.#prepare()
   }
 
@@ -82,7 +96,7 @@ export class Journal {
     // long, so switch to a prepared file as soon as there is one.
     if (this.#current.bytes === 0 && this.#free.length > 0) this.#next()
     let bytes = makeGroup(pieces, this.#current.commits + 1, this.#current.number)
-    if (this.#current.end > 0 && this.#current.end + bytes.length + NOTE_BYTES > this.#segmentBytes) {
+    if (this.#current.end > 0 && this.#current.end + bytes.length + NOTE_BYTES > this.#room) {
       this.#next()
       bytes = makeGroup(pieces, 1, this.#current.number)
     }
@@ -110,7 +124,7 @@ export class Journal {
       this.#open.delete(number)
       if (segment !== undefined) closeSync(segment.descriptor)
       const free = this.#free.length < MOST_FREE ? ++this.#lastFree : null
-      if (await releaseSegment(this.#options.directory, number, free, this.#segmentBytes)) this.#free.push(free!)
+      if (await releaseSegment(this.#options.directory, number, free, this.#newBytes)) this.#free.push(free!)
     }
     this.#prepare()
   }
@@ -134,10 +148,21 @@ export class Journal {
     for (const { descriptor } of [...this.#open.values(), this.#current]) closeSync(descriptor)
   }
 
+  /** How many bytes fit into the current segment. */
+  get #room(): number {
+    return Math.min(this.#current.bytes || this.#segmentBytes, this.#segmentBytes)
+  }
+
+  /** The length of a new file. */
+  get #newBytes(): number {
+    const grown = 2 ** Math.floor(Math.log2(GROWTH * this.#written))
+    return Math.min(Math.max(FIRST_BYTES, grown), this.#segmentBytes)
+  }
+
   /** Switches to a new segment, and closes the old one with a note that names the new one. */
   #next(): void {
     const old = this.#current
-    const next = makeSegment(this.#options.directory, old.number + 1, this.#free.pop())
+    const next = makeSegment(this.#options.directory, old.number + 1, this.#free.shift())
     const note = nextNote({ segment: next.number, bytes: next.bytes })
     this.#put(makeGroup(note, old.commits + 1, old.number), () => {})
     this.#older.push(old.number)
@@ -147,17 +172,19 @@ export class Journal {
     this.#prepare()
   }
 
-  /** Prepares a free file for the next segment. */
+  /** Prepares a free file for the next segment, if there is none or a longer one is due. */
   #prepare(): void {
-    if (this.#preparing !== null || this.#free.length > 0 || this.#closed) return
+    const bytes = this.#newBytes
+    if (this.#preparing !== null || this.#closed || (this.#free.length > 0 && bytes <= this.#preparedBytes)) return
     const number = ++this.#lastFree
-    this.#preparing = makeFree(this.#options.directory, number, this.#segmentBytes).then(
+    this.#preparing = makeFree(this.#options.directory, number, bytes).then(
       () => {
         this.#preparing = null
+        this.#preparedBytes = bytes
         this.#free.push(number)
-        // If a file that was not prepared is cut short, nothing reveals it. So the journal leaves such a segment soon,
-        // even if no further group comes.
-        if (this.#current.bytes === 0 && this.#current.end > 0) this.#watchIdle()
+        // If a file is cut beyond the length that it was made with, nothing reveals it. So the journal leaves a segment
+        // that has grown soon, even if no further group comes.
+        if (this.#current.end > this.#current.bytes) this.#watchIdle()
       },
       (error: NodeJS.ErrnoException) => {
         this.#preparing = null
@@ -189,7 +216,7 @@ export class Journal {
    */
   #settle(): void {
     const { bytes, end } = this.#current
-    const isShort = bytes === 0 || end + 2 * SECTOR_BYTES > this.#segmentBytes
+    const isShort = bytes === 0 || end + 2 * SECTOR_BYTES > this.#room
     if (isShort && end > 0 && this.#free.length > 0) this.#next()
     else this.#mark()
   }
@@ -218,6 +245,7 @@ export class Journal {
     const at = segment.end
     segment.commits++
     segment.end += bytes.length
+    this.#written += bytes.length
     return this.#writer.put(segment.descriptor, bytes, at, done)
   }
 }

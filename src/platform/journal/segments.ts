@@ -1,9 +1,9 @@
 /**
- * The journal's files: segments `journal-<n>.jsonl`, where n counts up, and free files `journal-<k>.free`, which become
+ * The journal's files: segments `journal-<n>.wal`, where n counts up, and free files `journal-<k>.free`, which become
  * segments later.
  *
  * Writing to a file that already has its disk blocks takes half as long as extending a file. So a segment is made from
- * a file that was filled with zeros, or from an old segment. Every commit line contains its segment's number, so groups
+ * a file that was filled beforehand, or from an old segment. Every commit line contains its segment's number, so groups
  * left over from an earlier use are never mistaken for new ones.
  */
 import { fstatSync, openSync, renameSync } from 'node:fs'
@@ -12,8 +12,10 @@ import { join } from 'node:path'
 import { syncPathSync } from '../files/atomic.ts'
 
 export const SEGMENT_BYTES = 16 << 20
-const ZEROS = Buffer.alloc(1 << 20)
-const NAME = /^journal-(\d+)\.(jsonl|free)$/
+export const SEGMENT_ENDING = '.wal'
+/** What a free file is filled with. With zeros, tools such as grep would take a segment for a binary file. */
+const FILLING = Buffer.alloc(1 << 20, '\n')
+const NAME = /^journal-(\d+)(\.\w+)$/
 
 export type Segment = {
   number: number
@@ -29,18 +31,23 @@ export type Segment = {
   bytes: number
 }
 
-export const segmentPath = (directory: string, number: number): string => join(directory, `journal-${number}.jsonl`)
+export const segmentPath = (directory: string, number: number, ending = SEGMENT_ENDING): string =>
+  join(directory, `journal-${number}${ending}`)
 const freePath = (directory: string, number: number): string => join(directory, `journal-${number}.free`)
 /** The name of a free file while it is being written. */
 const unfinishedPath = (directory: string): string => join(directory, 'journal.free.new')
 
 /** Finds the numbers of the segments and of the free files in a directory, both sorted. */
-export async function findSegments(directory: string): Promise<{ used: number[]; free: number[] }> {
+export async function findSegments(
+  directory: string,
+  ending = SEGMENT_ENDING,
+): Promise<{ used: number[]; free: number[] }> {
   const used: number[] = []
   const free: number[] = []
   for (const name of await readdir(directory)) {
     const match = NAME.exec(name)
-    if (match !== null) (match[2] === 'jsonl' ? used : free).push(Number(match[1]))
+    if (match?.[2] === ending) used.push(Number(match[1]))
+    else if (match?.[2] === '.free') free.push(Number(match[1]))
   }
   const ascending = (a: number, b: number): number => a - b
   return { used: used.sort(ascending), free: free.sort(ascending) }
@@ -65,9 +72,9 @@ export async function makeFree(directory: string, number: number, bytes: number)
   let file: FileHandle | null = null
   try {
     file = await open(path, 'w')
-    for (let at = 0; at < bytes; at += ZEROS.length) {
+    for (let at = 0; at < bytes; at += FILLING.length) {
       // On an open file, `writeFile` continues at the current place and writes everything.
-      await file.writeFile(ZEROS.subarray(0, bytes - at))
+      await file.writeFile(FILLING.subarray(0, bytes - at))
     }
     await file.sync()
     await rename(path, freePath(directory, number))
@@ -82,7 +89,7 @@ export async function makeFree(directory: string, number: number, bytes: number)
 /**
  * Releases a segment that is no longer needed.
  * @param free the number under which its file is kept for later use; null to delete it
- * @param bytes the length of a segment
+ * @param bytes the length that a new file would get
  * @returns whether the file was kept
  */
 export async function releaseSegment(
@@ -93,7 +100,7 @@ export async function releaseSegment(
 ): Promise<boolean> {
   const path = segmentPath(directory, number)
   const { size } = await stat(path)
-  // A file that never had all its blocks, or that grew for a large group, is not worth keeping.
+  // A file that is too short, or far longer than needed, is not worth keeping.
   if (free === null || size < bytes || size > 2 * bytes) {
     await unlink(path)
     return false

@@ -8,16 +8,28 @@
  * connections has lost its process, and any candidate may remove it.
  *
  * If the directory cannot hold sockets, a file that points to the socket takes its place (lock-pointer.ts).
+ *
+ * A holder may move its lock into the directory's private folder. It appears there before it leaves the top, and
+ * everybody looks at the top first, so nobody misses it.
  */
 import { randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { mkdir, readdir, rename, stat, unlink } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { followPointer, POINTER_ENDING, publishPointer } from './lock-pointer.ts'
 import { ask, type Listener, listen } from './lock-socket.ts'
+import { privateFolder } from './private-folder.ts'
 import { StartError, unusable } from './start-error.ts'
 
-export type DirectoryLock = { release(): Promise<void> }
+export type DirectoryLock = {
+  release(): Promise<void>
+  /**
+   * Moves the lock into the private folder; if that fails, it stays. Versions that know only flat directories do not
+   * look there, so the directory must have the marker that they refuse.
+   */
+  moveInside(): Promise<void>
+}
 
 const LOCK_NAME = /^lock-[0-9a-z]{9}-[0-9a-f]{8}$/
 /** How long an older candidate waits for younger ones to give up, before it gives up itself. */
@@ -35,19 +47,35 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   // Names sort by age.
   const name = `lock-${Date.now().toString(36).padStart(9, '0')}-${randomBytes(4).toString('hex')}`
   let own: Listener | null = null
+  let moving = Promise.resolve()
+  const publish = async (folder: string): Promise<Listener> =>
+    (await publishSocket(folder, name)) ?? (await publishPointer(folder, name))
+  const move = async (): Promise<void> => {
+    const outside = own
+    if (outside === null) return
+    own = await publish(privateFolder(directory)).catch(() => outside)
+    if (own !== outside) await outside.close()
+  }
   const release = async (): Promise<void> => {
+    await moving
     await own?.close()
     own = null
   }
   try {
     await makeDirectory(directory)
-    own = (await publishSocket(directory, name)) ?? (await publishPointer(directory, name))
+    own = await publish(directory)
     await contest(directory, name)
   } catch (error) {
     await release()
     throw error instanceof StartError ? error : unusable(directory, error)
   }
-  return { release }
+  return {
+    release,
+    moveInside() {
+      moving = move()
+      return moving
+    },
+  }
 }
 
 // mkdir's option `recursive` is not used: where the system refuses new names in an existing folder (/proc), it never
@@ -109,13 +137,20 @@ export async function holderOf(directory: string): Promise<string | null> {
 }
 
 type Living = { name: string; holder: string }
+type Search = { own: string | null; tidy: boolean }
 
 /** The locks of other living processes, oldest first. With `tidy`, those of ended processes are removed. */
-async function livingLocks(directory: string, { own, tidy }: { own: string | null; tidy: boolean }): Promise<Living[]> {
+async function livingLocks(directory: string, search: Search): Promise<Living[]> {
+  const living = await livingIn(directory, search)
+  if (existsSync(privateFolder(directory))) living.push(...(await livingIn(privateFolder(directory), search)))
+  return living.sort((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+async function livingIn(directory: string, { own, tidy }: Search): Promise<Living[]> {
   const entries = await readdir(directory)
   const names = new Set(entries.map((entry) => basename(entry, POINTER_ENDING)).filter((name) => LOCK_NAME.test(name)))
   const living: Living[] = []
-  for (const name of [...names].sort()) {
+  for (const name of names) {
     if (name === own) continue
     const follow = entries.includes(`${name}${POINTER_ENDING}`) ? followPointer : followSocket
     const holder = await follow(directory, name, tidy)

@@ -1,5 +1,5 @@
 /**
- * The format of `server.json`: the last checkpoint of a server's directory, and the journal files that must follow it.
+ * The format of `private/server.json`: a server's last checkpoint, and the journal files that must follow it.
  */
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
@@ -10,13 +10,14 @@ import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, NO_CLUSTER } from '../../protocol/replica.ts'
 import { readChecked } from '../files/checked-json.ts'
 import { type FileState, hasAllSums } from '../files/sums.ts'
+import { privateFolder } from '../process/private-folder.ts'
 import { StartError } from '../process/start-error.ts'
 
 /**
  * Format 2 added the cluster's identity. Format 3 has checksums of the public files' blocks instead of a digest of each
- * file.
+ * file. Format 4 has the folder `private` (layout.ts).
  */
-export const FORMAT = 3
+export const FORMAT = 4
 
 /**
  * What must exist of a journal segment: the number of groups up to the last one with a record, and the least length of
@@ -59,17 +60,20 @@ const SAVED = z.strictObject({
   window: count.optional(),
 })
 
-export const savedPath = (directory: string): string => join(directory, 'server.json')
+export const SAVED_FILE = 'server.json'
+export const savedPath = (directory: string): string => join(privateFolder(directory), SAVED_FILE)
 
 /** A directory of the log engine has this file instead. */
 export const FOLLOWER_FILE = 'log.json'
-export const followerPath = (directory: string): string => join(directory, FOLLOWER_FILE)
+export const followerPath = (directory: string): string => join(privateFolder(directory), FOLLOWER_FILE)
+
+export type CheckpointFile = typeof SAVED_FILE | typeof FOLLOWER_FILE
 
 /**
  * This file exists if damage was found while the server ran. The next start then checks everything before it uses
  * anything.
  */
-export const suspectPath = (directory: string): string => join(directory, 'suspect')
+export const suspectPath = (directory: string): string => join(privateFolder(directory), 'suspect')
 
 /** The content of `server.json` for a new directory. */
 export const firstSaved = (rank: number): Saved => ({
@@ -88,14 +92,17 @@ export const firstSaved = (rank: number): Saved => ({
 export function readSaved(text: string, path: string): Saved {
   // Early versions kept the services' state in a file `registry.json`, and its digest here.
   const { registry: _, ...value } = readChecked(text) as Partial<Saved> & { registry?: unknown }
-  if (!(Number(value.format) <= FORMAT))
-    throw new StartError(
-      `${path} has format ${value.format}, of a newer version; this one knows formats up to ${FORMAT}`,
-    )
+  refuseNewer(value.format, path)
   const result = SAVED.safeParse(value)
   if (result.success) return { ...(result.data as Saved), format: FORMAT }
   const issue = result.error.issues[0]!
   throw new Error(`${issue.path.join('.') || 'it'}: ${issue.message}`)
+}
+
+/** @throws {StartError} if a file's format is that of a newer version */
+export function refuseNewer(format: unknown, path: string): void {
+  if (!(Number(format) <= FORMAT))
+    throw new StartError(`${path} has format ${format}, of a newer version; this one knows formats up to ${FORMAT}`)
 }
 
 export const sha256Of = (text: string | Uint8Array): string => createHash('sha256').update(text).digest('hex')

@@ -1,5 +1,6 @@
 /** Reads a server's directory at the start. Everything is checked before any of it is used or changed. */
 import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import { type Recovery, recover } from '../../core/restart/recovery.ts'
 import { rememberLines } from '../../core/restart/remember.ts'
 import { createWindow, WINDOW_POSITIONS, type Window } from '../../core/writes/window.ts'
@@ -7,11 +8,11 @@ import type { Application } from '../../protocol/service.ts'
 import { type CheckedFile, checkFiles, closeFiles, type DamagedFile } from '../files/check.ts'
 import { DamageError, reading } from '../files/damage.ts'
 import { NEWLINE, offsetAfter, type Readable, readRange } from '../files/lines.ts'
-import { type JournalFound, readJournal } from '../journal/load.ts'
+import { type JournalFound, type Places, PRIVATE_PLACES, readJournal } from '../journal/load.ts'
 import { findSegments } from '../journal/segments.ts'
 import { StartError } from '../process/start-error.ts'
 import { readState } from './fold.ts'
-import { firstSaved, readSaved, type Saved, savedPath } from './format.ts'
+import { firstSaved, readSaved, SAVED_FILE, type Saved } from './format.ts'
 import { loadWindow } from './window.ts'
 
 const CHUNK_BYTES = 4 << 20
@@ -33,6 +34,7 @@ export type Loaded = {
  * Reads and checks a directory. Changes nothing in it.
  * @param atOnce how many bytes at the end of each public file to check now. If that is not everything, there may be
  * more damage than the result reports.
+ * @param places where the checkpoint and the journal are
  * @throws {StartError} if a newer version wrote the directory
  * @throws any error from reading, such as EACCES
  */
@@ -41,10 +43,11 @@ export async function loadDirectory(
   rank: number,
   app: Application,
   atOnce = Number.POSITIVE_INFINITY,
+  places = PRIVATE_PLACES,
 ): Promise<Loaded> {
-  const saved = await loadSaved(directory, rank)
+  const saved = await loadSaved(directory, rank, places)
   if ('text' in saved) return nothing(rank, saved.text)
-  const journal = await readJournal(directory, saved.journal)
+  const journal = await readJournal(directory, saved.journal, places)
   const { whole, damaged } = await checkFiles(directory, saved.files, atOnce)
   const damages: Damage[] = damaged.map((damage) => ({ of: 'file', ...damage }))
   if (journal.damage !== null) damages.unshift({ of: 'journal', text: journal.damage })
@@ -64,22 +67,23 @@ function nothing(rank: number, text: string): Loaded {
 }
 
 /** Reads `server.json`; returns a description if it is damaged. For an empty directory, returns the first `Saved`. */
-async function loadSaved(directory: string, rank: number): Promise<Saved | { text: string }> {
-  const path = savedPath(directory)
+async function loadSaved(directory: string, rank: number, places: Places): Promise<Saved | { text: string }> {
+  const name = join(places.folder, SAVED_FILE)
+  const path = join(directory, name)
   try {
-    const saved = readSaved(await reading('server.json', () => readFile(path, 'utf8')), path)
-    return saved.rank === rank ? saved : { text: `server.json belongs to rank ${saved.rank}, not ${rank}` }
+    const saved = readSaved(await reading(name, () => readFile(path, 'utf8')), path)
+    return saved.rank === rank ? saved : { text: `${name} belongs to rank ${saved.rank}, not ${rank}` }
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
-    // `server.json` is written before any other file, so only an empty directory may lack it.
-    if (code === 'ENOENT') return (await isEmpty(directory)) ? firstSaved(rank) : { text: 'server.json is missing' }
+    // `server.json` is written before any data, so only a directory without data may lack it.
+    if (code === 'ENOENT') return (await isEmpty(directory, places)) ? firstSaved(rank) : { text: `${name} is missing` }
     if (error instanceof StartError || code !== undefined) throw error
-    return { text: error instanceof DamageError ? message : `server.json is damaged: ${message}` }
+    return { text: error instanceof DamageError ? message : `${name} is damaged: ${message}` }
   }
 }
 
-async function isEmpty(directory: string): Promise<boolean> {
-  const { used } = await findSegments(directory)
+async function isEmpty(directory: string, { folder, ending }: Places): Promise<boolean> {
+  const { used } = await findSegments(join(directory, folder), ending)
   const { whole } = await checkFiles(directory, {}, 0)
   await closeFiles(whole)
   return used.length + whole.size === 0

@@ -1,7 +1,6 @@
 /** Opens a server's directory: checks it, repairs damage, recovers the state, and prepares for writing. */
 import { existsSync } from 'node:fs'
 import { rm, stat, truncate } from 'node:fs/promises'
-import { join } from 'node:path'
 import type { Restored } from '../../core/replica.ts'
 import type { ViewId } from '../../protocol/replica.ts'
 import { replaceFile, retryWhenFull, syncPath } from '../files/atomic.ts'
@@ -9,9 +8,12 @@ import { closeFiles, describeDamage, openDamaged } from '../files/check.ts'
 import { showChecked } from '../files/checked-json.ts'
 import { PublicFiles, publicPath } from '../files/files.ts'
 import { Journal } from '../journal/journal.ts'
+import { FLAT_PLACES } from '../journal/load.ts'
 import { segmentPath } from '../journal/segments.ts'
+import { privateFolder } from '../process/private-folder.ts'
 import { StartError, unusable } from '../process/start-error.ts'
-import { type Saved, savedPath, suspectPath } from './format.ts'
+import { SAVED_FILE, type Saved, savedPath, suspectPath } from './format.ts'
+import { arrange, isFlat } from './layout.ts'
 import { type Damage, type Loaded, loadDirectory } from './load.ts'
 import { type Giver, repairFiles, setAside } from './mend.ts'
 import { type Standing, Store, type StoreOptions } from './store.ts'
@@ -30,11 +32,21 @@ const CHECKED_AT_ONCE = 64 << 20
  */
 export async function openStore(options: StoreOptions): Promise<{ store: Store; restored: Restored }> {
   try {
+    await checkFlat(options)
+    await arrange(options, SAVED_FILE)
     return await open(options, await loadWhole(options))
   } catch (error) {
     const { syscall, path = options.directory } = error as NodeJS.ErrnoException
     throw syscall === undefined || error instanceof StartError ? error : unusable(path, error)
   }
+}
+
+/** A flat directory that cannot be repaired is refused before anything in it moves. */
+async function checkFlat({ directory, rank, app, others }: StoreOptions): Promise<void> {
+  if (!(await isFlat(directory, SAVED_FILE)) || (await others.areThere())) return
+  const { files, damages } = await loadDirectory(directory, rank, app, Number.POSITIVE_INFINITY, FLAT_PLACES)
+  await closeFiles(files)
+  if (damages.length > 0) throw await refusal(directory, damages)
 }
 
 async function loadWhole(options: StoreOptions): Promise<Loaded & { recovery: NonNullable<Loaded['recovery']> }> {
@@ -110,13 +122,12 @@ async function open(
     files.open(log, sums)
   }
   // The last process may have been killed before it fsynced these files. From now on, their content must be durable.
-  for (const number of loaded.journal.used) await syncPath(segmentPath(options.directory, number))
-  const journal = new Journal({ ...options, found: loaded.journal })
+  const inside = privateFolder(options.directory)
+  for (const number of loaded.journal.used) await syncPath(segmentPath(inside, number))
+  const journal = new Journal({ ...options, directory: inside, found: loaded.journal })
   const { number, bytes } = journal.segment
   const opened = { ...saved, journal: [...loaded.journal.claims, { segment: number, groups: 0, bytes }] }
   await save(options, opened)
-  // Early versions kept the services' state in this file.
-  await rm(join(options.directory, 'registry.json'), { force: true })
   for (const [log, lines] of recovery.append) files.append(log, lines)
   await rm(suspectPath(options.directory), { force: true })
   const { restored } = recovery

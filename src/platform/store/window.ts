@@ -7,8 +7,9 @@ import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { readWindow, showWindow, WINDOW_FORMAT, type Window } from '../../core/writes/window.ts'
 import { replaceFile } from '../files/atomic.ts'
+import { privateFolder } from '../process/private-folder.ts'
 
-const windowPath = (directory: string): string => join(directory, 'window')
+const windowPath = (directory: string): string => join(privateFolder(directory), 'window')
 const sumOf = (bytes: Uint8Array): number => crc32(bytes, WINDOW_FORMAT)
 
 /** Writes a window. @returns its checksum, with which it can be loaded */

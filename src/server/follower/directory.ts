@@ -1,5 +1,6 @@
-/** A follower's directory: the public files and `log.json`, the checkpoint. The log takes the place of the journal. */
+/** A follower's directory: the public files and the checkpoint `private/log.json`. The log replaces the journal. */
 import { readFile, truncate } from 'node:fs/promises'
+import { join } from 'node:path'
 import { z } from 'zod'
 import type { Found } from '../../core/follower/follower.ts'
 import { wholeLines } from '../../core/follower/held.ts'
@@ -14,11 +15,13 @@ import { hasAllSums } from '../../platform/files/sums.ts'
 import { StartError, unusable } from '../../platform/process/start-error.ts'
 import { readState } from '../../platform/store/fold.ts'
 import { FOLLOWER_FILE, followerPath } from '../../platform/store/format.ts'
+import { arrange, isFlat, type LayoutOptions } from '../../platform/store/layout.ts'
 import { remember } from '../../platform/store/load.ts'
 import type { StoreOptions } from '../../platform/store/store.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, type Origin } from '../../protocol/replica.ts'
 
+/** The format of the checkpoint, which servers also give each other. The marker has the directory's format. */
 const FORMAT = 1
 
 const count = z.int().min(0)
@@ -64,9 +67,23 @@ export function readSaved(text: string): Saved {
   return result.data
 }
 
-/** @returns null for a new directory */
-export async function loadSaved(directory: string): Promise<Saved | null> {
-  const path = followerPath(directory)
+/**
+ * Gives a directory its layout, and reads its checkpoint.
+ * @returns null for a new directory
+ */
+export async function loadSaved(disk: LayoutOptions): Promise<Saved | null> {
+  const { directory } = disk
+  try {
+    // A flat directory that cannot be used is refused before anything in it moves.
+    if (await isFlat(directory, FOLLOWER_FILE)) await readSavedFile(join(directory, FOLLOWER_FILE))
+    await arrange(disk, FOLLOWER_FILE)
+  } catch (error) {
+    throw error instanceof StartError ? error : unusable((error as NodeJS.ErrnoException).path ?? directory, error)
+  }
+  return readSavedFile(followerPath(directory))
+}
+
+async function readSavedFile(path: string): Promise<Saved | null> {
   try {
     return readSaved(await readFile(path, 'utf8'))
   } catch (error) {

@@ -29,7 +29,7 @@ const LEASE_MARGIN_MS = 50
 export async function startLogEngine(context: ServerContext, parts: ServerParts, address: LogAddress): Promise<Engine> {
   const { name, instance, logger, clock } = context
   const { rank, disk, intake } = parts
-  const before = await loadSaved(disk.directory)
+  const before = await loadSaved(disk)
   /** Null while the directory is being loaded or copied. */
   let session: Session | null = null
   let lent: ReadonlyMap<string, CheckedFile> | null = null

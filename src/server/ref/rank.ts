@@ -11,8 +11,10 @@ import { replaceFileSync } from '../../platform/files/atomic.ts'
 import type { Config } from '../../platform/process/config.ts'
 import { type DirectoryLock, lockDirectory } from '../../platform/process/lock.ts'
 import type { Logger } from '../../platform/process/logger.ts'
+import { privateFolder } from '../../platform/process/private-folder.ts'
 import { StartError } from '../../platform/process/start-error.ts'
-import { savedPath } from '../../platform/store/format.ts'
+import { SAVED_FILE } from '../../platform/store/format.ts'
+import { hasCheckpoint } from '../../platform/store/layout.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { type Cluster, isCluster, isCount, NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
 import type { PeerLink } from './asking.ts'
@@ -81,7 +83,12 @@ export function otherCluster(directory: string, its: Cluster, refUrl: string, re
  * A file in a server's directory that names its cluster and its server, for people and for the next start. The
  * authoritative identity is in server.json.
  */
-const markPath = (directory: string): string => join(directory, 'cluster.json')
+const MARK_FILE = 'cluster.json'
+const markPath = (directory: string): string => join(privateFolder(directory), MARK_FILE)
+
+/** A flat directory has the file at its top. */
+const findMark = (directory: string): string | undefined =>
+  [join(directory, MARK_FILE), markPath(directory)].find((path) => existsSync(path))
 
 /**
  * Returns a function that writes the cluster and the server's name into a directory. It writes only when the cluster
@@ -106,7 +113,7 @@ function findDisks(dataDir: string): FoundDisk[] {
   return names.flatMap((folder) => {
     const match = /^server-([1-9]\d{0,3})$/.exec(folder)
     const directory = join(dataDir, folder)
-    return match !== null && [savedPath, markPath].some((path) => existsSync(path(directory)))
+    return match !== null && (hasCheckpoint(directory, SAVED_FILE) || findMark(directory) !== undefined)
       ? [{ rank: Number(match[1]) as Rank, ...readMark(directory) }]
       : []
   })
@@ -114,7 +121,7 @@ function findDisks(dataDir: string): FoundDisk[] {
 
 function readMark(directory: string): Omit<FoundDisk, 'rank'> {
   try {
-    const mark: unknown = JSON.parse(readFileSync(markPath(directory), 'utf8'))
+    const mark: unknown = JSON.parse(readFileSync(findMark(directory) ?? markPath(directory), 'utf8'))
     if (isMap(mark) && isCluster(mark.cluster) && typeof mark.name === 'string')
       return { cluster: mark.cluster, name: mark.name }
   } catch {

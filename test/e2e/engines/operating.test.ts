@@ -90,7 +90,7 @@ test('etcd is compacted; then two servers repair each other and go on from their
   await second.stop({ keepData: true })
   const channels = join(first.dataDir, 'server-3', 'channels.jsonl')
   writeFileSync(channels, readFileSync(channels, 'utf8').replace('large', 'other'))
-  for (const name of ['log.json', 'publications.jsonl']) rmSync(join(first.dataDir, 'server-3', name))
+  for (const name of ['private/log.json', 'publications.jsonl']) rmSync(join(first.dataDir, 'server-3', name))
   await assert.rejects((await start(t, url, 3, first)).ready, /has forgotten events.*channels.jsonl has lines/)
   assert.match(readFileSync(channels, 'utf8'), /other/)
 })

@@ -1,10 +1,11 @@
 /** What clients and tools can rely on, whichever engine runs. clients/history and clients/playlists run on each engine too. */
 import assert from 'node:assert/strict'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { connect as connectAmqp } from 'amqplib'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
-import { loadSaved } from '../../../src/server/follower/directory.ts'
+import { readSaved } from '../../../src/server/follower/directory.ts'
 import { retrying } from '../support/clients.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
 import { compasso } from '../support/command.ts'
@@ -84,7 +85,8 @@ onEachEngine(prepare, (engine) => {
   if (engine.name !== 'rabbitmq') return
 
   test('the stream has had gaps in its offsets, and a server can restart after them', async () => {
-    const last = async () => (await loadSaved(join(cluster.dataDir, 'server-1')))!.checkpoint.ledger.last
+    const last = async () =>
+      readSaved(await readFile(join(cluster.dataDir, 'server-1/private/log.json'), 'utf8')).checkpoint.ledger.last
     await waitFor(() => last().then(({ offset, cursor }) => cursor >= offset), 'a checkpoint after a gap')
     cluster.kill('server-1')
     await cluster.back('server-1', 1)

@@ -9,6 +9,7 @@ import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { retrying } from '../support/clients.ts'
 import { type Cluster, waitFor } from '../support/cluster.ts'
+import { contentsIn } from '../support/files.ts'
 import { startLives } from '../support/lives.ts'
 
 function flip(path: string, at: number): void {
@@ -19,11 +20,11 @@ function flip(path: string, at: number): void {
 
 /** The newest journal file that is not empty. */
 function journalOf(folder: string): string {
-  const numbers = readdirSync(folder).flatMap((name) => /^journal-(\d+)\.jsonl$/.exec(name)?.[1] ?? [])
+  const numbers = readdirSync(join(folder, 'private')).flatMap((name) => /^journal-(\d+)\.wal$/.exec(name)?.[1] ?? [])
   const paths = numbers
     .map(Number)
     .sort((a, b) => b - a)
-    .map((number) => join(folder, `journal-${number}.jsonl`))
+    .map((number) => join(folder, `private/journal-${number}.wal`))
   return paths.find((path) => readFileSync(path).subarray(0, 1).toString() === '{')!
 }
 
@@ -31,9 +32,9 @@ const said = (running: Cluster, name: string, text: RegExp): boolean =>
   running.records().some((record) => record.process === name && text.test(String(record.msg)))
 
 const asides = (folder: string): string[] =>
-  readdirSync(folder)
+  readdirSync(join(folder, 'private'))
     .filter((name) => name.startsWith('damaged-'))
-    .flatMap((name) => readdirSync(join(folder, name)))
+    .flatMap((name) => readdirSync(join(folder, 'private', name)))
 
 test('damaged files of stopped servers are repaired from the others, byte for byte', async (t) => {
   const one = await startLives(t, 3)
@@ -55,7 +56,7 @@ test('damaged files of stopped servers are repaired from the others, byte for by
   assert.ok(readFileSync(one.path(1, 'publications.jsonl')).subarray(0, texts[0]!.length).equals(texts[0]!))
   assert.ok(said(one.running, 'server-1', /^publications\.jsonl was repaired .*: bytes 1000 to 1001 differed$/))
   assert.ok(said(one.running, 'server-2', /^logins\.jsonl was repaired /))
-  assert.deepEqual(asides(join(one.dataDir, 'server-1')), ['publications.jsonl'])
+  assert.deepEqual(asides(join(one.dataDir, 'server-1')), ['publications.jsonl.damaged'])
   await one.stop()
 
   t.diagnostic('a journal')
@@ -63,24 +64,26 @@ test('damaged files of stopped servers are repaired from the others, byte for by
   await (await one.start()).ready
   await one.write(20)
   await one.settled()
-  assert.ok(said(one.running, 'server-3', /is damaged: journal-\d+\.jsonl, byte 0: damaged before commit .* copied/))
-  assert.ok(asides(join(one.dataDir, 'server-3')).some((name) => /^journal-\d+\.jsonl$/.test(name)))
+  assert.ok(
+    said(one.running, 'server-3', /is damaged: private\/journal-\d+\.wal, byte 0: damaged before commit .* copied/),
+  )
+  assert.ok(asides(join(one.dataDir, 'server-3')).some((name) => /^journal-\d+\.wal$/.test(name)))
   await one.stop()
 
   t.diagnostic('server.json, and a missing public file')
-  flip(one.path(2, 'server.json'), 40)
+  flip(one.path(2, 'private/server.json'), 40)
   rmSync(one.path(3, 'publications.jsonl'))
   await (await one.start()).ready
   await one.write(20)
   await one.settled()
-  assert.ok(said(one.running, 'server-2', /is damaged: server\.json is damaged: its checksum is wrong/))
+  assert.ok(said(one.running, 'server-2', /is damaged: private\/server\.json is damaged: its checksum is wrong/))
   assert.ok(said(one.running, 'server-3', /^publications\.jsonl was repaired .*: it was missing$/))
 })
 
 const DAMAGES: [string, RegExp, (folder: string) => void][] = [
   ['a public file', /publications\.jsonl, .*bytes? /, (folder) => flip(join(folder, 'publications.jsonl'), 300)],
-  ['the journal', /journal-\d+\.jsonl, byte 0: damaged before commit/, (folder) => flip(journalOf(folder), 30)],
-  ['server.json', /server\.json is damaged/, (folder) => flip(join(folder, 'server.json'), 40)],
+  ['the journal', /journal-\d+\.wal, byte 0: damaged before commit/, (folder) => flip(journalOf(folder), 30)],
+  ['server.json', /server\.json is damaged/, (folder) => flip(join(folder, 'private/server.json'), 40)],
 ]
 
 test('a single server refuses to start, reports what is damaged and where, and changes nothing', async (t) => {
@@ -92,8 +95,7 @@ test('a single server refuses to start, reports what is damaged and where, and c
   await one.write(10)
   await one.stop()
   const folder = join(one.dataDir, 'server-1')
-  const content = (): Record<string, string> =>
-    Object.fromEntries(readdirSync(folder).map((name) => [name, readFileSync(join(folder, name), 'latin1')]))
+  const content = (): Record<string, string> => contentsIn(folder)
   const whole = content()
   for (const [what, place, damage] of DAMAGES) {
     damage(folder)

@@ -4,10 +4,11 @@
  * server, so acknowledged writes can come from nowhere else.
  */
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync, rmSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { linesOf, startCluster } from '../support/cluster.ts'
+import { contentsIn } from '../support/files.ts'
 import { random } from '../support/garbage.ts'
 import { assertHistory, assertOrder, type Operation } from '../support/history.ts'
 import { DiskModel } from '../support/hostile/disk-model.ts'
@@ -55,7 +56,8 @@ test('every acknowledged write survives a power cut, whatever the disk has kept'
   // The recording is complete: if all of it is applied, the result equals the real files.
   const whole = join(folder, 'whole')
   new DiskModel(events, Number.POSITIVE_INFINITY).writeTo(whole, dataDir, () => true)
-  for (const part of ['ref', 'server-1']) assert.deepEqual(contents(join(whole, part)), contents(join(dataDir, part)))
+  for (const part of ['ref', 'server-1'])
+    assert.deepEqual(contentsIn(join(whole, part)), contentsIn(join(dataDir, part)))
 
   const next = random(11)
   for (const [index, crash] of momentsOf(events, next).entries()) {
@@ -118,10 +120,3 @@ async function checkState(t: TestContext, recording: Recording, crash: number, s
 
 /** The tolerance when the trace's times are compared with the clients'; both have microseconds. */
 const CLOCK_MS = 1
-
-const contents = (folder: string): Record<string, string> =>
-  Object.fromEntries(
-    readdirSync(folder, { withFileTypes: true })
-      .filter((entry) => entry.isFile())
-      .map(({ name }) => [name, readFileSync(join(folder, name), 'latin1')]),
-  )

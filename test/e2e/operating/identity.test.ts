@@ -99,7 +99,8 @@ test('a server with the disk of another cluster does not start, names both clust
     assert.equal(stray.child.exitCode, 1)
     const clusters = [other, one].map((site) => {
       const [folder] = serversIn(site.folder('ana'))
-      return JSON.parse(readFileSync(join(site.folder('ana'), folder!, 'cluster.json'), 'utf8')).cluster as string
+      return JSON.parse(readFileSync(join(site.folder('ana'), folder!, 'private/cluster.json'), 'utf8'))
+        .cluster as string
     })
     const line = stray.output().trim().split('\n').at(-1)!
     assert.match(

@@ -3,7 +3,7 @@
  * must get the same answers, and the cluster must go on. `support/old-data-main.ts` created the directories.
  */
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
@@ -45,6 +45,15 @@ for (const name of oldData()) {
     for (const [server, files] of Object.entries(before))
       for (const [file, bytes] of Object.entries(files))
         assert.ok(after[server]![file]!.subarray(0, bytes.length).equals(bytes), `${server}/${file} begins as it did`)
+    // What `diff` compares in two servers' folders: all that is not a public file is the same, or in `private`.
+    const marker = hasLog ? 'log.json' : 'server.json'
+    for (const server of Object.keys(after)) {
+      const others = readdirSync(join(dataDir, server)).filter(
+        (file) => !/^(?:[a-z_]+\.jsonl$|registry\.json)/.test(file),
+      )
+      assert.deepEqual(others.sort(), [marker, 'private'].sort())
+      assert.deepEqual(readFileSync(join(dataDir, server, marker)), readFileSync(join(dataDir, 'server-1', marker)))
+    }
     const texts = linesOf(after, 'server-1', 'publications.jsonl').map(({ message }) => message)
     for (const text of known.last) assert.equal(texts.filter((one) => one === text).length, 1, text)
   })

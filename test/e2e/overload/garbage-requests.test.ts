@@ -71,12 +71,13 @@ const STRANGE = [
 ]
 
 /** All files that may be in a data directory, without the numbers in their names. */
-const OWN_FILES = new Set(
-  ['ref', 'ref/ref_servers.json', 'server-', 'server-/server.json', 'server-/cluster.json', 'server-/window'].concat(
-    ['publications', 'messages', 'channels', 'logins', 'skipped', 'journal-'].map((log) => `server-/${log}.jsonl`),
-    ['server-/journal-.free', 'keys', 'keys/cluster.json'],
+const OWN_FILES = new Set([
+  ...['ref', 'ref/ref_servers.json', 'keys', 'keys/cluster.json', 'server-', 'server-/server.json', 'server-/private'],
+  ...['publications', 'messages', 'channels', 'logins', 'skipped'].map((log) => `server-/${log}.jsonl`),
+  ...['server.json', 'cluster.json', 'window', 'journal-.wal', 'journal-.free', 'journal.free.new'].map(
+    (name) => `server-/private/${name}`,
   ),
-)
+])
 
 function strayFiles(): string[] {
   const paths = readdirSync(target.cluster.dataDir, { recursive: true }) as string[]

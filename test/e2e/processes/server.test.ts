@@ -241,8 +241,8 @@ test('all processes are killed, one disk is damaged, and no data is lost', async
   } finally {
     await first.killAll()
   }
-  const folder = join(first.dataDir, 'server-2')
-  const journal = readdirSync(folder).filter((name) => /^journal-\d+\.jsonl$/.test(name))
+  const folder = join(first.dataDir, 'server-2', 'private')
+  const journal = readdirSync(folder).filter((name) => /^journal-\d+\.wal$/.test(name))
   for (const name of journal) {
     const path = join(folder, name)
     const bytes = readFileSync(path)

@@ -1,7 +1,7 @@
 /** Attacks on a name that has a password. The attacker has the ports for clients, and nothing else. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { readdirSync, statSync } from 'node:fs'
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { after, afterEach, before, suite, test } from 'node:test'
@@ -15,6 +15,7 @@ import { type Ask, prepareChat, retrying } from '../support/clients.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
 import { compasso } from '../support/command.ts'
 import { ENGINES, type TestLog } from '../support/engines.ts'
+import { contentsIn } from '../support/files.ts'
 import { startHostile } from '../support/hostile/hostile.ts'
 import { isMissing } from '../support/hostile/tools.ts'
 import { temporaryFolder } from '../support/temporary.ts'
@@ -250,10 +251,10 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       const secrets = new RegExp(`hush-hush|${tokens.get('rita')}`)
       assert.doesNotMatch(cluster.log(), secrets)
       assert.match(cluster.log(), /login_failed/)
-      for (const name of readdirSync(join(dataDir, 'server-1')).filter((name) => name.includes('.json'))) {
-        const text = readFileSync(join(dataDir, 'server-1', name), 'utf8')
+      for (const [name, text] of Object.entries(contentsIn(join(dataDir, 'server-1')))) {
         assert.doesNotMatch(text, secrets)
-        if (!/^(journal|skipped)/.test(name)) assert.equal(text.includes('argon2id'), name === 'passwords.jsonl', name)
+        if (!/^(private\/journal|skipped)/.test(name))
+          assert.equal(text.includes('argon2id'), name === 'passwords.jsonl', name)
       }
       cluster = await startCluster({ dataDir, portOffset })
       await cluster.ready

@@ -18,6 +18,13 @@ export function filesOf(folder: string): Record<string, Buffer> {
   return Object.fromEntries(names.sort().map((name) => [name, readFileSync(join(folder, name))]))
 }
 
+/** The content of all regular files in and below a folder, by their paths within it. */
+export function contentsIn(folder: string): Record<string, string> {
+  const names = readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort()
+  const files = names.filter((name) => lstatSync(join(folder, name)).isFile())
+  return Object.fromEntries(files.map((name) => [name, readFileSync(join(folder, name), 'latin1')]))
+}
+
 /** Checks that every server's file is a prefix of the longest copy. */
 export function assertPrefixes(files: PublicFiles): void {
   for (const name of fileNames(files)) {

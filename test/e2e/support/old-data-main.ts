@@ -104,10 +104,10 @@ async function killOne(cluster: Cluster, server: string, writer: Writer): Promis
 
 /** Whether the server's newest journal contains lines copied from other servers. */
 function isCopying(server: string): boolean {
-  const folder = join(dataDir, server)
-  const numbers = readdirSync(folder).map((name) => Number(/^journal-(\d+)\.jsonl$/.exec(name)?.[1] ?? 0))
+  const folder = join(dataDir, server, 'private')
+  const numbers = readdirSync(folder).map((name) => Number(/^journal-(\d+)\.wal$/.exec(name)?.[1] ?? 0))
   const newest = Math.max(...numbers)
-  const { records } = readSegment(readFileSync(join(folder, `journal-${newest}.jsonl`)), newest)
+  const { records } = readSegment(readFileSync(join(folder, `journal-${newest}.wal`)), newest)
   return records.some(({ type }) => type === 'copied')
 }
 

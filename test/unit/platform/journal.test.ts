@@ -95,6 +95,30 @@ test('a file that is used again never brings back its old groups', async () => {
   assert.deepEqual(numbersIn(directory, used), [999])
 })
 
+test('the files are short at first, and reach their full length with use', async () => {
+  const directory = newDirectory()
+  const journal = await openJournal(directory)
+  const lengths = (): number[] => readdirSync(directory).map((name) => statSync(join(directory, name)).size)
+  await commit(journal, record(1, 100))
+  await waitFor(() => journal.segment.bytes > 0, 'a prepared file')
+  await waitFor(() => readdirSync(directory).some((name) => name.endsWith('.free')), 'the next one')
+  assert.equal(Math.max(...lengths()), 256 << 10)
+  let groups = 1
+  while (journal.segment.bytes < 16 << 20) {
+    await commit(journal, record(++groups, 100_000))
+    assert.ok(groups < 2000, 'the files stay short')
+  }
+  await journal.rotate([])
+  const { used } = await findSegments(directory)
+  assert.equal(numbersIn(directory, used).length, groups)
+  await journal.close()
+  // After a restart, long files are given back.
+  const again = await openJournal(directory)
+  await again.forget(again.segment.number)
+  await again.close()
+  assert.ok(lengths().filter((length) => length > 256 << 10).length <= 2, `${lengths()}`)
+})
+
 test('a restart begins a segment of its own and keeps the older ones until they are forgotten', async () => {
   const directory = newDirectory()
   for (let life = 1; life <= 4; life++) {

@@ -14,7 +14,7 @@ import { readJournal } from '../../../src/platform/journal/load.ts'
 import { readSaved, sha256Of } from '../../../src/platform/store/format.ts'
 import { type Loaded, loadDirectory } from '../../../src/platform/store/load.ts'
 import { createApplication } from '../../../src/server/services/index.ts'
-import { copyOf, fill, newDirectory, open, removeDirectories, start, textOf } from './store-harness.ts'
+import { copyOf, fill, newDirectory, open, removeDirectories, segmentsOf, start, textOf } from './store-harness.ts'
 
 after(removeDirectories)
 
@@ -49,12 +49,12 @@ before(async () => {
   assert.ok(segments.length >= 3, `${segments.length} segments`)
 })
 
-const savedIn = (of: string) => readSaved(textOf(of, 'server.json'), of)
+const savedIn = (of: string) => readSaved(textOf(of, 'private/server.json'), of)
 
 function filesOf(of: string): { segments: number[]; logs: string[] } {
   const names = readdirSync(of)
   const { journal } = savedIn(of)
-  const segments = names.flatMap((name) => /^journal-(\d+)\.jsonl$/.exec(name)?.[1] ?? []).map(Number)
+  const segments = segmentsOf(of).map((name) => Number(name.match(/\d+/)))
   return {
     segments: segments.filter((number) => number >= journal[0]!.segment).sort((a, b) => a - b),
     logs: names.flatMap((name) => /^([a-z]+)\.jsonl$/.exec(name)?.[1] ?? []),
@@ -134,10 +134,10 @@ test('every byte of the journal', async (t) => {
   let cases = 0
   let harmless = 0
   for (const number of filesOf(directory).segments) {
-    const path = join(directory, `journal-${number}.jsonl`)
+    const path = join(directory, `private/journal-${number}.wal`)
     const bytes = readFileSync(path)
     const { end } = readSegment(bytes, number)
-    // Of the idle group that follows the last one, and of the zeros behind it, every 13th will do.
+    // Of the idle group that follows the last one, and of the filling behind it, every 13th will do.
     const idle = bytes.indexOf('{"idle":')
     const groups = idle === -1 ? end : idle + 100
     const behind = all(bytes.length).filter((at) => at >= groups && at % 13 === 0)
@@ -148,7 +148,7 @@ test('every byte of the journal', async (t) => {
         harmless++
         return
       }
-      assert.match(found.damage, /journal-\d+\.jsonl/, what)
+      assert.match(found.damage, /journal-\d+\.wal/, what)
       const [, place] = /byte (\d+)/.exec(found.damage) ?? assert.fail(found.damage)
       assert.ok(Number(place) <= at, `${what}: ${found.damage}`)
     })
@@ -160,10 +160,10 @@ test('every byte of the journal', async (t) => {
 test('a journal file that is missing', async () => {
   for (const number of filesOf(directory).segments) {
     const copy = copyOf(directory)
-    const path = join(copy, `journal-${number}.jsonl`)
+    const path = join(copy, `private/journal-${number}.wal`)
     rmSync(path)
     const { damage } = await readJournal(copy, savedIn(copy).journal)
-    assert.match(damage ?? 'nothing', new RegExp(`journal-${number}\\.jsonl`))
+    assert.match(damage ?? 'nothing', new RegExp(`journal-${number}\\.wal`))
   }
 })
 
@@ -204,18 +204,18 @@ function assertPrefix(now: Loaded, before: Loaded): void {
 }
 
 test('every byte of server.json', async () => {
-  const path = join(directory, 'server.json')
+  const path = join(directory, 'private/server.json')
   await each(path, all(readFileSync(path).length), async ({ what }) => {
     const { loaded } = await load(directory)
     assert.equal(loaded.damages[0]?.of, 'all', what)
-    assert.match(loaded.damages[0]!.text, /^server\.json is damaged: /)
+    assert.match(loaded.damages[0]!.text, /^private\/server\.json is damaged: /)
   })
 })
 
 test('after a kill, what was written last may be torn and is cut to a whole group; all else is damage', async () => {
   const { journal } = savedIn(killed)
   const number = filesOf(killed).segments.at(-1)!
-  const path = join(killed, `journal-${number}.jsonl`)
+  const path = join(killed, `private/journal-${number}.wal`)
   const bytes = readFileSync(path)
   const { end, commits } = readSegment(bytes, number)
   const good = await readJournal(killed, journal)

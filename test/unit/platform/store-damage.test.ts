@@ -9,6 +9,7 @@ import { StartError } from '../../../src/platform/process/start-error.ts'
 import { firstSaved } from '../../../src/platform/store/format.ts'
 import type { Others, Standing } from '../../../src/platform/store/store.ts'
 import type { State } from '../../../src/server/services/index.ts'
+import { contentsIn } from '../../e2e/support/files.ts'
 import { waitFor } from '../../e2e/support/wait.ts'
 import {
   copyOf,
@@ -20,6 +21,7 @@ import {
   removeDirectories,
   request,
   type Server,
+  segmentsOf,
   start,
   textOf,
 } from './store-harness.ts'
@@ -44,7 +46,7 @@ function flip(directory: string, name: string, at: number): void {
 
 /** The last one with anything in it. */
 function newestSegment(directory: string): string {
-  const names = readdirSync(directory).filter((name) => /^journal-\d+\.jsonl$/.test(name))
+  const names = segmentsOf(directory)
   const groups = (name: string): number =>
     readSegment(readFileSync(join(directory, name)), Number(name.match(/\d+/))).groups
   const used = names.filter((name) => groups(name) > 1)
@@ -77,26 +79,26 @@ const DAMAGES: Record<string, { kind: Kind; place: RegExp; damage(directory: str
   'server.json that is missing': {
     kind: 'all',
     place: /server\.json is missing/,
-    damage: (directory) => rmSync(join(directory, 'server.json')),
+    damage: (directory) => rmSync(join(directory, 'private/server.json')),
   },
   'server.json that is no JSON': {
     kind: 'all',
     place: /server\.json is damaged: it does not end with its checksum/,
-    damage: (directory) => writeFileSync(join(directory, 'server.json'), '{"format":1,'),
+    damage: (directory) => writeFileSync(join(directory, 'private/server.json'), '{"format":1,'),
   },
   'server.json of another rank': {
     kind: 'all',
     place: /server\.json belongs to rank 2, not 1/,
-    damage: (directory) => writeFileSync(join(directory, 'server.json'), showChecked(firstSaved(2))),
+    damage: (directory) => writeFileSync(join(directory, 'private/server.json'), showChecked(firstSaved(2))),
   },
   'a journal with another byte': {
     kind: 'journal',
-    place: /journal-\d+\.jsonl, byte 0: damaged before commit 2 at byte \d+/,
+    place: /private\/journal-\d+\.wal, byte 0: damaged before commit 2 at byte \d+/,
     damage: (directory) => flip(directory, newestSegment(directory), 50),
   },
   'a journal whose last group has another byte': {
     kind: 'journal',
-    place: /journal-\d+\.jsonl, byte \d+: damaged before commit/,
+    place: /private\/journal-\d+\.wal, byte \d+: damaged before commit/,
     damage: (directory) => {
       const name = newestSegment(directory)
       const bytes = readFileSync(join(directory, name))
@@ -106,18 +108,16 @@ const DAMAGES: Record<string, { kind: Kind; place: RegExp; damage(directory: str
   },
   'a journal that was cut': {
     kind: 'journal',
-    place: /journal-\d+\.jsonl was cut at byte 500; it had \d+ bytes/,
+    place: /private\/journal-\d+\.wal was cut at byte 500; it had \d+ bytes/,
     damage: (directory) => truncateSync(join(directory, newestSegment(directory)), 500),
   },
   'a journal that is missing': {
     kind: 'journal',
-    place: /journal-\d+\.jsonl is missing/,
+    place: /private\/journal-\d+\.wal is missing/,
     damage: (directory) => rmSync(join(directory, newestSegment(directory))),
   },
 }
 
-const contentOf = (directory: string): Record<string, string> =>
-  Object.fromEntries(readdirSync(directory).map((name) => [name, readFileSync(join(directory, name), 'latin1')]))
 const publicNames = (directory: string): string[] =>
   readdirSync(directory).filter((name) => /^[a-z]+\.jsonl$/.test(name))
 const errors = (): string[] => logged.filter(({ level }) => level === 50).map(({ msg }) => String(msg))
@@ -126,14 +126,14 @@ for (const [what, { kind, place, damage }] of Object.entries(DAMAGES)) {
   test(`${what}: alone it refuses to start and changes nothing`, async () => {
     const directory = await makeDirectory()
     damage(directory)
-    const before = contentOf(directory)
+    const before = contentsIn(directory)
     await assert.rejects(open(directory), (error: Error) => {
       assert.ok(error instanceof StartError, error.stack)
       assert.match(error.message, place)
       assert.ok(error.message.startsWith(directory) && !error.message.includes('\n'))
       return true
     })
-    assert.deepEqual(contentOf(directory), before)
+    assert.deepEqual(contentsIn(directory), before)
   })
 
   test(`${what}: with others it is ${kind === 'file' ? 'repaired' : 'set aside'}, loudly`, async () => {
@@ -156,7 +156,7 @@ for (const [what, { kind, place, damage }] of Object.entries(DAMAGES)) {
       for (const name of publicNames(donor)) assert.equal(textOf(directory, name), textOf(donor, name), name)
     } else {
       assert.equal(server.replica.fresh, true)
-      const { checkpoint } = JSON.parse(textOf(donor, 'server.json'))
+      const { checkpoint } = JSON.parse(textOf(donor, 'private/server.json'))
       assert.equal(server.replica.position, kind === 'journal' ? checkpoint.position : 0)
     }
     await server.close()
@@ -171,7 +171,7 @@ test('a journal that is damaged: the public files stay up to the checkpoint, and
   const directory = await makeDirectory()
   const donor = copyOf(directory)
   flip(directory, newestSegment(directory), 50)
-  const files = JSON.parse(textOf(directory, 'server.json')).files as Record<string, { bytes: number }>
+  const files = JSON.parse(textOf(directory, 'private/server.json')).files as Record<string, { bytes: number }>
   logged.length = 0
   const server = await open(directory, { others: othersWith(donor) })
   for (const name of publicNames(directory))
@@ -278,14 +278,14 @@ test('a repair and a setting aside that were interrupted are done by the next st
   const donor = copyOf(directory)
   // The file is gone already, the new one is half made; of the journal the first file is gone, not yet the others.
   rmSync(join(directory, 'publications.jsonl'))
-  writeFileSync(join(directory, 'publications.jsonl.mended'), 'half of a file')
-  const [segment] = readdirSync(directory).filter((name) => /^journal-\d+\.jsonl$/.test(name))
+  writeFileSync(join(directory, 'private/publications.mended'), 'half of a file')
+  const [segment] = segmentsOf(directory)
   rmSync(join(directory, segment!))
   const server = await open(directory, { others: othersWith(donor) })
   assert.equal(server.replica.fresh, true)
   assert.equal(textOf(donor, 'publications.jsonl').startsWith(textOf(directory, 'publications.jsonl')), true)
   await server.close()
-  assert.equal(existsSync(join(directory, 'publications.jsonl.mended')), false)
+  assert.equal(existsSync(join(directory, 'private/publications.mended')), false)
 })
 
 test('a public file that changes under a running server is given to nobody from there on', async () => {

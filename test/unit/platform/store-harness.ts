@@ -1,6 +1,6 @@
 /** Servers on real directories for the tests of the store: the real replica and the real store, without sockets. */
 import assert from 'node:assert/strict'
-import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createReplica, type Replica, step } from '../../../src/core/replica.ts'
@@ -202,5 +202,9 @@ export async function fill(server: Server, publications: number): Promise<void> 
   for (let i = 0; i < publications; i++)
     await server.feed(request('publish', { user: 'ana', channel, message: `number ${i} é` }))
 }
+
+/** The journal's segments, by their paths within the directory. */
+export const segmentsOf = (directory: string): string[] =>
+  readdirSync(join(directory, 'private')).flatMap((name) => (name.endsWith('.wal') ? `private/${name}` : []))
 
 export const textOf = (directory: string, name: string): string => readFileSync(join(directory, name), 'utf8')

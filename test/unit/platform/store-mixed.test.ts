@@ -1,6 +1,6 @@
 /** Files of one server, but of different moments: a backup that was taken while it ran, or put back in part. */
 import assert from 'node:assert/strict'
-import { copyFileSync, existsSync, readdirSync, readFileSync } from 'node:fs'
+import { copyFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
@@ -10,6 +10,7 @@ import type { Window } from '../../../src/core/writes/window.ts'
 import { closeFiles } from '../../../src/platform/files/check.ts'
 import { loadDirectory } from '../../../src/platform/store/load.ts'
 import { createApplication } from '../../../src/server/services/index.ts'
+import { contentsIn } from '../../e2e/support/files.ts'
 import { copyOf, newDirectory, open, removeDirectories, request } from './store-harness.ts'
 
 after(removeDirectories)
@@ -50,11 +51,12 @@ async function live(): Promise<{ moments: string[]; stands: Map<number, Stand> }
 
 test('files of different moments are taken for damaged, or are what the server had at one of them', async () => {
   const { moments, stands } = await live()
-  const names = [...new Set(moments.flatMap((moment) => readdirSync(moment)))]
+  const names = [...new Set(moments.flatMap((moment) => Object.keys(contentsIn(moment))))]
   const random = createRandom(3)
   let whole = 0
   for (let i = 0; i < MIXTURES; i++) {
     const mixture = newDirectory()
+    mkdirSync(join(mixture, 'private'))
     const most = random.pick(moments)
     for (const name of names) {
       const path = join(random.chance(0.15) ? random.pick(moments) : most, name)

@@ -67,7 +67,7 @@ test('after a clean stop there is no event to go through, and the window is as i
   assert.notEqual(kept.saved.window, undefined)
   assert.ok(kept.journal.records.every(({ type }) => type === 'known' || type === 'installed'))
   const copy = copyOf(directory)
-  rmSync(join(copy, 'window'))
+  rmSync(join(copy, 'private/window'))
   const made = await load(copy)
   assert.ok(kept.ids.filter(Boolean).length > 200)
   assert.deepEqual(kept.ids, made.ids)
@@ -80,9 +80,9 @@ test('a window that is damaged, cut, or of another checkpoint is not believed', 
   await fill(server, 20)
   await server.stop()
   const damages: ((copy: string) => void)[] = [
-    (copy) => flip(copy, 'window', 100),
-    (copy) => writeFileSync(join(copy, 'window'), readFileSync(join(copy, 'window')).subarray(0, 5000)),
-    (copy) => copyFileSync(join(later, 'window'), join(copy, 'window')),
+    (copy) => flip(copy, 'private/window', 100),
+    (copy) => writeFileSync(join(copy, 'private/window'), readFileSync(join(copy, 'private/window')).subarray(0, 5000)),
+    (copy) => copyFileSync(join(later, 'private/window'), join(copy, 'private/window')),
   ]
   for (const damage of damages) {
     const copy = copyOf(directory)
@@ -123,14 +123,14 @@ test('damage in an old part is found while the server runs, and the next start r
   await server.stop()
   const again = await open(copy, options)
   assert.deepEqual(readFileSync(join(copy, 'publications.jsonl')), readFileSync(join(directory, 'publications.jsonl')))
-  assert.equal(existsSync(join(copy, 'suspect')), false)
+  assert.equal(existsSync(join(copy, 'private/suspect')), false)
   await again.close()
 })
 
 test('without room to repair what is found a server goes on, and says so', async () => {
   const copy = copyOf(directory)
   flip(copy, 'publications.jsonl', 10)
-  symlinkSync('/dev/full', join(copy, 'suspect.new'))
+  symlinkSync('/dev/full', join(copy, 'private/suspect.new'))
   logged.length = 0
   const server = await open(copy, { others: othersWith(directory), checkedAtOnce: 1000 })
   const told = (): boolean => logged.some(({ msg }) => /Restart this server when there is room/.test(String(msg)))
@@ -157,7 +157,7 @@ test('a server alone checks everything before it starts', async () => {
 
 test('a directory of format 2, which has a digest of each public file, is checked and repaired by that', async () => {
   const copy = copyOf(directory)
-  const path = join(copy, 'server.json')
+  const path = join(copy, 'private/server.json')
   const { window: _, ...saved } = readChecked(readFileSync(path, 'utf8')) as Saved
   const files = Object.entries(saved.files).map(([log, { bytes }]) => {
     const sha256 = sha256Of(readFileSync(join(copy, `${log}.jsonl`)).subarray(0, bytes))

@@ -15,8 +15,18 @@ import { crc32 } from 'node:zlib'
 import { makeGroup, readSegment } from '../../../src/core/records/journal.ts'
 import { showChecked } from '../../../src/platform/files/checked-json.ts'
 import { StartError } from '../../../src/platform/process/start-error.ts'
-import { FORMAT, sha256Of } from '../../../src/platform/store/format.ts'
-import { copyOf, fill, newDirectory, othersWith, removeDirectories, start, textOf } from './store-harness.ts'
+import { FORMAT } from '../../../src/platform/store/format.ts'
+import { contentsIn } from '../../e2e/support/files.ts'
+import {
+  copyOf,
+  fill,
+  newDirectory,
+  othersWith,
+  removeDirectories,
+  segmentsOf,
+  start,
+  textOf,
+} from './store-harness.ts'
 
 after(removeDirectories)
 
@@ -67,7 +77,7 @@ test('server.json has the CRC-32 of each 16 KiB of every public file', async () 
   const server = await start(directory)
   await fill(server, 200)
   await server.close()
-  const saved = JSON.parse(textOf(directory, 'server.json'))
+  const saved = JSON.parse(textOf(directory, 'private/server.json'))
   assert.ok(saved.checkpoint.position > 0)
   for (const [name, { bytes, sums }] of Object.entries<{ bytes: number; sums: string }>(saved.files)) {
     const part = readFileSync(join(directory, `${name}.jsonl`)).subarray(0, bytes)
@@ -124,22 +134,19 @@ test('a directory of a newer version is left alone', async () => {
 
 test('a journal that a newer version wrote is left alone, though others could give everything', async () => {
   const directory = await makeDirectory()
-  const name = readdirSync(directory).findLast((one) => /^journal-\d+\.jsonl$/.test(one))!
+  const name = segmentsOf(directory).at(-1)!
   const number = Number(name.match(/\d+/))
   const bytes = readFileSync(join(directory, name))
   const { end, commits } = readSegment(bytes, number)
   makeGroup([Buffer.from('{"promised":7}\n')], commits + 1, number).copy(bytes, end)
   writeFileSync(join(directory, name), bytes)
-  const before = contentsOf(directory)
+  const before = contentsIn(directory)
   await assert.rejects(
     start(directory, { others: othersWith(await makeDirectory()) }),
-    refusal(/^\S+journal-\d+\.jsonl, byte \d+: a newer version wrote this, [^\n]+ docs\/operating\.md$/),
+    refusal(/^\S+journal-\d+\.wal, byte \d+: a newer version wrote this, [^\n]+ docs\/operating\.md$/),
   )
-  assert.deepEqual(contentsOf(directory), before)
+  assert.deepEqual(contentsIn(directory), before)
 })
-
-const contentsOf = (directory: string): [string, string][] =>
-  readdirSync(directory).map((name) => [name, sha256Of(readFileSync(join(directory, name)))])
 
 /** A stopped server's directory. */
 async function makeDirectory(): Promise<string> {
@@ -157,9 +164,9 @@ const refusal = (text: RegExp) => (error: Error) => {
 }
 
 test('a directory in the place of a file is said in one line', async () => {
-  for (const file of ['publications.jsonl', 'server.json', 'journal']) {
+  for (const file of ['publications.jsonl', 'server.json', 'private/server.json', 'journal']) {
     const directory = await makeDirectory()
-    const name = readdirSync(directory).filter((one) => one.startsWith(file) && !one.endsWith('.free'))[0]!
+    const name = file === 'journal' ? segmentsOf(directory)[0]! : file
     rmSync(join(directory, name))
     mkdirSync(join(directory, name))
     await assert.rejects(start(directory), refusal(new RegExp(`${name}.* is a directory, not a file$`)))
@@ -167,9 +174,9 @@ test('a directory in the place of a file is said in one line', async () => {
 })
 
 test('files of somebody else are said in one line', async () => {
-  for (const file of ['publications.jsonl', 'server.json', 'journal']) {
+  for (const file of ['publications.jsonl', 'server.json', 'private/server.json', 'journal']) {
     const directory = await makeDirectory()
-    const name = readdirSync(directory).filter((one) => one.startsWith(file) && !one.endsWith('.free'))[0]!
+    const name = file === 'journal' ? segmentsOf(directory)[0]! : file
     chmodSync(directory, 0o777)
     chmodSync(join(directory, name), 0)
     const isRoot = process.geteuid!() === 0

@@ -21,7 +21,7 @@ export function damage(directory: string, target: Target, way: Way, next: () => 
   if (name === null) return null
   const path = join(directory, name)
   const bytes = readFileSync(path)
-  // After its last group, a journal contains only zeros or data from an earlier use, where changes are no damage.
+  // After its last group, a journal contains only empty lines or data from an earlier use, where changes are no damage.
   const length = target === 'journal' ? written(bytes, name) : bytes.length
   if (length === 0) return null
   const at = Math.floor(next() * length)
@@ -37,9 +37,10 @@ export function damage(directory: string, target: Target, way: Way, next: () => 
 
 /** The newest journal file, or the largest public file. */
 function fileFor(directory: string, target: Target): string | null {
-  const names = readdirSync(directory)
-  if (target !== 'journal' && target !== 'public') return names.includes(target) ? target : null
-  const isJournal = (name: string): boolean => /^journal-\d+\.jsonl$/.test(name)
+  const names = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+  if (target !== 'journal' && target !== 'public')
+    return [`private/${target}`, target].find((name) => names.includes(name)) ?? null
+  const isJournal = (name: string): boolean => /^private\/journal-\d+\.wal$/.test(name)
   const candidates = names.filter((name) => (target === 'journal' ? isJournal(name) : isPublic(name)))
   const size = (name: string): number => statSync(join(directory, name)).size
   const newest = (name: string): number => Number(/\d+/.exec(name)![0])
@@ -47,7 +48,7 @@ function fileFor(directory: string, target: Target): string | null {
   return candidates.sort((a, b) => weight(b) - weight(a))[0] ?? null
 }
 
-const isPublic = (name: string): boolean => /^(?!journal-)\w+\.jsonl$/.test(name)
+const isPublic = (name: string): boolean => /^\w+\.jsonl$/.test(name)
 
 /** The length up to the end of this segment's last commit line. */
 function written(bytes: Buffer, name: string): number {

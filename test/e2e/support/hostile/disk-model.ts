@@ -71,6 +71,10 @@ export class DiskModel {
     if (event.kind === 'unlink') return this.#name(path, ended, (names) => void names.delete(basename(path)))
     if (event.kind === 'rename') {
       const file = this.#file(path)!
+      if (dirname(path) !== dirname(event.to)) {
+        this.#name(path, ended, (names) => void names.delete(basename(path)))
+        return this.#name(event.to, ended, (names) => void names.set(basename(event.to), file))
+      }
       return this.#name(path, ended, (names) => {
         names.delete(basename(path))
         names.set(basename(event.to), file)

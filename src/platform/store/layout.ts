@@ -1,0 +1,154 @@
+/**
+ * Gives a server's directory its layout, with either engine. At the top are the public files and the marker, which has
+ * the same bytes on all servers. Everything else is in `private/`. Formats 1 to 3 are flat: all files are at the top.
+ *
+ * The marker has the name of the engine's checkpoint (`server.json` or `log.json`), and states only the format. So a
+ * version that knows only flat directories refuses this one as newer.
+ *
+ * Whenever a kill or a power cut interrupts the work, these rules hold:
+ * 1. While the checkpoint is at the top, the flat directory is whole, and it alone counts. Whatever `private/` holds
+ *    then is from another time, as after a backup was restored over the directory.
+ * 2. The marker replaces that checkpoint only when a copy of it is durable in `private/`.
+ * 3. Other files move only when the marker is durable. Each start moves those that are left.
+ * 4. The checkpoint in `private/` gets the current format only when all moves are durable. A journal file that is at
+ *    the top after that is from another time.
+ * 5. Files from another time are set aside, never mixed with the others. Only files without data are deleted.
+ */
+import { existsSync } from 'node:fs'
+import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
+import { basename, join } from 'node:path'
+import { replaceFile, retryWhenFull, syncPath } from '../files/atomic.ts'
+import { readChecked, showChecked } from '../files/checked-json.ts'
+import { DamageError, reading } from '../files/damage.ts'
+import { segmentPath } from '../journal/segments.ts'
+import type { Logger } from '../process/logger.ts'
+import { privateFolder } from '../process/private-folder.ts'
+import { asideName, isAside, movablePaths, moveAside } from './aside.ts'
+import { type CheckpointFile, FORMAT, refuseNewer } from './format.ts'
+
+const MARKER = showChecked({ format: FORMAT, note: 'The *.jsonl files are public. All other data is in private/.' })
+
+const FLAT_SEGMENT = /^journal-(\d+)\.jsonl$/
+const FLAT_OTHERS: ReadonlySet<string> = new Set(['window', 'cluster.json', 'suspect'])
+/** Free journal files, and files that were still being written. */
+const FLAT_WITHOUT_DATA =
+  /^(?:journal-\d+\.free|(?:journal\.free|(?:server|log|cluster)\.json|window|suspect)\.new|[a-z_]+\.jsonl\.mended)$/
+
+export type LayoutOptions = { directory: string; logger: Logger; onFull(): void }
+
+/** Whether an engine has used a directory, in either layout. */
+export const hasCheckpoint = (directory: string, file: CheckpointFile): boolean =>
+  [directory, privateFolder(directory)].some((folder) => existsSync(join(folder, file)))
+
+/**
+ * Whether a directory is flat, or new. Changes nothing.
+ * @throws {StartError} if a newer version wrote it
+ */
+export async function isFlat(directory: string, file: CheckpointFile): Promise<boolean> {
+  const top = await readStated(directory, file)
+  if (top !== null) return top.format < FORMAT
+  // The file that is missing or damaged was a checkpoint or a marker. The other files show which.
+  if ((await readdir(directory)).some((name) => FLAT_SEGMENT.test(name))) return true
+  return (await privateData(directory)).length === 0
+}
+
+/**
+ * Gives the layout to a directory that this process has locked, whether it is new, flat or partly moved. It waits
+ * while the disk is full.
+ * @throws {StartError} if a newer version wrote the directory. Then nothing in it was changed.
+ */
+export function arrange(options: LayoutOptions, file: CheckpointFile): Promise<void> {
+  const { directory, onFull } = options
+  const inside = privateFolder(directory)
+  return retryWhenFull(async () => {
+    const wasFlat = await isFlat(directory, file)
+    const isMoved = !wasFlat && (await readStated(inside, file))?.format === FORMAT
+    await mkdir(inside, { recursive: true })
+    await syncPath(directory)
+    if (wasFlat) await takeCheckpoint(options, file)
+    if ((await readStated(directory, file))?.text !== MARKER) {
+      await replaceFile(join(inside, 'marker'), MARKER)
+      await rename(join(inside, 'marker'), join(directory, file))
+      await syncPath(directory)
+    }
+    await moveRest(options, isMoved)
+    // A process that was killed may have left moves that are not durable.
+    for (const folder of [inside, directory]) await syncPath(folder)
+  }, onFull)
+}
+
+/** Rules 1 and 2. */
+async function takeCheckpoint(options: LayoutOptions, file: CheckpointFile): Promise<void> {
+  const { directory, logger } = options
+  const inside = privateFolder(directory)
+  const [from, to] = [join(directory, file), join(inside, file)]
+  const top = await readStated(directory, file)
+  const isCopied = top !== null && (await readStated(inside, file))?.text === top.text
+  const strays = (await privateData(directory)).filter((path) => path !== to || !isCopied)
+  await setStraysAside(options, strays)
+  if (!existsSync(from)) return
+  logger.info(`${directory} has an older format; its private files move to ${inside}`)
+  if (top !== null) return replaceFile(to, top.text)
+  // No version can use a damaged checkpoint, and the disk may be unable to read it.
+  await rename(from, to)
+  await syncPath(inside)
+}
+
+/** Rules 3 and 4. */
+async function moveRest(options: LayoutOptions, isMoved: boolean): Promise<void> {
+  const { directory } = options
+  const inside = privateFolder(directory)
+  const strays: string[] = []
+  for (const entry of await readdir(directory, { withFileTypes: true })) {
+    const { name } = entry
+    const from = join(directory, name)
+    const segment = FLAT_SEGMENT.exec(name)?.[1]
+    if (FLAT_WITHOUT_DATA.test(name)) await rm(from)
+    else if (isAside(name) && entry.isDirectory()) await moveOldAside(from, join(inside, name))
+    else if (segment !== undefined || FLAT_OTHERS.has(name)) {
+      const to = segment === undefined ? join(inside, name) : segmentPath(inside, Number(segment))
+      if (isMoved || existsSync(to)) strays.push(from)
+      else await rename(from, to)
+    }
+  }
+  await setStraysAside(options, strays)
+}
+
+async function moveOldAside(from: string, to: string): Promise<void> {
+  for (const name of await readdir(from))
+    if (asideName(name) !== name) await rename(join(from, name), join(from, asideName(name)))
+  await syncPath(from)
+  // A restored backup brings back a folder that has moved already.
+  let unused = to
+  for (let count = 2; existsSync(unused); count++) unused = `${to}-${count}`
+  await rename(from, unused)
+}
+
+async function setStraysAside({ directory, logger }: LayoutOptions, paths: readonly string[]): Promise<void> {
+  if (paths.length === 0) return
+  const aside = await moveAside(directory, paths)
+  logger.warn({ aside }, `${directory} holds files of two formats; those that do not count were moved to ${aside}`)
+}
+
+const privateData = async (directory: string): Promise<string[]> =>
+  (await movablePaths(privateFolder(directory))).filter((path) => !/^marker$|\.new$/.test(basename(path)))
+
+/**
+ * Reads a marker or a checkpoint.
+ * @returns null if it is missing or damaged
+ * @throws {StartError} if a newer version wrote it
+ */
+async function readStated(folder: string, file: CheckpointFile): Promise<{ text: string; format: number } | null> {
+  const path = join(folder, file)
+  let stated: { text: string; format: number }
+  try {
+    const text = await reading(file, () => readFile(path, 'utf8'))
+    stated = { text, format: (readChecked(text) as { format: number }).format }
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    if (error instanceof DamageError || code === undefined || code === 'ENOENT') return null
+    throw error
+  }
+  refuseNewer(stated.format, path)
+  return stated
+}
