@@ -142,7 +142,7 @@ async function readStated(folder: string, file: CheckpointFile): Promise<{ text:
   const path = join(folder, file)
   let stated: { text: string; format: number }
   try {
-    const text = await reading(file, () => readFile(path, 'utf8'))
+    const text = await reading(path, () => readFile(path, 'utf8'))
     stated = { text, format: (readChecked(text) as { format: number }).format }
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
