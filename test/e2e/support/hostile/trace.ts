@@ -16,7 +16,7 @@ export type FileEvent = { started: number; ended: number; atMs: number } & (
 type Action = FileEvent extends infer E ? (E extends FileEvent ? Omit<E, 'started' | 'ended' | 'atMs'> : never) : never
 
 const CALLS = 'openat,write,pwrite64,writev,pwritev,pwritev2,fsync,fdatasync,rename,renameat,renameat2,unlink,unlinkat'
-/** The most bytes of a write that are recorded. Only writes of zeros are longer in these tests. */
+/** The most bytes of a write that are recorded. Only the filling of free journal files is longer in these tests. */
 const WRITE_BYTES = 70_000
 
 /** The command to put in front of a process. It appends to the file, so the process may be started several times. */
@@ -94,9 +94,9 @@ function readWrite(match: RegExpExecArray, trace: number): Action {
   const [, name, descriptor, path, data, cut, at, written] = match
   const recorded = unhex(data!)
   const length = Number(written)
-  if (cut !== undefined && recorded.some((byte) => byte !== 0))
+  if (cut !== undefined && recorded.some((byte) => byte !== recorded[0]))
     throw new Error(`a write of ${length} bytes to ${unhex(path!)} was recorded only in part`)
-  const bytes = cut === undefined ? recorded.subarray(0, length) : Buffer.alloc(length)
+  const bytes = cut === undefined ? recorded.subarray(0, length) : Buffer.alloc(length, recorded[0])
   const offset = name === 'write' ? null : Number(at)
   return { kind: 'write', descriptor: `${trace} ${descriptor}`, path: unhex(path!).toString(), bytes, at: offset }
 }
