@@ -6,7 +6,7 @@ import { CHECKPOINT_STEPS, type CheckpointEffect, type CheckpointStep } from '..
 import type { Window } from '../../core/writes/window.ts'
 import type { Cluster, Position, ViewId } from '../../protocol/replica.ts'
 import type { Application, Query } from '../../protocol/service.ts'
-import { replaceFile, retryWhenFull } from '../files/atomic.ts'
+import { replaceFile, retryWhenFull, syncPath } from '../files/atomic.ts'
 import { readRest } from '../files/check.ts'
 import { showChecked } from '../files/checked-json.ts'
 import { type CopiedLines, copyLines, type Hint } from '../files/copy.ts'
@@ -69,7 +69,8 @@ export class Store {
     const saved: Saved = { format: FORMAT, rank, checkpoint, files, journal: [claim] }
     const steps: Record<CheckpointStep, () => Promise<void>> = {
       journal: () => rotated,
-      files: sync,
+      // The name of a new public file must be durable before a checkpoint lists it.
+      files: () => sync().then(() => syncPath(directory)),
       server: async () => {
         await retryWhenFull(() => replaceFile(savedPath(directory), showChecked(saved)), onFull)
         this.#saved = saved
