@@ -1,6 +1,6 @@
 /**
  * Reads and writes the data directories of earlier builds in `test/vectors/data`. Each is one gzipped file, which begins with a
- * line of JSON that describes the rest. Zeros at the end of a file are left out, because old journals consist mostly of them.
+ * line of JSON that describes the rest. Zeros at the end of a file are left out: old journals consist mostly of them.
  */
 import {
   existsSync,
