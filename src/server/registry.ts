@@ -7,6 +7,7 @@
 import { open, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { everySecond } from '../platform/process/every-second.ts'
+import { privateFolder } from '../platform/process/private-folder.ts'
 import type { Complain } from '../platform/sockets/complaints.ts'
 import { escapeJson } from '../protocol/escape.ts'
 import type { Names } from './services/names.ts'
@@ -77,7 +78,7 @@ export class RegistryFile {
     const describe = async (): Promise<string> => `${users} ${channels} ${await stampOf(this.#path)}`
     if (this.#written === (await describe())) return
     this.#ticksToWait = Math.floor((users + channels) / NAMES_PER_SECOND)
-    const temporary = `${this.#path}.new`
+    const temporary = join(privateFolder(this.#options.directory), `${REGISTRY_FILE}.new`)
     try {
       await writePieces(temporary, textOf(state, users, channels))
       await rename(temporary, this.#path)

@@ -1,5 +1,5 @@
 /**
- * Builds a good copy of a public file beside it while its server goes on appending, and then puts it in its place.
+ * Builds a good copy of a public file while its server goes on appending, and then puts it in its place.
  * guard.ts has the invariants.
  */
 import { closeSync, fdatasyncSync, linkSync, lstatSync, openSync, renameSync, writeSync } from 'node:fs'
@@ -9,7 +9,8 @@ import { syncPathSync } from '../files/atomic.ts'
 import { type PublicFiles, publicPath, type Recent } from '../files/files.ts'
 import { readAt, readRange } from '../files/lines.ts'
 import { BLOCK_BYTES, type Sums, takeBlocks, wrongBlocks } from '../files/sums.ts'
-import { CHUNK_BYTES, type Giver, type MendOptions, makeAside, mendedPath } from './mend.ts'
+import { asideName, makeAside } from './aside.ts'
+import { CHUNK_BYTES, type Giver, type MendOptions, mendedPath } from './mend.ts'
 
 export class Rebuild {
   readonly #options: MendOptions
@@ -69,7 +70,7 @@ export class Rebuild {
     fdatasyncSync(this.#copy!.fd)
     const descriptor = openSync(mended, 'a+')
     try {
-      if (aside !== null) keepAs(path, join(aside, `${this.#log}.jsonl`))
+      if (aside !== null) keepAs(path, join(aside, asideName(`${this.#log}.jsonl`)))
       renameSync(mended, path)
     } catch (error) {
       closeSync(descriptor)

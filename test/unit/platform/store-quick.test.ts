@@ -56,7 +56,7 @@ test('after a clean stop there is no event to go through, and the window is as i
   assert.notEqual(kept.saved.window, undefined)
   assert.ok(kept.journal.records.every(({ type }) => type === 'known' || type === 'installed'))
   const copy = copyOf(directory)
-  rmSync(join(copy, 'window'))
+  rmSync(join(copy, 'private/window'))
   const made = await load(copy)
   assert.ok(kept.ids.filter(Boolean).length > 200)
   assert.deepEqual(kept.ids, made.ids)
@@ -69,9 +69,9 @@ test('a window that is damaged, cut, or of another checkpoint is not believed', 
   await fill(server, 20)
   await server.stop()
   const damages: ((copy: string) => void)[] = [
-    (copy) => flip(copy, 'window', 100),
-    (copy) => writeFileSync(join(copy, 'window'), readFileSync(join(copy, 'window')).subarray(0, 5000)),
-    (copy) => copyFileSync(join(later, 'window'), join(copy, 'window')),
+    (copy) => flip(copy, 'private/window', 100),
+    (copy) => writeFileSync(join(copy, 'private/window'), readFileSync(join(copy, 'private/window')).subarray(0, 5000)),
+    (copy) => copyFileSync(join(later, 'private/window'), join(copy, 'private/window')),
   ]
   for (const damage of damages) {
     const copy = copyOf(directory)
@@ -119,7 +119,7 @@ test('a server alone checks everything before it starts', async () => {
 
 test('a directory of format 2, which has a digest of each public file, is checked and repaired by that', async () => {
   const copy = copyOf(directory)
-  const path = join(copy, 'server.json')
+  const path = join(copy, 'private/server.json')
   const { window: _, ...saved } = readChecked(readFileSync(path, 'utf8')) as Saved
   const files = Object.entries(saved.files).map(([log, { bytes }]) => {
     const sha256 = sha256Of(readFileSync(join(copy, `${log}.jsonl`)).subarray(0, bytes))

@@ -9,6 +9,7 @@ import { temporaryFolder } from '../../e2e/support/temporary.ts'
 
 function setUp(t: TestContext, users = 0) {
   const directory = temporaryFolder(t)
+  mkdirSync(join(directory, 'private'))
   const state = { users: new Names(), channels: new Names() }
   for (let index = 0; index < users; index++) state.users.add(`user-${index}`)
   const complaints: string[] = []
