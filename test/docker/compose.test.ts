@@ -1,56 +1,23 @@
 /** The cluster in Docker, for real: healthy, chatting, killed, scaled, taken down and up again; files belong to their owner. */
 
 import assert from 'node:assert/strict'
-import { type ExecFileOptions, execFile } from 'node:child_process'
-import { chownSync, lstatSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { execFile } from 'node:child_process'
+import { lstatSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { after, before, test } from 'node:test'
+import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { hasNoBrowser, startBrowser } from '../e2e/support/browser.ts'
 import { compasso } from '../e2e/support/command.ts'
 import { readEvents } from '../e2e/support/events.ts'
 import { areEqual, assertPrefixes, linesOf, type PublicFiles, publicFilesIn } from '../e2e/support/files.ts'
-import { freeOffset } from '../e2e/support/ports.ts'
 import { waitFor } from '../e2e/support/wait.ts'
+import { createProject, MINUTE_MS, owner } from './project.ts'
 
-const project = join(import.meta.dirname, '..', '..', '..')
-const name = `compasso-test-${process.pid}`
-const dataDir = mkdtempSync(join(tmpdir(), 'compasso-docker-'))
-/** Somebody who is neither root nor the image's own user, wherever this test may give files away. */
-const owner = process.getuid?.() === 0 ? { uid: 4321, gid: 4322 } : { uid: process.getuid!(), gid: process.getgid!() }
-const env: NodeJS.ProcessEnv = {
-  ...process.env,
-  COMPOSE_PROJECT_NAME: name,
-  IMAGE: name,
-  DATA_DIR: dataDir,
-  BOT_RATE: '5',
-}
+const { name, dataDir, env, docker, compose, containers, waitHealthy } = await createProject('test', { BOT_RATE: '5' })
 /** In a container's shell: the one child of init. */
 const ROLE_PID = '$(cut -d" " -f1 /proc/1/task/1/children)'
-const MINUTE_MS = 60_000
 
 const run = promisify(execFile)
-async function docker(...args: string[]): Promise<string> {
-  const options: ExecFileOptions = { cwd: project, env, timeout: 10 * MINUTE_MS, maxBuffer: 64 << 20 }
-  const { stdout } = await run('docker', args, options)
-  return String(stdout)
-}
-const compose = (...args: string[]): Promise<string> => docker('compose', ...args)
-
-type Container = { Name: string; Service: string; State: string; Health: string }
-async function containers(service: string): Promise<Container[]> {
-  // Compose prints a list or, in later releases, one object a line.
-  const text = (await compose('ps', '--all', '--format', 'json', service)).trim()
-  const all: Container[] = text.startsWith('[')
-    ? JSON.parse(text)
-    : text
-        .split('\n')
-        .filter(Boolean)
-        .map((line) => JSON.parse(line))
-  return all.sort((a, b) => a.Name.localeCompare(b.Name))
-}
-
 const containerIds = async (): Promise<string[]> => (await compose('ps', '--quiet')).trim().split('\n')
 
 const KEY_FILE = '/keys/cluster.json'
@@ -81,19 +48,6 @@ async function assertEqualWhenQuiet(servers: number): Promise<void> {
   )
   await compose('start', 'client_auto')
 }
-
-before(async () => {
-  chownSync(dataDir, owner.uid, owner.gid)
-  const offset = await freeOffset({})
-  const hostPorts = { BROKER_HOST_PORT: 5555, PROXY_OUT_HOST_PORT: 5558, HTTP_HOST_PORT: 8080 }
-  for (const [variable, port] of Object.entries(hostPorts)) env[variable] = String(port + offset)
-})
-
-after(async () => {
-  await compose('down', '--volumes', '--remove-orphans', '--timeout', '5').catch(() => {})
-  await docker('image', 'rm', '--force', name).catch(() => {})
-  rmSync(dataDir, { recursive: true, force: true })
-})
 
 test('up --build --wait: every service becomes healthy', async () => {
   await compose('up', '--build', '--detach', '--wait')
@@ -268,11 +222,6 @@ test('everything under the data folder belongs to its owner, who can delete it',
   await run(process.execPath, ['-e', script], owner)
   assert.deepEqual(readdirSync(dataDir), [])
 })
-
-async function waitHealthy(service: string): Promise<void> {
-  const healthy = async (): Promise<boolean> => (await containers(service)).every(({ Health }) => Health === 'healthy')
-  await waitFor(healthy, `every ${service} to be healthy`, 2 * MINUTE_MS)
-}
 
 /** Some more chat, seen in the files of the servers that are left. */
 async function chatWithout(container: string): Promise<void> {

@@ -3,55 +3,24 @@
  * compasso clocks from inside, which finds everybody.
  */
 import assert from 'node:assert/strict'
-import { type ExecFileOptions, execFile } from 'node:child_process'
-import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { Readable } from 'node:stream'
-import { after, before, test } from 'node:test'
-import { promisify } from 'node:util'
+import { before, test } from 'node:test'
 import type { Clocks } from '../../src/cli/commands/clocks/read.ts'
 import { createLamportChecker, REQUIRED } from '../../src/cli/commands/lamport/check.ts'
 import { readLog } from '../../src/cli/commands/lamport/lamport.ts'
-import { freeOffset } from '../e2e/support/ports.ts'
 import { waitFor } from '../e2e/support/wait.ts'
+import { createProject, MINUTE_MS } from './project.ts'
 
-const project = join(import.meta.dirname, '..', '..', '..')
-const name = `compasso-lamport-${process.pid}`
-const dataDir = mkdtempSync(join(tmpdir(), 'compasso-docker-'))
-const env: NodeJS.ProcessEnv = {
-  ...process.env,
-  COMPOSE_PROJECT_NAME: name,
-  IMAGE: name,
-  DATA_DIR: dataDir,
+const { compose } = await createProject('lamport', {
   LOG_LEVEL: 'debug',
   LOG_FORMAT: 'json',
   BOT_RATE: '10',
   CLOCK_SKEW_MS: '1:+3000,2:-2000,3:+500',
-}
-const MINUTE_MS = 60_000
+})
 /** Of each kind of message. */
 const LEAST = 100
 
-const run = promisify(execFile)
-async function compose(...args: string[]): Promise<string> {
-  const options: ExecFileOptions = { cwd: project, env, timeout: 10 * MINUTE_MS, maxBuffer: 512 << 20 }
-  return String((await run('docker', ['compose', ...args], options)).stdout)
-}
-
-before(async () => {
-  chmodSync(dataDir, 0o755)
-  const offset = await freeOffset({})
-  const ports = { BROKER_HOST_PORT: 5555, PROXY_OUT_HOST_PORT: 5558, HTTP_HOST_PORT: 8080 }
-  for (const [variable, port] of Object.entries(ports)) env[variable] = String(port + offset)
-  await compose('up', '--build', '--detach', '--wait')
-})
-
-after(async () => {
-  await compose('down', '--volumes', '--remove-orphans', '--timeout', '5').catch(() => {})
-  await run('docker', ['image', 'rm', '--force', name]).catch(() => {})
-  rmSync(dataDir, { recursive: true, force: true })
-})
+before(() => compose('up', '--build', '--detach', '--wait'))
 
 test('compasso clocks in a container finds every process; clocks seconds apart come together', async () => {
   const read = async (): Promise<Clocks> =>
