@@ -6,6 +6,7 @@ import { createClock, merge } from '../core/lamport.ts'
 import { rawAt } from '../core/time/physical.ts'
 import { applyDataMode } from '../platform/files/data-mode.ts'
 import { measure } from '../platform/metrics/measure.ts'
+import { readCompose } from '../platform/process/compose.ts'
 import { describeHost } from '../platform/process/host.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import type { RoleContext } from '../platform/process/role.ts'
@@ -24,6 +25,7 @@ import { createIntake } from './clients/intake.ts'
 import type { ServerContext } from './context.ts'
 import type { Engine, ServerParts } from './engine.ts'
 import { listenForFaults } from './faults.ts'
+import { followInstances } from './instances.ts'
 import { serverReadings } from './metrics.ts'
 import { createFileService } from './peers/file-service.ts'
 import { createInspection } from './peers/inspection.ts'
@@ -102,7 +104,10 @@ export async function startServer({
   // The other servers can connect before this one has loaded its files: they may need its undamaged blocks.
   const listenUrl = (port: number): string => `tcp://${config.bindHost}:${port === 0 ? '*' : port}`
   const advertised = (endpoint: string): string => `tcp://${config.advertiseHost}:${endpoint.split(':').at(-1)}`
-  const publisher = createPublisher(context, config.proxyInUrls, config)
+  // Under Compose, a name stands for all containers of a service, which come and go.
+  const isComposed = readCompose() !== null
+  const publisher = createPublisher(context, isComposed ? [] : config.proxyInUrls, config)
+  if (isComposed) onStop(followInstances(config.proxyInUrls, publisher.use))
   let tools: Tools = mending.tools
   measure(() => serverReadings(tools, app.logs))
   const readable = (log: string) => tools.readable(log)
@@ -116,11 +121,12 @@ export async function startServer({
   const endpoint: Endpoint = { peer: advertised(peers.endpoint) }
 
   const intake = createIntake(context, {
-    urls: config.brokerBackUrls,
+    urls: isComposed ? [] : config.brokerBackUrls,
     app,
     onRequests: (requests) => authorise?.(requests),
     onExchange: (count) => engine?.onExchange?.(count),
   })
+  if (isComposed) onStop(followInstances(config.brokerBackUrls, intake.use))
   const disk: StoreOptions = {
     directory,
     rank,

@@ -52,15 +52,17 @@ export type Intake = {
   connect(): void
   /** Closes the connections after the last replies were sent. */
   disconnect(): Promise<void>
+  /** Replaces the brokers' addresses. Connections to those that stay are not disturbed. */
+  use(urls: readonly string[]): void
   /** Stops reading requests. Those already read are still answered. */
   drain(): void
 }
 
-type Link = { line: Line; replies: ReplyLine }
+type Link = { url: string; line: Line; replies: ReplyLine }
 
 export function createIntake(context: ServerContext, options: IntakeOptions): Intake {
   const { time, complain, clock, messages } = context
-  const { urls } = options
+  let { urls } = options
   let links: Link[] = []
   let draining = false
   let unanswered = 0
@@ -127,7 +129,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
       onRoom: () => replies.goOn(),
     })
     const replies = createReplyLine(line)
-    return { line, replies }
+    return { url, line, replies }
   }
   return {
     get connected() {
@@ -143,6 +145,12 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
       const closing = links
       links = []
       await Promise.all(closing.map(closeLink))
+    },
+    use(next) {
+      urls = next
+      if (links.length === 0 || draining) return
+      for (const link of links) if (!next.includes(link.url)) void closeLink(link)
+      links = next.map((url) => links.find((link) => link.url === url) ?? openLink(url))
     },
     drain() {
       draining = true

@@ -40,6 +40,8 @@ export type Publisher = {
    */
   gather(topic: string, service: string, map: Data, batch: object | undefined): void
   flush(): void
+  /** Replaces the proxies' IPv4 addresses. Connections to those that stay are not disturbed. */
+  use(urls: readonly string[]): void
   close(): void
 }
 
@@ -57,6 +59,7 @@ export function createPublisher(
   // The pauses between attempts do not grow, so a proxy that starts has its servers before it confirms subscriptions.
   socket.reconnectMaxInterval = 0
   connectSocket(socket, proxyUrls, clusterKey.credentials)
+  let connected = proxyUrls
   const publish = (topic: string, body: Uint8Array): void => {
     if (!writer.send([topic, body])) complain('dropped a publication: the queue is full')
   }
@@ -86,6 +89,12 @@ export function createPublisher(
       if (gathered.size === 0) return
       for (const [topic, runs] of gathered) for (const { maps } of runs) publishMaps(topic, maps)
       gathered.clear()
+    },
+    use(urls) {
+      if (socket.closed) return
+      for (const url of connected) if (!urls.includes(url)) socket.disconnect(url)
+      for (const url of urls) if (!connected.includes(url)) socket.connect(url)
+      connected = urls
     },
     close() {
       writer.close()
