@@ -10,12 +10,12 @@ import { serversIn } from '../platform/files/compare.ts'
 import { applyDataMode } from '../platform/files/data-mode.ts'
 import { clusterGate } from '../platform/keys/gates.ts'
 import { measure } from '../platform/metrics/measure.ts'
-import { lockDirectory } from '../platform/process/lock.ts'
 import { isLoopback } from '../platform/process/open-ports.ts'
 import { runRole } from '../platform/process/role.ts'
 import { createTicker } from '../platform/process/ticker.ts'
 import { createFront } from '../platform/zmtp/front.ts'
 import { createPortLog } from '../platform/zmtp/port-log.ts'
+import { takeDirectory } from './directory.ts'
 import { Ref } from './ref.ts'
 import { loadState, saveState, stateFile } from './state-file.ts'
 
@@ -24,7 +24,7 @@ const LINGER_MS = 500
 
 runRole('ref', async ({ config, logger, clusterKey, audit, onStop, setHealth, setClock }) => {
   const directory = join(config.dataDir, 'ref')
-  const lock = await lockDirectory(directory)
+  const lock = await takeDirectory(directory, logger)
   onStop(() => lock.release())
   // ref includes the servers' directories, because some may belong to servers that no longer run.
   for (const name of ['ref', ...(await serversIn(config.dataDir))])
