@@ -1,5 +1,6 @@
 /** The text that `npm start` prints when the cluster is ready: addresses, the data directory, and commands to try. */
 import { relative, resolve } from 'node:path'
+import { addressRows, block } from '../platform/process/banner.ts'
 import { type Config, withoutPassword } from '../platform/process/config.ts'
 import { table } from '../platform/process/table.ts'
 import { shellWord } from '../platform/text/shell.ts'
@@ -28,9 +29,11 @@ export function banner(config: Config, hasEnter: boolean): string {
   const variables = config.access === 'keys' ? `ACCESS=keys ${keysDir}${offset}` : offset
   const where = config.dataDir === `${process.cwd()}/data` ? '' : ` --data ${shellWord(data)}`
   const rows = [
-    ['console', `http://${host}:${config.httpPort}`, 'open it in a browser; API: docs/http.md'],
-    ['requests', `tcp://${host}:${config.brokerPort}`, 'broker: REQ or DEALER, see docs/protocol.md'],
-    ['events', `tcp://${host}:${config.proxyOutPort}`, 'proxy: SUB, topic = channel or user'],
+    ...addressRows({
+      http: `http://${host}:${config.httpPort}`,
+      broker: `tcp://${host}:${config.brokerPort}`,
+      proxy: `tcp://${host}:${config.proxyOutPort}`,
+    }),
     ...(config.amqpUrl === null ? [] : [['amqp', withoutPassword(config.amqpUrl), 'RabbitMQ, see docs/rabbitmq.md']]),
   ]
   const commands = [
@@ -44,6 +47,5 @@ export function banner(config: Config, hasEnter: boolean): string {
       ['', `${variables}npx compasso password NAME`, 'a login for the console'],
     )
   const keys = `${hasEnter ? 'Enter shows this again. ' : ''}Ctrl-C stops the cluster.`
-  const lines = [...table(rows), `data      ${data}`, '', ...table(commands), '', keys]
-  return `\n${lines.map((line) => `  ${line}`.trimEnd()).join('\n')}\n\n`
+  return block([...table(rows), `data      ${data}`, '', ...table(commands), '', keys])
 }

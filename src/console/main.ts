@@ -6,6 +6,7 @@ import { watchCluster } from '../client/readiness.ts'
 import { SKIPPED } from '../core/records/lines.ts'
 import { monitoringToken } from '../platform/keys/tokens.ts'
 import { measure } from '../platform/metrics/measure.ts'
+import { readCompose } from '../platform/process/compose.ts'
 import { everySecond } from '../platform/process/every-second.ts'
 import type { Logger } from '../platform/process/logger.ts'
 import { loadServices } from '../platform/process/plugins.ts'
@@ -17,6 +18,7 @@ import { openRpcOf } from '../rpc/openrpc.ts'
 import { createTurns } from '../rpc/turns.ts'
 import { createApplication, NO_HOST } from '../server/services/index.ts'
 import { createAccess } from './access/access.ts'
+import { announceCluster } from './announce.ts'
 import { createGateway, type Gateway } from './gateway.ts'
 import { addLabRoutes } from './lab/routes.ts'
 import { HTTP_LIMITS } from './limits.ts'
@@ -93,6 +95,9 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
     why = reason
     setHealth(ready, reason === undefined ? {} : { why: reason })
   })
+  const compose = readCompose()
+  if (compose?.number === 1)
+    void announceCluster({ config, logger }, compose, async () => (ready ? processes.list() : []), stopping.signal)
   onStop(report(logger, gateway))
 })
 

@@ -1,0 +1,49 @@
+/** The block that says that the cluster is ready: its form under Docker Compose, and the parts that the launcher shares. */
+import type { Compose } from './compose.ts'
+import type { Config } from './config.ts'
+import { table } from './table.ts'
+
+type Addresses = Record<'http' | 'broker' | 'proxy', string>
+
+/** Where the host reaches the containers. For a port that Docker chooses, this is the command that shows it. */
+export function hostAddresses({ httpPort, brokerPort, proxyOutPort }: Compose): Addresses {
+  const at = (scheme: string, port: number | null, service: string): string =>
+    port === null ? `docker compose ps ${service}` : `${scheme}://127.0.0.1:${port}`
+  return {
+    http: at('http', httpPort, 'console'),
+    broker: at('tcp', brokerPort, 'broker'),
+    proxy: at('tcp', proxyOutPort, 'proxy'),
+  }
+}
+
+/** The block under Docker Compose, which puts up to 17 columns before each line. The commands need only Docker. */
+export function composeBanner({ access, replicas }: Config, compose: Compose, servers: number): string {
+  const inside = 'docker compose exec ref compasso'
+  const commands = [
+    ['try', inside, 'a prompt for all commands'],
+    ['', `${inside} status`, 'the state of all servers'],
+    ['', `${inside} verify`, "compare the servers' files"],
+    ['', 'docker compose logs -f server', 'follow the servers'],
+    ...(access === 'keys' ? [['', `${inside} password NAME`, 'a login for the console']] : []),
+  ]
+  const count = servers < replicas ? `${servers} of ${replicas}` : servers
+  return block([
+    `The cluster is ready, with ${count} ${count === 1 ? 'server' : 'servers'}.`,
+    '',
+    ...table(addressRows(hostAddresses(compose))),
+    `data      ${compose.dataDir}`,
+    '',
+    ...table(commands),
+    '',
+    'docker compose down stops the cluster, and keeps its data.',
+  ])
+}
+
+export const addressRows = ({ http, broker, proxy }: Addresses): string[][] => [
+  ['console', http, 'open it in a browser; API: docs/http.md'],
+  ['requests', broker, 'broker: REQ or DEALER, see docs/protocol.md'],
+  ['events', proxy, 'proxy: SUB, topic = channel or user'],
+]
+
+export const block = (lines: readonly string[]): string =>
+  `\n${lines.map((line) => `  ${line}`.trimEnd()).join('\n')}\n\n`
