@@ -1,9 +1,8 @@
 /** Asks for passwords without showing them. Without a terminal, each is a line of standard input. */
-import { createInterface } from 'node:readline'
-import { PassThrough } from 'node:stream'
 import { hasReplacedBytes, NOT_UTF8 } from '../../platform/text/replaced.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
 import { linesOfInput } from './input.ts'
+import { withEditor } from './question.ts'
 
 /** @returns one answer for each question */
 export const askPasswords = (...questions: string[]): Promise<string[]> =>
@@ -16,30 +15,17 @@ async function readFromInput(count: number): Promise<string[]> {
   throw new Failure('no password was given', EXIT.usage)
 }
 
-async function askAtTerminal(questions: readonly string[]): Promise<string[]> {
-  const { stdin, stderr } = process
-  // The prompt's editor listens too. It would show the password, and run it as a command.
-  const others = stdin.listeners('data') as ((bytes: Buffer) => void)[]
-  for (const listener of others) stdin.off('data', listener)
-  stdin.setRawMode(true)
-  const input = stdin.pipe(new PassThrough())
-  const editor = createInterface({ input, terminal: true, historySize: 0 })
-  const lines = editor[Symbol.asyncIterator]()
-  const answers: string[] = []
-  try {
+const askAtTerminal = (questions: readonly string[]): Promise<string[]> =>
+  withEditor({}, async (editor) => {
+    const lines = editor[Symbol.asyncIterator]()
+    const answers: string[] = []
     for (const question of questions) {
-      stderr.write(`${question}: `)
+      process.stderr.write(`${question}: `)
       const { done, value } = await lines.next()
-      stderr.write('\n')
+      process.stderr.write('\n')
       if (done === true) throw new Failure('no password was given', EXIT.interrupted)
       if (hasReplacedBytes(value)) throw new Failure(`the password ${NOT_UTF8}`, EXIT.usage)
       answers.push(value)
     }
     return answers
-  } finally {
-    editor.close()
-    stdin.unpipe(input).pause()
-    stdin.setRawMode(false)
-    for (const listener of others) stdin.on('data', listener)
-  }
-}
+  })
