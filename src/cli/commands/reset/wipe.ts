@@ -1,0 +1,120 @@
+/** The work of `compasso reset`: it checks that the cluster has stopped, says what goes, asks, and deletes. */
+import { rm, rmdir } from 'node:fs/promises'
+import { join, relative } from 'node:path'
+import { SKIPPED } from '../../../core/records/lines.ts'
+import { readCompose } from '../../../platform/process/compose.ts'
+import { type Config, loadConfig } from '../../../platform/process/config.ts'
+import { type DirectoryLock, holderOf, lockDirectory } from '../../../platform/process/lock.ts'
+import { loadServices } from '../../../platform/process/plugins.ts'
+import { escapeControls } from '../../../platform/process/pretty.ts'
+import { createApplication, NO_HOST } from '../../../server/services/index.ts'
+import { EXIT, Failure } from '../../cluster/failure.ts'
+import { probe } from '../../cluster/probe.ts'
+import { print } from '../../terminal/output.ts'
+import { isAffirmed } from '../../terminal/question.ts'
+import { type Folder, findData, findKeys, lockedPlaces } from './find.ts'
+
+const compose = readCompose()
+const isRoot = (): boolean => process.getuid?.() === 0
+const tell = (line: string): void => print(escapeControls(line))
+
+export async function wipe(isConfirmed: boolean): Promise<void> {
+  const config = loadConfig()
+  const where = compose?.dataDir ?? config.dataDir
+  await requireStopped(config, where)
+  const logs = await logsOf(config)
+  const data = await findData(config.dataDir, logs)
+  // A folder of keys elsewhere may serve other clusters too.
+  const ownsKeys = compose === null ? config.keysDir === join(config.dataDir, 'keys') : data.length > 0 && isRoot()
+  const keys = ownsKeys ? await asOwnerOfKeys(() => findKeys(config.keysDir, data.length > 0)) : null
+  if (data.length === 0 && keys === null) tell(`${where} holds no data of Compasso, so there is nothing to delete.`)
+  else describe(config, where, data, keys)
+  if (config.logAddress !== null)
+    tell('The log at LOG_URL stays, with all events. Empty it too, or set another LOG_URL, before the next start.')
+  if (data.length === 0 && keys === null) return
+  if (!isConfirmed) await confirm()
+  // The cluster may have been started while the question was open.
+  await requireStopped(config, where)
+  await removeData(config.dataDir, logs)
+  if (keys !== null) await asOwnerOfKeys(() => removeFiles(keys).then(() => removeIfEmpty(keys)))
+  tell('The data was deleted. The next start makes a new cluster.')
+}
+
+async function requireStopped({ dataDir, brokerUrls, proxyOutUrls }: Config, where: string): Promise<void> {
+  const advice = 'stop the cluster first: Ctrl-C, or docker compose down'
+  for (const place of await lockedPlaces(dataDir)) {
+    const holder = await holderOf(place)
+    if (holder !== null) throw new Failure(`${where} is in use (${holder}), so nothing was deleted — ${advice}`)
+  }
+  // These containers lock nothing, but they would keep the old key.
+  if (compose !== null && (await Promise.all([...brokerUrls, ...proxyOutUrls].map(probe))).includes('there'))
+    throw new Failure(`a broker or proxy is running, so nothing was deleted — ${advice}`)
+}
+
+/** A broken plug-in must not prevent a reset. */
+async function logsOf({ servicesDir }: Config): Promise<string[]> {
+  const load = (folder: string | null) => loadServices(folder, (modules) => createApplication(NO_HOST, modules))
+  return [...(await load(servicesDir).catch(() => load(null))).logs, SKIPPED]
+}
+
+function describe({ dataDir, keysDir }: Config, where: string, data: readonly Folder[], keys: Folder | null): void {
+  const nameOf = ({ path }: Folder): string =>
+    compose !== null && path === keysDir ? 'the volume keys' : `${relative(dataDir, path)}/`
+  tell(`This deletes the cluster in ${where}, with all messages, users and channels:`)
+  for (const folder of keys === null ? data : [...data, keys]) {
+    const count = `${folder.own.length} ${folder.own.length === 1 ? 'file' : 'files'}`
+    tell(`  ${nameOf(folder).padEnd(10)}  ${count}${folder === keys ? '; key files and tokens will stop working' : ''}`)
+    for (const name of folder.foreign) {
+      const advice = /^[a-z_]+\.jsonl$/.test(name) ? '; move it, or a new server takes it for data' : ''
+      tell(`    ${name} stays, because Compasso did not make it${advice}`)
+    }
+  }
+  if (keys !== null) return
+  if (compose === null && keysDir !== join(dataDir, 'keys')) tell(`The keys in ${keysDir} stay.`)
+  else tell("Under Docker, the cluster's key stays in the volume keys; docker compose down --volumes deletes it.")
+}
+
+async function confirm(): Promise<void> {
+  if (process.stdin.isTTY !== true)
+    throw new Failure('nothing was deleted, because there is no terminal to ask at — add --yes', EXIT.usage)
+  if (!(await isAffirmed('Delete all this for good?'))) throw new Failure('nothing was deleted')
+}
+
+/** Holds the locks meanwhile, so that no process starts on half of the data. */
+async function removeData(dataDir: string, logs: readonly string[]): Promise<void> {
+  const folders = await findData(dataDir, logs)
+  // Taking a lock removes those that killed processes have left.
+  for (const place of await lockedPlaces(dataDir)) await (await lockDirectory(place)).release()
+  const locks: DirectoryLock[] = []
+  try {
+    for (const place of [dataDir, ...folders.map(({ path }) => path)]) locks.push(await lockDirectory(place))
+    for (const folder of folders) await removeFiles(folder)
+  } finally {
+    for (const lock of locks) await lock.release()
+  }
+  for (const folder of folders) await removeIfEmpty(folder)
+}
+
+/** The files by which a folder is recognised go last, so that a reset that was interrupted can be repeated. */
+async function removeFiles({ path, own }: Folder): Promise<void> {
+  const isLast = (name: string): number => Number(/(?:^|\/)(?:server|log|cluster)\.json$/.test(name))
+  for (const name of own.toSorted((a, b) => isLast(a) - isLast(b)))
+    await rm(join(path, name), { recursive: name.includes('damaged-'), force: true })
+}
+
+/** A link or a mount point stays, too. */
+async function removeIfEmpty({ path, subfolders }: Folder): Promise<void> {
+  for (const name of [...subfolders, '']) await rmdir(join(path, name)).catch(() => {})
+}
+
+/** In a container, the keys belong to root. The entry point lets this command alone become root again. */
+async function asOwnerOfKeys<T>(work: () => Promise<T>): Promise<T> {
+  if (compose === null) return work()
+  const user = process.geteuid!()
+  process.seteuid!(0)
+  try {
+    return await work()
+  } finally {
+    process.seteuid!(user)
+  }
+}
