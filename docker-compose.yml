@@ -1,9 +1,9 @@
 # Start the cluster: docker compose up --build
 # Add servers while it runs: docker compose up -d --scale server=5 --no-recreate
+# With a second broker and a second proxy: docker compose --profile redundant up --build
 # With RabbitMQ, for its clients (docs/rabbitmq.md): docker compose --profile rabbitmq up --build
-# Variables, from the environment or .env: REPLICAS, BOTS, BOT_RATE, DATA_DIR, DATA_MODE, SERVICES_DIR, CLOCK_SKEW_MS, CLOCK_DRIFT_PPM,
-# ACCESS, BASE_IMAGE, HTTP_*, LOG_LEVEL, LOG_FORMAT, and the ports on this machine: BROKER_HOST_PORT, PROXY_OUT_HOST_PORT, HTTP_HOST_PORT,
-# AMQP_HOST_PORT, RABBITMQ_PAGE_HOST_PORT. For subscribers of the course: PUBLICATION_ENVELOPE, PUBLICATION_SECONDS.
+# Delete all data: docker compose down && docker compose run --rm ref compasso reset
+# Variables come from the environment or .env; .env.example lists them, and says which are not for Docker.
 #
 # Only the ports for clients are open to this machine. The other ports require the cluster's key (docs/security.md). Tools that need
 # those ports run inside: docker compose exec ref compasso status
@@ -61,10 +61,14 @@ x-environment: &environment
   PROXY_OUT_URL: tcp://proxy:5558
   REF_URL: tcp://ref:5559
   REPLICAS: ${REPLICAS:-3}
+  BOTS: ${BOTS:-2}
   BOT_RATE: ${BOT_RATE:-1}
   DATA_DIR: /data
   DATA_MODE: ${DATA_MODE:-}
   LOG_URL: ${LOG_URL:-}
+  REQUEST_TIMEOUT_MS: ${REQUEST_TIMEOUT_MS:-}
+  REDISPATCH_MS: ${REDISPATCH_MS:-}
+  BROKER_ROUTES: ${BROKER_ROUTES:-}
   PUBLICATION_ENVELOPE: ${PUBLICATION_ENVELOPE:-}
   PUBLICATION_SECONDS: ${PUBLICATION_SECONDS:-}
   SERVICES_DIR: /services
@@ -74,14 +78,21 @@ x-environment: &environment
   LOG_LEVEL: ${LOG_LEVEL:-info}
   LOG_FORMAT: ${LOG_FORMAT:-pretty}
   TZ: ${TZ:-}
+  # What this machine sees, for the messages that name it.
+  COMPOSE_DATA_DIR: ${DATA_DIR:-./data}
+  COMPOSE_HTTP_PORT: ${HTTP_HOST_PORT:-8080}
+  COMPOSE_BROKER_PORT: ${BROKER_HOST_PORT:-5555}
+  COMPOSE_PROXY_OUT_PORT: ${PROXY_OUT_HOST_PORT:-5558}
 
 x-data: &data
   type: bind
   source: ${DATA_DIR:-./data}
   target: /data
   bind:
-    # Docker would create a missing folder as root, and all files in it would belong to root.
-    create_host_path: false
+    create_host_path: true
+
+# Docker creates a missing data folder as root. ref then gives it to the owner of this folder of the checkout.
+x-checkout: &checkout ./scripts:/checkout:ro
 
 # Your own services: docs/services.md.
 x-plugins: &plugins
@@ -106,25 +117,43 @@ services:
     environment: &locking
       <<: *environment
       TMPDIR: /locks
-    volumes: [*keys, *locks, *data]
+    volumes: [*keys, *locks, *data, *checkout, *plugins]
+    # CHOWN: to give away a data folder that Docker has created.
+    cap_add: [SETUID, SETGID, KILL, CHOWN]
 
-  broker:
+  broker: &broker
     <<: *process
     command: [broker]
     environment: *environment
     ports: ['127.0.0.1:${BROKER_HOST_PORT:-5555}:5555']
 
-  proxy:
+  proxy: &proxy
     <<: *process
     command: [proxy]
     environment: *environment
     ports: ['127.0.0.1:${PROXY_OUT_HOST_PORT:-5558}:5558']
 
+  # These two answer to the names of the first ones too. Servers connect to every address of a name; the console and the
+  # bots connect to one, and to the other when that one is gone.
+  broker2:
+    <<: *broker
+    profiles: [redundant]
+    networks:
+      default: { aliases: [broker] }
+    ports: ['127.0.0.1:${BROKER2_HOST_PORT:-5565}:5555']
+
+  proxy2:
+    <<: *proxy
+    profiles: [redundant]
+    networks:
+      default: { aliases: [proxy] }
+    ports: ['127.0.0.1:${PROXY2_OUT_HOST_PORT:-5568}:5558']
+
   server:
     <<: *process
     command: [server]
     environment: *locking
-    volumes: [*keys, *locks, *data, *plugins]
+    volumes: [*keys, *locks, *data, *checkout, *plugins]
     depends_on: [ref]
     deploy:
       replicas: ${REPLICAS:-3}

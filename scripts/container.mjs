@@ -6,11 +6,13 @@
  * because no other user could write there. A role without a data directory runs as the image's user.
  */
 import { resolvePtr } from 'node:dns/promises'
-import { existsSync, statSync } from 'node:fs'
+import { chownSync, existsSync, readdirSync, statSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import { resolve } from 'node:path'
 
 const DATA = '/data'
+/** A folder of the checkout. Only its owner matters. */
+const CHECKOUT = '/checkout'
 /** User `node` of the base image. */
 const IMAGE_USER = { uid: 1000, gid: 1000 }
 
@@ -25,18 +27,40 @@ if (!/^[a-z]+$/.test(role) || !existsSync(program)) {
 }
 // The keys belong to root, because the containers that share them run as different users.
 const { KEYS_DIR } = process.env
-if (KEYS_DIR) await takeClusterKey(resolve(KEYS_DIR))
+const resets = role === 'compasso' && process.argv[3] === 'reset'
+if (KEYS_DIR && !resets) await takeClusterKey(resolve(KEYS_DIR))
 const changesKeys = KEYS_DIR && role === 'compasso' && process.argv[3] === 'keys'
 if (process.getuid() === 0 && !changesKeys) {
-  const { uid, gid } = existsSync(DATA) ? statSync(DATA) : IMAGE_USER
+  const { uid, gid } = existsSync(DATA) ? ownerOfData() : IMAGE_USER
   process.setgroups([gid])
   process.setgid(gid)
-  process.setuid(uid)
+  // reset deletes the data as its owner, and the keys as root.
+  if (resets) process.seteuid(uid)
+  else process.setuid(uid)
 }
-if (role === 'server' && !process.env.SERVER_NAME) process.env.SERVER_NAME = (await containerName()) ?? ''
+if (role === 'server' || role === 'console') {
+  const number = await containerNumber()
+  process.env.COMPOSE_NUMBER = number ?? ''
+  if (role === 'server' && number !== null) process.env.SERVER_NAME ||= `server-${number}`
+}
 process.title = program.pathname
 process.argv.splice(1, 2, program.pathname)
 await import(program.href)
+
+/**
+ * Docker creates a missing data folder, empty and as root. ref gives such a folder to the owner of the checkout. A
+ * server may get here first, but it writes nothing before ref has given it a rank.
+ */
+function ownerOfData() {
+  if (statSync(DATA).uid !== 0 || !existsSync(CHECKOUT) || readdirSync(DATA).length > 0) return statSync(DATA)
+  const owner = statSync(CHECKOUT)
+  try {
+    if (role === 'ref') chownSync(DATA, owner.uid, owner.gid)
+  } catch {
+    // Some shared folders have no owners, and let everybody write.
+  }
+  return owner
+}
 
 async function takeClusterKey(directory) {
   const { keepClusterKey, makeClusterKey } = await import('../dist/src/platform/keys/cluster-key.js')
@@ -50,16 +74,16 @@ async function takeClusterKey(directory) {
 }
 
 /**
- * What Docker Compose calls this container: `server-2` for `compasso-server-2`. The server asks for that rank, so people see one name in
- * `docker compose ps`, `compasso status`, the log and the data folder. Docker's DNS knows it. Null elsewhere.
+ * The number that Docker Compose gave this container: 2 for `compasso-server-2`. A server asks for that rank, so people
+ * see one name in `docker compose ps`, `compasso status`, the log and the data folder. Docker's DNS knows it. Null elsewhere.
  */
-async function containerName() {
+async function containerNumber() {
   const addresses = Object.values(networkInterfaces()).flat()
   for (const { address } of addresses.filter(({ family, internal }) => family === 'IPv4' && !internal)) {
     // Not `reverse`, which looks into /etc/hosts, where Docker writes the container's id.
     const names = await resolvePtr(`${address.split('.').reverse().join('.')}.in-addr.arpa`).catch(() => [])
-    const found = names.map((name) => /(?:^|[-_])(server)[-_](\d+)(?:\.|$)/.exec(name)).find(Boolean)
-    if (found !== undefined) return `${found[1]}-${found[2]}`
+    const found = names.map((name) => new RegExp(`(?:^|[-_])${role}[-_](\\d+)(?:\\.|$)`).exec(name)).find(Boolean)
+    if (found !== undefined) return found[1]
   }
   return null
 }

@@ -2,10 +2,11 @@
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { lstatSync, readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { chownSync, lstatSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
+import { connect } from '../../src/client/client.ts'
 import { hasNoBrowser, startBrowser } from '../e2e/support/browser.ts'
 import { compasso } from '../e2e/support/command.ts'
 import { readEvents } from '../e2e/support/events.ts'
@@ -20,6 +21,15 @@ const ROLE_PID = '$(cut -d" " -f1 /proc/1/task/1/children)'
 const run = promisify(execFile)
 const containerIds = async (): Promise<string[]> => (await compose('ps', '--quiet')).trim().split('\n')
 
+const logOf = (service: string): Promise<string> => compose('logs', '--no-color', '--no-log-prefix', service)
+
+/** Waits until the log of every container of a service matches. */
+async function logsMatch(service: string, pattern: RegExp): Promise<void> {
+  for (const { Name } of await containers(service))
+    await waitFor(async () => pattern.test(await docker('logs', Name)), `${pattern} in the log of ${Name}`, MINUTE_MS)
+}
+
+const SERVICES = ['ref', 'broker', 'proxy', 'server', 'console', 'client_auto']
 const KEY_FILE = '/keys/cluster.json'
 const clusterSecret = async (): Promise<string> =>
   JSON.parse(await compose('exec', '-T', 'ref', 'cat', KEY_FILE)).secret
@@ -60,9 +70,59 @@ test('up --build --wait: every service becomes healthy', async () => {
   }
 })
 
-test('bots chat, and every file is a prefix of the longest at every look', async () => {
-  await chat(20)
-  await assertEqualWhenQuiet(3)
+test("one block says that the cluster is ready, with the console's address on this machine", async () => {
+  await logsMatch('console', /cluster is ready, with 3 servers/)
+  const lines = (await compose('logs', '--no-color')).split('\n')
+  assert.equal(lines.filter((line) => line.includes('cluster is ready')).length, 1)
+  const url = /console +(http:\S+)/.exec(await logOf('console'))![1]!
+  assert.equal(url, `http://127.0.0.1:${env.HTTP_HOST_PORT}`)
+  assert.equal((await fetch(`${url}/healthz`)).status, 200)
+})
+
+test('bots chat, and every file is a prefix of the longest at every look', () => chat(20))
+
+test('every container shows its log', async () => {
+  for (const service of SERVICES) await logsMatch(service, /\S/)
+})
+
+test("the servers' logs show the logical clock on the line of a message", () =>
+  logsMatch('server', /^(?=.*#\S+ +\S+: )(?=.*(?:clock|Lamport)).*$/im))
+
+test("the servers' logs confirm replication, with the origin of the events", () =>
+  logsMatch('server', /replicat.* from \S*\d/))
+
+test("the servers' logs show heartbeats to ref", () => logsMatch('server', /heartbeat/))
+
+test('the bots log what they send and what they hear', async () => {
+  await logsMatch('client_auto', /\b(?:sent|sends|said|says)\b/)
+  await logsMatch('client_auto', /\b(?:heard|hears)\b/)
+})
+
+test('while nobody writes', async (t) => {
+  await compose('stop', 'client_auto')
+  t.after(() => compose('start', 'client_auto'))
+  const servers = ['server-1', 'server-2', 'server-3']
+  const read = (server: string, file: string): string => readFileSync(join(dataDir, server, file), 'utf8')
+  await waitFor(() => Object.keys(look()).length === 3 && areEqual(look()), 'equal public files', MINUTE_MS)
+
+  await t.test('all *.jsonl files are the same on all servers, and are plain text', () => {
+    const [first, ...others] = servers.map((server) => {
+      const names = readdirSync(join(dataDir, server), { recursive: true, encoding: 'utf8' })
+      return Object.fromEntries(names.filter((one) => one.endsWith('.jsonl')).map((one) => [one, read(server, one)]))
+    })
+    for (const [file, text] of Object.entries(first!)) assert.ok(!text.includes('\0'), `${file} has no NUL`)
+    assert.ok(first!['publications.jsonl']!.length > 0)
+    for (const other of others) assert.deepEqual(other, first)
+  })
+
+  await t.test('registry.json lists the users and channels, and is the same on all servers', async () => {
+    const isSame = (): boolean => new Set(servers.map((server) => read(server, 'registry.json'))).size === 1
+    const { user, channel } = JSON.parse(read('server-1', 'publications.jsonl').split('\n')[0]!)
+    const registry = (): Record<string, string[]> => JSON.parse(read('server-1', 'registry.json'))
+    const isWhole = (): boolean => registry().users!.includes(user) && registry().channels!.includes(channel)
+    await waitFor(() => isSame() && isWhole(), 'the same registry, with a bot and its channel')
+    assert.deepEqual(Object.keys(registry()), ['users', 'channels'])
+  })
 })
 
 test('containers are confined: own user, no capability, nothing to write to, bounded', async () => {
@@ -79,12 +139,14 @@ test('containers are confined: own user, no capability, nothing to write to, bou
   assert.ok(inspected.HostConfig.PidsLimit > 0)
 })
 
-test('every container starts with three capabilities, and its process keeps none', async () => {
-  const [KILL, SETGID, SETUID] = [1 << 5, 1 << 6, 1 << 7]
+test('every container starts with three capabilities, ref with four, and its process keeps none', async () => {
+  const [CHOWN, KILL, SETGID, SETUID] = [1 << 0, 1 << 5, 1 << 6, 1 << 7]
+  const ref = (await compose('ps', '--quiet', 'ref')).trim()
   for (const id of await containerIds()) {
     const status = await docker('exec', id, 'sh', '-c', `grep ^Cap /proc/${ROLE_PID}/status`)
     const sets = [...status.matchAll(/^Cap(\w+):\s*(\w+)$/gm)].map(([, set, bits]) => [set, Number(`0x${bits}`)])
-    assert.deepEqual(Object.fromEntries(sets), { Inh: 0, Prm: 0, Eff: 0, Bnd: KILL | SETGID | SETUID, Amb: 0 })
+    const Bnd = KILL | SETGID | SETUID | (id === ref ? CHOWN : 0)
+    assert.deepEqual(Object.fromEntries(sets), { Inh: 0, Prm: 0, Eff: 0, Bnd, Amb: 0 })
   }
 })
 
@@ -100,7 +162,7 @@ test("only root reads the cluster's key, and it is in no environment, log, image
 
 test('only the ports of clients are open, to this machine', async () => {
   const open: string[] = []
-  for (const service of ['ref', 'broker', 'proxy', 'server', 'console', 'client_auto']) {
+  for (const service of SERVICES) {
     const [{ NetworkSettings }] = JSON.parse(await docker('inspect', (await containers(service))[0]!.Name))
     const ports = Object.entries(NetworkSettings.Ports as Record<string, { HostIp: string }[] | null>)
     for (const [port, bound] of ports) for (const { HostIp } of bound ?? []) open.push(`${HostIp} ${port}`)
@@ -162,6 +224,48 @@ test('a server that is killed comes back and has everything', async () => {
   await assertEqualWhenQuiet(3)
 })
 
+test('a second broker and proxy join, and clients survive the loss of the first ones', async (t) => {
+  await compose('--profile', 'redundant', 'up', '--detach', '--wait', '--no-deps', 'broker2', 'proxy2')
+  const local = (...ports: (string | undefined)[]): string[] => ports.map((port) => `tcp://127.0.0.1:${port}`)
+  const client = connect({
+    broker: local(env.BROKER_HOST_PORT, env.BROKER2_HOST_PORT),
+    proxy: local(env.PROXY_OUT_HOST_PORT, env.PROXY2_OUT_HOST_PORT),
+  })
+  t.after(() => client.close(0))
+  await client.call('login', { user: 'rita' })
+  await client.call('channel', { channel: 'redundant' })
+  const heard: unknown[] = []
+  const listening = (async () => {
+    for await (const { message } of client.subscribe('redundant', { signal: t.signal })) heard.push(message)
+  })()
+  listening.catch(() => {})
+  const isServed = async (message: string): Promise<void> => {
+    const isHeard = async (): Promise<boolean> => {
+      await client.call('publish', { user: 'rita', channel: 'redundant', message })
+      return heard.includes(message)
+    }
+    await waitFor(isHeard, `a publication ${message}`, MINUTE_MS)
+    // These come from the bots.
+    await chat(heard.length + 10)
+    const gateway = `http://127.0.0.1:${env.HTTP_HOST_PORT}`
+    const events = readEvents(`${gateway}/events?channel=redundant&from=0`)
+    await waitFor(() => JSON.stringify(events.received).includes(message), `${message} over HTTP`, MINUTE_MS)
+    events.close()
+  }
+  await docker('kill', `${name}-broker-1`, `${name}-proxy-1`)
+  await isServed('without the first')
+  await docker('start', `${name}-broker-1`, `${name}-proxy-1`)
+  await docker('rm', '--force', `${name}-broker2-1`, `${name}-proxy2-1`)
+  await isServed('without the second')
+})
+
+test('a second ref says that it waits, and the first one goes on', async () => {
+  await compose('up', '--detach', '--no-build', '--no-recreate', '--no-deps', '--scale', 'ref=2', 'ref')
+  await waitFor(async () => /another ref is running/.test(await logOf('ref')), 'the second ref to wait', MINUTE_MS)
+  assert.equal(JSON.parse(await docker('exec', `${name}-ref-2`, 'compasso', 'status', '--json')).servers.length, 3)
+  await docker('rm', '--force', `${name}-ref-2`)
+})
+
 test('two more servers join while bots chat', async () => {
   await compose('up', '--detach', '--wait', '--no-recreate', '--scale', 'server=5')
   await waitHealthy('server')
@@ -209,6 +313,13 @@ test('down and up again keep all data and the key', async () => {
   await assertEqualWhenQuiet(5)
 })
 
+const reset = (): Promise<string> => compose('run', '--rm', '-T', 'ref', 'compasso', 'reset', '--yes')
+
+test('reset refuses while the cluster runs, in a container and on the host', async () => {
+  await assert.rejects(reset(), /is in use .* stop the cluster first/)
+  assert.match((await compasso(['reset', '--yes'], { DATA_DIR: dataDir })).errors, /is in use/)
+})
+
 test('everything under the data folder belongs to its owner, who can delete it', async () => {
   await compose('down')
   const entries = readdirSync(dataDir, { recursive: true, encoding: 'utf8' })
@@ -221,6 +332,29 @@ test('everything under the data folder belongs to its owner, who can delete it',
   const script = `require('fs').readdirSync('${dataDir}').forEach((n) => require('fs').rmSync('${dataDir}/' + n, { recursive: true }))`
   await run(process.execPath, ['-e', script], owner)
   assert.deepEqual(readdirSync(dataDir), [])
+})
+
+test('a missing data folder is made for the owner of the checkout, and reset empties it and the keys', async () => {
+  rmSync(dataDir, { recursive: true })
+  const checkout = dirname(dataDir)
+  for (const folder of ['scripts', 'services']) {
+    mkdirSync(join(checkout, folder))
+    chownSync(join(checkout, folder), owner.uid, owner.gid)
+  }
+  env.REPLICAS = '1'
+  await compose('--project-directory', checkout, '--file', 'docker-compose.yml', 'up', '-d', '--no-build', 'server')
+  await waitFor(() => look()['server-1']?.['logins.jsonl'] !== undefined, 'the files of a server', MINUTE_MS)
+  await compose('down')
+  for (const entry of ['', ...readdirSync(dataDir, { recursive: true, encoding: 'utf8' })]) {
+    const { uid, gid } = lstatSync(join(dataDir, entry))
+    assert.deepEqual({ uid, gid }, owner, entry)
+  }
+  assert.match(await reset(), /server-1\/.*the volume keys.*The data was deleted/s)
+  assert.deepEqual(
+    readdirSync(dataDir).filter((entry) => entry !== '.gitignore'),
+    [],
+  )
+  assert.equal(await docker('run', '--rm', '--volume', `${name}_keys:/keys`, '--entrypoint', 'ls', name, '/keys'), '')
 })
 
 /** Some more chat, seen in the files of the servers that are left. */

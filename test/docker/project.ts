@@ -1,7 +1,7 @@
 /** A Compose project for one test file, with a name, an image, host ports and a data folder of its own. */
 
 import { type ExecFileOptions, execFile } from 'node:child_process'
-import { chownSync, mkdtempSync, rmSync } from 'node:fs'
+import { chownSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after } from 'node:test'
@@ -15,13 +15,20 @@ export const owner =
   process.getuid?.() === 0 ? { uid: 4321, gid: 4322 } : { uid: process.getuid!(), gid: process.getgid!() }
 
 const CHECKOUT = join(import.meta.dirname, '..', '..', '..')
-const HOST_PORTS = { BROKER_HOST_PORT: 5555, PROXY_OUT_HOST_PORT: 5558, HTTP_HOST_PORT: 8080 }
+const HOST_PORTS = {
+  BROKER_HOST_PORT: 5555,
+  PROXY_OUT_HOST_PORT: 5558,
+  HTTP_HOST_PORT: 8080,
+  BROKER2_HOST_PORT: 5556,
+  PROXY2_OUT_HOST_PORT: 5557,
+}
 const run = promisify(execFile)
 
 export type Container = { Name: string; Service: string; State: string; Health: string }
 
 export type Project = {
   name: string
+  /** It is alone in a folder of the project's own. */
   dataDir: string
   /** What Compose is run with. A change counts from the next command on. */
   env: NodeJS.ProcessEnv
@@ -36,8 +43,9 @@ export type Project = {
 export async function createProject(label: string, variables: NodeJS.ProcessEnv = {}): Promise<Project> {
   const name = `compasso-${label}-${process.pid}`
   const folder = mkdtempSync(join(tmpdir(), 'compasso-docker-'))
-  const dataDir = folder
-  chownSync(folder, owner.uid, owner.gid)
+  const dataDir = join(folder, 'data')
+  mkdirSync(dataDir)
+  for (const path of [folder, dataDir]) chownSync(path, owner.uid, owner.gid)
   const env: NodeJS.ProcessEnv = { ...process.env, COMPOSE_PROJECT_NAME: name, IMAGE: name, DATA_DIR: dataDir }
   const offset = await freeOffset({})
   for (const [variable, port] of Object.entries(HOST_PORTS)) env[variable] = String(port + offset)
@@ -64,7 +72,7 @@ export async function createProject(label: string, variables: NodeJS.ProcessEnv 
   }
 
   after(async () => {
-    await compose('down', '--volumes', '--remove-orphans', '--timeout', '5').catch(() => {})
+    await compose('--profile', 'redundant', 'down', '--volumes', '--remove-orphans', '--timeout', '5').catch(() => {})
     await docker('image', 'rm', '--force', name).catch(() => {})
     rmSync(folder, { recursive: true, force: true })
   })
