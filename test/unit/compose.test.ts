@@ -10,6 +10,7 @@ import { awaitCluster } from '../../src/console/announce.ts'
 import { composeBanner } from '../../src/platform/process/banner.ts'
 import { readCompose } from '../../src/platform/process/compose.ts'
 import { loadConfig, VARIABLE_NAMES } from '../../src/platform/process/config.ts'
+import { connectSocket, createSocket as createZmqSocket } from '../../src/platform/sockets/sockets.ts'
 import type { LiveProcess } from '../../src/protocol/live.ts'
 import { followInstances } from '../../src/server/instances.ts'
 import { waitFor } from '../e2e/support/wait.ts'
@@ -78,6 +79,18 @@ test('the cluster is ready when all servers are, or when some have worked for lo
   assert.deepEqual(looks, [])
   assert.equal(await awaitCluster(async () => seen('ref broker proxy server server'), 3, signal, 0), 2)
   assert.equal(await awaitCluster(async () => seen('ref broker proxy server?'), 3, AbortSignal.timeout(50), 0), null)
+})
+
+test('a socket connects to two proxies without a warning of Node', async (t) => {
+  const warnings: string[] = []
+  const note = ({ message }: Error): number => warnings.push(message)
+  process.on('warning', note)
+  t.after(() => process.off('warning', note))
+  const socket = createZmqSocket('sub')
+  connectSocket(socket, ['inproc://first', 'inproc://second'], undefined)
+  socket.close()
+  await new Promise(setImmediate)
+  assert.deepEqual(warnings, [])
 })
 
 test('a server follows the addresses of a name, and keeps the last ones while the name is unknown', async (t) => {

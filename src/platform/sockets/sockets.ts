@@ -82,7 +82,8 @@ export function connectSocket(
 
 /** The option `ipv6` is set for each address, because with it a name would lead to its IPv6 address. */
 export function connectTo(socket: AnySocket, url: string): void {
-  socket.ipv6 = needsIpv6(url)
+  // zeromq.js prints a warning if an option is set on a socket that has a connection.
+  if (socket.ipv6 !== needsIpv6(url)) socket.ipv6 = needsIpv6(url)
   socket.connect(url)
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { trace } from '../../platform/process/trace.ts'
-import { connectSocket, createSocket, createSocketWriter, readLoop } from '../../platform/sockets/sockets.ts'
+import { connectSocket, connectTo, createSocket, createSocketWriter, readLoop } from '../../platform/sockets/sockets.ts'
 import { lastClock, setLastClock, WIDE } from '../../protocol/carried.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
@@ -40,7 +40,7 @@ export type Publisher = {
    */
   gather(topic: string, service: string, map: Data, batch: object | undefined): void
   flush(): void
-  /** Replaces the proxies' IPv4 addresses. Connections to those that stay are not disturbed. */
+  /** Replaces the proxies' addresses. Connections to those that stay are not disturbed. */
   use(urls: readonly string[]): void
   close(): void
 }
@@ -93,7 +93,7 @@ export function createPublisher(
     use(urls) {
       if (socket.closed) return
       for (const url of connected) if (!urls.includes(url)) socket.disconnect(url)
-      for (const url of urls) if (!connected.includes(url)) socket.connect(url)
+      for (const url of urls) if (!connected.includes(url)) connectTo(socket, url)
       connected = urls
     },
     close() {
