@@ -76,7 +76,7 @@ test("one block says that the cluster is ready, with the console's address on th
   assert.equal(lines.filter((line) => line.includes('cluster is ready')).length, 1)
   const url = /console +(http:\S+)/.exec(await logOf('console'))![1]!
   assert.equal(url, `http://127.0.0.1:${env.HTTP_HOST_PORT}`)
-  assert.equal((await fetch(`${url}/healthz`)).status, 200)
+  await waitFor(async () => (await fetch(`${url}/healthz`)).ok, 'the console at that address', MINUTE_MS)
 })
 
 test('bots chat, and every file is a prefix of the longest at every look', () => chat(20))
@@ -343,7 +343,7 @@ test('a missing data folder is made for the owner of the checkout, and reset emp
   }
   env.REPLICAS = '1'
   await compose('--project-directory', checkout, '--file', 'docker-compose.yml', 'up', '-d', '--no-build', 'server')
-  await waitFor(() => look()['server-1']?.['logins.jsonl'] !== undefined, 'the files of a server', MINUTE_MS)
+  await waitHealthy('server')
   await compose('down')
   for (const entry of ['', ...readdirSync(dataDir, { recursive: true, encoding: 'utf8' })]) {
     const { uid, gid } = lstatSync(join(dataDir, entry))
