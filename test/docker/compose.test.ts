@@ -342,7 +342,8 @@ test('a missing data folder is made for the owner of the checkout, and reset emp
     chownSync(join(checkout, folder), owner.uid, owner.gid)
   }
   env.REPLICAS = '1'
-  await compose('--project-directory', checkout, '--file', 'docker-compose.yml', 'up', '-d', '--no-build', 'server')
+  const inCheckout = ['--project-directory', checkout, '--file', 'docker-compose.yml']
+  await compose(...inCheckout, 'up', '--detach', '--no-build', 'broker', 'server')
   await waitHealthy('server')
   await compose('down')
   for (const entry of ['', ...readdirSync(dataDir, { recursive: true, encoding: 'utf8' })]) {
