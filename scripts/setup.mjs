@@ -38,7 +38,8 @@ class SetupError extends Error {}
 export async function setup() {
   try {
     checkNode()
-    if (!isCheckout() || isDone()) return
+    if (!isCheckout()) return checkBuilt()
+    if (isDone()) return
     await withSetupLock(root, (text) => say(text), bringUpToDate)
   } catch (error) {
     if (!(error instanceof SetupError)) throw error
@@ -50,6 +51,11 @@ export async function setup() {
 function checkNode() {
   const problem = nodeProblem(process.versions.node)
   if (problem !== null) throw new SetupError(problem)
+}
+
+function checkBuilt() {
+  if (existsSync(join(root, 'dist', 'src'))) return
+  throw new SetupError('this package was installed without being built; install it again without --ignore-scripts')
 }
 
 const isCheckout = () => existsSync(join(root, 'tsconfig.json')) && existsSync(join(root, 'src'))
@@ -102,10 +108,9 @@ function install() {
   // Under `npm start`, npm_execpath is the npm that is running. No dependency needs its install script.
   const npm = process.env.npm_execpath?.endsWith('.js') ? [process.execPath, process.env.npm_execpath] : ['npm']
   const [command, ...first] = npm
-  const done = spawnSync(command, [...first, 'ci', '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund'], {
-    cwd: root,
-    encoding: 'utf8',
-  })
+  // During a global install, npm's variables would make this one global too.
+  const options = ['--global=false', `--prefix=${root}`, '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund']
+  const done = spawnSync(command, [...first, 'ci', ...options], { cwd: root, encoding: 'utf8' })
   if (done.error?.code === 'ENOENT') throw new SetupError('npm was not found; it comes with Node')
   if (done.status === 0) return
   // The error is in the first lines. A list of npm's options may follow.
