@@ -1,7 +1,93 @@
-/** How this copy of Compasso was installed, so that every hint names a command that works. */
+/** How this copy of Compasso was installed, so that every hint names a command that works and a file that exists. */
+import { existsSync, readFileSync, realpathSync } from 'node:fs'
+import { delimiter, dirname, join, relative, sep } from 'node:path'
+import { shellWord } from '../text/shell.ts'
+import { packageRoot } from './version.ts'
+
+export type Installation = {
+  command: string
+  start: string
+  /** The folder with docs/ and .env.example, as a person reaches it; empty if that is the current folder. */
+  folder: string
+}
+
+/** Where a copy is, and where its user stands. `path` is the variable PATH. */
+export type Place = { root: string; cwd: string; path: string }
+
+const NPX = 'npx compasso'
+const NPM_START = 'npm start'
+const COMPOSE_UP = 'docker compose up'
+const LOCAL_LINKS = join('node_modules', '.bin')
+
+export function findInstallation({ root, cwd, path }: Place): Installation {
+  const program = join(root, 'bin', 'compasso.mjs')
+  // The image has another entry point. Its user stands on the host, in the checkout.
+  if (!existsSync(program) && existsSync(join(root, 'scripts', 'container.mjs')))
+    return { command: `docker compose exec ${service()} compasso`, start: COMPOSE_UP, folder: '' }
+  const around = foldersAround(cwd)
+  const folder = around.includes(root) || foldersAround(root).includes(cwd) ? relative(cwd, root) : root
+  if (around.includes(root)) return { command: NPX, start: NPM_START, folder }
+
+  const isOurs = (link: string | undefined): boolean =>
+    link !== undefined && existsSync(link) && realpathSync(link) === program
+  const firstIn = (folders: string[]): string | undefined =>
+    folders.map((one) => join(one, 'compasso')).find(existsSync)
+  // npm puts the project's links into PATH while it runs a command, but the user's shell does not have them.
+  const shellPath = path.split(delimiter).filter((one) => !one.endsWith(LOCAL_LINKS))
+  const links = ['.', '../.bin', '../../../bin'].map((one) => join(root, one, 'compasso'))
+  // Where npx does not find this copy, it fetches an unrelated package called compasso. A path is always safe.
+  let command = shellWord(links.find(isOurs) ?? program)
+  if (isOurs(firstIn(shellPath))) command = 'compasso'
+  else if (isOurs(firstIn(around.map((one) => join(one, LOCAL_LINKS))))) command = NPX
+  return { command, start: `${command} start`, folder }
+}
+
+/** A folder and all folders above it, the nearest first. */
+const foldersAround = (folder: string): string[] =>
+  dirname(folder) === folder ? [folder] : [folder, ...foldersAround(dirname(folder))]
+
+/** The service in which to run commands. Whoever works in a server's container may do so because ref is down. */
+function service(): string {
+  const first = existsSync('/proc/1/cmdline') ? readFileSync('/proc/1/cmdline', 'utf8') : ''
+  return first.includes('container.mjs\0server\0') ? 'server' : 'ref'
+}
+
+let found: Installation | undefined
+
+function installation(): Installation {
+  found ??= findInstallation({ root: packageRoot(), cwd: currentFolder(), path: process.env.PATH ?? '' })
+  return found
+}
+
+/** The current folder may have been deleted. */
+function currentFolder(): string {
+  try {
+    return process.cwd()
+  } catch {
+    return sep
+  }
+}
 
 /** What a person types to run the command line, without arguments. */
-export const commandName = (): string => 'npx compasso'
+export const commandName = (): string => installation().command
 
 /** What a person types to start the cluster. */
-export const startCommand = (): string => 'npm start'
+export const startCommand = (): string => installation().start
+
+/** Where a person finds a file of the package, such as `docs/http.md` or `.env.example`. */
+export const packageFile = (name: string): string => join(installation().folder, name)
+
+const WRITTEN = /((?:\b[A-Z_]+=\S+ )*)npx compasso|npm start(?: --(?= ))?|docs\/[\w-]+\.md|\.env\.example/g
+
+/** Adapts a help text that is written for the checkout. It is only for fixed texts, never for text from users. */
+export function adaptHelp(text: string, { command, start, folder }: Installation = installation()): string {
+  const isInDocker = start === COMPOSE_UP
+  // Compose has no options for the cluster, only variables.
+  const possible = isInDocker ? text.replace(/^ *npm start -- .*\n/gm, '') : text
+  return possible.replace(WRITTEN, (written, variables: string | undefined) => {
+    if (written.startsWith(NPM_START)) return start === NPM_START ? written : start
+    if (variables === undefined) return join(folder, written)
+    if (!isInDocker) return variables + command
+    return command.replace('exec ', () => `exec ${variables.replace(/\S+/g, '-e $&')}`)
+  })
+}
