@@ -1,6 +1,8 @@
 /** The text that `npm start` prints when the cluster is ready: addresses, the data directory, and commands to try. */
+
 import { relative, resolve } from 'node:path'
 import { type Config, withoutPassword } from '../platform/process/config.ts'
+import { commandName, packageFile } from '../platform/process/installation.ts'
 import { table } from '../platform/process/table.ts'
 import { shellWord } from '../platform/text/shell.ts'
 import { type ProcessPlan, reachable } from './plan.ts'
@@ -28,20 +30,22 @@ export function banner(config: Config, hasEnter: boolean): string {
   const variables = config.access === 'keys' ? `ACCESS=keys ${keysDir}${offset}` : offset
   const where = config.dataDir === `${process.cwd()}/data` ? '' : ` --data ${shellWord(data)}`
   const rows = [
-    ['console', `http://${host}:${config.httpPort}`, 'open it in a browser; API: docs/http.md'],
-    ['requests', `tcp://${host}:${config.brokerPort}`, 'broker: REQ or DEALER, see docs/protocol.md'],
+    ['console', `http://${host}:${config.httpPort}`, `open it in a browser; API: ${packageFile('docs/http.md')}`],
+    ['requests', `tcp://${host}:${config.brokerPort}`, `broker: REQ or DEALER, see ${packageFile('docs/protocol.md')}`],
     ['events', `tcp://${host}:${config.proxyOutPort}`, 'proxy: SUB, topic = channel or user'],
-    ...(config.amqpUrl === null ? [] : [['amqp', withoutPassword(config.amqpUrl), 'RabbitMQ, see docs/rabbitmq.md']]),
+    ...(config.amqpUrl === null
+      ? []
+      : [['amqp', withoutPassword(config.amqpUrl), `RabbitMQ, see ${packageFile('docs/rabbitmq.md')}`]]),
   ]
   const commands = [
-    ['try', `${variables}npx compasso`, 'a prompt for all commands'],
-    ['', `${variables}npx compasso status`, 'the state of all servers'],
-    ['', `npx compasso verify${where}`, "compare the servers' files"],
+    ['try', `${variables}${commandName()}`, 'a prompt for all commands'],
+    ['', `${variables}${commandName()} status`, 'the state of all servers'],
+    ['', `${commandName()} verify${where}`, "compare the servers' files"],
   ]
   if (config.access === 'keys')
     commands.push(
-      ['', `${variables}npx compasso keys add NAME`, 'a key for a client'],
-      ['', `${variables}npx compasso password NAME`, 'a login for the console'],
+      ['', `${variables}${commandName()} keys add NAME`, 'a key for a client'],
+      ['', `${variables}${commandName()} password NAME`, 'a login for the console'],
     )
   const keys = `${hasEnter ? 'Enter shows this again. ' : ''}Ctrl-C stops the cluster.`
   const lines = [...table(rows), `data      ${data}`, '', ...table(commands), '', keys]
