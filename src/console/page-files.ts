@@ -2,9 +2,11 @@
  * The files of the console's page. There is no bundler: the browser loads the modules that `tsc` wrote, and finds the
  * libraries through an import map. Only files from this list are served, so no URL can lead to another file.
  */
+
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { extname, join, posix, sep } from 'node:path'
+import { commandName } from '../platform/process/installation.ts'
 
 const FOLDER = join(import.meta.dirname, 'page')
 const LIBRARIES = ['preact', 'preact/hooks', 'preact/jsx-runtime', '@preact/signals', '@preact/signals-core']
@@ -56,6 +58,7 @@ function load(): PageFiles {
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
+<meta name="command" content="${encodeURIComponent(commandName())}">
 <title>Compasso</title>
 <link rel="icon" href="/page/icon.svg">
 <script type="importmap">${importMap}</script>
@@ -63,7 +66,7 @@ function load(): PageFiles {
 <link rel="preload" href="/page/lib/serif-normal.woff2" as="font" crossorigin>
 ${preloaded.map((url) => `<link rel="modulepreload" href="${url}">`).join('\n')}
 <script type="module" src="/page/main.js"></script>
-<body><noscript>The console needs JavaScript. Programs use POST /rpc and GET /events: see docs/http.md.</noscript></body>
+<body><noscript>The console needs JavaScript. Programs use POST /rpc and GET /events: see Compasso's docs/http.md.</noscript></body>
 </html>
 `
   const policy = [

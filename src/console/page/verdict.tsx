@@ -1,5 +1,7 @@
 /** The state of the cluster in one sentence, which every view shows. */
+
 import type { LiveStatus } from '../../protocol/live.ts'
+import { commandName } from './installation.ts'
 import { connection, isAnswering, isServing, status } from './live.ts'
 import { capitalised, list, number, serversNamed, stateNamed, t } from './words.ts'
 
@@ -61,7 +63,7 @@ export function Differences() {
         )
       })}
       <p>
-        <code>npx compasso verify</code>{' '}
+        <code>{commandName} verify</code>{' '}
         {t('finds the first line that differs.', 'encontra a primeira linha diferente.')}
       </p>
     </div>

@@ -2,9 +2,11 @@
  * Reads the journal and makes sure that nothing is missing. `server.json` lists the segments that existed when the
  * directory was last opened. Each later segment is announced by the one before it.
  */
+
 import { readFile } from 'node:fs/promises'
 import { type JournalRecord, type Next, readSegment } from '../../core/records/journal.ts'
 import { DamageError, reading } from '../files/damage.ts'
+import { packageFile } from '../process/installation.ts'
 import { StartError } from '../process/start-error.ts'
 import type { Claim } from '../store/format.ts'
 import { findSegments, segmentPath } from './segments.ts'
@@ -91,5 +93,5 @@ const nameOf = (number: number): string => `journal-${number}.jsonl`
 const missing = (number: number): DamageError => new DamageError(`${nameOf(number)} is missing`)
 const newer = (path: string, at: number): StartError =>
   new StartError(
-    `${path}, byte ${at}: a newer version wrote this, and this one cannot read it. Nothing was changed; start the newer version again, or see "Going back" in docs/operating.md`,
+    `${path}, byte ${at}: a newer version wrote this, and this one cannot read it. Nothing was changed; start the newer version again, or see "Going back" in ${packageFile('docs/operating.md')}`,
   )
