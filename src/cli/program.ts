@@ -1,6 +1,7 @@
 /** Defines the program `npx compasso` with all its commands. A new command needs a file, and an entry in COMMANDS. */
 
 import { Command } from 'commander'
+import { adaptHelp } from '../platform/process/installation.ts'
 import { version } from '../platform/process/version.ts'
 import { fitHelp } from './terminal/fit.ts'
 
@@ -85,7 +86,7 @@ export async function createProgram(typed?: string): Promise<Command> {
     .description('A replicated messaging and RPC cluster on ZeroMQ.')
     .version(version(), '-V, --version')
     .exitOverride()
-    .configureOutput({ outputError: () => {}, writeOut: (text) => process.stdout.write(fitHelp(text)) })
+    .configureOutput({ outputError: () => {}, writeOut: (text) => process.stdout.write(fitHelp(adaptHelp(text))) })
     .addHelpText('after', HELP)
   const groups = Object.entries(COMMANDS)
   const wanted = groups

@@ -1,7 +1,9 @@
 /** Runs one command. If the command fails, prints one line that says why. */
+
 import { type Command, CommanderError } from 'commander'
 import { CallError } from '../client/error.ts'
 import { ConfigError, envWarnings } from '../platform/process/config.ts'
+import { commandName } from '../platform/process/installation.ts'
 import { escapeControls } from '../platform/process/pretty.ts'
 import { StartError } from '../platform/process/start-error.ts'
 import { TextError } from '../platform/text/decode.ts'
@@ -64,7 +66,7 @@ function explainUsage(
 ): { line: string; exitCode: number } {
   if (exitCode === 0) return { line: '', exitCode: EXIT.ok }
   if (code === 'commander.help') return { line: '', exitCode: EXIT.usage }
-  const command = ['npx compasso', ...typed, '--help'].join(' ')
+  const command = [commandName(), ...typed, '--help'].join(' ')
   const what = message.replace(/^error: /, '').replace(/\n(?=\(Did you mean)/, ' ')
   return { line: `${escapeControls(what)} — ${command}`, exitCode: EXIT.usage }
 }

@@ -1,4 +1,5 @@
 /** The command `start`, which runs a cluster. */
+
 import type { Command } from 'commander'
 import {
   type Config,
@@ -8,6 +9,7 @@ import {
   loadConfig,
   readEnvironment,
 } from '../platform/process/config.ts'
+import { commandName } from '../platform/process/installation.ts'
 import { pluginWarnings } from '../platform/process/plugin-sources.ts'
 import { escapeControls } from '../platform/process/pretty.ts'
 import { StartError } from '../platform/process/start-error.ts'
@@ -41,6 +43,8 @@ export function addStart(command: Command): Command {
     .action(async (options: Options, { args }: Command) => {
       // `npm start --servers 5` leaves only the 5, because npm keeps the option for itself.
       const isKept = process.env.npm_config_servers !== undefined || process.env.npm_config_bots !== undefined
+      if (command.parent !== null && args.length > 0)
+        fail(`start takes only options: ${commandName()} start --servers 5`, INVALID)
       if (args.length > 0 || isKept) fail('put -- before the options: npm start -- --servers 5', INVALID)
       await start(options)
       process.exit(0)

@@ -1,4 +1,5 @@
 /** The page `GET /`, which describes the gateway for people with curl. Browsers get the console instead. */
+import { packageFile } from '../platform/process/installation.ts'
 
 /** @param base the address of the gateway as the client knows it, `http://host:port` */
 export function frontPage(base: string): string {
@@ -26,6 +27,6 @@ curl -s ${base}/rpc -H 'content-type: application/json' \\
 curl -sN '${base}/events?channel=choro&from=0'
 
 The console: open ${base} in a browser
-Full description: docs/http.md
+Full description: ${packageFile('docs/http.md')}
 `
 }

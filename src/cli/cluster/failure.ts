@@ -1,4 +1,5 @@
 /** How a command fails: one line that a person can read, and an exit code for programs. */
+import { commandName } from '../../platform/process/installation.ts'
 
 /** The exit codes. docs/cli.md and `--help` list them too. */
 export const EXIT = {
@@ -43,13 +44,12 @@ export function fileError({ code, path }: NodeJS.ErrnoException): string | null 
 const HINTS: Readonly<Record<string, string>> = {
   key_refused:
     "KEY_FILE must be a current file from the operator's compasso keys add; the operator sets ACCESS=keys instead",
-  unknown_channel: 'npx compasso channels lists all channels, npx compasso channel NAME creates one',
-  unknown_user: 'npx compasso users lists all users; npx compasso login NAME adds one',
-  unknown_service: 'npx compasso call lists all services',
-  unauthorised: 'npx compasso login NAME asks for the password',
-  unavailable:
-    'perhaps a majority of the servers is not running, and a write may still take effect; see npx compasso status',
-  timeout: 'the request may have taken effect or not; npx compasso status shows which servers are running',
+  unknown_channel: `${commandName()} channels lists all channels, ${commandName()} channel NAME creates one`,
+  unknown_user: `${commandName()} users lists all users; ${commandName()} login NAME adds one`,
+  unknown_service: `${commandName()} call lists all services`,
+  unauthorised: `${commandName()} login NAME asks for the password`,
+  unavailable: `perhaps a majority of the servers is not running, and a write may still take effect; see ${commandName()} status`,
+  timeout: `the request may have taken effect or not; ${commandName()} status shows which servers are running`,
 }
 
 export const hintFor = (code: string): string | undefined => HINTS[code]

@@ -2,7 +2,9 @@
  * Checks that something listens at an endpoint before a request is sent. A ZeroMQ socket waits for a peer that may still
  * come, so without this check a command would notice only at its deadline that the cluster is not running.
  */
+
 import { connect } from 'node:net'
+import { commandName, startCommand } from '../../platform/process/installation.ts'
 import { EXIT, Failure } from './failure.ts'
 
 /**
@@ -49,16 +51,19 @@ export async function requireThere(who: string, urls: readonly string[]): Promis
   throw new Failure(describePresence(found[0]!, who, urls.join(', ')), EXIT.unreachable)
 }
 
-const START = 'npm start'
+const START = startCommand()
 /** In Docker, only containers can reach ref, so the cluster may be running although ref does not answer here. */
-const START_OR_DOCKER = `${START}; with Docker, run the command in a container: docker compose exec ref compasso status`
+const START_OR_DOCKER = START.startsWith('docker ')
+  ? START
+  : `${START}; with Docker, run the command in a container: docker compose exec ref compasso status`
 
 const DESCRIPTIONS: { readonly [P in Exclude<Presence, 'there'>]: (who: string, where: string) => string } = {
   refused: (who, where) =>
     `no ${who} at ${where} — is the cluster running? Start it with ${who === 'ref' ? START_OR_DOCKER : START}`,
-  silent: (who, where) => `no answer from the ${who} at ${where} within ${LIMIT_MS / 1000} s — see npx compasso doctor`,
+  silent: (who, where) =>
+    `no answer from the ${who} at ${where} within ${LIMIT_MS / 1000} s — see ${commandName()} doctor`,
   other: (who, where) =>
-    `the program at ${where} is not a ${who} — another program uses this port; see npx compasso doctor`,
+    `the program at ${where} is not a ${who} — another program uses this port; see ${commandName()} doctor`,
   unknown: (who, where) =>
     `the host name of the ${who} ${where} does not exist — check the environment variable and your network`,
 }

@@ -1,6 +1,8 @@
 /** What a command needs so that its user can repeat a request safely after it got no answer. */
+
 import { randomBytes } from 'node:crypto'
 import type { CallError } from '../../client/error.ts'
+import { commandName } from '../../platform/process/installation.ts'
 import { shellWord } from '../../platform/text/shell.ts'
 import { EXIT, Failure } from './failure.ts'
 import { secondsBetween } from './numbers.ts'
@@ -20,6 +22,6 @@ export const newId = (): string => randomBytes(8).toString('hex')
 /** The failure of a request whose outcome is not known. @param outcome what may still happen */
 export const undecided = ({ code }: CallError, outcome: string, id: string): Failure =>
   new Failure(
-    `${code}: no majority of the servers has answered, but ${outcome} — see npx compasso status; to try again safely, add --id ${shellWord(id)}`,
+    `${code}: no majority of the servers has answered, but ${outcome} — see ${commandName()} status; to try again safely, add --id ${shellWord(id)}`,
     EXIT.unreachable,
   )

@@ -3,6 +3,7 @@
 import { userInfo } from 'node:os'
 import type { CallOptions, Client, Data, ReplyOf, RequestOf, ServiceName } from '../../client/client.ts'
 import { loadConfig } from '../../platform/process/config.ts'
+import { commandName } from '../../platform/process/installation.ts'
 import { say } from '../terminal/output.ts'
 import { EXIT, Failure } from './failure.ts'
 import { clientCredentials } from './keys.ts'
@@ -19,7 +20,7 @@ export type SessionOptions = {
 }
 
 const PATIENCE_MS = 1000
-const STALE = 'this answer is stale: it may lack the newest changes — see npx compasso status'
+const STALE = `this answer is stale: it may lack the newest changes — see ${commandName()} status`
 let interruption = new AbortController()
 
 /** Ends the requests of the running command. The prompt does this after Ctrl-C, because its process goes on. */

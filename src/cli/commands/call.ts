@@ -4,6 +4,7 @@ import { type Command, InvalidArgumentError } from 'commander'
 import type { Data } from '../../client/client.ts'
 import { CallError } from '../../client/error.ts'
 import { loadConfig } from '../../platform/process/config.ts'
+import { commandName } from '../../platform/process/installation.ts'
 import { escapeControls } from '../../platform/process/pretty.ts'
 import { closest } from '../../platform/text/closest.ts'
 import { isMap } from '../../protocol/envelope.ts'
@@ -80,7 +81,7 @@ async function call(
     if (!(error instanceof CallError)) throw error
     if (error.code === 'unknown_service' && meant !== undefined) throw typo
     if (error.code === 'bad_request' && service !== null)
-      throw new Failure(`${error.message} — usage: npx compasso call ${name} ${usageOf(service)}`, EXIT.usage)
+      throw new Failure(`${error.message} — usage: ${commandName()} call ${name} ${usageOf(service)}`, EXIT.usage)
     throw error.retriable ? undecided(error, 'the request may still take effect', id) : error
   }
 }

@@ -1,6 +1,7 @@
 /** The commands for the chat: `publish`, `message`, `channel`, `channels`, `users`. */
 
 import type { Command } from 'commander'
+import { commandName } from '../../platform/process/installation.ts'
 import { escapeControls } from '../../platform/process/pretty.ts'
 import { request, withClient } from '../cluster/session.ts'
 import { namesAfter } from '../names.ts'
@@ -15,7 +16,7 @@ export function addChat(program: Command): void {
   addNames(program, {
     name: 'channels',
     description: 'List all channels.',
-    none: 'there are no channels yet — npx compasso channel NAME creates one',
+    none: `there are no channels yet — ${commandName()} channel NAME creates one`,
   })
   program
     .command('channel')
@@ -31,7 +32,7 @@ export function addChat(program: Command): void {
   addNames(program, {
     name: 'users',
     description: 'List all users who have ever logged in.',
-    none: 'nobody has logged in yet — npx compasso login NAME',
+    none: `nobody has logged in yet — ${commandName()} login NAME`,
   })
 }
 

@@ -9,7 +9,7 @@ Install it, once. For zsh, choose a folder that is in your fpath before compinit
   npx compasso completion zsh > ~/.zsh/_compasso
   npx compasso completion fish > ~/.config/fish/completions/compasso.fish
 
-The script completes "compasso", and in bash also "npx compasso". To try it in the current shell only:
+The script completes "compasso", and in bash also after "npx". To try it in the current shell only:
   source <(npx compasso completion bash)
 `
 

@@ -1,5 +1,7 @@
 /** `compasso history`: prints messages of a channel, or a user's direct messages. */
+
 import { type Command, InvalidArgumentError } from 'commander'
+import { commandName } from '../../platform/process/installation.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
 import { wholeBetween } from '../cluster/numbers.ts'
@@ -40,9 +42,9 @@ export function addHistory(program: Command): void {
     .addHelpText('after', HELP)
     .action(async (channel: string | undefined, { json, ...asked }: Options) => {
       if ((channel === undefined) === (asked.user === undefined))
-        throw new Failure('give either a channel or --user — npx compasso history --help', EXIT.usage)
+        throw new Failure(`give either a channel or --user — ${commandName()} history --help`, EXIT.usage)
       if (channel !== undefined && asked.with !== undefined)
-        throw new Failure('--with needs --user in place of a channel — npx compasso history --help', EXIT.usage)
+        throw new Failure(`--with needs --user in place of a channel — ${commandName()} history --help`, EXIT.usage)
       const request = { ...(channel !== undefined && { channel }), ...asked }
       const found = await withClient((client) => readItems(client, 'history', request))
       if (json === true) return printJson(found)

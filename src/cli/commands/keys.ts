@@ -1,4 +1,5 @@
 /** `compasso keys`: manages the keys of clients and workers. It changes files, which broker and proxy watch. */
+
 import { existsSync, writeFileSync } from 'node:fs'
 import { type Command, InvalidArgumentError } from 'commander'
 import {
@@ -12,6 +13,7 @@ import { readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { formatKeyFile, type KeyFile } from '../../platform/keys/key-file.ts'
 import { fingerprint, makePair } from '../../platform/keys/pair.ts'
 import { type Config, loadConfig } from '../../platform/process/config.ts'
+import { commandName } from '../../platform/process/installation.ts'
 import { shellWord } from '../../platform/text/shell.ts'
 import { quote } from '../../protocol/errors.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
@@ -68,7 +70,7 @@ export function addKeys(program: Command): void {
         worker === null ? 'a client' : `workers of ${worker}`,
       ])
       if (json === true) printJson({ keys: all })
-      else if (all.length === 0) print('there are no keys; npx compasso keys add NAME makes one')
+      else if (all.length === 0) print(`there are no keys; ${commandName()} keys add NAME makes one`)
       else print(tableOf(['name', 'key', 'for'], rows).join('\n'))
     })
   keys
@@ -80,7 +82,7 @@ export function addKeys(program: Command): void {
     .action((name: string, { json }: { json?: true }) => {
       const { config, listed } = openKeys()
       const found = listed.filter((key) => key.name === name)
-      if (found.length === 0) throw new Failure(`${name} has no key — npx compasso keys list shows who has`)
+      if (found.length === 0) throw new Failure(`${name} has no key — ${commandName()} keys list shows who has`)
       for (const key of found) removeClientKey(config.keysDir, key)
       if (json === true) printJson(describe(found[0]!))
       else print(`the key of ${name} has been removed`)
@@ -98,7 +100,7 @@ function add(name: string, options: AddOptions): void {
   const { worker = null, out = `${name}.key`, json } = options
   const { config, serverKey, listed } = openKeys()
   if (listed.some((key) => key.name === name))
-    throw new Failure(`${name} has a key already — to replace it, first run npx compasso keys remove ${name}`)
+    throw new Failure(`${name} has a key already — to replace it, first run ${commandName()} keys remove ${name}`)
   if (out !== '-' && existsSync(out)) throw new Failure(`${out} exists — delete it, or choose another file with --out`)
   const pair = makePair()
   const addresses = addressesFor(config, options)
@@ -111,7 +113,7 @@ function add(name: string, options: AddOptions): void {
   if (out === '-') return
   if (json === true) return printJson({ ...describe(key), file: out })
   print(`wrote ${out} for ${addresses.broker.join(', ')}; keep it secret`)
-  if (worker === null) print(`try it: KEY_FILE=${shellWord(out)} npx compasso channels`)
+  if (worker === null) print(`try it: KEY_FILE=${shellWord(out)} ${commandName()} channels`)
 }
 
 function addressesFor(config: Config, { worker, host }: AddOptions): Omit<KeyFile, 'credentials'> {

@@ -1,6 +1,8 @@
 /** The commands for music: `catalog`, `play`, `plays`, `hits`. */
+
 import type { Command } from 'commander'
 import type { Client, Data } from '../../client/client.ts'
+import { commandName } from '../../platform/process/installation.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { Failure } from '../cluster/failure.ts'
 import { wholeBetween } from '../cluster/numbers.ts'
@@ -107,7 +109,9 @@ export function printCatalog(reply: Data): void {
   const tracks = reply.tracks as Data[]
   printTracks(tracks)
   if (Number(reply.total) > tracks.length)
-    say(`these are ${tracks.length} of ${reply.total} tracks — npx compasso catalog --limit ${reply.total} lists all`)
+    say(
+      `these are ${tracks.length} of ${reply.total} tracks — ${commandName()} catalog --limit ${reply.total} lists all`,
+    )
 }
 
 export function printPlays(reply: Data): void {
@@ -152,7 +156,7 @@ export async function findTrack(client: Client, text: string): Promise<Data> {
   if (found.length === 1) return found[0]!
   const names = found.slice(0, SHOWN).map(({ id, title }) => `${id} (${title})`)
   if (names.length === 0)
-    throw new Failure(`no track matches ${JSON.stringify(text)} — npx compasso catalog lists all tracks`)
+    throw new Failure(`no track matches ${JSON.stringify(text)} — ${commandName()} catalog lists all tracks`)
   const more = found.length > SHOWN ? ', …' : ''
   throw new Failure(`several tracks match ${JSON.stringify(text)}: ${names.join(', ')}${more} — give the id`)
 }

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import type { Data } from '../../client/client.ts'
+import { commandName } from '../../platform/process/installation.ts'
 import { escapeControls } from '../../platform/process/pretty.ts'
 import { request, userOption, withClient } from '../cluster/session.ts'
 import { JSON_OPTION, print, printJson, printTable, say } from '../terminal/output.ts'
@@ -48,7 +49,7 @@ function addList(playlist: Command): void {
       const reply = await request('playlist.list', { user })
       if (json === true) return printJson(reply)
       const lists = reply.playlists as Data[]
-      if (lists.length === 0) return say(`${user} has no playlists — npx compasso playlist create NAME`)
+      if (lists.length === 0) return say(`${user} has no playlists — ${commandName()} playlist create NAME`)
       printTable(
         ['playlist', 'tracks', 'created'],
         lists.map(({ name, tracks, created }) => [String(name), Number(tracks), timeOf(created)]),

@@ -1,8 +1,10 @@
 /** What lessons and the challenge do to the real cluster: send messages, break servers, wait, and read the files. */
+
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError, type Client, type Publication } from '../../client/client.ts'
 import type { Config } from '../../platform/process/config.ts'
+import { startCommand } from '../../platform/process/installation.ts'
 import { type FaultKind, MOST_FAULT_SECONDS } from '../../protocol/faults.ts'
 import type { Copy, Line, Observation, Said } from '../../protocol/lab.ts'
 import { findDifferences, followCopies } from './files.ts'
@@ -58,7 +60,9 @@ export async function beginExperiment(
     } catch (error) {
       if (!(error instanceof CallError)) throw error
       if (error.code === 'unauthorised')
-        throw new Error(`the Lab writes as ${data.user}, but that name has a password; use DATA_DIR=/tmp/lab npm start`)
+        throw new Error(
+          `the Lab writes as ${data.user}, but that name has a password; use DATA_DIR=/tmp/lab ${startCommand()}`,
+        )
       answer = error.code
     }
     return { id, answer, ms: Math.round(performance.now() - from) }

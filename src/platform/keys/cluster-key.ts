@@ -2,10 +2,12 @@
  * The cluster's key: 32 random bytes in the file `cluster.json`. A process that has them is a part of the cluster. They
  * are never used directly; each purpose derives a secret of its own.
  */
+
 import { createHmac, randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { placeOnce, syncPathSync } from '../files/atomic.ts'
+import { packageFile } from '../process/installation.ts'
 import { StartError, unusable } from '../process/start-error.ts'
 import { readText, TextError } from '../text/decode.ts'
 import { type Credentials, KEY_BYTES, makePair } from './pair.ts'
@@ -62,7 +64,7 @@ export function readClusterKey(directory: string): ClusterKey {
     if (error instanceof TextError) throw new StartError(`${path} is damaged; restore it (${error.message})`)
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw unusable(path, error)
     throw new StartError(
-      `there is no cluster key at ${path}; set DATA_DIR or KEYS_DIR as for the cluster, or see "In Docker" in docs/security.md`,
+      `there is no cluster key at ${path}; set DATA_DIR or KEYS_DIR as for the cluster, or see "In Docker" in ${packageFile('docs/security.md')}`,
     )
   }
   const key = parseClusterKey(text)

@@ -2,10 +2,12 @@
  * Reads `.env`. Programs disagree about `#` and `$` in such a file, so a value that could have two meanings gets a warning,
  * or is refused if the wrong one would open another folder. No message shows a value, which may be a secret.
  */
+
 import { existsSync } from 'node:fs'
 import { closest } from '../text/closest.ts'
 import { readText, TextError } from '../text/decode.ts'
 import { interpolate, parseStatements, type Statement } from './env-syntax.ts'
+import { packageFile } from './installation.ts'
 
 export type EnvFile = { values: Record<string, string>; warnings: string[] }
 
@@ -113,7 +115,7 @@ function unknown(name: string, known: readonly string[]): string {
   const meant = suggest(name, known)
   if (meant !== undefined) return `${name} is not a variable of Compasso; did you mean ${meant}?`
   // The line may be a stray secret that contains a =.
-  return `${/^[A-Z][A-Z\d_]*$/.test(name) ? name : 'this'} is not a variable of Compasso; .env.example lists them all`
+  return `${/^[A-Z][A-Z\d_]*$/.test(name) ? name : 'this'} is not a variable of Compasso; ${packageFile('.env.example')} lists them all`
 }
 
 /** Recognises the name in `set BOTS=0`, `$env:BOTS=0` and `BOTS 0`. */

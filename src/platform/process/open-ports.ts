@@ -1,6 +1,8 @@
 /** The ports that each process listens on, and what happens if other machines can reach them. */
+
 import { existsSync } from 'node:fs'
 import { type Config, ConfigError } from './config.ts'
+import { commandName } from './installation.ts'
 import type { Logger } from './logger.ts'
 
 export type Role = 'ref' | 'broker' | 'proxy' | 'server' | 'client' | 'console' | 'amqp'
@@ -38,7 +40,7 @@ export const isLoopback = (host: string): boolean => host.startsWith('127.')
 export function requireAccess({ bindHost, access }: Config): void {
   if (isLoopback(bindHost) || access !== null) return
   throw new ConfigError(
-    `BIND_HOST=${bindHost} lets other machines connect, so set ACCESS=keys (clients need a key from compasso keys add) or ACCESS=open (everybody may read and write)`,
+    `BIND_HOST=${bindHost} lets other machines connect, so set ACCESS=keys (clients need a key from ${commandName()} keys add) or ACCESS=open (everybody may read and write)`,
   )
 }
 

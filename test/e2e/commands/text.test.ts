@@ -1,4 +1,5 @@
 /** Commands on a running cluster, with input, arguments and a `.env` as people save and type them. */
+
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -7,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
+import { shellWord } from '../../../src/platform/text/shell.ts'
 import { type Cluster, startCluster } from '../support/cluster.ts'
 import { type Ended, PROGRAM } from '../support/command.ts'
 import { temporaryFolder } from '../support/temporary.ts'
@@ -81,7 +83,8 @@ test('a password and a token mean the same in every encoding', async () => {
 
 test('the command that keys add suggests can be pasted, whatever the name of the file', async () => {
   const { out } = await run(`keys add ana --out "ana's \\$key"`)
-  assert.ok(out.endsWith(`try it: KEY_FILE='ana'\\''s $key' npx compasso channels\n`), out)
+  const command = shellWord(join(PROGRAM, '..', '..', 'compasso'))
+  assert.ok(out.endsWith(`try it: KEY_FILE='ana'\\''s $key' ${command} channels\n`), out)
 })
 
 test('the menu reads its answers from UTF-16, and refuses Latin-1', async () => {

@@ -2,6 +2,7 @@
 
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { loadConfig } from '../../../platform/process/config.ts'
+import { commandName } from '../../../platform/process/installation.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
 import { requireThere } from '../../cluster/probe.ts'
 import { servicesOfGateway } from '../../cluster/services.ts'
@@ -48,7 +49,7 @@ export function addConformance(program: Command): void {
 }
 
 async function testScratch({ proxy, level, json }: Options): Promise<number> {
-  if (proxy !== undefined) throw new Failure('--proxy needs a broker — npx compasso conformance --help', EXIT.usage)
+  if (proxy !== undefined) throw new Failure(`--proxy needs a broker — ${commandName()} conformance --help`, EXIT.usage)
   const { withScratchCluster } = await import('./scratch.ts')
   say('starting a temporary cluster')
   return withScratchCluster((endpoints) => conformance({ ...endpoints, level }, json === true))
@@ -57,7 +58,7 @@ async function testScratch({ proxy, level, json }: Options): Promise<number> {
 async function testBroker(broker: string, { proxy, level, force, json }: Options): Promise<number> {
   if (force !== true && (await isOwnCluster(broker)))
     throw new Failure(
-      'the test would leave channels in your cluster for ever — npx compasso conformance alone tests a temporary cluster; --force tests this one',
+      `the test would leave channels in your cluster for ever — ${commandName()} conformance alone tests a temporary cluster; --force tests this one`,
       EXIT.usage,
     )
   return conformance({ broker, proxy: proxy ?? null, level }, json === true)

@@ -1,6 +1,7 @@
 /** Shows the verdicts: one line for each rule as soon as it was tested, or one JSON document at the end. */
 
 import { isColorSupported } from '../../../platform/process/colours.ts'
+import { packageFile } from '../../../platform/process/installation.ts'
 import { wrapAt } from '../../../platform/process/wrap.ts'
 import type { Rule } from './rule.ts'
 import type { Target, Verdict } from './run.ts'
@@ -15,7 +16,7 @@ export function linesFor({ rule, verdict }: Judged, before: Rule | null, width: 
   const lines: string[] = []
   if (before === null || before.section !== rule.section || before.level !== rule.level) {
     const level = rule.level === 'course' ? 'course, ' : ''
-    lines.push('', `${level}docs/protocol.md#${rule.section}`)
+    lines.push('', `${level}${packageFile('docs/protocol.md')}#${rule.section}`)
   }
   const [word, colour] = SHOWN[verdict.result]
   lines.push(

@@ -2,6 +2,7 @@
 
 import { type Client, connect } from '../../../client/client.ts'
 import type { Config } from '../../../platform/process/config.ts'
+import { commandName, startCommand } from '../../../platform/process/installation.ts'
 import { StartError } from '../../../platform/process/start-error.ts'
 import { version } from '../../../platform/process/version.ts'
 import { type ClockStatus, readClockStatus } from '../../../protocol/clock-status.ts'
@@ -27,7 +28,7 @@ export async function probeAll(config: Config): Promise<{ present: ReadonlySet<s
   if (!found.includes('there') && found[0] === 'refused')
     return {
       present: new Set(),
-      findings: [wrong('cluster', `not running: there is no broker at ${all[0]!.url}`, 'start it: npm start')],
+      findings: [wrong('cluster', `not running: there is no broker at ${all[0]!.url}`, `start it: ${startCommand()}`)],
     }
   return {
     present: new Set(all.filter((_, index) => found[index] === 'there').map(({ who }) => who)),
@@ -100,7 +101,7 @@ export function checkServers({ ref, rows }: { ref: RefStatus; rows: Row[] }): Fi
       : warning(
           'servers',
           counted,
-          'see npx compasso status; if a server is gone for good, remove it: npx compasso forget RANK',
+          `see ${commandName()} status; if a server is gone for good, remove it: ${commandName()} forget RANK`,
         ),
   ]
   if (followsLog && members === 0)
@@ -112,13 +113,13 @@ export function checkServers({ ref, rows }: { ref: RefStatus; rows: Row[] }): Fi
       wrong(
         'servers',
         'no majority of the servers is running, so writes are refused',
-        'start the missing servers; npx compasso status lists them',
+        `start the missing servers; ${commandName()} status lists them`,
       ),
     )
   for (const row of rows) {
     const state = stateOf(row)
     if (state !== 'installed' && state !== 'following')
-      findings.push(warning(`server ${row.rank}`, `is ${state}`, 'npx compasso status --help explains the states'))
+      findings.push(warning(`server ${row.rank}`, `is ${state}`, `${commandName()} status --help explains the states`))
     findings.push(...checkServerClock(row.rank, readClockStatus(row.status?.time)))
   }
   return findings
@@ -142,7 +143,13 @@ async function checkAnswers(client: Client, clocks: readonly ClockStatus[]): Pro
       versions.set(String(reply.version), servers.add(String(reply.server)))
     }
   } catch (error) {
-    return [wrong('answers', (error as Error).message, 'see npx compasso status; the output of npm start may say more')]
+    return [
+      wrong(
+        'answers',
+        (error as Error).message,
+        `see ${commandName()} status; the output of ${startCommand()} may say more`,
+      ),
+    ]
   }
   return [
     fine('answers', `in ${best.tripMs.toFixed(1)} ms`),

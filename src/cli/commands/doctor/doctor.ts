@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { isColorSupported } from '../../../platform/process/colours.ts'
+import { commandName } from '../../../platform/process/installation.ts'
 import { escapeControls } from '../../../platform/process/pretty.ts'
 import { wrapAt } from '../../../platform/process/wrap.ts'
 import { EXIT } from '../../cluster/failure.ts'
@@ -47,7 +48,7 @@ async function examine(): Promise<Finding[]> {
     try {
       return await run()
     } catch (error) {
-      return [wrong(check, (error as Error).message, 'npx compasso status')]
+      return [wrong(check, (error as Error).message, `${commandName()} status`)]
     }
   }
   first.push(...(await attempt('ports', () => checkPorts(config, present))))

@@ -1,10 +1,12 @@
 /** The checks of `doctor` that concern this machine: Node, environment variables, data directory, ports. */
+
 import { constants, existsSync } from 'node:fs'
 import { access, readdir, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { tryPort } from '../../../cluster/checks.ts'
 import { planCluster, portsOf } from '../../../cluster/plan.ts'
 import { type Config, ConfigError, envWarnings, loadConfig, readEnvironment } from '../../../platform/process/config.ts'
+import { packageFile, startCommand } from '../../../platform/process/installation.ts'
 import { holderOf } from '../../../platform/process/lock.ts'
 import { pluginWarnings } from '../../../platform/process/plugin-sources.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
@@ -33,7 +35,7 @@ export function checkConfig(): { config: Config | null; findings: Finding[] } {
     if (!(error instanceof ConfigError)) throw error
     return {
       config: null,
-      findings: [...lines, wrong('variables', error.message, '.env.example describes all variables')],
+      findings: [...lines, wrong('variables', error.message, `${packageFile('.env.example')} describes all variables`)],
     }
   }
 }
@@ -48,20 +50,22 @@ export async function checkData({ dataDir }: Config, present: ReadonlySet<string
   if (!existsSync(dataDir)) {
     const parent = await firstThere(dataDir)
     return [
-      fine('data', `${dataDir} does not exist yet; npm start creates it`),
-      ...(await checkFolder(parent, 'npm start cannot create the data directory here')),
+      fine('data', `${dataDir} does not exist yet; ${startCommand()} creates it`),
+      ...(await checkFolder(parent, `${startCommand()} cannot create the data directory here`)),
     ]
   }
   const holder = await holderOf(dataDir)
   const servers = (await readdir(dataDir)).filter((name) => /^server-\d+$/.test(name))
-  const use = holder === null ? '' : `, in use by npm start (${holder})`
+  const use = holder === null ? '' : `, in use by ${startCommand()} (${holder})`
   const about = `${dataDir} holds ${servers.length} servers' files${use}`
   const elsewhere = holder !== null && present.size === 0
   const finding = elsewhere
-    ? warning('data', about, 'that cluster uses other ports: set PORT_OFFSET to the value that npm start had')
+    ? warning('data', about, `that cluster uses other ports: set PORT_OFFSET to the value that ${startCommand()} had`)
     : fine('data', about)
   const folders = [dataDir, ...servers.map((name) => join(dataDir, name))]
-  const findings = await Promise.all(folders.map((folder) => checkRights(folder, 'npm start cannot write there')))
+  const findings = await Promise.all(
+    folders.map((folder) => checkRights(folder, `${startCommand()} cannot write there`)),
+  )
   return [finding, ...findings.flat(), ...(await checkSpace(dataDir))]
 }
 
@@ -116,5 +120,7 @@ export async function checkPorts(config: Config, present: ReadonlySet<string>): 
       ),
     )
   }
-  return findings.length > 0 ? findings : [fine('ports', `all ${ports.length} ports that npm start needs are free`)]
+  return findings.length > 0
+    ? findings
+    : [fine('ports', `all ${ports.length} ports that ${startCommand()} needs are free`)]
 }

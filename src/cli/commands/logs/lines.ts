@@ -1,8 +1,10 @@
 /** Finds the longest copy of every public file, and reads its lines with their positions. */
+
 import { createReadStream } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { serversIn } from '../../../platform/files/compare.ts'
+import { commandName } from '../../../platform/process/installation.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { Failure } from '../../cluster/failure.ts'
 
@@ -16,7 +18,7 @@ export class Damage extends Failure {
 
   constructor({ path }: LogFile, number: number) {
     const place = `${path} is damaged at line ${number}`
-    super(`${place} — see npx compasso verify`)
+    super(`${place} — see ${commandName()} verify`)
     this.place = place
   }
 }

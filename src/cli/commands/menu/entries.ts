@@ -1,6 +1,7 @@
 /** The entries of the menu. Most of them call a service, whose schema determines the questions. */
 
 import type { Client, Data } from '../../../client/client.ts'
+import { commandName, packageFile } from '../../../platform/process/installation.ts'
 import { Failure } from '../../cluster/failure.ts'
 import { type Field, inOrder, type KnownService, readValue } from '../../cluster/fields.ts'
 import { readItems } from '../../cluster/pages.ts'
@@ -61,7 +62,7 @@ function serviceEntry(
       // A page may need a long scan, so it gets the usual deadline.
       const found = await readItems(context.client, id, { ...data, limit: ITEMS })
       display(found)
-      if (found.next !== null) print(`these are the newest ${ITEMS}; npx compasso ${older} shows older ones`)
+      if (found.next !== null) print(`these are the newest ${ITEMS}; ${commandName()} ${older} shows older ones`)
     },
   }
 }
@@ -147,7 +148,7 @@ const showTracks = (reply: Data): void => printTracks(reply.tracks as Data[])
 const showNames = (field: string) => (reply: Data) => {
   const names = reply[field] as string[]
   if (names.length === 0) print('none yet')
-  else printReply({ [field]: names, ...(reply.next != null && { more: `npx compasso ${field} lists all` }) })
+  else printReply({ [field]: names, ...(reply.next != null && { more: `${commandName()} ${field} lists all` }) })
 }
 
 const chatMenu = (services: Services): Menu => ({
@@ -222,7 +223,11 @@ export const topMenu = (services: Services): Menu => ({
     serviceEntry(services, { service: 'info' }),
     { name: 'chat', about: 'Channels, messages, users.', menu: () => chatMenu(services) },
     { name: 'music', about: 'The catalogue, plays, playlists, profiles.', menu: () => musicMenu(services) },
-    { name: 'plug-ins', about: 'Your own services: docs/services.md.', menu: () => pluginMenu(services) },
+    {
+      name: 'plug-ins',
+      about: `Your own services: ${packageFile('docs/services.md')}.`,
+      menu: () => pluginMenu(services),
+    },
   ],
 })
 

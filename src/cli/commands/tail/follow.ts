@@ -4,6 +4,7 @@ import type { Client, Data, Subscription } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
 import { endedBy, pause } from '../../../client/waiting.ts'
 import { loadConfig } from '../../../platform/process/config.ts'
+import { commandName } from '../../../platform/process/installation.ts'
 import { connectSocket, createSocket, watchPeers } from '../../../platform/sockets/sockets.ts'
 import { Failure } from '../../cluster/failure.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
@@ -29,7 +30,7 @@ export async function followChannel(follow: Follow, typed: string): Promise<void
   const channel = await storedName(follow.client, 'channels', typed)
   if (channel === null)
     throw new Failure(
-      `there is no channel ${JSON.stringify(typed)} — npx compasso channels lists all channels, npx compasso channel NAME creates one`,
+      `there is no channel ${JSON.stringify(typed)} — ${commandName()} channels lists all channels, ${commandName()} channel NAME creates one`,
     )
   await read(follow, subscribe(follow, channel, follow.from), follow.onReady)
 }
@@ -37,7 +38,8 @@ export async function followChannel(follow: Follow, typed: string): Promise<void
 /** Follows the direct messages to a user until the signal is aborted. @throws {Failure} if the user does not exist */
 export async function followUser(follow: Follow, typed: string): Promise<void> {
   const user = await storedName(follow.client, 'users', typed)
-  if (user === null) throw new Failure(`there is no user ${JSON.stringify(typed)} — npx compasso users lists all users`)
+  if (user === null)
+    throw new Failure(`there is no user ${JSON.stringify(typed)} — ${commandName()} users lists all users`)
   await read(follow, subscribe(follow, { user }, follow.from), follow.onReady)
 }
 
@@ -93,7 +95,7 @@ async function read(follow: Follow, subscription: Subscription, onReady: () => v
     follow.show(event)
     if (subscription.missed === missed) continue
     say(
-      `${subscription.missed - missed} messages were dropped because they came faster than they were read — see npx compasso history`,
+      `${subscription.missed - missed} messages were dropped because they came faster than they were read — see ${commandName()} history`,
     )
     missed = subscription.missed
   }

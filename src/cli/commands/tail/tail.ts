@@ -1,5 +1,7 @@
 /** `compasso tail`: shows messages as they are published. */
+
 import { type Command, InvalidArgumentError } from 'commander'
+import { commandName } from '../../../platform/process/installation.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
 import { withClient } from '../../cluster/session.ts'
 import { describeEvent } from '../../terminal/events.ts'
@@ -34,7 +36,7 @@ export function addTail(program: Command): void {
     .addHelpText('after', HELP)
     .action((channel: string | undefined, { user, from, json }: Options) => {
       if (channel !== undefined && user !== undefined)
-        throw new Failure('give either a channel or --user — npx compasso tail --help', EXIT.usage)
+        throw new Failure(`give either a channel or --user — ${commandName()} tail --help`, EXIT.usage)
       return tail(channel, user, from, json === true)
     })
 }

@@ -2,6 +2,7 @@
 
 import { type Command, Option } from 'commander'
 import { loadConfig } from '../../../platform/process/config.ts'
+import { startCommand } from '../../../platform/process/installation.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import type { Summary } from '../../../protocol/summary.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
@@ -78,7 +79,7 @@ async function readSummary(url: string): Promise<Summary> {
   const answer = await getJson(new URL('/summary', url).href, LIMIT_MS, tokenFor(url)).catch((error: unknown) => {
     if (error instanceof SyntaxError) return null
     throw new Failure(
-      `no console answers at ${url} — is the cluster running? Start it with npm start, or use --url`,
+      `no console answers at ${url} — is the cluster running? Start it with ${startCommand()}, or use --url`,
       EXIT.unreachable,
     )
   })

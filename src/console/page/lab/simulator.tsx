@@ -23,8 +23,8 @@ export function Simulator() {
       <h1>{t('Play a simulated run', 'Reproduza uma simulação')}</h1>
       <p class="lead">
         {t(
-          'The simulator puts a whole cluster through crashes and lost messages, in virtual time. Record a run with',
-          'O simulador submete um cluster inteiro a quedas e mensagens perdidas, em tempo virtual. Grave uma execução com',
+          'The simulator puts a whole cluster through crashes and lost messages, in virtual time. In a checkout, record a run with',
+          'O simulador submete um cluster inteiro a quedas e mensagens perdidas, em tempo virtual. Em um clone, grave uma execução com',
         )}{' '}
         <code class="command">{COMMAND}</code>
       </p>
