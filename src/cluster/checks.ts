@@ -1,6 +1,8 @@
 /** The checks before a cluster starts: all ports are free, and the data directory is usable and not in use. */
+
 import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
+import { ignoreInGit } from '../platform/keys/git.ts'
 import type { Config } from '../platform/process/config.ts'
 import { type DirectoryLock, lockDirectory } from '../platform/process/lock.ts'
 import { StartError } from '../platform/process/start-error.ts'
@@ -14,7 +16,9 @@ import { type ProcessPlan, portsOf } from './plan.ts'
 export async function prepare(config: Config, plans: readonly ProcessPlan[]): Promise<DirectoryLock> {
   if (!existsSync(config.dataDir)) {
     await checkPorts(config, plans)
-    return takeData(config.dataDir)
+    const lock = await takeData(config.dataDir)
+    ignoreInGit(config.dataDir, '*')
+    return lock
   }
   const lock = await takeData(config.dataDir)
   try {

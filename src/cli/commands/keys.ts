@@ -10,6 +10,7 @@ import {
   removeClientKey,
 } from '../../platform/keys/client-keys.ts'
 import { readClusterKey } from '../../platform/keys/cluster-key.ts'
+import { isSeenByGit } from '../../platform/keys/git.ts'
 import { formatKeyFile, type KeyFile } from '../../platform/keys/key-file.ts'
 import { fingerprint, makePair } from '../../platform/keys/pair.ts'
 import { type Config, loadConfig } from '../../platform/process/config.ts'
@@ -111,6 +112,7 @@ function add(name: string, options: AddOptions): void {
   addClientKey(config.keysDir, key)
   if (config.access !== 'keys') say('keys work only if the cluster runs with ACCESS=keys')
   if (out === '-') return
+  if (isSeenByGit(out)) say(`git does not ignore ${out}, which is secret — add it to .gitignore`)
   if (json === true) return printJson({ ...describe(key), file: out })
   print(`wrote ${out} for ${addresses.broker.join(', ')}; keep it secret`)
   if (worker === null) print(`try it: KEY_FILE=${shellWord(out)} ${commandName()} channels`)

@@ -1,6 +1,7 @@
 /** Keeps secrets out of the git repository that a folder may be part of, today or later. */
+import { spawnSync } from 'node:child_process'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 
 /** Adds a pattern to the folder's .gitignore, unless the file covers it already. Other lines stay. */
 export function ignoreInGit(folder: string, pattern: string): void {
@@ -19,3 +20,7 @@ export function ignoreClusterKey({ dataDir, keysDir }: { dataDir: string; keysDi
   if (keysDir === join(dataDir, 'keys')) ignoreInGit(dataDir, '/keys/')
   else ignoreInGit(keysDir, '/cluster.json*')
 }
+
+/** Whether a file lies in a repository that does not ignore it. Without git, it does not. */
+export const isSeenByGit = (path: string): boolean =>
+  spawnSync('git', ['check-ignore', '--quiet', '--', basename(path)], { cwd: dirname(path) }).status === 1

@@ -2,10 +2,12 @@
  * What all processes have in common: configuration, logger, health server, start and clean end. Each role's `main.ts`
  * is one call of `runRole`.
  */
+
 import { randomUUID } from 'node:crypto'
 import { setFlagsFromString } from 'node:v8'
 import { PluginError } from '../../protocol/plugin.ts'
 import { type ClusterKey, makeClusterKey, readClusterKey } from '../keys/cluster-key.ts'
+import { ignoreClusterKey } from '../keys/git.ts'
 import type { Credentials } from '../keys/pair.ts'
 import { monitoringToken } from '../keys/tokens.ts'
 import { type Audit, createAudit } from './audit.ts'
@@ -89,7 +91,10 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<voi
   stopOnRequest(stoppers, logger)
   const run = async (): Promise<void> => {
     const audit = createAudit(logger)
-    if (makeClusterKey(config.keysDir)) logger.info("made the cluster's key")
+    if (makeClusterKey(config.keysDir)) {
+      ignoreClusterKey(config)
+      logger.info("made the cluster's key")
+    }
     const clusterKey = readClusterKey(config.keysDir)
     const token = config.access === 'keys' ? monitoringToken(clusterKey) : undefined
     const health = await startHealth(role, config.bindHost, config.healthPort, () => readClock(), token)
