@@ -117,7 +117,8 @@ export function createChild(plan: ProcessPlan, events: ChildEvents): Child {
  */
 function launch(plan: ProcessPlan): ChildProcess {
   const program = join(import.meta.dirname, '..', plan.role, `main.${extension}`)
-  return spawn(process.execPath, [...V8_FLAGS, program], {
+  // The program ignores the name, which tells the servers apart in `ps`.
+  return spawn(process.execPath, [...V8_FLAGS, program, plan.name], {
     env: plan.env,
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
