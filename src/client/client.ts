@@ -25,15 +25,18 @@ export type { Data } from '../protocol/envelope.ts'
 export { CallError } from './error.ts'
 export type * from './types.ts'
 
+const NO_BROKER = "connect needs at least one broker, as in connect({ broker: 'tcp://127.0.0.1:5555' })"
+
 /**
  * Creates a client. It connects in the background, and again whenever a connection breaks, so the cluster may start later.
- * @throws {TypeError} if an endpoint or the key is invalid
+ * @throws {TypeError} if there is no broker, or an endpoint or the key is invalid
  */
 export function connect(options: ClientOptions): Client {
+  if (typeof options !== 'object' || options === null) throw new TypeError(NO_BROKER)
   const { broker = [], proxy = [], credentials } = readKey(options.key)
   const brokers = endpoints(options.broker ?? broker, 'broker')
   const proxies = endpoints(options.proxy ?? proxy, 'proxy')
-  if (brokers.length === 0) throw new TypeError('connect needs at least one broker')
+  if (brokers.length === 0) throw new TypeError(NO_BROKER)
   const clock = createClock()
   const complain = createComplaints(options.log)
   const messages = createMessageLog(options.log)
