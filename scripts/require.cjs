@@ -1,4 +1,4 @@
-/** What `require('compasso-cluster')` loads: the library, or advice if this version of Node cannot require an ES module. */
+/** What `require('compasso-cluster')` loads: the library, or advice if this Node cannot require an ES module. */
 try {
   module.exports = require('../dist/src/client/client.js')
 } catch (error) {

@@ -1,6 +1,6 @@
 /**
- * Tests the package as users get it, outside the checkout: from `npm pack`, in a project and globally, and from git. Each
- * starts a cluster. A TypeScript project compiles against it, and every example in docs/client.md prints the output that
+ * Tests the package as users get it, outside the checkout: from `npm pack`, in a project and globally, and from git.
+ * Each starts a cluster. A TypeScript project compiles against it, and every example in docs/client.md prints what
  * the page shows. The dependencies come from npm's cache or its registry, in the versions that users get.
  */
 import assert from 'node:assert/strict'
@@ -70,7 +70,7 @@ async function installFromFile(): Promise<void> {
   await install(elsewhere, '--global', '--prefix', prefix, join(home, packed.filename))
 }
 
-/** The repository has the checkout's files as they are, committed or not. It lacks the tests, which take long to compile. */
+/** The repository has the checkout's files as they are, committed or not. It lacks the tests, to compile sooner. */
 async function installFromGit(): Promise<void> {
   const repository = join(home, 'repository.git')
   await run('git', ['init', '--quiet', '--bare', repository])

@@ -1,4 +1,5 @@
 /** Settings as people write them, in `.env` and in the environment. */
+
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,6 +12,7 @@ import {
   readEnvironment,
   VARIABLE_NAMES,
 } from '../../../src/platform/process/config.ts'
+import { packageFile } from '../../../src/platform/process/installation.ts'
 
 const checkout = join(import.meta.dirname, '../../../..')
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'compasso-settings-')))
@@ -49,8 +51,8 @@ const WARNED: [line: string, warning: string][] = [
   ['access=keys', 'access is not a variable of Compasso; did you mean ACCESS?'],
   ['ACESS=keys', 'ACESS is not a variable of Compasso; did you mean ACCESS?'],
   ['HTTP_HOST_PROT=1', 'HTTP_HOST_PROT is not a variable of Compasso; did you mean HTTP_HOST_PORT?'],
-  ['COLOUR=blue', 'COLOUR is not a variable of Compasso; .env.example lists them all'],
-  ['c2VjcmV0cw==', 'this is not a variable of Compasso; .env.example lists them all'],
+  ['COLOUR=blue', `COLOUR is not a variable of Compasso; ${packageFile('.env.example')} lists them all`],
+  ['c2VjcmV0cw==', `this is not a variable of Compasso; ${packageFile('.env.example')} lists them all`],
   ['set BOTS=0', `${NO_FORM}; did you mean BOTS=…?`],
   ['$env:BOTS=0', `${NO_FORM}; did you mean BOTS=…?`],
   ['BOTS 0', `${NO_FORM}; did you mean BOTS=…?`],
