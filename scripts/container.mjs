@@ -84,7 +84,9 @@ async function containerNumber() {
   for (const { address } of addresses.filter(({ family, internal }) => family === 'IPv4' && !internal)) {
     // Not `reverse`, which looks into /etc/hosts, where Docker writes the container's id.
     const names = await resolvePtr(`${address.split('.').reverse().join('.')}.in-addr.arpa`).catch(() => [])
-    const found = names.map((name) => new RegExp(`(?:^|[-_])${role}(?:_auto)?[-_](\\d+)(?:\\.|$)`).exec(name)).find(Boolean)
+    const found = names
+      .map((name) => new RegExp(`(?:^|[-_])${role}(?:_auto)?[-_](\\d+)(?:\\.|$)`).exec(name))
+      .find(Boolean)
     if (found !== undefined) return found[1]
   }
   return null

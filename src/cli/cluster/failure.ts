@@ -1,5 +1,7 @@
 /** How a command fails: one line that a person can read, and an exit code for programs. */
+
 import { CallError } from '../../client/error.ts'
+import { commandName } from '../../platform/process/installation.ts'
 
 /** The exit codes. docs/cli.md and `--help` list them too. */
 export const EXIT = {
@@ -44,10 +46,10 @@ export function fileError({ code, path }: NodeJS.ErrnoException): string | null 
 const HINTS: Readonly<Record<string, string>> = {
   key_refused:
     "KEY_FILE must be a current file from the operator's compasso keys add; the operator sets ACCESS=keys instead",
-  unknown_channel: 'npx compasso channels lists all channels, npx compasso channel NAME creates one',
-  unknown_user: 'npx compasso users lists all users; npx compasso login NAME adds one',
-  unknown_service: 'npx compasso call lists all services',
-  unauthorised: 'npx compasso login NAME asks for the password',
+  unknown_channel: `${commandName()} channels lists all channels, ${commandName()} channel NAME creates one`,
+  unknown_user: `${commandName()} users lists all users; ${commandName()} login NAME adds one`,
+  unknown_service: `${commandName()} call lists all services`,
+  unauthorised: `${commandName()} login NAME asks for the password`,
 }
 
 /** A call that got no final answer. Its description is the cause that was found. */

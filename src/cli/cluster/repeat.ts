@@ -1,4 +1,5 @@
 /** What a command needs so that its user can repeat a request safely after it got no answer. */
+
 import { randomBytes } from 'node:crypto'
 import type { CallError } from '../../client/error.ts'
 import { commandName } from '../../platform/process/installation.ts'

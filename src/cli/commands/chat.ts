@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import type { NameKind } from '../../client/spelling.ts'
+import { commandName } from '../../platform/process/installation.ts'
 import { escapeControls } from '../../platform/process/pretty.ts'
 import { request, withClient } from '../cluster/session.ts'
 import { namesAfter } from '../names.ts'
@@ -20,7 +21,7 @@ export function addChat(program: Command): void {
     .option('--json', 'print JSON: {"channels": […]}')
     .addHelpText('after', '\nExamples:\n  npx compasso channels\n  npx compasso channels --json')
     .action(async (options: Options) => {
-      const none = 'there are no channels yet — npx compasso channel NAME creates one'
+      const none = `there are no channels yet — ${commandName()} channel NAME creates one`
       printNames('channels', await allNames('channels'), none, options)
     })
   program
@@ -45,7 +46,7 @@ export function addChat(program: Command): void {
         return printNames(
           'users',
           await allNames('users'),
-          'nobody has logged in yet — npx compasso login NAME',
+          `nobody has logged in yet — ${commandName()} login NAME`,
           options,
         )
       const { users, stale } = await readOnline()

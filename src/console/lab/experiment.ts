@@ -1,4 +1,5 @@
 /** What lessons and the challenge do to the real cluster: send messages, break servers, wait, and read the files. */
+
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError, type Publication } from '../../client/client.ts'

@@ -1,6 +1,7 @@
 /** The state of the cluster in one sentence, which every view shows. */
 import type { FileChange } from '../../protocol/changes.ts'
 import type { LiveServer, LiveStatus } from '../../protocol/live.ts'
+import { commandName } from './installation.ts'
 import { connection, isAnswering, isServing, isSurvivor, status } from './live.ts'
 import { capitalised, list, number, serversNamed, stateNamed, t } from './words.ts'
 
@@ -115,7 +116,7 @@ function Compared({ except }: { except: readonly string[] }) {
         )
       })}
       <p>
-        <code>npx compasso verify</code>{' '}
+        <code>{commandName} verify</code>{' '}
         {t('finds the first line that differs.', 'encontra a primeira linha diferente.')}
       </p>
     </div>

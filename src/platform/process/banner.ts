@@ -1,6 +1,8 @@
 /** The block that says that the cluster is ready: its form under Docker Compose, and the parts that the launcher shares. */
+
 import type { Compose } from './compose.ts'
 import type { Config } from './config.ts'
+import { packageFile } from './installation.ts'
 import { table } from './table.ts'
 
 type Addresses = Record<'http' | 'broker' | 'proxy', string>
@@ -40,8 +42,8 @@ export function composeBanner({ access, replicas }: Config, compose: Compose, se
 }
 
 export const addressRows = ({ http, broker, proxy }: Addresses): string[][] => [
-  ['console', http, 'open it in a browser; API: docs/http.md'],
-  ['requests', broker, 'broker: REQ or DEALER, see docs/protocol.md'],
+  ['console', http, `open it in a browser; API: ${packageFile('docs/http.md')}`],
+  ['requests', broker, `broker: REQ or DEALER, see ${packageFile('docs/protocol.md')}`],
   ['events', proxy, 'proxy: SUB, topic = channel or user'],
 ]
 
