@@ -58,7 +58,7 @@ static int show(const char *service, const msgpack_object *data) {
         /* A page may be short, or even empty, and still not the last. */
         const msgpack_object *next = compasso_get(data, "next");
         if (next != NULL && next->type != MSGPACK_OBJECT_NIL)
-            fprintf(stderr, "this is one page; `npx compasso %s` reads further\n", service);
+            fprintf(stderr, "this is one page; `./compasso %s` reads further\n", service);
         if (compasso_get(data, "stale") != NULL) fputs("the server that answered may lack the newest entries\n", stderr);
     } else {
         compasso_print(stdout, compasso_get(data, "status"));

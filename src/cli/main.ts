@@ -1,4 +1,4 @@
-/** `npx compasso`: runs a command, or opens the prompt if there is none. */
+/** `./compasso`: runs a command, or opens the prompt if there is none. */
 import { runCommand } from './run.ts'
 import { endOnClosedOutput, endOnSignals } from './terminal/signals.ts'
 

@@ -1,4 +1,4 @@
-/** Defines the program `npx compasso` with all its commands. A new command needs a file, and an entry in COMMANDS. */
+/** Defines the program `./compasso` with all its commands. A new command needs a file, and an entry in COMMANDS. */
 
 import { Command } from 'commander'
 import { adaptHelp } from '../platform/process/installation.ts'
@@ -10,14 +10,14 @@ const DESCRIPTION = 'A replicated messaging and RPC cluster on ZeroMQ.'
 
 const SHORT_HELP = `
 Examples:
-  npx compasso                   a prompt with history and completion
-  npx compasso tail              what is said, live
-  npx compasso COMMAND --help    the options of a command, with examples
-  npx compasso help all          what each command does; addresses, exit codes
+  ./compasso                   a prompt with history and completion
+  ./compasso tail              what is said, live
+  ./compasso COMMAND --help    the options of a command, with examples
+  ./compasso help all          what each command does; addresses, exit codes
 `
 
 const HELP = `
-Without a command, npx compasso opens a prompt with history and completion.
+Without a command, ./compasso opens a prompt with history and completion.
 
 The addresses of the cluster come from the environment or .env: BROKER_URL, PROXY_OUT_URL and REF_URL. PORT_OFFSET selects
 another cluster on this machine. KEY_FILE gives a key and the addresses of a cluster that requires keys.
@@ -30,10 +30,10 @@ Exit codes:
   130  Ctrl-C
 
 Examples:
-  npx compasso menu
-  npx compasso tail
-  npx compasso call sum 10 5
-  npx compasso status --watch
+  ./compasso menu
+  ./compasso tail
+  ./compasso call sum 10 5
+  ./compasso status --watch
 `
 
 type Add = (program: Command) => void

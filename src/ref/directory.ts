@@ -14,7 +14,7 @@ const RETRY_MS = 1000
  * Docker would restart it for ever, and the servers find it under the same name.
  * @throws {StartError}
  */
-export async function takeDirectory(directory: string, logger: Logger): Promise<DirectoryLock> {
+export async function takeDirectory(directory: string, logger: Logger): Promise<Pick<DirectoryLock, 'release'>> {
   const isComposed = readCompose() !== null
   const lock = await (isComposed ? awaitLock(directory, logger) : lockDirectory(directory))
   const stopWatching = everySecond(() => {

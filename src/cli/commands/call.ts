@@ -27,12 +27,12 @@ does not have is refused. Without a service, the command lists all services and 
 A request that is repeated with the same --id has no second effect and gets the same answer.
 
 Examples:
-  npx compasso call
-  npx compasso call sum 10 5
-  npx compasso call mean 3 4 8
-  npx compasso call search name=joão
-  npx compasso call publish user=ana channel=choro message='1 + 1 = 2' --id first
-  npx compasso call history --data '{"channel": "choro", "limit": 2}' --json
+  ./compasso call
+  ./compasso call sum 10 5
+  ./compasso call mean 3 4 8
+  ./compasso call search name=joão
+  ./compasso call publish user=ana channel=choro message='1 + 1 = 2' --id first
+  ./compasso call history --data '{"channel": "choro", "limit": 2}' --json
 `
 
 export function addCall(program: Command): void {

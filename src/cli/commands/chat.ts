@@ -19,7 +19,7 @@ export function addChat(program: Command): void {
     .command('channels')
     .description('List all channels.')
     .option('--json', 'print JSON: {"channels": […]}')
-    .addHelpText('after', '\nExamples:\n  npx compasso channels\n  npx compasso channels --json')
+    .addHelpText('after', '\nExamples:\n  ./compasso channels\n  ./compasso channels --json')
     .action(async (options: Options) => {
       const none = `there are no channels yet — ${commandName()} channel NAME creates one`
       printNames('channels', await allNames('channels'), none, options)
@@ -29,7 +29,7 @@ export function addChat(program: Command): void {
     .description('Create a channel.')
     .argument('<name>', '1 to 64 characters')
     .option(...JSON_OPTION)
-    .addHelpText('after', '\nExamples:\n  npx compasso channel choro\n  npx compasso channel choro --json')
+    .addHelpText('after', '\nExamples:\n  ./compasso channel choro\n  ./compasso channel choro --json')
     .action(async (channel: string, { json }: Options) => {
       const reply = await request('channel', { channel })
       if (json === true) printJson(reply)
@@ -40,7 +40,7 @@ export function addChat(program: Command): void {
     .description('List all users who have ever logged in.')
     .option('--online', 'list those who have logged in or written in the last five minutes, like who')
     .option('--json', 'print JSON: {"users": […]}')
-    .addHelpText('after', '\nExamples:\n  npx compasso users\n  npx compasso users --online --json')
+    .addHelpText('after', '\nExamples:\n  ./compasso users\n  ./compasso users --online --json')
     .action(async (options: Options & { online?: true }) => {
       if (options.online !== true)
         return printNames(

@@ -5,12 +5,12 @@ import { print } from '../terminal/output.ts'
 
 const HELP = `
 Install it, once. For zsh, choose a folder that is in your fpath before compinit runs.
-  npx compasso completion bash >> ~/.bashrc
-  npx compasso completion zsh > ~/.zsh/_compasso
-  npx compasso completion fish > ~/.config/fish/completions/compasso.fish
+  ./compasso completion bash >> ~/.bashrc
+  ./compasso completion zsh > ~/.zsh/_compasso
+  ./compasso completion fish > ~/.config/fish/completions/compasso.fish
 
 The script completes "compasso", and in bash also after "npx". To try it in the current shell only:
-  source <(npx compasso completion bash)
+  source <(./compasso completion bash)
 `
 
 /** The exit code with which tab.ts asks the shell to complete a path. */

@@ -11,8 +11,8 @@ The majority is counted over all servers that have ever joined. If a server is g
 no longer counts. ref refuses to remove a server that is running.
 
 Examples:
-  npx compasso forget 5
-  npx compasso forget 5 --json
+  ./compasso forget 5
+  ./compasso forget 5 --json
 `
 
 export function addForget(program: Command): void {

@@ -17,10 +17,10 @@ Prints the newest messages, in the order in which they were sent. "#" is a messa
 take.
 
 Examples:
-  npx compasso history choro
-  npx compasso history choro --limit 5 --before 1200
-  npx compasso history --user ana --with rui
-  npx compasso history choro --after 0 --limit 1000 --json
+  ./compasso history choro
+  ./compasso history choro --limit 5 --before 1200
+  ./compasso history --user ana --with rui
+  ./compasso history choro --after 0 --limit 1000 --json
 `
 
 export function addHistory(program: Command): void {

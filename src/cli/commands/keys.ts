@@ -28,19 +28,19 @@ With ACCESS=keys, clients, subscribers and workers need a key. Run these command
 DATA_DIR. A running cluster follows within a second. See docs/security.md.
 
 Examples:
-  npx compasso keys add ana
-  KEY_FILE=ana.key npx compasso channels
-  npx compasso keys list
-  npx compasso keys remove ana
+  ./compasso keys add ana
+  KEY_FILE=ana.key ./compasso channels
+  ./compasso keys list
+  ./compasso keys remove ana
 `
 
 const ADD_HELP = `
 The file contains the cluster's addresses and a secret key, of which the cluster keeps no copy.
 
 Examples:
-  npx compasso keys add ana
-  npx compasso keys add ana --host chat.example.org
-  npx compasso keys add calculator --worker mean
+  ./compasso keys add ana
+  ./compasso keys add ana --host chat.example.org
+  ./compasso keys add calculator --worker mean
 `
 
 export function addKeys(program: Command): void {
@@ -62,7 +62,7 @@ export function addKeys(program: Command): void {
     .command('list')
     .description('List the keys that may connect.')
     .option('--json', 'print JSON')
-    .addHelpText('after', '\nExamples:\n  npx compasso keys list\n')
+    .addHelpText('after', '\nExamples:\n  ./compasso keys list\n')
     .action(({ json }: { json?: true }) => {
       const all = openKeys().listed.map(describe)
       const rows = all.map(({ name, key, worker }) => [
@@ -79,7 +79,7 @@ export function addKeys(program: Command): void {
     .description('Remove a key, and end its connections.')
     .argument('<name>', 'whose key it is', readName)
     .option('--json', 'print JSON')
-    .addHelpText('after', '\nExamples:\n  npx compasso keys remove ana\n')
+    .addHelpText('after', '\nExamples:\n  ./compasso keys remove ana\n')
     .action((name: string, { json }: { json?: true }) => {
       const { config, listed } = openKeys()
       const found = listed.filter((key) => key.name === name)

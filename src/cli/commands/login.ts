@@ -18,17 +18,17 @@ If the name has a password, the command asks for it, and keeps a token in ~/.com
 While that token is valid, it does not ask again. It never prints the token; for curl, see docs/security.md.
 
 Examples:
-  npx compasso login ana
-  npx compasso login ana --json < password.txt
+  ./compasso login ana
+  ./compasso login ana --json < password.txt
 `
 const PASSWORD_HELP = `
 The first password claims the name. A change ends all tokens of the user. Without a terminal, the command reads the
 current password, if it needs one, and then the new one from standard input.
 
 Examples:
-  npx compasso password rita
-  npx compasso password rita --operator
-  npx compasso password rita --remove
+  ./compasso password rita
+  ./compasso password rita --operator
+  ./compasso password rita --remove
 `
 
 export function addLogin(program: Command): void {
@@ -44,7 +44,7 @@ export function addLogin(program: Command): void {
     .description("Delete a user's token from this machine.")
     .argument('<name>')
     .option('--json', 'print JSON: {"user": …}')
-    .addHelpText('after', '\nExamples:\n  npx compasso logout ana\n')
+    .addHelpText('after', '\nExamples:\n  ./compasso logout ana\n')
     .action((user: string, { json }: { json?: true }) => {
       savedTokens(loadConfig().brokerUrls).delete(user)
       if (json === true) printJson({ user })

@@ -10,8 +10,8 @@ With ACCESS=keys, this bearer token opens /metrics, /summary, /audit and /logs o
 health ports. It is derived from the cluster's key, and cannot call services.
 
 Examples:
-  npx compasso monitoring-token
-  npx compasso monitoring-token --json
+  ./compasso monitoring-token
+  ./compasso monitoring-token --json
 `
 
 /** @throws {StartError} if the cluster's key cannot be read */

@@ -35,7 +35,7 @@ function addCatalog(program: Command): void {
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
-      '\nExamples:\n  npx compasso catalog\n  npx compasso catalog lua --genre fado\n  npx compasso catalog --json',
+      '\nExamples:\n  ./compasso catalog\n  ./compasso catalog lua --genre fado\n  ./compasso catalog --json',
     )
     .action(async (words: string[], { json, ...asked }: Omit<Options, 'user'>) => {
       const query = words.length === 0 ? {} : { query: words.join(' ') }
@@ -49,8 +49,8 @@ const PLAY_HELP = `
 Name a track by its id, which catalog shows, or by words from its title and artist that match no other track.
 
 Examples:
-  npx compasso play espevitado
-  npx compasso play gaivota de papel --user ana
+  ./compasso play espevitado
+  ./compasso play gaivota de papel --user ana
 `
 
 function addPlay(program: Command): void {
@@ -79,7 +79,7 @@ function addPlays(program: Command): void {
     .option('-n, --limit <number>', 'the maximum number of plays', readLimit, 20)
     .option('--before <position>', 'the newest plays before this position', readPosition)
     .option('--json', 'print JSON: {"items": […], "next": …}')
-    .addHelpText('after', '\nExamples:\n  npx compasso plays\n  npx compasso plays --user ana --limit 5 --json')
+    .addHelpText('after', '\nExamples:\n  ./compasso plays\n  ./compasso plays --user ana --limit 5 --json')
     .action(async ({ limit = 20, json, ...asked }: Options) => {
       const found = await withClient((client) => readItems(client, 'plays', { ...asked, limit }))
       if (json === true) return printJson(found)
@@ -95,7 +95,7 @@ function addHits(program: Command): void {
     .description('List the most played tracks.')
     .option('-n, --limit <number>', 'the maximum number of tracks', readHitsLimit, 10)
     .option(...JSON_OPTION)
-    .addHelpText('after', '\nExamples:\n  npx compasso hits\n  npx compasso hits --limit 3 --json')
+    .addHelpText('after', '\nExamples:\n  ./compasso hits\n  ./compasso hits --limit 3 --json')
     .action(({ limit = 10, json }: Options) => showHits(limit, json === true))
 }
 

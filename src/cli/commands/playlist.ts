@@ -15,11 +15,11 @@ const HELP = `
 Name a track by its id, which catalog shows, or by words from its title and artist that match no other track.
 
 Examples:
-  npx compasso playlist create evening
-  npx compasso playlist add evening espevitado
-  npx compasso playlist add evening gaivota de papel
-  npx compasso playlist show evening
-  npx compasso playlist list --user ana --json
+  ./compasso playlist create evening
+  ./compasso playlist add evening espevitado
+  ./compasso playlist add evening gaivota de papel
+  ./compasso playlist show evening
+  ./compasso playlist list --user ana --json
 `
 
 export function addPlaylist(program: Command): void {
@@ -36,7 +36,7 @@ export function addPlaylist(program: Command): void {
 }
 
 const example = (line: string): string =>
-  `\nExamples:\n  npx compasso playlist ${line}\n  npx compasso playlist ${line} --user ana --json`
+  `\nExamples:\n  ./compasso playlist ${line}\n  ./compasso playlist ${line} --user ana --json`
 
 function addList(playlist: Command): void {
   playlist

@@ -23,17 +23,17 @@ Put the text in quotes, so that none of its words is taken for an option.
 
 const PUBLISH_HELP = `${HELP}
 Examples:
-  npx compasso publish choro 'Good evening'
-  npx compasso publish choro 'It is 5 > 4, no?' --user ana --json
-  npx compasso publish choro 'Once more' -n 100
-  npx compasso publish choro < lyrics.txt
+  ./compasso publish choro 'Good evening'
+  ./compasso publish choro 'It is 5 > 4, no?' --user ana --json
+  ./compasso publish choro 'Once more' -n 100
+  ./compasso publish choro < lyrics.txt
 `
 
 export function addPublish(program: Command): void {
   const command = program
     .command('publish')
     .description('Publish a message in a channel.')
-    .argument('<channel>', 'an existing channel; npx compasso channels lists them')
+    .argument('<channel>', 'an existing channel; ./compasso channels lists them')
     .addHelpText('after', PUBLISH_HELP)
   withText(command).action((channel: string, words: string[], options: Options) =>
     send('publish', { user: options.user, channel }, unbroken(words, command), options),
@@ -42,15 +42,15 @@ export function addPublish(program: Command): void {
 
 const MESSAGE_HELP = `${HELP}
 Examples:
-  npx compasso message ana 'See you tonight'
-  npx compasso message ana 'See you tonight' --user rui --json
+  ./compasso message ana 'See you tonight'
+  ./compasso message ana 'See you tonight' --user rui --json
 `
 
 export function addMessage(program: Command): void {
   const command = program
     .command('message')
     .description('Send a direct message to a user.')
-    .argument('<to>', 'a user who has logged in; npx compasso users lists them')
+    .argument('<to>', 'a user who has logged in; ./compasso users lists them')
     .addHelpText('after', MESSAGE_HELP)
   withText(command).action((to: string, words: string[], options: Options) =>
     send('message', { src: options.user, dst: to }, unbroken(words, command), options),

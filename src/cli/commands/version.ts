@@ -8,6 +8,6 @@ export function addVersion(program: Command): void {
     .command('version')
     .description('Show the version of this tool.')
     .option('--json', 'print JSON: {"version": …}')
-    .addHelpText('after', '\nExamples:\n  npx compasso version\n')
+    .addHelpText('after', '\nExamples:\n  ./compasso version\n')
     .action(({ json }: { json?: true }) => (json === true ? printJson({ version: version() }) : print(version())))
 }

@@ -11,8 +11,8 @@ A user is online who has logged in, published or sent a direct message in the la
 because the cluster does not know who subscribes.
 
 Examples:
-  npx compasso who
-  npx compasso who --json
+  ./compasso who
+  ./compasso who --json
 `
 
 export const NOBODY_ONLINE = 'nobody has logged in or sent a message in the last five minutes'

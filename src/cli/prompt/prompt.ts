@@ -1,4 +1,4 @@
-/** `npx compasso` without a command: a prompt that takes the same commands, with history and completion. */
+/** `./compasso` without a command: a prompt that takes the same commands, with history and completion. */
 
 import { join } from 'node:path'
 import type { AsyncCompleter, CompleterResult } from 'node:readline'
@@ -56,8 +56,9 @@ export async function openPrompt(): Promise<void> {
   process.exit(EXIT.ok)
 }
 
-/** Hints and examples begin with `npx compasso`, and people paste them. */
-const withoutProgram = (line: string): string => line.replace(/^\s*(npx\s+)?compasso(\s+|$)/, '')
+/** Hints and examples begin with `./compasso`, and people paste them. */
+const withoutProgram = (line: string): string =>
+  line.replace(/^\s*(npx\s+|docker compose exec \S+ |\S*\/)?compasso(\s+|$)/, '')
 
 async function run(words: readonly string[]): Promise<void> {
   if (words.join(' ') === 'help')

@@ -26,7 +26,8 @@ export function findInstallation({ root, cwd, path }: Place): Installation {
     return { command: `docker compose exec ${service()} compasso`, start: COMPOSE_UP, folder: '' }
   const around = foldersAround(cwd)
   const folder = around.includes(root) || foldersAround(root).includes(cwd) ? relative(cwd, root) : root
-  if (around.includes(root)) return { command: NPX, start: NPM_START, folder }
+  if (around.includes(root) && existsSync(join(root, 'compasso')))
+    return { command: `${folder || '.'}/compasso`, start: NPM_START, folder }
 
   const isOurs = (link: string | undefined): boolean =>
     link !== undefined && existsSync(link) && realpathSync(link) === program
@@ -77,7 +78,7 @@ export const startCommand = (): string => installation().start
 /** Where a person finds a file of the package, such as `docs/http.md` or `.env.example`. */
 export const packageFile = (name: string): string => join(installation().folder, name)
 
-const WRITTEN = /((?:\b[A-Z_]+=\S+ )*)npx compasso|npm start(?: --(?= ))?|docs\/[\w-]+\.md|\.env\.example/g
+const WRITTEN = /((?:\b[A-Z_]+=\S+ )*)\.\/compasso|npm start(?: --(?= ))?|docs\/[\w-]+\.md|\.env\.example/g
 
 /** Adapts a help text that is written for the checkout. It is only for fixed texts, never for text from users. */
 export function adaptHelp(text: string, { command, start, folder }: Installation = installation()): string {

@@ -70,7 +70,7 @@ test('a page that is not the last one is named as such', { skip }, async () => {
   await client('channel', 'long')
   for (let i = 0; i < 12; i++) await client('publish', 'cora', 'long', 'x'.repeat(60_000))
   const { code, stderr } = await client('history', 'long')
-  assert.deepEqual([code, stderr], [0, 'this is one page; `npx compasso history` reads further\n'])
+  assert.deepEqual([code, stderr], [0, 'this is one page; `./compasso history` reads further\n'])
 })
 
 test('errors are reported in one line', { skip }, async () => {

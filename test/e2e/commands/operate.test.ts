@@ -103,9 +103,9 @@ const mistakes: [what: string, args: string[], env: Record<string, string>, code
     ['forget', 'x'],
     { REF_URL: 'tcp://127.0.0.1:9' },
     2,
-    /^compasso: .*a rank is a whole number, 1 or more — npx compasso forget --help\n$/,
+    /^compasso: .*a rank is a whole number, 1 or more — \.\/compasso forget --help\n$/,
   ],
-  ['an unknown command', ['nonsense'], {}, 2, /^compasso: unknown command 'nonsense' — npx compasso --help\n$/],
+  ['an unknown command', ['nonsense'], {}, 2, /^compasso: unknown command 'nonsense' — \.\/compasso --help\n$/],
 ]
 for (const [what, args, env, code, line] of mistakes)
   test(`${what} is reported in one line with exit code ${code}`, async () => {

@@ -13,9 +13,9 @@ test('a table breaks its widest cells, then narrows its gaps, and never cuts a w
 })
 
 test('help fills its paragraphs, indents explanations, and leaves examples whole', () => {
-  const help = 'one two three four five\nsix\n\n  term  is explained at length\n  npx compasso tail choro'
+  const help = 'one two three four five\nsix\n\n  term  is explained at length\n  ./compasso tail choro'
   assert.equal(
     fitHelp(help, 20),
-    'one two three four\nfive six\n\n  term  is explained\n        at length\n  npx compasso tail choro',
+    'one two three four\nfive six\n\n  term  is explained\n        at length\n  ./compasso tail choro',
   )
 })

@@ -66,7 +66,7 @@ test('a last line that is half written is not there yet, a damaged one before is
   const half = dataWith({ 'server-1/a.jsonl': `${line(1)}{"n":2,"te` })
   assert.deepEqual(await merge(half), [[1, 'a']])
   const damaged = dataWith({ 'server-1/a.jsonl': `${line(1)}{"n":2,"te\n${line(3)}` })
-  await assert.rejects(merge(damaged), /a\.jsonl is damaged at line 2 — see npx compasso verify/)
+  await assert.rejects(merge(damaged), /a\.jsonl is damaged at line 2 — see \.\/compasso verify/)
 })
 
 test('events without effect count as positions and are left out', async () => {

@@ -31,7 +31,7 @@ test('every command says what it does, and shows how with examples that are its 
   for (const command of below(program)) {
     const help = helpOf(command)
     assert.notEqual(command.description(), '')
-    const own = pathOf(command) === 'start' ? 'npm start' : `npx compasso ${pathOf(command)}`.trim()
+    const own = pathOf(command) === 'start' ? 'npm start' : `./compasso ${pathOf(command)}`.trim()
     assert.ok(
       help.slice(help.indexOf('Examples:')).includes(own) || pathOf(command) === 'completion',
       `${pathOf(command)}: ${help}`,

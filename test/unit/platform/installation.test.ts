@@ -20,12 +20,12 @@ function layOut(t: TestContext, file: string, ...links: string[]): string {
   return home
 }
 
-test('a checkout advises npx inside itself, and its path elsewhere', (t) => {
+test('a checkout advises its own link inside itself, and its path elsewhere', (t) => {
   const home = layOut(t, 'my clone/bin/compasso.mjs', 'my clone/compasso')
   const root = join(home, 'my clone')
   const from = (cwd: string) => findInstallation({ root, cwd, path: '' })
-  assert.deepEqual(from(root), { command: 'npx compasso', start: 'npm start', folder: '' })
-  assert.deepEqual(from(join(root, 'bin')), { command: 'npx compasso', start: 'npm start', folder: '..' })
+  assert.deepEqual(from(root), { command: './compasso', start: 'npm start', folder: '' })
+  assert.deepEqual(from(join(root, 'bin')), { command: '../compasso', start: 'npm start', folder: '..' })
   const command = `'${root}/compasso'`
   assert.deepEqual(from(join(home, 'other')), { command, start: `${command} start`, folder: root })
 })
@@ -52,7 +52,7 @@ test('a global install advises its name if PATH leads to it, and otherwise its p
 
 test("a container advises the host's commands, and help follows the installation", (t) => {
   const root = layOut(t, 'scripts/container.mjs')
-  const help = 'See docs/cli.md.\n  A=1 npx compasso top\n  BOTS=0 npm start\n  npm start -- --bots 3\n'
+  const help = 'See docs/cli.md.\n  A=1 ./compasso top\n  BOTS=0 npm start\n  npm start -- --bots 3\n'
   assert.equal(
     adaptHelp(help, findInstallation({ root, cwd: root, path: '' })),
     'See docs/cli.md.\n  docker compose exec -e A=1 ref compasso top\n  BOTS=0 docker compose up\n',
@@ -61,7 +61,7 @@ test("a container advises the host's commands, and help follows the installation
     adaptHelp(help, { command: 'compasso', start: 'compasso start', folder: '/lib' }),
     'See /lib/docs/cli.md.\n  A=1 compasso top\n  BOTS=0 compasso start\n  compasso start --bots 3\n',
   )
-  assert.equal(adaptHelp(help, { command: 'npx compasso', start: 'npm start', folder: '' }), help)
+  assert.equal(adaptHelp(help, { command: './compasso', start: 'npm start', folder: '' }), help)
 })
 
 test('every document that the sources name exists, and no README runs the command through npx', () => {

@@ -21,7 +21,7 @@ follows      the rank of the coordinator that the server follows, and the term
 docs/clocks.md explains both kinds of clocks.
 
 Examples:
-  npx compasso clocks --watch
+  ./compasso clocks --watch
   CLOCK_SKEW_MS=1:+3000,2:-2000,3:+500 npm start
 `
 

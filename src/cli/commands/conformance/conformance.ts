@@ -23,9 +23,9 @@ Levels: course (the rules that every server of the course's protocol keeps), ful
 The exit code is 0 if no rule failed, 1 if one did, and 3 if the broker or proxy cannot be reached.
 
 Examples:
-  npx compasso conformance
-  npx compasso conformance tcp://127.0.0.1:5555 --proxy tcp://127.0.0.1:5558
-  npx compasso conformance tcp://127.0.0.1:5555 --level course --json
+  ./compasso conformance
+  ./compasso conformance tcp://127.0.0.1:5555 --proxy tcp://127.0.0.1:5558
+  ./compasso conformance tcp://127.0.0.1:5555 --level course --json
 `
 
 export function addConformance(program: Command): void {

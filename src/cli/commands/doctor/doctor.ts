@@ -16,8 +16,8 @@ are free, and names the programs that use them. Names the public files that some
 The exit code is 1 if something is wrong. Warnings do not count.
 
 Examples:
-  npx compasso doctor
-  PORT_OFFSET=100 npx compasso doctor --json
+  ./compasso doctor
+  PORT_OFFSET=100 ./compasso doctor --json
 `
 
 export function addDoctor(program: Command): void {

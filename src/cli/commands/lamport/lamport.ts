@@ -28,9 +28,9 @@ The exit code is 0 if the rule holds, and 1 if it does not or too few messages w
 
 Examples:
   LOG_LEVEL=debug LOG_FORMAT=json npm start > run.log       (Ctrl-C after a minute)
-  npx compasso lamport run.log
-  docker compose stop; docker compose logs --no-color > run.log; npx compasso lamport run.log
-  npx compasso lamport - < run.log
+  ./compasso lamport run.log
+  docker compose stop; docker compose logs --no-color > run.log; ./compasso lamport run.log
+  ./compasso lamport - < run.log
 `
 
 export function addLamport(program: Command): void {

@@ -27,16 +27,16 @@ cluster is running, the export ends before the first position that is not writte
 stays missing, the export fails, and says how many lines lie beyond it. CSV has a column for every field that occurs.
 
 Examples:
-  npx compasso logs export everything.csv
-  npx compasso logs export everything.jsonl --data /tmp/try
-  npx compasso logs export | grep '"log":"publications"' | tail -3
+  ./compasso logs export everything.csv
+  ./compasso logs export everything.jsonl --data /tmp/try
+  ./compasso logs export | grep '"log":"publications"' | tail -3
 `
 
 export function addLogs(program: Command): void {
   program
     .command('logs')
     .description('Export the events that the cluster has written.')
-    .addHelpText('after', '\nExamples:\n  npx compasso logs export everything.csv\n')
+    .addHelpText('after', '\nExamples:\n  ./compasso logs export everything.csv\n')
     .command('export')
     .description('Write all events of the cluster, in order, into one file, as JSON lines or CSV.')
     .argument('[file]', 'a new file (default: standard output)')

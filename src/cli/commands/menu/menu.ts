@@ -18,9 +18,9 @@ Type a number or the name next to it, then Enter. Enter alone, 0 or Escape goes 
 asks for the values that a service needs, and checks them before it sends the request.
 
 Examples:
-  npx compasso menu
-  npx compasso menu --user ana
-  printf '%s\\n' 1 10 5 0 | npx compasso menu
+  ./compasso menu
+  ./compasso menu --user ana
+  printf '%s\\n' 1 10 5 0 | ./compasso menu
 `
 
 export function addMenu(program: Command): void {

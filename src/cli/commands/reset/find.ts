@@ -55,7 +55,8 @@ async function findServer(path: string, logs: readonly string[]): Promise<Folder
   // A checkpoint lists the public files of plug-ins that are not installed any more, too.
   const listed = [...texts.matchAll(/"([a-z_]+)":\s*\{\s*"bytes"/g)].map(([, log]) => log!)
   const publics = new Set([...logs, ...listed].map((log) => `${log}.jsonl`))
-  const isPublic = (name: string): boolean => publics.has(name.replace(/^(?:private\/)?(.*)\.mended$/, '$1'))
+  const isPublic = (name: string): boolean =>
+    publics.has(name.replace(/^(?:private\/)?([a-z_]+)(?:\.jsonl)?\.mended$/, '$1.jsonl'))
   const folder = await sort(path, ['private'], (name) => isPublic(name) || OF_SERVER.some((form) => form.test(name)))
   const hasCheckpoint = /"checkpoint":\s*\{[^{]*"position"/.test(texts)
   const hasMark = /^\{"cluster":"[\w-]*","name":"[\w.-]+"\}$/m.test(texts)

@@ -27,10 +27,10 @@ A last line counts refused keys, failed logins and similar events, if there were
 If ref does not answer, the exit code is 3; with --watch, the command waits for it. REF_URL or PORT_OFFSET set its address.
 
 Examples:
-  npx compasso status
-  npx compasso status --watch
-  npx compasso status --watch 5 --json
-  PORT_OFFSET=100 npx compasso status --json
+  ./compasso status
+  ./compasso status --watch
+  ./compasso status --watch 5 --json
+  PORT_OFFSET=100 ./compasso status --json
 `
 
 export function addStatus(program: Command): void {

@@ -19,10 +19,10 @@ position, then new messages: each once, in the order of its channel, even if pro
 the beginning, --from last now.
 
 Examples:
-  npx compasso tail
-  npx compasso tail choro
-  npx compasso tail choro --from 0 --json | head -3
-  npx compasso tail --user ana
+  ./compasso tail
+  ./compasso tail choro
+  ./compasso tail choro --from 0 --json | head -3
+  ./compasso tail --user ana
 `
 
 export function addTail(program: Command): void {

@@ -26,9 +26,9 @@ Rates and times cover the last five seconds at most.
   queue     how full the fullest queue of the process is
 
 Examples:
-  npx compasso top
-  npx compasso top --once --json
-  npx compasso top --url http://10.0.0.1:8080
+  ./compasso top
+  ./compasso top --once --json
+  ./compasso top --url http://10.0.0.1:8080
 `
 
 export function addTop(program: Command): void {

@@ -24,8 +24,8 @@ Each file must also match the checksums that its server has saved, which shows t
 The exit code is 1 if a file differs or is damaged, if there is a gap, or if there is nothing to compare.
 
 Examples:
-  npx compasso verify
-  npx compasso verify --data /tmp/try --json
+  ./compasso verify
+  ./compasso verify --data /tmp/try --json
 `
 
 export function addVerify(program: Command): void {
