@@ -33,6 +33,7 @@ function giverOf(bytes: () => Buffer | null) {
 /** A guarded file of about `size` bytes. @param other what another server makes of the good bytes */
 async function guarded(t: TestContext, size: number, other: (good: Buffer) => Buffer | null) {
   const directory = newDirectory()
+  fs.mkdirSync(join(directory, 'private'))
   const path = join(directory, NAME)
   const options = { directory, logger, changes: createChanges(logger, 0), onFull: () => assert.fail('full') }
   const files = new PublicFiles({ ...options, onFailure: (error) => assert.fail(error) })
@@ -65,7 +66,7 @@ async function guarded(t: TestContext, size: number, other: (good: Buffer) => Bu
     asides: () =>
       fs
         .readdirSync(directory, { recursive: true, encoding: 'utf8' })
-        .filter((name) => name.endsWith(`/${NAME}`))
+        .filter((name) => name.endsWith(`/${NAME}.damaged`))
         .map((name) => fs.readFileSync(join(directory, name))),
     /** Waits for a repair while the file grows, and checks that it grows on afterwards. */
     async isRepaired() {
