@@ -43,6 +43,14 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
     await publish('hello')
     await publish('second')
 
+    t.diagnostic('registry.json, which is made again if it is removed')
+    const registries = paths.map((path) => join(path, '..', 'registry.json'))
+    const names = `${JSON.stringify({ users: ['ana'], channels: ['samba'] }, null, 2)}\n`
+    const listsNames = (path: string): boolean => existsSync(path) && readFileSync(path, 'utf8') === names
+    await waitFor(() => registries.every(listsNames), 'three equal registries')
+    rmSync(registries[0]!)
+    await waitFor(() => registries.every(listsNames), 'the registry to be written again')
+
     t.diagnostic('the same sed -i on all running servers')
     execFileSync('sed', ['-i', '/hello/d', ...paths])
     await waitFor(() => count('was repaired') === 3, 'three repairs')
