@@ -14,7 +14,7 @@
  *    the top after that is from another time.
  * 5. Files from another time are set aside, never mixed with the others. Only files without data are deleted.
  */
-import { existsSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { replaceFile, retryWhenFull, syncPath } from '../files/atomic.ts'
@@ -24,7 +24,7 @@ import { segmentPath } from '../journal/segments.ts'
 import type { Logger } from '../process/logger.ts'
 import { privateFolder } from '../process/private-folder.ts'
 import { asideName, isAside, movablePaths, moveAside } from './aside.ts'
-import { type CheckpointFile, FORMAT, refuseNewer } from './format.ts'
+import { type CheckpointFile, FOLLOWER_FILE, FORMAT, refuseNewer, SAVED_FILE } from './format.ts'
 
 const MARKER = showChecked({ format: FORMAT, note: 'The *.jsonl files are public. All other data is in private/.' })
 
@@ -36,9 +36,21 @@ const FLAT_WITHOUT_DATA =
 
 export type LayoutOptions = { directory: string; logger: Logger; onFull(): void }
 
-/** Whether an engine has used a directory, in either layout. */
-export const hasCheckpoint = (directory: string, file: CheckpointFile): boolean =>
-  [directory, privateFolder(directory)].some((folder) => existsSync(join(folder, file)))
+/** Whether a directory has the marker of an engine. */
+export function hasMarker(directory: string, file: CheckpointFile): boolean {
+  try {
+    return readFileSync(join(directory, file), 'utf8') === MARKER
+  } catch {
+    return false
+  }
+}
+
+/** Whether an engine has used a directory, in either layout. A start that was refused leaves only the marker. */
+export function hasCheckpoint(directory: string, file: CheckpointFile): boolean {
+  if (existsSync(join(privateFolder(directory), file))) return true
+  if (hasMarker(directory, file)) return readdirSync(directory).some((name) => name.endsWith('.jsonl'))
+  return existsSync(join(directory, file))
+}
 
 /**
  * Whether a directory is flat, or new. Changes nothing.
@@ -65,6 +77,8 @@ export function arrange(options: LayoutOptions, file: CheckpointFile): Promise<v
     const isMoved = !wasFlat && (await readStated(inside, file))?.format === FORMAT
     await mkdir(inside, { recursive: true })
     await syncPath(directory)
+    const other = file === SAVED_FILE ? FOLLOWER_FILE : SAVED_FILE
+    if (hasMarker(directory, other) && !hasCheckpoint(directory, other)) await rm(join(directory, other))
     if (wasFlat) await takeCheckpoint(options, file)
     if ((await readStated(directory, file))?.text !== MARKER) {
       await replaceFile(join(inside, 'marker'), MARKER)

@@ -17,7 +17,7 @@ import { after, test } from 'node:test'
 import { readChecked } from '../../../src/platform/files/checked-json.ts'
 import { holderOf, lockDirectory } from '../../../src/platform/process/lock.ts'
 import type { CheckpointFile } from '../../../src/platform/store/format.ts'
-import { arrange } from '../../../src/platform/store/layout.ts'
+import { arrange, hasCheckpoint } from '../../../src/platform/store/layout.ts'
 import { loadSaved } from '../../../src/server/follower/directory.ts'
 import { contentsIn, filesOf } from '../../e2e/support/files.ts'
 import { oldData, unpackData } from '../../e2e/support/old-data.ts'
@@ -230,6 +230,18 @@ test('a marker that is missing or damaged is written again, and costs no data', 
     assert.deepEqual(await standOf(directory), [server.replica.position, server.replica.digest])
     assert.deepEqual(readFileSync(path), marker)
   }
+})
+
+test('a start with LOG_URL that was refused does not bind a new directory to that engine', async () => {
+  const directory = newDirectory()
+  assert.equal(await loadSaved({ directory, logger, onFull: assert.fail }), null)
+  assert.ok(!hasCheckpoint(directory, 'log.json'))
+  const server = await start(directory)
+  await fill(server, 5)
+  await server.stop()
+  assert.ok(!existsSync(join(directory, 'log.json')))
+  rmSync(join(directory, 'private'), { recursive: true })
+  assert.ok(hasCheckpoint(directory, 'server.json'), 'a marker beside public files binds it')
 })
 
 test('a directory with only registry.json is new, and a new one is small and has no zero byte', async () => {
