@@ -61,6 +61,14 @@ test('reset on the data of a cluster', async (t) => {
     assert.deepEqual(contentOf(copy), [])
   })
 
+  await t.test('it deletes the public files of a server whose private folder is gone', async (t) => {
+    const copy = temporaryFolder(t)
+    cpSync(dataDir, copy, { recursive: true, filter: (path) => !lstatSync(path).isSocket() })
+    rmSync(join(copy, 'server-1', 'private'), { recursive: true })
+    assert.equal((await compasso(['reset', '--yes'], { DATA_DIR: copy })).code, 0)
+    assert.ok(!existsSync(join(copy, 'server-1')))
+  })
+
   await t.test("it deletes all that Compasso made, also after a kill, and nobody else's files", async () => {
     const foreign = ['.gitkeep', 'keys/ana.key', 'notes.txt', 'server-1/backup.jsonl', 'server-7/logins.jsonl']
     plant(dataDir, foreign)

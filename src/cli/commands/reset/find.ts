@@ -6,6 +6,8 @@ import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { serversIn } from '../../../platform/files/compare.ts'
 import { parseClusterKey } from '../../../platform/keys/cluster-key.ts'
+import { FOLLOWER_FILE, SAVED_FILE } from '../../../platform/store/format.ts'
+import { hasMarker } from '../../../platform/store/layout.ts'
 
 export type Folder = {
   path: string
@@ -61,7 +63,8 @@ async function findServer(path: string, logs: readonly string[]): Promise<Folder
   const hasCheckpoint = /"checkpoint":\s*\{[^{]*"position"/.test(texts)
   const hasMark = /^\{"cluster":"[\w-]*","name":"[\w.-]+"\}$/m.test(texts)
   const hasJournal = folder.own.some((name) => name.endsWith('.wal'))
-  return hasCheckpoint || hasMark || hasJournal ? folder : null
+  const isMarked = hasMarker(path, SAVED_FILE) || hasMarker(path, FOLLOWER_FILE)
+  return hasCheckpoint || hasMark || hasJournal || isMarked ? folder : null
 }
 
 async function sort(path: string, inner: readonly string[], isOwn: (name: string) => boolean): Promise<Folder> {
