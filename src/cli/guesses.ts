@@ -1,5 +1,5 @@
 /** Answers words that people expect to be commands, but that are none. */
-import { commandName, startCommand } from '../platform/process/installation.ts'
+import { commandName, resetCommand, startCommand } from '../platform/process/installation.ts'
 import { closest } from '../protocol/closest.ts'
 import { commandNames } from './program.ts'
 
@@ -33,7 +33,7 @@ export const OTHER_WORDS: Readonly<Record<string, string>> = {
 
 const stopping = (): string => `press Ctrl-C where ${startCommand()} runs`
 const deleting = (): string =>
-  `messages, channels and users cannot be deleted — ${commandName()} reset wipes a stopped cluster, ` +
+  `messages, channels and users cannot be deleted — ${resetCommand()} wipes a stopped cluster, ` +
   `${commandName()} playlist delete removes a playlist`
 const logging = (): string =>
   `the log is the output of ${startCommand()}; with Docker, run docker compose logs -f — ` +
@@ -44,7 +44,7 @@ const ADVICE: readonly [words: string, advice: () => string][] = [
   ['stop down kill shutdown halt', () => `to stop the cluster, ${stopping()}; with Docker, run docker compose down`],
   ['restart reload', () => `${stopping()}, and start it again; with Docker, run docker compose restart`],
   ['delete remove rm del', deleting],
-  ['wipe clean clear purge', () => `${commandName()} reset wipes a stopped cluster`],
+  ['wipe clean clear purge', () => `${resetCommand()} wipes a stopped cluster`],
   ['log', logging],
   ['console open ui web dashboard', () => 'the console is a web page, by default at http://127.0.0.1:8080'],
   ['exit quit', () => 'it leaves the prompt, which is not open'],

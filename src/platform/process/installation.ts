@@ -75,6 +75,10 @@ export const commandName = (): string => installation().command
 /** What a person types to start the cluster. */
 export const startCommand = (): string => installation().start
 
+/** What a person types to wipe a stopped cluster, which has no container in which to `exec`. */
+export const resetCommand = ({ command, start }: Installation = installation()): string =>
+  `${start === COMPOSE_UP ? 'docker compose run --rm ref compasso' : command} reset`
+
 /** Where a person finds a file of the package, such as `docs/http.md` or `.env.example`. */
 export const packageFile = (name: string): string => join(installation().folder, name)
 

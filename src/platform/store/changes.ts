@@ -1,6 +1,6 @@
 /** Remembers which public files of a server are damaged or were repaired, and says once that a repair cannot go on. */
 import type { FileChange } from '../../protocol/changes.ts'
-import { commandName } from '../process/installation.ts'
+import { resetCommand } from '../process/installation.ts'
 import type { Logger } from '../process/logger.ts'
 
 /** How long the other servers get to start and answer before a file counts as lost. */
@@ -11,7 +11,7 @@ export const noGoodCopy = (log: string): string => `no server has a good copy of
 
 /** What a person can do about a file of which no server has a good copy. */
 export const wayOut = (): string =>
-  `put the unchanged file back from a backup, or stop the cluster and delete all its data with ${commandName()} reset`
+  `put the unchanged file back from a backup, or stop the cluster and delete all its data with ${resetCommand()}`
 
 export type Changes = {
   list(): FileChange[]

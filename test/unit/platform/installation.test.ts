@@ -7,7 +7,7 @@ import { type TestContext, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { clusterKeyFile, makeClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { ignoreClusterKey, isSeenByGit } from '../../../src/platform/keys/git.ts'
-import { adaptHelp, findInstallation } from '../../../src/platform/process/installation.ts'
+import { adaptHelp, findInstallation, resetCommand } from '../../../src/platform/process/installation.ts'
 import { packageRoot } from '../../../src/platform/process/version.ts'
 import { temporaryFolder } from '../../e2e/support/temporary.ts'
 
@@ -62,6 +62,13 @@ test("a container advises the host's commands, and help follows the installation
     'See /lib/docs/cli.md.\n  A=1 compasso top\n  BOTS=0 compasso start\n  compasso start --bots 3\n',
   )
   assert.equal(adaptHelp(help, { command: './compasso', start: 'npm start', folder: '' }), help)
+})
+
+test('a container advises a reset that works while no container runs', (t) => {
+  const root = layOut(t, 'scripts/container.mjs')
+  const inDocker = findInstallation({ root, cwd: root, path: '' })
+  assert.equal(resetCommand(inDocker), 'docker compose run --rm ref compasso reset')
+  assert.equal(resetCommand({ command: './compasso', start: 'npm start', folder: '' }), './compasso reset')
 })
 
 test('every document that the sources name exists, and no README runs the command through npx', () => {

@@ -1,6 +1,6 @@
 /** `compasso reset`: deletes the data of a stopped cluster. */
 import type { Command } from 'commander'
-import { commandName } from '../../../platform/process/installation.ts'
+import { resetCommand } from '../../../platform/process/installation.ts'
 
 const HELP = `
 It lists what it will delete, and asks. It deletes only the files that Compasso has made in DATA_DIR: all messages,
@@ -11,8 +11,8 @@ With Docker, and without Node on this machine:
   docker compose run --rm ref compasso reset
 
 Examples:
-  ${commandName()} reset
-  ${commandName()} reset --yes
+  ${resetCommand()}
+  ${resetCommand()} --yes
 `
 
 export function addReset(program: Command): void {
