@@ -3,6 +3,8 @@ import { Resolver } from 'node:dns/promises'
 import { readUrl } from '../platform/zmtp/address.ts'
 
 const EVERY_MS = 500
+/** Other URLs are used as they are, because DNS knows neither an IP address nor a name from /etc/hosts. */
+const OF_SERVICE = /^tcp:\/\/(?!localhost:)[\w-]+:\d+$/
 
 /** Unlike `lookup`, this takes none of the threads that write the files, however long an answer takes. */
 const createResolver = (): Resolver => new Resolver({ timeout: 1000, tries: 1 })
@@ -22,6 +24,7 @@ export function followInstances(
   let timer: NodeJS.Timeout | undefined
   let hasEnded = false
   const find = async (url: string): Promise<void> => {
+    if (!OF_SERVICE.test(url)) return void found.set(url, [url])
     const { host, port } = readUrl(url)
     const addresses = await resolver.resolve4(host).catch(() => [])
     const instances = addresses.map((address) => `tcp://${address}:${port}`)
