@@ -70,8 +70,8 @@ export const followerPath = (directory: string): string => join(privateFolder(di
 export type CheckpointFile = typeof SAVED_FILE | typeof FOLLOWER_FILE
 
 /**
- * This file exists if damage was found while the server ran. The next start then checks everything before it uses
- * anything.
+ * A server of formats 1 to 3 leaves this file if it finds damage while it runs. The next start then checks everything
+ * before it uses anything.
  */
 export const suspectPath = (directory: string): string => join(privateFolder(directory), 'suspect')
 
