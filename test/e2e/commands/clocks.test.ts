@@ -94,7 +94,7 @@ test('--watch on a terminal of 80×24 redraws table and plot, and Ctrl-C restore
 })
 
 test('without a cluster clocks prints one line and exits with 3', async () => {
-  const ended = await compasso(['clocks', '--watch'], { REF_URL: 'tcp://127.0.0.1:9' })
+  const ended = await compasso(['clocks', '--watch'], { REF_URL: 'tcp://127.0.0.1:9', BROKER_URL: 'tcp://127.0.0.1:9' })
   assert.deepEqual([ended.code, ended.out], [3, ''])
   assert.match(ended.errors, /^compasso: no ref at tcp:\/\/127\.0\.0\.1:9 [^\n]*\n$/)
 })

@@ -93,7 +93,7 @@ const mistakes: [what: string, args: string[], env: Record<string, string>, code
   [
     'no ref',
     ['status'],
-    { REF_URL: 'tcp://127.0.0.1:9' },
+    { REF_URL: 'tcp://127.0.0.1:9', BROKER_URL: 'tcp://127.0.0.1:9' },
     3,
     /^compasso: no ref at tcp:\/\/127\.0\.0\.1:9 — is the cluster running\? Start it with npm start\n$/,
   ],
@@ -101,7 +101,7 @@ const mistakes: [what: string, args: string[], env: Record<string, string>, code
   [
     'an invalid rank',
     ['forget', 'x'],
-    { REF_URL: 'tcp://127.0.0.1:9' },
+    { REF_URL: 'tcp://127.0.0.1:9', BROKER_URL: 'tcp://127.0.0.1:9' },
     2,
     /^compasso: .*a rank is a whole number, 1 or more — \.\/compasso forget --help\n$/,
   ],

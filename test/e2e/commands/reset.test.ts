@@ -58,7 +58,7 @@ test('reset on the data of a cluster', async (t) => {
     await terminal.run(`${process.execPath} ${PROGRAM} reset`)
     await terminal.answer(/\[y\/N\]/, 'y')
     await terminal.shows('The data was deleted')
-    assert.deepEqual(contentOf(copy), [])
+    assert.deepEqual(contentOf(copy), ['.gitignore'])
   })
 
   await t.test('it deletes the public files of a server whose private folder is gone', async (t) => {

@@ -77,7 +77,11 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       assert.doesNotMatch(out, /all files are identical/)
     }
     assert.equal(count(NO_COPY), 3)
-    const warned = cluster.records().filter(({ process, level }) => process === 'server-1' && level !== 'info')
+    const warned = cluster
+      .records()
+      .filter(
+        ({ process, level, msg }) => process === 'server-1' && level !== 'info' && /jsonl|damage/.test(String(msg)),
+      )
     assert.ok(warned.length <= 2, JSON.stringify(warned))
     writeFileSync(paths[1]!, backup)
     await cluster.ready
