@@ -113,7 +113,9 @@ export class OwnStory {
       case 'played':
         return [cut(`played ${record.title} by ${record.artist}`, room)]
       case 'no answer yet, trying again':
-        return [`${record.service} has to wait: ${record.description}; trying again`]
+        return [
+          `${record.service} has to wait: ${String(record.description).replace(/[;,] try again$/, '')}; trying again`,
+        ]
       default:
         return null
     }

@@ -182,6 +182,13 @@ test('a bot shows what it sends and hears, but no text of a direct message', () 
   ])
 })
 
+test('a bot that tries again leaves out the advice to do so', () => {
+  const refusal = { service: 'login', description: 'a server is slow; try again' }
+  assert.deepEqual(tellOwn([[0, 'no answer yet, trying again', refusal]]), [
+    'login has to wait: a server is slow; trying again',
+  ])
+})
+
 test('the common log leaves out routine work, and says once that ref is down and once that it is back', () => {
   const lines = tell([
     [0, 'broker', 'requests', { requests: 3, replies: 3 }],
