@@ -139,6 +139,7 @@ export class Traffic {
     const request = this.#dispatch.add(index, route, body, requestsIn(body), now, wantsJson)
     const reason = index === MAIN ? null : whyNotQueued(outlet, route)
     if (reason === null) return outlet.send(request)
+    if (outlet.workers === 0) this.#complain('no worker', { backEnd: outlet.name })
     this.#dispatch.remove(request)
     this.#refuse(request, reason, now)
   }

@@ -6,7 +6,8 @@ import type { Cause } from '../../platform/process/story.ts'
 import { dial } from '../../platform/zmtp/zmtp.ts'
 import { readRoster } from './servers.ts'
 
-const LIMIT_MS = 1500
+/** Long enough for a process on a busy machine, which must not be called down. */
+const LIMIT_MS = 6000
 /** A cluster that has never answered may be starting for this long, ms. */
 const START_MS = 15_000
 

@@ -18,6 +18,7 @@ export class OwnStory {
   readonly #counts: Counts = new Map()
   #countedAt = Number.NEGATIVE_INFINITY
   #isStopping = false
+  #coordinator: unknown
   #user: unknown
   /** The channel on which a bot has last heard itself. */
   #echoedOn: unknown
@@ -62,6 +63,8 @@ export class OwnStory {
       case 'view without this server':
         return [`view ${record.view} does not have this server, which catches up to join`]
       case 'new coordinator':
+        if (record.coordinator === this.#coordinator) return []
+        this.#coordinator = record.coordinator
         return [`server ${record.coordinator} coordinates the clocks`]
       case 'replicated': {
         // A busy server tells these with its next heartbeat.

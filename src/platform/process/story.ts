@@ -161,7 +161,9 @@ export class Story {
       case 'round: clocks that are more than 10 s away are thrown out':
         return tellClocks(record)
       case 'round: no majority of clocks within 10 s of each other, so no correction':
-        return ['most clocks are more than 10 s apart, so none is corrected']
+        return isList(record.silent)
+          ? [`no clock is corrected in this round: ${servers(record.silent)} did not tell the time`]
+          : ['most clocks are more than 10 s apart, so none is corrected']
       case "the system's clock was set":
         return [`the system's clock was set ${Number(record.by_ms) < 0 ? 'back' : 'forward'} by ${span(record.by_ms)}`]
       case 'waiting for processes that are not ready':

@@ -281,6 +281,8 @@ test('the page says when a server is down or cut off, when a file is damaged, an
   await shows(page, '.verdict', SAME)
   await useLab(cluster, '/faults', { kind: 'kill', servers: [2], seconds: 60 })
   await shows(page, '.verdict', 'Server 2 is down')
+  // A login is answered only when the view without server 2 is installed.
+  await client.call('login', { user: 'rui' }, { deadlineMs: 50_000 })
   await useLab(cluster, '/faults', { kind: 'cut', servers: [1], seconds: 60 })
   await shows(page, '.strip-row[data-rank="1"]', 'cut off')
   await shows(page, '.strip-row[data-rank="3"]', 'alone, waits for a majority')

@@ -27,6 +27,12 @@ const view = (members: number[], fields: LogRecord): LogRecord => ({
   ...fields,
 })
 
+test('a round in which too few servers answered does not blame their clocks', () => {
+  const failed = 'round: no majority of clocks within 10 s of each other, so no correction'
+  assert.match(tell([[0, 'server-1', failed, { silent: [2, 3] }]]).join(' '), /servers 2 and 3 did not tell/)
+  assert.match(tell([[0, 'server-1', failed]]).join(' '), /more than 10 s apart/)
+})
+
 test('a server that dies and returns is told in two lines, as docs/logs.md shows them', () => {
   const lines = tell([
     [0, 'cluster', 'starting', { servers: 3, bots: 2 }],
