@@ -13,7 +13,7 @@ import { applyMutant, MUTANTS } from './mutants/mutants.ts'
 
 const dist = fileURLToPath(new URL('..', import.meta.url))
 const root = fileURLToPath(new URL('../..', import.meta.url))
-const PARTS = ['src/core', 'src/protocol', 'src/server/services', 'src/broker', 'src/platform', 'sim']
+const PARTS = ['src/core', 'src/protocol', 'src/services', 'src/broker', 'src/platform', 'sim']
 
 /** Copies everything that the simulator needs, once, so that a build in the meantime has no influence. */
 function makeBase(folder: string): void {

@@ -4,7 +4,7 @@
  * service is asked again.
  */
 import type { ParsedLine } from '../../src/core/records/lines.ts'
-import { createApplication } from '../../src/server/services/index.ts'
+import { createApplication } from '../../src/services/index.ts'
 import type { Operation } from './operation.ts'
 
 /** The log whose events decide whether a service refuses a request. */

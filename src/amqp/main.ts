@@ -5,7 +5,7 @@ import { watchCluster } from '../client/readiness.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import { runRole } from '../platform/process/role.ts'
 import { createMethods } from '../rpc/methods.ts'
-import { createApplication, NO_HOST } from '../server/services/index.ts'
+import { createApplication, NO_HOST } from '../services/index.ts'
 import { runDoor } from './door.ts'
 
 /** When the process stops, requests in progress get this long. RabbitMQ delivers the unfinished ones again. */

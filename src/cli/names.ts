@@ -28,7 +28,7 @@ export async function namesAfter(
 /** Finds how the name of a user or channel is stored, which a subscription needs. @returns null if there is no such name */
 export async function storedName(client: Client, kind: NameKind, typed: string): Promise<string | null> {
   if (await exists(client, kind, typed)) return typed
-  const { findAmong } = await import('../server/services/look-alikes.ts')
+  const { findAmong } = await import('../services/look-alikes.ts')
   return findAmong((await namesAfter(client, kind)).names, typed) ?? null
 }
 

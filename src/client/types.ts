@@ -1,6 +1,6 @@
 /** The public types of the client library. */
 import type { Data } from '../protocol/envelope.ts'
-import type { ServiceTypes } from '../server/services/types.ts'
+import type { ServiceTypes } from '../services/types.ts'
 import type { CallError } from './error.ts'
 
 /** Receives the library's warnings: a pino logger, or `console`. At level debug, a pino logger also gets every message. */

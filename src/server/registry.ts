@@ -10,7 +10,7 @@ import { everySecond } from '../platform/process/every-second.ts'
 import { privateFolder } from '../platform/process/private-folder.ts'
 import type { Complain } from '../platform/sockets/complaints.ts'
 import { escapeJson } from '../protocol/escape.ts'
-import type { Names } from './services/names.ts'
+import type { Names } from '../services/names.ts'
 
 export const REGISTRY_FILE = 'registry.json'
 

@@ -19,8 +19,8 @@ import {
   type ReplicaMessage,
   type View,
 } from '../../src/protocol/replica.ts'
-import { createApplication, NO_HOST } from '../../src/server/services/index.ts'
-import type { Kit } from '../../src/server/services/kit.ts'
+import { createApplication, NO_HOST } from '../../src/services/index.ts'
+import type { Kit } from '../../src/services/kit.ts'
 
 /** `journal`: all that it committed, a group for each time. */
 type Server = { rank: number; replica: Replica | null; files: Map<string, string>; journal: Uint8Array[][] }

@@ -16,26 +16,26 @@ const MAY: Readonly<Record<string, { folders: readonly string[]; packages: 'any'
   'src/broker': { folders: ['src/platform', 'src/core', 'src/protocol'], packages: 'any' },
   'src/proxy': { folders: ['src/platform', 'src/core', 'src/protocol'], packages: 'any' },
   'src/ref': { folders: ['src/platform', 'src/core', 'src/protocol'], packages: 'any' },
-  'src/server': { folders: ['src/platform', 'src/core', 'src/protocol', 'src/server/services'], packages: 'any' },
+  'src/server': { folders: ['src/platform', 'src/core', 'src/protocol', 'src/services'], packages: 'any' },
   'src/client': { folders: ['src/platform', 'src/core', 'src/protocol'], packages: 'any' },
   'src/rpc': { folders: ['src/protocol', 'src/client'], packages: ['zod'] },
   // The services are pure: what they take and answer, and their schemas.
   'src/console': {
-    folders: ['src/platform', 'src/core', 'src/protocol', 'src/client', 'src/rpc', 'src/server/services'],
+    folders: ['src/platform', 'src/core', 'src/protocol', 'src/client', 'src/rpc', 'src/services'],
     packages: 'any',
   },
   'src/amqp': {
-    folders: ['src/platform', 'src/protocol', 'src/client', 'src/rpc', 'src/server/services'],
+    folders: ['src/platform', 'src/protocol', 'src/client', 'src/rpc', 'src/services'],
     packages: 'any',
   },
   'src/cluster': { folders: ['src/platform', 'src/core', 'src/protocol', 'src/client'], packages: 'any' },
   // The services (pure, no I/O) tell the command line their fields and what they take, before anything is sent.
   'src/cli': {
-    folders: ['src/cluster', 'src/platform', 'src/core', 'src/protocol', 'src/client', 'src/server/services'],
+    folders: ['src/cluster', 'src/platform', 'src/core', 'src/protocol', 'src/client', 'src/services'],
     packages: 'any',
   },
   // The broker's rules (broker/traffic.ts) take time and sockets as arguments, as the core does.
-  sim: { folders: ['src/core', 'src/protocol', 'src/server/services', 'src/broker'], packages: 'any' },
+  sim: { folders: ['src/core', 'src/protocol', 'src/services', 'src/broker'], packages: 'any' },
 }
 /** Things that make code depend on when and where it runs; the core gets all of them as arguments. */
 const IMPURE =
@@ -59,7 +59,7 @@ const importsOf = (file: string): string[] => [...textOf(file).matchAll(IMPORT)]
 const typesOf = (file: string): string[] =>
   [...textOf(file).matchAll(/(?:^|\n)import type [^'"`;]*? from '([^']+)'/g)].map((match) => match[1]!)
 const TYPES_MAY: Readonly<Record<string, string>> = {
-  'src/client': 'src/server/services',
+  'src/client': 'src/services',
 }
 const isBelow = (path: string, folder: string): boolean => path === folder || path.startsWith(`${folder}/`)
 
@@ -67,13 +67,13 @@ const isBelow = (path: string, folder: string): boolean => path === folder || pa
 function unitOf(file: string): string {
   const service = /^src\/server\/services\/[^/]+(?=\/)/.exec(file)
   if (service !== null) return service[0]
-  if (isBelow(file, 'src/server/services')) return 'src/server/services'
+  if (isBelow(file, 'src/services')) return 'src/services'
   return isBelow(file, 'sim') ? 'sim' : file.split('/').slice(0, 2).join('/')
 }
 
 function mayImport(unit: string): { folders: readonly string[]; packages: 'any' | readonly string[] } {
   // The services' own folder only gathers them.
-  if (isBelow(unit, 'src/server/services')) return { folders: ['src/protocol'], packages: 'any' }
+  if (isBelow(unit, 'src/services')) return { folders: ['src/protocol'], packages: 'any' }
   const rule = MAY[unit]
   assert.ok(rule, `${unit} is not in the table of who may import whom`)
   return rule
@@ -95,11 +95,11 @@ test('nobody imports what is above or beside them', () => {
         const target = join(dirname(file), name)
         const typesFrom = TYPES_MAY[unit]
         if (typesFrom !== undefined && types.has(name) && isBelow(target, typesFrom)) continue
-        const shared = isBelow(unit, 'src/server/services') && dirname(target) === 'src/server/services'
+        const shared = isBelow(unit, 'src/services') && dirname(target) === 'src/services'
         if (!shared && ![unit, ...folders].some((folder) => isBelow(target, folder)))
           wrong.push(`${file} imports ${target}`)
       } else if (packages !== 'any' && !packages.includes(name)) wrong.push(`${file} imports ${name}`)
-      else if (isBelow(unit, 'src/server/services') && name.startsWith('node:')) wrong.push(`${file} imports ${name}`)
+      else if (isBelow(unit, 'src/services') && name.startsWith('node:')) wrong.push(`${file} imports ${name}`)
     }
   }
   assert.deepEqual(wrong, [])

@@ -27,7 +27,7 @@ test('every source file that a document or README names exists', () => {
     for (const [, file] of readFileSync(join(root, document), 'utf8').matchAll(
       /(?<![\w/.])((?:src|sim|test|bench|chaos)\/[\w/-]+(?:\.test)?\.(?:ts|mjs|json|txt|sh))\b/g,
     ))
-      if (file !== 'src/server/services/compute/double.ts')
+      if (file !== 'src/services/compute/double.ts')
         assert.ok(existsSync(join(root, file!)), `${document} names ${file}`)
 })
 

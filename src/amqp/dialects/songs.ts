@@ -4,7 +4,7 @@
  */
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { CATALOGUE, describeTrack, EXTERNAL } from '../../server/services/music/tracks.ts'
+import { CATALOGUE, describeTrack, EXTERNAL } from '../../services/music/tracks.ts'
 import { Refused } from './action.ts'
 import { dumps, loads } from './python.ts'
 import { ALBUMS } from './samples.ts'

@@ -1,7 +1,7 @@
 /** The services that come with Compasso, from their own definitions. They are slow to load, so import this file only when needed. */
 import { z } from 'zod'
 import type { Schema } from '../../protocol/service.ts'
-import { createApplication } from '../../server/services/index.ts'
+import { createApplication } from '../../services/index.ts'
 import { ambiguityIn, type Field, fieldOf, type JsonSchema, type KnownService, readValue } from './fields.ts'
 
 const { services } = createApplication()

@@ -1,7 +1,7 @@
 /** `compasso who`: shows who is online. */
 import type { Command } from 'commander'
 import { commandName } from '../../platform/process/installation.ts'
-import type { Online } from '../../server/services/chat/online.ts'
+import type { Online } from '../../services/chat/online.ts'
 import { Failure } from '../cluster/failure.ts'
 import { withClient } from '../cluster/session.ts'
 import { printJson, printTable, say } from '../terminal/output.ts'

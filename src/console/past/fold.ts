@@ -10,8 +10,8 @@ import { parseLine, spans, textOf } from '../../core/records/lines.ts'
 import { positionAt, type Readable } from '../../platform/files/lines.ts'
 import type { Listing, PastName, PastPlaylist, PastState } from '../../protocol/past.ts'
 import type { Application } from '../../protocol/service.ts'
-import type { State } from '../../server/services/index.ts'
-import { describeTrack } from '../../server/services/music/tracks.ts'
+import type { State } from '../../services/index.ts'
+import { describeTrack } from '../../services/music/tracks.ts'
 
 /** Far longer than any line of these files. The console serves other requests between two chunks. */
 const CHUNK_BYTES = 256 * 1024

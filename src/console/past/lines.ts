@@ -3,7 +3,7 @@ import type { Readable } from '../../platform/files/lines.ts'
 import { queryLines } from '../../platform/files/query.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { PastLine } from '../../protocol/past.ts'
-import { describeTrack } from '../../server/services/music/tracks.ts'
+import { describeTrack } from '../../services/music/tracks.ts'
 import type { Files } from './fold.ts'
 
 const MOST_LINES = 12

@@ -2,7 +2,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { MESSAGES_LOG, PASSWORDS_LOG } from '../../protocol/names.ts'
 import type { ReplicaMessage } from '../../protocol/replica.ts'
-import type { ChatState } from '../services/chat/state.ts'
+import type { ChatState } from '../../services/chat/state.ts'
 
 /** Clients that know nothing of passwords show this in place of the text. */
 const WITHHELD = '(private: to read it, give your name a password and log in)'

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { createStateAt } from '../../../src/console/past/fold.ts'
 import { lastLines } from '../../../src/console/past/lines.ts'
 import type { Readable } from '../../../src/platform/files/lines.ts'
-import { createApplication } from '../../../src/server/services/index.ts'
+import { createApplication } from '../../../src/services/index.ts'
 
 const ROUNDS = 4000
 const round = (i: number): Record<string, object> => ({

@@ -18,7 +18,7 @@ import { createWindow } from '../../../src/core/writes/window.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Rank } from '../../../src/protocol/replica.ts'
 import type { Application } from '../../../src/protocol/service.ts'
-import { createApplication } from '../../../src/server/services/index.ts'
+import { createApplication } from '../../../src/services/index.ts'
 
 type Files = Map<string, Buffer>
 type Saved = { checkpoint: FollowerCheckpoint; files: Files }

@@ -21,7 +21,7 @@ import {
   replicaEnvelope,
 } from '../../../src/protocol/replica.ts'
 import { receiveMessage } from '../../../src/server/peers/receive.ts'
-import { createApplication } from '../../../src/server/services/index.ts'
+import { createApplication } from '../../../src/services/index.ts'
 import { createWorld } from '../../scenario/run.ts'
 import { spoil, spoilt } from '../hostile.ts'
 

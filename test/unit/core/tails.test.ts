@@ -6,7 +6,7 @@ import { makeLine } from '../../../src/core/records/lines.ts'
 import { EMPTY_CHECKPOINT, recover } from '../../../src/core/restart/recovery.ts'
 import { createWindow } from '../../../src/core/writes/window.ts'
 import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
-import { createApplication } from '../../../src/server/services/index.ts'
+import { createApplication } from '../../../src/services/index.ts'
 
 const first = makeOrigin(1 as Rank, 3)
 const second = makeOrigin(2 as Rank, 3)

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { loadServices } from '../../../src/platform/process/plugins.ts'
 import { StartError } from '../../../src/platform/process/start-error.ts'
-import { createApplication, NO_HOST } from '../../../src/server/services/index.ts'
+import { createApplication, NO_HOST } from '../../../src/services/index.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'compasso-plugins-'))
 after(() => rmSync(root, { recursive: true, force: true }))

@@ -13,7 +13,7 @@ import { closeFiles } from '../../../src/platform/files/check.ts'
 import { readJournal } from '../../../src/platform/journal/load.ts'
 import { readSaved, sha256Of } from '../../../src/platform/store/format.ts'
 import { type Loaded, loadDirectory } from '../../../src/platform/store/load.ts'
-import { createApplication } from '../../../src/server/services/index.ts'
+import { createApplication } from '../../../src/services/index.ts'
 import { copyOf, fill, newDirectory, open, removeDirectories, segmentsOf, start, textOf } from './store-harness.ts'
 
 after(removeDirectories)

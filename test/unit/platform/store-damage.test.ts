@@ -8,7 +8,7 @@ import { showChecked } from '../../../src/platform/files/checked-json.ts'
 import { StartError } from '../../../src/platform/process/start-error.ts'
 import { firstSaved } from '../../../src/platform/store/format.ts'
 import type { Others, Standing } from '../../../src/platform/store/store.ts'
-import type { State } from '../../../src/server/services/index.ts'
+import type { State } from '../../../src/services/index.ts'
 import { contentsIn } from '../../e2e/support/files.ts'
 import { waitFor } from '../../e2e/support/wait.ts'
 import {

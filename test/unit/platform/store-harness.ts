@@ -17,7 +17,7 @@ import { openStore } from '../../../src/platform/store/open.ts'
 import type { Others, Standing, Store } from '../../../src/platform/store/store.ts'
 import { type Instance, makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
 import type { Application } from '../../../src/protocol/service.ts'
-import { createApplication, type State } from '../../../src/server/services/index.ts'
+import { createApplication, type State } from '../../../src/services/index.ts'
 
 const directories: string[] = []
 

@@ -18,7 +18,7 @@ import { readChecked, showChecked } from '../../../src/platform/files/checked-js
 import { StartError } from '../../../src/platform/process/start-error.ts'
 import { type Saved, sha256Of } from '../../../src/platform/store/format.ts'
 import { loadDirectory } from '../../../src/platform/store/load.ts'
-import { createApplication } from '../../../src/server/services/index.ts'
+import { createApplication } from '../../../src/services/index.ts'
 import { copyOf, fill, newDirectory, open, othersWith, removeDirectories, request, start } from './store-harness.ts'
 
 after(removeDirectories)

@@ -9,8 +9,8 @@ import type { Readable } from '../../../src/platform/files/lines.ts'
 import { readState } from '../../../src/platform/store/fold.ts'
 import { type Saved, savedPath } from '../../../src/platform/store/format.ts'
 import type { Application } from '../../../src/protocol/service.ts'
-import { createApplication, type State } from '../../../src/server/services/index.ts'
-import { CATALOGUE } from '../../../src/server/services/music/tracks.ts'
+import { createApplication, type State } from '../../../src/services/index.ts'
+import { CATALOGUE } from '../../../src/services/music/tracks.ts'
 import { fill, newDirectory, removeDirectories, request, type Server, start, textOf } from './store-harness.ts'
 
 after(removeDirectories)

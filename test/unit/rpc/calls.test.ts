@@ -6,7 +6,7 @@ import { CallError, type CallOptions, type Client, type Data } from '../../../sr
 import { createInvoke } from '../../../src/rpc/calls.ts'
 import { createMethods } from '../../../src/rpc/methods.ts'
 import { createTurns } from '../../../src/rpc/turns.ts'
-import { createApplication } from '../../../src/server/services/index.ts'
+import { createApplication } from '../../../src/services/index.ts'
 
 const methods = createMethods(createApplication().services)
 

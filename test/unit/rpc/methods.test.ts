@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { z } from 'zod'
 import { createMethods, dataOf } from '../../../src/rpc/methods.ts'
 import { openRpcOf } from '../../../src/rpc/openrpc.ts'
-import { createApplication } from '../../../src/server/services/index.ts'
+import { createApplication } from '../../../src/services/index.ts'
 
 const methods = createMethods(
   new Map([

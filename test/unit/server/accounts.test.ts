@@ -10,7 +10,7 @@ import { createHashing } from '../../../src/server/accounts/hashing.ts'
 import { createLogin } from '../../../src/server/accounts/login.ts'
 import { createOutcomes } from '../../../src/server/clients/outcomes.ts'
 import { type Answer, answer, type Token } from '../../../src/server/clients/replies.ts'
-import { createChat } from '../../../src/server/services/chat/state.ts'
+import { createChat } from '../../../src/services/chat/state.ts'
 
 const clusterKey = new ClusterKey()
 const password = 'hush-hush one'

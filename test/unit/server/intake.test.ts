@@ -13,8 +13,8 @@ import { stampClock, writeStamp } from '../../../src/protocol/stamp.ts'
 import { createIntake } from '../../../src/server/clients/intake.ts'
 import { answer, type Token } from '../../../src/server/clients/replies.ts'
 import type { ServerContext } from '../../../src/server/context.ts'
-import { createApplication } from '../../../src/server/services/index.ts'
 import { createTime } from '../../../src/server/time.ts'
+import { createApplication } from '../../../src/services/index.ts'
 import { waitFor } from '../../e2e/support/wait.ts'
 
 const HOST = { server: 'server-1', version: '0', node: '20', os: 'linux', uptimeSeconds: () => 1 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkRequest } from '../../../src/protocol/service.ts'
-import { createApplication } from '../../../src/server/services/index.ts'
+import { createApplication } from '../../../src/services/index.ts'
 
 test('a service that answers with pages of a public file says that its replies are large', () => {
   const app = createApplication()

@@ -4,9 +4,9 @@ import { test } from 'node:test'
 import { toPublished } from '../../../src/client/pages.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
-import { checkActor, findUser } from '../../../src/server/services/actors.ts'
-import { createApplication, type State } from '../../../src/server/services/index.ts'
-import type { Kit } from '../../../src/server/services/kit.ts'
+import { checkActor, findUser } from '../../../src/services/actors.ts'
+import { createApplication, type State } from '../../../src/services/index.ts'
+import type { Kit } from '../../../src/services/kit.ts'
 
 const app = createApplication()
 const nfd = (text: string): string => text.normalize('NFD')

@@ -4,8 +4,8 @@ import fc from 'fast-check'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
-import { createApplication, type State } from '../../../src/server/services/index.ts'
-import { CATALOGUE, GENRES, TRACKS } from '../../../src/server/services/music/tracks.ts'
+import { createApplication, type State } from '../../../src/services/index.ts'
+import { CATALOGUE, GENRES, TRACKS } from '../../../src/services/music/tracks.ts'
 
 const app = createApplication()
 let time = 1000

@@ -5,8 +5,8 @@ import { encode } from '../../../src/protocol/codec.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
-import { createApplication } from '../../../src/server/services/index.ts'
-import { Names, Texts } from '../../../src/server/services/names.ts'
+import { createApplication } from '../../../src/services/index.ts'
+import { Names, Texts } from '../../../src/services/names.ts'
 
 test('names are those of a Set, whatever they are', () => {
   const name = fc.oneof(fc.string({ unit: 'grapheme', maxLength: 3 }), fc.constantFrom('__proto__', 'ana', 'ANA', ''))

@@ -5,8 +5,8 @@ import type { Data } from '../../../src/protocol/envelope.ts'
 import type { ErrorCode } from '../../../src/protocol/errors.ts'
 import { PluginError } from '../../../src/protocol/plugin.ts'
 import { checkRequest, type Service } from '../../../src/protocol/service.ts'
-import { createApplication, NO_HOST, type State } from '../../../src/server/services/index.ts'
-import type { Kit } from '../../../src/server/services/kit.ts'
+import { createApplication, NO_HOST, type State } from '../../../src/services/index.ts'
+import type { Kit } from '../../../src/services/kit.ts'
 
 type Made = Record<string, unknown>
 type Define = (kit: Kit) => unknown

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { RegistryFile } from '../../../src/server/registry.ts'
-import { Names } from '../../../src/server/services/names.ts'
+import { Names } from '../../../src/services/names.ts'
 import { temporaryFolder } from '../../e2e/support/temporary.ts'
 
 function setUp(t: TestContext, users = 0) {

@@ -9,7 +9,7 @@ import { WINDOW_POSITIONS } from '../../../src/core/writes/window.ts'
 import { isMap } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { createMethods } from '../../../src/rpc/methods.ts'
-import { createApplication, RULES } from '../../../src/server/services/index.ts'
+import { createApplication, RULES } from '../../../src/services/index.ts'
 
 const app = createApplication()
 
@@ -31,11 +31,7 @@ test('the rules are those of their version', () => {
     requests: 'fc0f7560323ccedd',
     effects: '9f7502b8967992f2',
   }
-  assert.deepEqual(
-    rules,
-    known,
-    'the rules have changed: raise RULES in src/server/services/index.ts, and note them here',
-  )
+  assert.deepEqual(rules, known, 'the rules have changed: raise RULES in src/services/index.ts, and note them here')
 })
 
 const digest = (value: unknown): string => createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16)

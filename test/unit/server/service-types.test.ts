@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { createApplication } from '../../../src/server/services/index.ts'
-import type { ServiceTypes } from '../../../src/server/services/types.ts'
+import { createApplication } from '../../../src/services/index.ts'
+import type { ServiceTypes } from '../../../src/services/types.ts'
 
 type Equal<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false
 const is = <_ extends true>(): void => {}

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { showState } from '../../../sim/checks/whole.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
-import { createApplication } from '../../../src/server/services/index.ts'
+import { createApplication } from '../../../src/services/index.ts'
 
 const app = createApplication()
 

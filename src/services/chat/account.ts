@@ -1,0 +1,38 @@
+import { z } from 'zod'
+import { checkName, PASSWORDS_LOG, STORE_HASH } from '../../protocol/names.ts'
+import { readService, writeService } from '../../protocol/service.ts'
+import { skeletonOf } from '../look-alikes.ts'
+import { name } from '../schema.ts'
+import type { ChatState } from './state.ts'
+
+const user = name('user', "the user's name")
+
+/** The token is checked when the answer leaves, in `clients/outcomes.ts`. */
+export const account = readService({
+  name: 'account',
+  summary: 'Checks the token of a user who has a password.',
+  schema: z.object({ user }),
+  actor: ['user'],
+  read: ({ user }, { passwords }: ChatState) => ({ data: { status: 'sucesso', protected: passwords.has(user) } }),
+})
+
+/** Only the server itself calls this. */
+export const storeHash = writeService({
+  name: STORE_HASH,
+  summary: "Replaces the hash of a user's password.",
+  schema: z.object({ user, hash: z.string().nullable(), replaces: z.string().nullable() }),
+  ack: 'ordered',
+  log: PASSWORDS_LOG,
+  prepare: (body, _: ChatState) => ({ body }),
+  apply({ body: { user, hash, replaces } }, state) {
+    if (checkName(user, 'user') !== null || (hash !== null && typeof hash !== 'string')) return 'bad_request'
+    // The loser of a race gets no error code: its login looks at the hash that has won.
+    if (!state.users.has(user) || (state.passwords.get(user) ?? null) !== replaces) return null
+    if (hash === null) state.passwords.delete(user)
+    else state.passwords.set(user, hash)
+    state.passwordChanges++
+    state.skeletons.add(skeletonOf(user))
+    return null
+  },
+  success: { status: 'sucesso' },
+})

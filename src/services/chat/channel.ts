@@ -1,0 +1,37 @@
+import { z } from 'zod'
+import { quote, refuse } from '../../protocol/errors.ts'
+import { writeService } from '../../protocol/service.ts'
+import { markOf, orTwin } from '../look-alikes.ts'
+import { alsoNamed, name } from '../schema.ts'
+import type { ChatState } from './state.ts'
+
+const fields = z.object({ channel: name('channel', "the channel's name") })
+type Fields = z.output<typeof fields>
+
+const taken = (channel: string): string => `channel ${quote(channel)} already exists${orTwin(channel)}`
+
+/**
+ * Course rule ◆: creates a channel. If two clients create the same name at the same time, one of them is told that it
+ * already exists. Some clients call the field `name`.
+ */
+export const channel = writeService({
+  name: 'channel',
+  summary: 'Creates a channel.',
+  schema: alsoNamed(fields, { name: 'channel' }) as z.ZodType<Fields, Fields>,
+  ack: 'ordered',
+  log: 'channels',
+  prepare({ channel }, state: ChatState) {
+    if (state.channels.hasTwin(channel)) return { refusal: refuse('already_exists', taken(channel)) }
+    return { body: { channel, ...markOf(channel) } }
+  },
+  apply({ body: { channel, first } }, state) {
+    if (typeof channel !== 'string') return 'bad_request'
+    const checksTwins = state.checksChannels || first === true
+    if (checksTwins ? state.channels.hasTwin(channel) : state.channels.has(channel)) return 'already_exists'
+    state.checksChannels = checksTwins
+    state.channels.add(channel)
+    return null
+  },
+  describe: (_, { channel }) => taken(channel),
+  success: { status: 'sucesso' },
+})

@@ -1,0 +1,57 @@
+import { z } from 'zod'
+import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { MESSAGES_LOG } from '../../protocol/names.ts'
+import { type Query, readService } from '../../protocol/service.ts'
+import { isPlain } from '../look-alikes.ts'
+import { name, page, pageOf } from '../schema.ts'
+import type { ChatState } from './state.ts'
+
+const schema = z
+  .object({
+    channel: name('channel', 'the channel whose publications to return').optional(),
+    user: name('user', 'the user whose direct messages to return, both sent and received').optional(),
+    with: name('with', 'together with `user`: only messages between these two users').optional(),
+    ...page,
+  })
+  .refine(({ channel, user }) => (channel === undefined) !== (user === undefined), 'give either channel or user')
+
+/**
+ * Returns the publications of a channel, or the direct messages of a user, in pages: the newest ones, or those before
+ * or after a position.
+ */
+export const history = readService({
+  name: 'history',
+  summary: 'The publications of a channel, or the direct messages of a user, in pages.',
+  largeReplies: true,
+  schema,
+  actor: ['user'],
+  read: readHistory,
+})
+
+export function readHistory(
+  request: z.output<typeof schema>,
+  state: ChatState,
+): { query: Query } | { refusal: Refusal } {
+  if (request.channel !== undefined) {
+    const channel = state.channels.find(request.channel)
+    if (channel === undefined)
+      return { refusal: refuse('unknown_channel', `there is no channel ${quote(request.channel)}`) }
+    return { query: { log: 'publications', anyOf: [{ channel }], ...pageOf(request) } }
+  }
+  const user = request.user && state.users.find(request.user)
+  // Only another Unicode form stands for the reader, as for every acting user.
+  if (user === undefined || user.normalize() !== request.user?.normalize())
+    return { refusal: refuse('unknown_user', `there is no user ${quote(request.user)}`) }
+  // A sender need not be a user, so a plain name stays as it is.
+  const other =
+    request.with && (isPlain(request.with) ? request.with : (state.users.find(request.with) ?? request.with))
+  return { query: { log: MESSAGES_LOG, anyOf: between(user, other), ...pageOf(request) } }
+}
+
+const between = (user: string, other: string | undefined): Query['anyOf'] =>
+  other === undefined
+    ? [{ src: user }, { dst: user }]
+    : [
+        { src: user, dst: other },
+        { src: other, dst: user },
+      ]

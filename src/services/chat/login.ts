@@ -1,0 +1,58 @@
+import { z } from 'zod'
+import { refuse } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { writeService } from '../../protocol/service.ts'
+import { isAscii, skeletonOf } from '../look-alikes.ts'
+import { name } from '../schema.ts'
+import type { ChatState } from './state.ts'
+import { checkLook, looksTaken } from './user-names.ts'
+
+const { least, most } = LIMITS.passwordLength
+
+/** Unlike other errors, this one never quotes the value. */
+const LENGTH = `must be text of ${least} to ${most} characters`
+const newPassword = z.string(LENGTH).min(least).max(most).nullish()
+/** Clients with a form send an empty password for none. */
+const password = z
+  .string(LENGTH)
+  .max(most)
+  .refine((text) => text === '' || text.length >= least, LENGTH)
+  .transform((text) => text || null)
+  .nullish()
+
+/**
+ * Course rule ◆: logs a user in. Every login is stored with its time, also if the user already exists. All fields but
+ * `user` are handled in src/server/accounts, which also adds the token to the reply.
+ */
+export const login = writeService({
+  name: 'login',
+  summary: 'Logs a user in. The first login creates the user.',
+  schema: z.object({
+    user: name('user', "the user's name"),
+    password: password.describe('the first password claims the name; the reply has a token'),
+    new_password: newPassword.describe('replaces the password, and ends all earlier tokens'),
+    release: z.boolean().nullish().describe('true removes the password'),
+    claim: z.boolean().nullish().describe('false refuses a name that has no password yet'),
+  }),
+  actor: ['user'],
+  ack: 'ordered',
+  log: 'logins',
+  prepare({ user }, state: ChatState) {
+    const isNew = !state.users.has(user)
+    if (isNew && state.users.hasTwin(user)) return { refusal: refuse('already_exists', looksTaken(user)) }
+    // Only marked events are checked in `apply`, so that the names in older files stay valid. A malformed name
+    // comes this far only if it is in such a file (`checkActor`).
+    const isChecked = isNew && !isAscii(user) && checkLook(user, state)?.code !== 'bad_request'
+    const body: { user: string; first?: true } = isChecked ? { user, first: true } : { user }
+    return { body }
+  },
+  apply({ body: { user, first } }, state) {
+    if (typeof user !== 'string') return 'bad_request'
+    if (first === true && checkLook(user, state) !== null) return 'already_exists'
+    state.users.add(user)
+    if (!isAscii(user) && user.length <= LIMITS.nameLength) state.skeletons.add(skeletonOf(user))
+    return null
+  },
+  describe: (code, { user }) => (code === 'already_exists' ? looksTaken(user) : code),
+  success: { status: 'sucesso' } as { status: 'sucesso'; token?: string; expires?: number },
+})

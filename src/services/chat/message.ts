@@ -1,0 +1,35 @@
+import { z } from 'zod'
+import { quote, refuse } from '../../protocol/errors.ts'
+import { MESSAGES_LOG } from '../../protocol/names.ts'
+import { writeService } from '../../protocol/service.ts'
+import { alsoNamed, name, text } from '../schema.ts'
+import type { ChatState } from './state.ts'
+
+const missing = (user: string): string => `there is no user ${quote(user)}`
+
+const fields = z.object({
+  src: name('src', 'the sender'),
+  dst: name('dst', 'the recipient'),
+  message: text('message', 'the text of the message'),
+})
+
+/** Course rule ◆: sends a direct message. Some clients call the two users `from` and `to`. */
+export const message = writeService({
+  name: 'message',
+  summary: 'Sends a direct message to a user.',
+  schema: alsoNamed(fields, { from: 'src', to: 'dst' }),
+  actor: ['src', 'from'],
+  ack: 'durable',
+  log: MESSAGES_LOG,
+  prepare({ src, dst, message }, state: ChatState) {
+    const found = state.users.find(dst)
+    if (found === undefined) return { refusal: refuse('unknown_user', missing(dst)) }
+    return { body: { src, dst: found, message } }
+  },
+  describe: (_, { dst }) => missing(dst),
+  success: { status: 'OK' },
+  publication: {
+    topic: ({ dst }) => dst,
+    map: ({ src, dst, message }) => ({ type: 'message', src, dst, from: src, to: dst, user: src, message }),
+  },
+})

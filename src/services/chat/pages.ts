@@ -1,0 +1,55 @@
+/** Pages of names, for the services `users` and `channels`. */
+import { LIMITS } from '../../protocol/limits.ts'
+import type { Names } from '../names.ts'
+import { name, optional } from '../schema.ts'
+
+const AFTER = 'the value of `next` in the previous page: only names added later'
+
+/** The fields of a request for a page. */
+export const pageOfNames = {
+  limit: optional(1, LIMITS.historyItems, 'the maximum number of names; by default, as many as fit into one reply'),
+  after: name('after', AFTER).nullish().describe(AFTER),
+}
+
+export type NamesPage = { names: readonly string[]; next: string | null }
+
+/** The maximum size of all names in a reply, bytes. It leaves room in the frame for the rest. */
+const MOST_BYTES = 1_000_000
+/** The maximum size of MessagePack's header of a name. */
+const HEADER_BYTES = 2
+
+/**
+ * A cache of first pages, which nearly every client asks for. Names are never removed. So a page that was full stays
+ * valid, and any other page is valid until a name is added.
+ */
+const firstPages = new WeakMap<Names, NamesPage & { size: number }>()
+
+/**
+ * Reads a page of names, in the order in which they were added. So a client that continues after the last name finds
+ * all new ones. Each page is sorted.
+ * @param lists how many times the reply contains the names
+ * @returns null if the name `after` does not exist
+ */
+export function readNames(
+  names: Names,
+  { limit, after }: { limit?: number | null | undefined; after?: string | null | undefined },
+  lists = 1,
+): NamesPage | null {
+  const from = after == null ? 0 : names.indexOf(after) + 1
+  if (after != null && from === 0) return null
+  const isFirst = from === 0 && limit == null
+  const before = isFirst ? firstPages.get(names) : undefined
+  if (before !== undefined && (before.size === names.size || before.next !== null)) return before
+  const most = Math.min(names.size, from + (limit ?? Number.POSITIVE_INFINITY))
+  const found: string[] = []
+  let room = MOST_BYTES / lists
+  for (let index = from; index < most; index++) {
+    room -= names.bytes(index) + HEADER_BYTES
+    if (room < 0) break
+    found.push(names.at(index))
+  }
+  const next = from + found.length < names.size ? found.at(-1)! : null
+  const page = { names: found.sort(), next, size: names.size }
+  if (isFirst) firstPages.set(names, page)
+  return page
+}

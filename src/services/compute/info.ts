@@ -1,0 +1,12 @@
+import { statelessService } from '../../protocol/service.ts'
+import { nothing } from '../schema.ts'
+
+/** Describes the server that answers the request. */
+export const info = statelessService({
+  name: 'info',
+  summary: 'The software and the uptime of the server that answers.',
+  schema: nothing,
+  answer(_, { server, version, node, os, uptimeSeconds }) {
+    return { data: { status: 'sucesso', server, version, node, os, uptime: uptimeSeconds() } }
+  },
+})

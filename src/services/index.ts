@@ -1,0 +1,143 @@
+/** All services that come with Compasso. To add one, write its file and add it to this list. */
+import type { Module } from '../protocol/plugin.ts'
+import type { Application, Host, Service, WriteService } from '../protocol/service.ts'
+import { account, storeHash } from './chat/account.ts'
+import { channel } from './chat/channel.ts'
+import { channels } from './chat/channels.ts'
+import { getHistory, privateHistory } from './chat/course-history.ts'
+import { history } from './chat/history.ts'
+import { login } from './chat/login.ts'
+import { message } from './chat/message.ts'
+import { online } from './chat/online.ts'
+import { publications } from './chat/publications.ts'
+import { publish } from './chat/publish.ts'
+import { type ChatState, createChat } from './chat/state.ts'
+import { users } from './chat/users.ts'
+import { info } from './compute/info.ts'
+import { mean } from './compute/mean.ts'
+import { search } from './compute/search.ts'
+import { sum } from './compute/sum.ts'
+import { guard } from './guard.ts'
+import { catalog } from './music/catalog.ts'
+import { play } from './music/play.ts'
+import { addToPlaylist } from './music/playlist-add.ts'
+import { createPlaylist } from './music/playlist-create.ts'
+import { deletePlaylist } from './music/playlist-delete.ts'
+import { getPlaylist } from './music/playlist-get.ts'
+import { listPlaylists } from './music/playlist-list.ts'
+import { removeFromPlaylist } from './music/playlist-remove.ts'
+import { plays } from './music/plays.ts'
+import { getProfile } from './music/profile-get.ts'
+import { setProfile } from './music/profile-set.ts'
+import { createMusic, type MusicState } from './music/state.ts'
+import { top } from './music/top.ts'
+import { type Plugin, readPlugins } from './plugins.ts'
+
+export const SERVICES = [
+  login,
+  account,
+  users,
+  channel,
+  channels,
+  publish,
+  message,
+  history,
+  publications,
+  sum,
+  mean,
+  search,
+  info,
+  catalog,
+  createPlaylist,
+  deletePlaylist,
+  addToPlaylist,
+  removeFromPlaylist,
+  listPlaylists,
+  getPlaylist,
+  setProfile,
+  getProfile,
+  play,
+  plays,
+  top,
+] as const
+
+/** Other names of services, which clients of the course's protocol (◆) and of the older RabbitMQ project use. */
+export const ALIASES = {
+  register_user: login,
+  list_channels: channels,
+  soma: sum,
+  media: mean,
+  busca: search,
+} as const
+
+/** A plug-in may have a service with the name of one of these, and then wins. */
+const REPLACEABLE: readonly Service<State>[] = [getHistory, privateHistory, online]
+
+export type State = ChatState &
+  MusicState & {
+    /** Plug-in's name → its state. */
+    plugins: Record<string, unknown>
+  }
+
+/** A host for running the services without a server. */
+export const NO_HOST: Host = { server: 'none', version: '0', node: '0', os: 'none', uptimeSeconds: () => 0 }
+
+/**
+ * Creates the application that a server or the simulator runs.
+ * @param host what `info` returns
+ * @param modules the files of SERVICES_DIR
+ * @throws {PluginError} if a plug-in is invalid, or uses a name that is already taken
+ */
+export function createApplication(host: Host = NO_HOST, modules: readonly Module[] = []): Application<State> {
+  const own: readonly Service<State>[] = [...SERVICES, storeHash]
+  const taken = { services: [...own.map(({ name }) => name), ...Object.keys(ALIASES)], logs: logsOf(own) }
+  const plugins = readPlugins(modules, taken)
+  const guarded = plugins.flatMap(({ name, services }) =>
+    services.map((service) => guard<State>(service, (state) => state.plugins[name])),
+  )
+  const all = [...own, ...guarded]
+  const services = new Map(all.map((service): [string, Service<State>] => [service.name, service]))
+  for (const [alias, service] of Object.entries(ALIASES)) services.set(alias, service)
+  for (const service of REPLACEABLE) if (!services.has(service.name)) services.set(service.name, service)
+  services.delete(storeHash.name)
+  const folding = all.filter(isWriter).filter((service) => service.apply !== undefined)
+  return {
+    services,
+    host,
+    plugins: plugins.length,
+    logs: logsOf(all),
+    folds: new Map(folding.map((service) => [service.log, service])),
+    writes: [`rules ${RULES}`, ...own.filter(isWriter).map(describeWriter), ...plugins.flatMap(describeWriters)].sort(),
+    create: () => ({
+      ...createChat(),
+      ...createMusic(),
+      plugins: Object.fromEntries(plugins.map(({ name, create }): [string, unknown] => [name, create()])),
+    }),
+  }
+}
+
+/** Adds the service that only a server may call, and that no list of services shows. */
+export const withStoreHash = (app: Application<State>): Application<State> => ({
+  ...app,
+  services: new Map(app.services).set(storeHash.name, storeHash),
+})
+
+const isWriter = (service: Service<State>): service is WriteService<State> => 'log' in service
+const logsOf = (services: readonly Service<State>[]): string[] =>
+  [...new Set(services.filter(isWriter).map(({ log }) => log))].sort()
+
+/**
+ * The version of the rules on which all servers of a view must agree. Raise it when an event has a different effect
+ * than before, when a request is accepted that used to be refused (or the reverse), or when a message between servers
+ * changes its meaning. Servers with different versions are never in the same view, so the cluster can then not be
+ * upgraded one server at a time.
+ */
+export const RULES = 4
+
+const describeWriter = ({ name, log }: { name: string; log: string }): string => `${name} (${log}.jsonl)`
+
+/** Includes the digest of the plug-in's file, because two versions of it might apply an event differently. */
+const describeWriters = ({ file, sha256, services }: Plugin): string[] =>
+  services.flatMap((service) =>
+    'log' in service ? [`${describeWriter(service)} of ${file} ${sha256.slice(0, 12)}`] : [],
+  )

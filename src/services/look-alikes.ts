@@ -1,0 +1,111 @@
+/**
+ * The rule for names that look alike, after Unicode's UTS #39: a name that differs only in its spelling finds the existing
+ * one, and a twin of an existing name cannot be created. A name that exists always means itself.
+ *
+ * All servers must decide alike, but each version of Node has its own Unicode tables. So this file uses a fixed table and
+ * fixed ranges, and never `\p{…}`.
+ */
+import confusables from 'unhomoglyph'
+import { LIMITS } from '../protocol/limits.ts'
+import { Names, Texts } from './names.ts'
+
+// The package's types describe an ES module, but it is CommonJS.
+const toPrototypes = confusables as unknown as (text: string) => string
+
+/** All blanks but the space. */
+const BLANKS = /[\xa0\u1680\u2000-\u200a\u202f\u205f\u2800\u3000]/g
+/** Unicode's default ignorable code points without the joiners. */
+const IGNORABLES =
+  /[\xad\u061c\u115f\u1160\u200b\u2060-\u206f\u3164\ufeff\uffa0\ufff0-\ufffc\u{1bca0}-\u{1bca3}\u{1d173}-\u{1d17a}\u{e0000}-\u{e0fff}]|\u034f|\u17b4|\u17b5|[\u180b-\u180f]|[\ufe00-\ufe0e]/gu
+const JOINERS = /\u200c|\u200d|\ufe0f/g
+/** Persian, the scripts of India and emoji need joiners. */
+const STRAY_JOINERS = /(?<![\u0600-\u0dff\u2190-\u2bff\u{1f000}-\u{1faff}]\ufe0f?)(?:\u200c|\u200d|\ufe0f)/gu
+const STRAY_SPACES = /^ +| +$| (?= )/g
+/** Old blocks whose letters can be written in more than one way. Unicode never changes how a letter decomposes. */
+const COMPOSED = /[\xc0-\u04ff\u1e00-\u1fff\u3041-\u30ff\uac00-\ud7a3\uff01-\uff9f]+/g
+/** The blocks in which letters have canonical equivalents, without those to which Unicode still adds accents. */
+const EQUIVALENT = /[\xc0-\u06ff\u0900-\u109f\u1b00-\u1b7f\u1e00-\u2aff\u3041-\u30ff\uac00-\ud7a3\uf900-\ufb4f]+/g
+const NOT_ASCII = /[^ -~]+/g
+const PLAIN = /^[!-~]+(?: [!-~]+)*$/
+
+export const isAscii = (name: string): boolean => name.search(NOT_ASCII) === -1
+
+/** Whether a name is ASCII without stray spaces. Two such names are never twins: programs make `bot-1` and `bot-l`. */
+export const isPlain = (name: string): boolean => PLAIN.test(name)
+
+/** A text as it is seen: without invisible characters, and with single spaces between its words. */
+export const visible = (text: string): string =>
+  text.replace(IGNORABLES, '').replace(STRAY_JOINERS, '').replace(BLANKS, ' ').replace(STRAY_SPACES, '')
+
+const decomposed = (text: string): string => text.replace(COMPOSED, (run) => run.normalize('NFKD'))
+
+/** Names that look alike have the same skeleton. Accents and case count as differences. */
+export const skeletonOf = (name: string): string => decomposed(toPrototypes(decomposed(name.replace(JOINERS, ''))))
+
+/** A name with ASCII in place of the characters that look like it. */
+export const withPrototypes = (name: string): string => name.replace(NOT_ASCII, skeletonOf)
+
+/** All spellings of a name give the same text. */
+const spellingOf = (name: string): string =>
+  isPlain(name) ? name : visible(name).replace(EQUIVALENT, (run) => run.normalize('NFD'))
+
+/** Twins give the same text. */
+const lookOf = (name: string): string => withPrototypes(spellingOf(name))
+
+/** Finds a name in a short list: as it is, or else in another spelling. */
+export function findAmong<Name extends string>(names: Iterable<Name>, name: string): Name | undefined {
+  const all = [...names]
+  const by = (form: (text: string) => string): Name | undefined => {
+    const wanted = form(name)
+    return all.find((one) => form(one) === wanted)
+  }
+  return by(String) ?? by((text) => text.normalize()) ?? by(spellingOf)
+}
+
+/** Whether a short list has this name or a twin of it. */
+export function hasTwinAmong(names: Iterable<string>, name: string): boolean {
+  const look = lookOf(name)
+  return [...names].some((one) => lookOf(one) === look)
+}
+
+/** A set of names, of any size, that also knows their other spellings and their twins. Plain names cost nothing more. */
+export class SpeltNames extends Names {
+  readonly #spellings = new Names()
+  /** For each of the spellings, the first name that had it. */
+  readonly #spelt = new Texts()
+  readonly #looks = new Names()
+
+  override add(name: string): number {
+    const { size } = this
+    const index = super.add(name)
+    if (index < size || name.length > LIMITS.nameLength || isPlain(name)) return index
+    const spelling = this.#spellings.add(spellingOf(name))
+    if (spelling === this.#spelt.size) this.#spelt.set(spelling, name)
+    this.#looks.add(lookOf(name))
+    return index
+  }
+
+  /** Finds a name: as it is, or else in another spelling. */
+  find(name: string): string | undefined {
+    if (this.has(name)) return name
+    const spelling = spellingOf(name)
+    const closest = [name.normalize('NFC'), name.normalize('NFD'), spelling].find((one) => this.has(one))
+    const index = this.#spellings.indexOf(spelling)
+    return closest ?? (index === -1 ? undefined : this.#spelt.at(index))
+  }
+
+  /** Whether the set has this name or a twin of it. */
+  hasTwin(name: string): boolean {
+    const look = lookOf(name)
+    return this.has(look) || this.#looks.has(look)
+  }
+}
+
+/**
+ * The mark for the event that creates this name. A file may hold twins, and all its events must keep their effect. So
+ * `apply` looks for twins only from the file's first marked event on.
+ */
+export const markOf = (name: string): { first?: true } => (isPlain(name) ? {} : { first: true })
+
+/** Ends the refusal of a name that is taken. */
+export const orTwin = (name: string): string => (isPlain(name) ? '' : ', or one whose name looks the same')

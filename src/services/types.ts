@@ -1,0 +1,20 @@
+/**
+ * The types of all requests and replies, derived from the services' definitions. This file has only types, so importing
+ * it costs nothing at run time.
+ */
+import type { InputOf, Schema, Typed } from '../protocol/service.ts'
+import type { ALIASES, SERVICES } from './index.ts'
+
+type Flat<T> = { [K in keyof T]: T[K] }
+type TypesOf<S> =
+  S extends Typed<string, infer Sch extends Schema, infer Reply>
+    ? { request: InputOf<Sch>; reply: Flat<Reply & { timestamp: number; clock: number }> }
+    : never
+
+/**
+ * Service name → the type of its request, and of the reply's data when it succeeds. (A reply that reports an error has
+ * `status: 'erro'`; see protocol/errors.ts.)
+ */
+export type ServiceTypes = {
+  [S in (typeof SERVICES)[number] as S['name']]: TypesOf<S>
+} & { [Alias in keyof typeof ALIASES]: TypesOf<(typeof ALIASES)[Alias]> }
