@@ -1,7 +1,7 @@
 /** How long commands take from start to end, against Node with nothing to do. A cluster must be running. */
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
-import { table } from '../src/platform/process/table.ts'
+import { table } from '../src/platform/text/table.ts'
 
 const PROGRAM = join(import.meta.dirname, '..', '..', 'bin', 'compasso.mjs')
 const COMMANDS = [

@@ -1,7 +1,7 @@
 /** Connections and channels as scopes: work runs while they are open, and they are closed when the work ends. */
 import type { EventEmitter } from 'node:events'
 import type { ChannelModel, ConfirmChannel, Options } from 'amqplib'
-import { onAbort } from '../client/waiting.ts'
+import { onAbort } from '../platform/base/waiting.ts'
 
 type Closable = EventEmitter & { close(): Promise<void> }
 

@@ -1,7 +1,7 @@
 /** Takes the requests of one queue. Each is carried out, then answered, and only then acknowledged. */
 import type { ChannelModel, ConfirmChannel, ConsumeMessage } from 'amqplib'
-import { endedBy } from '../client/waiting.ts'
-import type { Complain } from '../platform/sockets/complaints.ts'
+import { endedBy } from '../platform/base/waiting.ts'
+import type { Complain } from '../platform/logger/complaints.ts'
 import { aborted, withChannel } from './channels.ts'
 import type { SendReply } from './replies.ts'
 import { type Handler, keyOf } from './request.ts'

@@ -1,6 +1,6 @@
 /** Declares the queues of requests so that the old programs and every version of RabbitMQ accept them. */
 import type { ChannelModel } from 'amqplib'
-import type { Logger } from '../platform/process/logger.ts'
+import type { Logger } from '../platform/logger/logger.ts'
 import { reasonOf, withChannel } from './channels.ts'
 
 /** AMQP's codes for a declaration that the user may not make, and for one that differs from the existing queue. */

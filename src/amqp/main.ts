@@ -1,7 +1,7 @@
 /** The process of the door, which answers queues of a RabbitMQ server. */
 import { connect } from '../client/client.ts'
-import { isDoneWithin } from '../client/done-within.ts'
 import { watchCluster } from '../client/readiness.ts'
+import { isDoneWithin } from '../platform/base/done-within.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import { runRole } from '../platform/process/role.ts'
 import { createMethods } from '../rpc/methods.ts'

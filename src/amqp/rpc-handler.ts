@@ -1,7 +1,7 @@
 /** Answers JSON-RPC 2.0, with the same methods and errors as the HTTP gateway. */
 import { CallError, type Client } from '../client/client.ts'
-import { version } from '../platform/process/version.ts'
-import type { Complain } from '../platform/sockets/complaints.ts'
+import { version } from '../platform/base/version.ts'
+import type { Complain } from '../platform/logger/complaints.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { createInvoke, refusal } from '../rpc/calls.ts'
 import { type Admit, answer, type Invoke, type RpcError, readMessage, refused } from '../rpc/json-rpc.ts'

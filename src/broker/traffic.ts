@@ -6,11 +6,11 @@
  */
 
 import { mergeClient, mergeTrusted, tick } from '../core/lamport.ts'
+import { type Complain, createComplaints } from '../platform/logger/complaints.ts'
+import type { Logger } from '../platform/logger/logger.ts'
+import { createMessageLog, type MessageLog } from '../platform/logger/message-log.ts'
 import { createHistogram, observe } from '../platform/metrics/histogram.ts'
 import type { Readings } from '../platform/metrics/measure.ts'
-import type { Logger } from '../platform/process/logger.ts'
-import { createMessageLog, type MessageLog } from '../platform/process/message-log.ts'
-import { type Complain, createComplaints } from '../platform/sockets/complaints.ts'
 import { endsWithWideClock, firstClock, withLastClock } from '../protocol/carried.ts'
 import { noWorkerFor, type Refusal, refuse } from '../protocol/errors.ts'
 import { fromJson, isJson, toJson } from '../protocol/json.ts'

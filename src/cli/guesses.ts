@@ -1,5 +1,5 @@
 /** Answers words that people expect to be commands, but that are none. */
-import { commandName, resetCommand, startCommand } from '../platform/process/installation.ts'
+import { commandName, resetCommand, startCommand } from '../platform/base/installation.ts'
 import { closest } from '../protocol/closest.ts'
 import { commandNames } from './program.ts'
 

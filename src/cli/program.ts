@@ -1,9 +1,9 @@
 /** Defines the program `./compasso` with all its commands. A new command needs a file, and an entry in COMMANDS. */
 
 import { Command } from 'commander'
-import { adaptHelp } from '../platform/process/installation.ts'
-import { version } from '../platform/process/version.ts'
-import { terminalWidth } from '../platform/process/wrap.ts'
+import { adaptHelp } from '../platform/base/installation.ts'
+import { version } from '../platform/base/version.ts'
+import { terminalWidth } from '../platform/text/wrap.ts'
 import { fitHelp, fitTable } from './terminal/fit.ts'
 
 const DESCRIPTION = 'A replicated messaging and RPC cluster on ZeroMQ.'

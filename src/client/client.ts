@@ -6,10 +6,11 @@
  *     for await (const { n, message } of client.subscribe('music', { from: 0 })) console.log(n, message)
  */
 import { createClock } from '../core/lamport.ts'
+import { endedBy } from '../platform/base/waiting.ts'
 import { type KeyFile, readKeyFile } from '../platform/keys/key-file.ts'
 import { KEY_BYTES } from '../platform/keys/pair.ts'
-import { createMessageLog } from '../platform/process/message-log.ts'
-import { createComplaints } from '../platform/sockets/complaints.ts'
+import { createComplaints } from '../platform/logger/complaints.ts'
+import { createMessageLog } from '../platform/logger/message-log.ts'
 import type { Data } from '../protocol/envelope.ts'
 import { quote } from '../protocol/errors.ts'
 import { HISTORY_DEADLINE_MS, subscribeOrdered } from './ordered.ts'
@@ -19,7 +20,6 @@ import { findUsual } from './spelling.ts'
 import { createSubscriptions } from './subscriptions.ts'
 import { withTokens } from './tokens.ts'
 import type { Client, ClientOptions, OfUser, SubscribeOptions } from './types.ts'
-import { endedBy } from './waiting.ts'
 
 export type { Data } from '../protocol/envelope.ts'
 export { CallError } from './error.ts'

@@ -4,9 +4,9 @@
  * answer confirms all subscriptions before it, however many there are.
  */
 import { randomBytes } from 'node:crypto'
+import { onAbort, pause } from '../platform/base/waiting.ts'
 import type { SocketKinds } from '../platform/sockets/sockets.ts'
 import { WELCOME_TOPIC } from '../platform/sockets/welcome.ts'
-import { onAbort, pause } from './waiting.ts'
 
 /** The wait for an answer before the question is asked again. It doubles each time. */
 const ASK_AGAIN_MS = 1000

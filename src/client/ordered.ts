@@ -10,12 +10,13 @@
  *
  * The next page is requested only when the last one has been read, so at most one page is in memory.
  */
-import type { Complain } from '../platform/sockets/complaints.ts'
+
+import { createBell, pause } from '../platform/base/waiting.ts'
+import type { Complain } from '../platform/logger/complaints.ts'
 import type { Data } from '../protocol/envelope.ts'
 import { CallError } from './error.ts'
 import { type Item, type Page, question, readPage, toPublished, topicOf } from './pages.ts'
 import type { OfUser, Subscription } from './types.ts'
-import { createBell, pause } from './waiting.ts'
 
 export type OrderedContext = {
   /** Calls `history` once. */

@@ -1,6 +1,7 @@
 /** Checks regularly, with a small request, whether the cluster answers. */
+
+import { pause } from '../platform/base/waiting.ts'
 import { CallError, type Client } from './client.ts'
-import { pause } from './waiting.ts'
 
 const EVERY_MS = 2000
 const LIMIT_MS = 3000

@@ -1,8 +1,9 @@
 /** Connects the table of calls with the connections to the brokers and with timers. */
 import type { Clock } from '../core/lamport.ts'
+import { onAbort } from '../platform/base/waiting.ts'
 import type { Credentials } from '../platform/keys/pair.ts'
-import type { MessageLog } from '../platform/process/message-log.ts'
-import type { Complain } from '../platform/sockets/complaints.ts'
+import type { Complain } from '../platform/logger/complaints.ts'
+import type { MessageLog } from '../platform/logger/message-log.ts'
 import { firstClock, lastClock } from '../protocol/carried.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import type { Call } from './call.ts'
@@ -11,7 +12,6 @@ import { CallError } from './error.ts'
 import { connectBroker } from './link.ts'
 import type { CallOptions } from './types.ts'
 import { createUlids } from './ulid.ts'
-import { onAbort } from './waiting.ts'
 
 export type Requests = {
   call(service: string, data: Data, options?: CallOptions): Promise<Data>

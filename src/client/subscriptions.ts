@@ -3,9 +3,10 @@
  * proxies, or after a retry, a publication may arrive twice, so repeated ids are dropped.
  */
 import type { Clock } from '../core/lamport.ts'
+import { onAbort } from '../platform/base/waiting.ts'
 import type { Credentials } from '../platform/keys/pair.ts'
-import type { MessageLog } from '../platform/process/message-log.ts'
-import type { Complain } from '../platform/sockets/complaints.ts'
+import type { Complain } from '../platform/logger/complaints.ts'
+import type { MessageLog } from '../platform/logger/message-log.ts'
 import { retryWhenRefused } from '../platform/sockets/retry.ts'
 import { connectSocket, createSocket, readLoop } from '../platform/sockets/sockets.ts'
 import { WELCOME_TOPIC } from '../platform/sockets/welcome.ts'
@@ -19,7 +20,6 @@ import { CallError } from './error.ts'
 import { createRecent } from './recent.ts'
 import { createStream } from './stream.ts'
 import type { Subscription } from './types.ts'
-import { onAbort } from './waiting.ts'
 
 /** Receives the publications of a topic. @param bytes the approximate size */
 type Reader = (map: Data, bytes: number) => void

@@ -1,11 +1,11 @@
 /** The text that `npm start` prints when the cluster is ready: addresses, the data directory, and commands to try. */
 
 import { relative, resolve } from 'node:path'
+import { commandName, packageFile } from '../platform/base/installation.ts'
+import { type Config, withoutPassword } from '../platform/config/config.ts'
 import { addressRows, block } from '../platform/process/banner.ts'
-import { type Config, withoutPassword } from '../platform/process/config.ts'
-import { commandName, packageFile } from '../platform/process/installation.ts'
-import { table } from '../platform/process/table.ts'
 import { shellWord } from '../platform/text/shell.ts'
+import { table } from '../platform/text/table.ts'
 import { type ProcessPlan, reachable } from './plan.ts'
 
 /** The addresses, as fields of a log record. */

@@ -2,10 +2,10 @@
 
 import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
+import { StartError } from '../platform/base/start-error.ts'
+import type { Config } from '../platform/config/config.ts'
+import { type DirectoryLock, lockDirectory } from '../platform/disk/lock.ts'
 import { ignoreInGit } from '../platform/keys/git.ts'
-import type { Config } from '../platform/process/config.ts'
-import { type DirectoryLock, lockDirectory } from '../platform/process/lock.ts'
-import { StartError } from '../platform/process/start-error.ts'
 import { type ProcessPlan, portsOf } from './plan.ts'
 
 /**

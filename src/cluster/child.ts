@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Logger } from '../platform/process/logger.ts'
+import type { Logger } from '../platform/logger/logger.ts'
 import type { Readiness } from '../platform/process/role.ts'
 import type { LabNotice, LabRequest, ServerFaults } from '../protocol/faults.ts'
 import { type Output, parseRecord, readLines } from './output.ts'

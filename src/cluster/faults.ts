@@ -1,6 +1,6 @@
 /** Carries out the faults that the console's Lab asks for. */
 import { createFaultList } from '../platform/lab/fault-list.ts'
-import type { Logger } from '../platform/process/logger.ts'
+import type { Logger } from '../platform/logger/logger.ts'
 import { actsOf, type Fault, type LabRequest } from '../protocol/faults.ts'
 import type { Child } from './child.ts'
 

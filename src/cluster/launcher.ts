@@ -4,13 +4,13 @@
  */
 
 import { type Clock, createClock } from '../core/lamport.ts'
-import type { Config, Environment } from '../platform/process/config.ts'
-import type { DirectoryLock } from '../platform/process/lock.ts'
-import { createLogger, type Logger } from '../platform/process/logger.ts'
+import type { Config, Environment } from '../platform/config/config.ts'
+import type { DirectoryLock } from '../platform/disk/lock.ts'
+import { createLogger, type Logger } from '../platform/logger/logger.ts'
+import { STOPPING } from '../platform/logger/story.ts'
 import { requireAccess, warnIfOpen } from '../platform/process/open-ports.ts'
 import { onParentGone } from '../platform/process/parent.ts'
 import type { Readiness } from '../platform/process/role.ts'
-import { STOPPING } from '../platform/process/story.ts'
 import { addresses, banner } from './banner.ts'
 import { prepare } from './checks.ts'
 import { type Child, type ChildEvents, createChild } from './child.ts'

@@ -2,10 +2,10 @@
 
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
-import { isColorSupported } from '../platform/process/colours.ts'
-import type { Config } from '../platform/process/config.ts'
-import { createLogStream, type LogStream } from '../platform/process/logger.ts'
-import { escapeControls } from '../platform/process/pretty.ts'
+import type { Config } from '../platform/config/config.ts'
+import { createLogStream, type LogStream } from '../platform/logger/logger.ts'
+import { escapeControls } from '../platform/logger/pretty.ts'
+import { isColorSupported } from '../platform/text/colours.ts'
 
 export type Output = {
   /** Prints a log record, which is one line of JSON. */

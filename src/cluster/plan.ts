@@ -1,5 +1,5 @@
 /** Determines the processes of a cluster on one machine, with their ports and environment variables. */
-import type { Config, Environment } from '../platform/process/config.ts'
+import type { Config, Environment } from '../platform/config/config.ts'
 import { portsOfRole, type Role } from '../platform/process/open-ports.ts'
 import { PORTS } from '../protocol/ports.ts'
 

@@ -1,5 +1,5 @@
 /** Waits until all processes have reported that they are ready. */
-import type { Logger } from '../platform/process/logger.ts'
+import type { Logger } from '../platform/logger/logger.ts'
 
 /** The interval at which the processes that are not ready are logged, unless they are the same as last time. */
 const REMIND_MS = 10_000

@@ -1,6 +1,8 @@
 /** The command `start`, which runs a cluster. */
 
 import type { Command } from 'commander'
+import { commandName } from '../platform/base/installation.ts'
+import { StartError } from '../platform/base/start-error.ts'
 import {
   type Config,
   ConfigError,
@@ -8,11 +10,9 @@ import {
   envWarnings,
   loadConfig,
   readEnvironment,
-} from '../platform/process/config.ts'
-import { commandName } from '../platform/process/installation.ts'
+} from '../platform/config/config.ts'
+import { escapeControls } from '../platform/logger/pretty.ts'
 import { pluginWarnings } from '../platform/process/plugin-sources.ts'
-import { escapeControls } from '../platform/process/pretty.ts'
-import { StartError } from '../platform/process/start-error.ts'
 
 type Options = { servers?: string; bots?: string }
 

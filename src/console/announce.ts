@@ -1,7 +1,7 @@
 /** Says once that the cluster is ready. Under Docker Compose no launcher does that, and the console sees all processes. */
-import { pause } from '../client/waiting.ts'
+import { pause } from '../platform/base/waiting.ts'
+import type { Compose } from '../platform/config/compose.ts'
 import { composeBanner, hostAddresses } from '../platform/process/banner.ts'
-import type { Compose } from '../platform/process/compose.ts'
 import type { RoleContext } from '../platform/process/role.ts'
 import type { LiveProcess } from '../protocol/live.ts'
 

@@ -7,9 +7,9 @@
  * for at most a second. If the reader has not read a whole page by then, the rest is requested again later.
  */
 
-import { isDoneWithin } from '../client/done-within.ts'
 import type { Page } from '../client/pages.ts'
-import { pause } from '../client/waiting.ts'
+import { isDoneWithin } from '../platform/base/done-within.ts'
+import { pause } from '../platform/base/waiting.ts'
 import type { Turns } from '../rpc/turns.ts'
 import { type Feed, itemOf } from './feeds.ts'
 

@@ -4,7 +4,7 @@
  * until it has caught up; see event-stream.ts.
  */
 import type { Data, Subscription } from '../client/client.ts'
-import { pause } from '../client/waiting.ts'
+import { pause } from '../platform/base/waiting.ts'
 import { toJson } from '../rpc/to-json.ts'
 import { createKept, type Item } from './kept.ts'
 

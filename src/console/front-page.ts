@@ -1,5 +1,5 @@
 /** The page `GET /`, which describes the gateway for people with curl. Browsers get the console instead. */
-import { packageFile } from '../platform/process/installation.ts'
+import { packageFile } from '../platform/base/installation.ts'
 
 /** @param base the address of the gateway as the client knows it, `http://host:port` */
 export function frontPage(base: string): string {

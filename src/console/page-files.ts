@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { extname, join, posix, sep } from 'node:path'
-import { commandName } from '../platform/process/installation.ts'
+import { commandName } from '../platform/base/installation.ts'
 
 const FOLDER = join(import.meta.dirname, 'page')
 const LIBRARIES = ['preact', 'preact/hooks', 'preact/jsx-runtime', '@preact/signals', '@preact/signals-core']

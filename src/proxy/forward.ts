@@ -6,9 +6,9 @@
  * reads and replaces in place (protocol/carried.ts). A publication without it is forwarded unchanged.
  */
 import { mergeClient, mergeTrusted, tick } from '../core/lamport.ts'
-import type { Logger } from '../platform/process/logger.ts'
-import { createMessageLog, type MessageLog } from '../platform/process/message-log.ts'
-import { type Complain, createComplaints } from '../platform/sockets/complaints.ts'
+import { type Complain, createComplaints } from '../platform/logger/complaints.ts'
+import type { Logger } from '../platform/logger/logger.ts'
+import { createMessageLog, type MessageLog } from '../platform/logger/message-log.ts'
 import { WELCOME_TOPIC } from '../platform/sockets/welcome.ts'
 import { firstClock, lastClock, withLastClock } from '../protocol/carried.ts'
 import { encode } from '../protocol/codec.ts'

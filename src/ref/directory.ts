@@ -1,11 +1,11 @@
 /** ref's directory: only one ref may use it, and it must stay in place. */
 import { existsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { readCompose } from '../platform/process/compose.ts'
-import { everySecond } from '../platform/process/every-second.ts'
-import { type DirectoryLock, lockDirectory } from '../platform/process/lock.ts'
-import type { Logger } from '../platform/process/logger.ts'
-import { StartError } from '../platform/process/start-error.ts'
+import { everySecond } from '../platform/base/every-second.ts'
+import { StartError } from '../platform/base/start-error.ts'
+import { readCompose } from '../platform/config/compose.ts'
+import { type DirectoryLock, lockDirectory } from '../platform/disk/lock.ts'
+import type { Logger } from '../platform/logger/logger.ts'
 
 const RETRY_MS = 1000
 

@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Persisted, readPersisted } from '../core/ref/state.ts'
-import { replaceFileSync } from '../platform/files/atomic.ts'
-import { readChecked, showChecked } from '../platform/files/checked-json.ts'
-import { StartError } from '../platform/process/start-error.ts'
+import { StartError } from '../platform/base/start-error.ts'
+import { replaceFileSync } from '../platform/disk/atomic.ts'
+import { readChecked, showChecked } from '../platform/disk/checked-json.ts'
 
 /** The format of the file. Early versions did not write it. */
 const FORMAT = 1

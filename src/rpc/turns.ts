@@ -1,5 +1,5 @@
 /** Limits how many tasks that need much memory run at the same time. Further tasks wait, and start in the order in which they came. */
-import { onAbort } from '../client/waiting.ts'
+import { onAbort } from '../platform/base/waiting.ts'
 
 export type Turns = {
   /** The number of tasks that are running. */

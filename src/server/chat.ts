@@ -3,8 +3,8 @@
  * how many more there were.
  */
 import type { Notice } from '../core/types.ts'
-import { createFew } from '../platform/process/few.ts'
-import type { Logger } from '../platform/process/logger.ts'
+import { createFew } from '../platform/base/few.ts'
+import type { Logger } from '../platform/logger/logger.ts'
 import type { Data } from '../protocol/envelope.ts'
 
 export function createChat(logger: Logger): { tell(event: Notice): void } {

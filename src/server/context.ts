@@ -1,10 +1,10 @@
 /** The values that nearly every part of a server needs. */
 import type { Clock } from '../core/lamport.ts'
 import type { ClusterKey } from '../platform/keys/cluster-key.ts'
-import type { Audit } from '../platform/process/audit.ts'
-import type { Logger } from '../platform/process/logger.ts'
-import type { MessageLog } from '../platform/process/message-log.ts'
-import type { Complain } from '../platform/sockets/complaints.ts'
+import type { Audit } from '../platform/logger/audit.ts'
+import type { Complain } from '../platform/logger/complaints.ts'
+import type { Logger } from '../platform/logger/logger.ts'
+import type { MessageLog } from '../platform/logger/message-log.ts'
 import type { Instance } from '../protocol/replica.ts'
 import type { ClusterTime } from './time.ts'
 

@@ -6,9 +6,9 @@
  */
 import { open, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { everySecond } from '../platform/process/every-second.ts'
-import { privateFolder } from '../platform/process/private-folder.ts'
-import type { Complain } from '../platform/sockets/complaints.ts'
+import { everySecond } from '../platform/base/every-second.ts'
+import { privateFolder } from '../platform/disk/private-folder.ts'
+import type { Complain } from '../platform/logger/complaints.ts'
 import { escapeJson } from '../protocol/escape.ts'
 import type { Names } from '../services/names.ts'
 

@@ -3,8 +3,8 @@
  * times that others see.
  */
 import { createPhysical, type PhysicalClock, syncedAt, type Wrong } from '../core/time/physical.ts'
-import type { Config } from '../platform/process/config.ts'
-import { forRank } from '../platform/process/per-rank.ts'
+import type { Config } from '../platform/config/config.ts'
+import { forRank } from '../platform/config/per-rank.ts'
 import type { Rank } from '../protocol/replica.ts'
 
 export type ClusterTime = {

@@ -1,7 +1,7 @@
 /** Answers the queues of table.ts. */
 import { CallError, type Client, type Data } from '../../client/client.ts'
-import { pause } from '../../client/waiting.ts'
-import type { Complain } from '../../platform/sockets/complaints.ts'
+import { pause } from '../../platform/base/waiting.ts'
+import type { Complain } from '../../platform/logger/complaints.ts'
 import { decodeBody } from '../../protocol/body-text.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'

@@ -1,6 +1,6 @@
 /** Finds the containers of the cluster, if it runs under Docker Compose on this machine. */
 import { execFile } from 'node:child_process'
-import type { Config } from '../../platform/process/config.ts'
+import type { Config } from '../../platform/config/config.ts'
 
 const LABEL = 'com.docker.compose'
 const LIMIT_MS = 10_000

@@ -1,7 +1,8 @@
 /** Finds out why a request gets no final answer. It names a missing majority only if one is missing. */
-import type { Config } from '../../platform/process/config.ts'
-import { commandName } from '../../platform/process/installation.ts'
-import { StartError } from '../../platform/process/start-error.ts'
+
+import { commandName } from '../../platform/base/installation.ts'
+import { StartError } from '../../platform/base/start-error.ts'
+import type { Config } from '../../platform/config/config.ts'
 import { lacksWorker } from '../../protocol/errors.ts'
 import { findContainers, isRunning } from './containers.ts'
 import { type Cause, describeAbsence, presenceOf, reviving, whyDown } from './down.ts'

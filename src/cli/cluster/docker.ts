@@ -3,7 +3,7 @@
  * ref's container.
  */
 
-import { ConfigError, loadConfig } from '../../platform/process/config.ts'
+import { ConfigError, loadConfig } from '../../platform/config/config.ts'
 import { shellWord } from '../../platform/text/shell.ts'
 import { handOver } from '../terminal/hand-over.ts'
 import { say } from '../terminal/output.ts'

@@ -1,7 +1,7 @@
 /** Asks the processes of the cluster over HTTP. It does not use `fetch`, which is slow to load. */
 import { get, type IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
-import type { Config } from '../../platform/process/config.ts'
+import type { Config } from '../../platform/config/config.ts'
 import { bearer } from '../../platform/process/http-guard.ts'
 
 const LIMIT_MS = 3000

@@ -1,8 +1,9 @@
 /** Finds the key with which a command connects. */
+
+import type { Config } from '../../platform/config/config.ts'
 import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { readKeyFile } from '../../platform/keys/key-file.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
-import type { Config } from '../../platform/process/config.ts'
 import { AskError, ask } from './ask.ts'
 import { EXIT } from './failure.ts'
 import { isLocal } from './probe.ts'

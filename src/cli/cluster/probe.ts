@@ -4,7 +4,7 @@
  */
 
 import { connect } from 'node:net'
-import { commandName, startCommand } from '../../platform/process/installation.ts'
+import { commandName, startCommand } from '../../platform/base/installation.ts'
 import { EXIT, Failure } from './failure.ts'
 
 /**

@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import type { CallError } from '../../client/error.ts'
-import { commandName } from '../../platform/process/installation.ts'
+import { commandName } from '../../platform/base/installation.ts'
 import { shellWord } from '../../platform/text/shell.ts'
 import { EXIT, Failure, Unanswered } from './failure.ts'
 import { secondsBetween } from './numbers.ts'

@@ -1,5 +1,5 @@
 /** Finds out which services a cluster has. */
-import { loadConfig } from '../../platform/process/config.ts'
+import { loadConfig } from '../../platform/config/config.ts'
 import { fieldOf, type JsonSchema, type KnownService } from './fields.ts'
 import { gatewayUrl, getJson } from './http.ts'
 

@@ -2,8 +2,8 @@
 
 import { userInfo } from 'node:os'
 import type { CallOptions, Client, Data, ReplyOf, RequestOf, ServiceName } from '../../client/client.ts'
-import { type Config, loadConfig } from '../../platform/process/config.ts'
-import { commandName } from '../../platform/process/installation.ts'
+import { commandName } from '../../platform/base/installation.ts'
+import { type Config, loadConfig } from '../../platform/config/config.ts'
 import { say } from '../terminal/output.ts'
 import { requireProcess } from './down.ts'
 import { EXIT, Failure } from './failure.ts'

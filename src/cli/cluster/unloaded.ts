@@ -1,7 +1,7 @@
 /** Finds the plug-in that would have a service which the cluster does not know. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, parse, resolve } from 'node:path'
-import { startCommand } from '../../platform/process/installation.ts'
+import { startCommand } from '../../platform/base/installation.ts'
 import { isPluginFile } from '../../platform/process/plugin-sources.ts'
 import { quote } from '../../protocol/errors.ts'
 

@@ -1,8 +1,8 @@
 /** A call for which a person waits. */
 import type { CallOptions, Client, Data } from '../../client/client.ts'
 import { CallError } from '../../client/error.ts'
-import { onAbort } from '../../client/waiting.ts'
-import type { Config } from '../../platform/process/config.ts'
+import { onAbort } from '../../platform/base/waiting.ts'
+import type { Config } from '../../platform/config/config.ts'
 import { lacksWorker } from '../../protocol/errors.ts'
 import { say } from '../terminal/output.ts'
 import type { Cause } from './down.ts'

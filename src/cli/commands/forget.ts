@@ -1,6 +1,6 @@
 /** `compasso forget`: removes a server that is gone for good, so that it no longer counts for the quorum. */
 import { type Command, InvalidArgumentError } from 'commander'
-import { loadConfig } from '../../platform/process/config.ts'
+import { loadConfig } from '../../platform/config/config.ts'
 import { ask } from '../cluster/ask.ts'
 import { requireProcess } from '../cluster/down.ts'
 import { findClusterKey } from '../cluster/keys.ts'

@@ -1,7 +1,7 @@
 /** `compasso history`: prints messages of a channel, or a user's direct messages. */
 
 import { type Command, InvalidArgumentError } from 'commander'
-import { commandName } from '../../platform/process/installation.ts'
+import { commandName } from '../../platform/base/installation.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
 import { wholeBetween } from '../cluster/numbers.ts'

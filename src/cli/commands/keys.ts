@@ -2,6 +2,8 @@
 
 import { existsSync, writeFileSync } from 'node:fs'
 import { type Command, InvalidArgumentError } from 'commander'
+import { commandName } from '../../platform/base/installation.ts'
+import { type Config, loadConfig } from '../../platform/config/config.ts'
 import {
   addClientKey,
   type ClientKey,
@@ -13,8 +15,6 @@ import { readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { isSeenByGit } from '../../platform/keys/git.ts'
 import { formatKeyFile, type KeyFile } from '../../platform/keys/key-file.ts'
 import { fingerprint, makePair } from '../../platform/keys/pair.ts'
-import { type Config, loadConfig } from '../../platform/process/config.ts'
-import { commandName } from '../../platform/process/installation.ts'
 import { shellWord } from '../../platform/text/shell.ts'
 import { quote } from '../../protocol/errors.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'

@@ -1,9 +1,9 @@
 /** The commands `login`, `logout` and `password`. */
 import type { Command } from 'commander'
 import { CallError } from '../../client/error.ts'
+import { loadConfig } from '../../platform/config/config.ts'
 import { createTokens, OPERATOR } from '../../platform/keys/tokens.ts'
-import { loadConfig } from '../../platform/process/config.ts'
-import { escapeControls } from '../../platform/process/pretty.ts'
+import { escapeControls } from '../../platform/logger/pretty.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
 import { findClusterKey } from '../cluster/keys.ts'
 import { request, setDefaultUser, withClient } from '../cluster/session.ts'

@@ -1,8 +1,8 @@
 /** `compasso monitoring-token`: prints the token for Prometheus. */
 import type { Command } from 'commander'
+import { loadConfig } from '../../platform/config/config.ts'
 import { readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { monitoringToken } from '../../platform/keys/tokens.ts'
-import { loadConfig } from '../../platform/process/config.ts'
 import { print, printJson } from '../terminal/output.ts'
 
 const HELP = `

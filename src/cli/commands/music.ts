@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander'
 import type { Client, Data } from '../../client/client.ts'
-import { commandName } from '../../platform/process/installation.ts'
+import { commandName } from '../../platform/base/installation.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { Failure } from '../cluster/failure.ts'
 import { wholeBetween } from '../cluster/numbers.ts'

@@ -2,8 +2,8 @@
 
 import type { Command } from 'commander'
 import type { Data } from '../../client/client.ts'
-import { commandName } from '../../platform/process/installation.ts'
-import { escapeControls } from '../../platform/process/pretty.ts'
+import { commandName } from '../../platform/base/installation.ts'
+import { escapeControls } from '../../platform/logger/pretty.ts'
 import { request, userOption, withClient } from '../cluster/session.ts'
 import { JSON_OPTION, print, printJson, printTable, say } from '../terminal/output.ts'
 import { timeOf } from '../terminal/reply.ts'

@@ -1,6 +1,6 @@
 /** `compasso version`: the same as `--version`. */
 import type { Command } from 'commander'
-import { version } from '../../platform/process/version.ts'
+import { version } from '../../platform/base/version.ts'
 import { print, printJson } from '../terminal/output.ts'
 
 export function addVersion(program: Command): void {

@@ -1,6 +1,6 @@
 /** `compasso who`: shows who is online. */
 import type { Command } from 'commander'
-import { commandName } from '../../platform/process/installation.ts'
+import { commandName } from '../../platform/base/installation.ts'
 import type { Online } from '../../services/chat/online.ts'
 import { Failure } from '../cluster/failure.ts'
 import { withClient } from '../cluster/session.ts'

@@ -2,8 +2,8 @@
 
 import { join } from 'node:path'
 import type { AsyncCompleter, CompleterResult } from 'node:readline'
-import { escapeControls } from '../../platform/process/pretty.ts'
-import { version } from '../../platform/process/version.ts'
+import { version } from '../../platform/base/version.ts'
+import { escapeControls } from '../../platform/logger/pretty.ts'
 import { EXIT } from '../cluster/failure.ts'
 import { defaultUser, interrupt } from '../cluster/session.ts'
 import { complete } from '../complete.ts'

@@ -1,8 +1,8 @@
 /** Formats a message as one line. */
 
 import type { Data } from '../../client/client.ts'
-import { isColorSupported } from '../../platform/process/colours.ts'
-import { escapeControls } from '../../platform/process/pretty.ts'
+import { escapeControls } from '../../platform/logger/pretty.ts'
+import { isColorSupported } from '../../platform/text/colours.ts'
 import { readTimestamp } from '../../protocol/envelope.ts'
 
 /** ANSI colours for names. Red is left out, because it marks errors. */

@@ -1,7 +1,7 @@
 /** Fits help and tables into the width of the terminal. Lines are broken between words, and nothing is cut off. */
 
-import { showCell, table } from '../../platform/process/table.ts'
-import { terminalWidth, wrap, wrapAt } from '../../platform/process/wrap.ts'
+import { showCell, table } from '../../platform/text/table.ts'
+import { terminalWidth, wrap, wrapAt } from '../../platform/text/wrap.ts'
 
 type Cell = string | number
 

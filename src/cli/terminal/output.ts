@@ -3,8 +3,8 @@
  * could contain control codes for the terminal, so tables and JSON are escaped here.
  */
 
-import { escapeControls } from '../../platform/process/pretty.ts'
-import { wrapAt } from '../../platform/process/wrap.ts'
+import { escapeControls } from '../../platform/logger/pretty.ts'
+import { wrapAt } from '../../platform/text/wrap.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { fitTable } from './fit.ts'
 

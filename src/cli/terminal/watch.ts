@@ -1,9 +1,9 @@
 /** Implements `--watch`: reads and shows something repeatedly until Ctrl-C, on a terminal, as text, or as lines of JSON. */
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { escapeControls } from '../../platform/process/pretty.ts'
-import { StartError } from '../../platform/process/start-error.ts'
-import { wrapAt } from '../../platform/process/wrap.ts'
+import { StartError } from '../../platform/base/start-error.ts'
+import { escapeControls } from '../../platform/logger/pretty.ts'
+import { wrapAt } from '../../platform/text/wrap.ts'
 import { Failure } from '../cluster/failure.ts'
 import { print, printJsonLine } from './output.ts'
 import { openScreen } from './screen.ts'

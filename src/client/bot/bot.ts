@@ -3,11 +3,11 @@
  * subscribes to up to three. Then it works in rounds: it picks one and sends ten messages to it, and sometimes writes
  * to another bot or plays a track. It logs the messages that it receives, and retries failed requests.
  */
-import { createFew } from '../../platform/process/few.ts'
-import type { Logger } from '../../platform/process/logger.ts'
+import { createFew } from '../../platform/base/few.ts'
+import { pause } from '../../platform/base/waiting.ts'
+import type { Logger } from '../../platform/logger/logger.ts'
 import { readTimestamp } from '../../protocol/envelope.ts'
 import { CallError, type Client, type Data } from '../client.ts'
-import { pause } from '../waiting.ts'
 import { createListener } from './music.ts'
 import { BOT_CHANNELS, isBotName, pick, type Random, randomText, sample } from './names.ts'
 

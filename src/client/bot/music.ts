@@ -2,7 +2,7 @@
  * The music of the automatic client: it plays random tracks and adds them to a playlist, so that the log output and the
  * public files of a new cluster show these services too.
  */
-import type { Logger } from '../../platform/process/logger.ts'
+import type { Logger } from '../../platform/logger/logger.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import type { Data } from '../client.ts'
 import { pick, type Random } from './names.ts'

@@ -1,7 +1,7 @@
 /** Limits the requests of each address. The programs of this machine have no limit. */
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import type { Audit } from '../../platform/process/audit.ts'
-import { createRate } from '../../platform/process/rate.ts'
+import { createRate } from '../../platform/base/rate.ts'
+import type { Audit } from '../../platform/logger/audit.ts'
 import { HttpError } from '../http-error.ts'
 import { HTTP_LIMITS } from '../limits.ts'
 import { isFromThisMachine } from './caller.ts'

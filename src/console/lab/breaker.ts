@@ -1,7 +1,7 @@
 /** The two ways in which the console has servers broken. */
 import { createFaultList } from '../../platform/lab/fault-list.ts'
 import type { Orders } from '../../platform/lab/orders.ts'
-import type { Logger } from '../../platform/process/logger.ts'
+import type { Logger } from '../../platform/logger/logger.ts'
 import type { Fault, FaultOrder, LabNotice, LabRequest } from '../../protocol/faults.ts'
 
 export type Breaker = {

@@ -1,8 +1,9 @@
 /** Logs when the cluster stops answering the console, with the cause, and when it answers again. */
+
+import type { Config } from '../../platform/config/config.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
-import type { Config } from '../../platform/process/config.ts'
-import type { Logger } from '../../platform/process/logger.ts'
-import type { Cause } from '../../platform/process/story.ts'
+import type { Logger } from '../../platform/logger/logger.ts'
+import type { Cause } from '../../platform/logger/story.ts'
 import { dial } from '../../platform/zmtp/zmtp.ts'
 import { readRoster } from './servers.ts'
 

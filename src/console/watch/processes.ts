@@ -6,7 +6,7 @@ import { lookup } from 'node:dns/promises'
 import { get, type IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { z } from 'zod'
-import { isDoneWithin } from '../../client/done-within.ts'
+import { isDoneWithin } from '../../platform/base/done-within.ts'
 import { bearer } from '../../platform/process/http-guard.ts'
 import type { LiveProcess } from '../../protocol/live.ts'
 

@@ -1,7 +1,7 @@
 /** Watches the cluster for all open pages together: it reads every process's trace, and asks for its status each second. */
 import { createInterface } from 'node:readline'
 import { z } from 'zod'
-import { createBell, endedBy, onAbort } from '../../client/waiting.ts'
+import { createBell, endedBy, onAbort } from '../../platform/base/waiting.ts'
 import { readChanges } from '../../protocol/changes.ts'
 import { readClockStatus } from '../../protocol/clock-status.ts'
 import type { Comparison, LiveServer, LiveStatus } from '../../protocol/live.ts'

@@ -2,7 +2,7 @@
 import { type FileHandle, open, readdir } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseLine } from '../../core/records/lines.ts'
-import { DamageError, reading } from './damage.ts'
+import { DamageError, reading } from '../disk/damage.ts'
 import { publicPath } from './files.ts'
 import { NEWLINE, type Readable, readRange } from './lines.ts'
 import { BLOCK_BYTES, BlockSums, FileCheck, type FileState } from './sums.ts'

@@ -5,7 +5,7 @@
  */
 import { createHash, type Hash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
-import { DamageError, reading } from './damage.ts'
+import { DamageError, reading } from '../disk/damage.ts'
 import { fillFrom, type Readable, readRange } from './lines.ts'
 
 export const BLOCK_BYTES = 16 * 1024

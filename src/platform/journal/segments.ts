@@ -9,7 +9,7 @@
 import { fstatSync, openSync, renameSync } from 'node:fs'
 import { type FileHandle, open, readdir, rename, stat, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { syncPathSync } from '../files/atomic.ts'
+import { syncPathSync } from '../disk/atomic.ts'
 
 export const SEGMENT_BYTES = 16 << 20
 export const SEGMENT_ENDING = '.wal'

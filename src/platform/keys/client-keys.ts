@@ -4,7 +4,7 @@
  */
 import { chmodSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { replaceFileSync, syncPathSync } from '../files/atomic.ts'
+import { replaceFileSync, syncPathSync } from '../disk/atomic.ts'
 import { readText } from '../text/decode.ts'
 
 export type ClientKey = {

@@ -6,9 +6,9 @@
 import { createHmac, randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { placeOnce, syncPathSync } from '../files/atomic.ts'
-import { packageFile } from '../process/installation.ts'
-import { StartError, unusable } from '../process/start-error.ts'
+import { packageFile } from '../base/installation.ts'
+import { StartError, unusable } from '../base/start-error.ts'
+import { placeOnce, syncPathSync } from '../disk/atomic.ts'
 import { readText, TextError } from '../text/decode.ts'
 import { type Credentials, KEY_BYTES, makePair } from './pair.ts'
 

@@ -8,9 +8,10 @@
  * - K5: a handshake proves that a port belongs to the cluster, but not which port it is. The broker passes on what clients
  *   write, always after a route and a stamp. So whoever connects to ref or to a server must count the frames it gets.
  */
-import type { Audit } from '../process/audit.ts'
-import type { Config } from '../process/config.ts'
-import { everySecond } from '../process/every-second.ts'
+
+import { everySecond } from '../base/every-second.ts'
+import type { Config } from '../config/config.ts'
+import type { Audit } from '../logger/audit.ts'
 import { type ClientKey, findClientKey, listClientKeys, listPublicKeys } from './client-keys.ts'
 import type { ClusterKey } from './cluster-key.ts'
 import { fingerprint, type KeyPair } from './pair.ts'

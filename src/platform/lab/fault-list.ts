@@ -1,6 +1,6 @@
 /** The Lab's faults that are in effect. Each one leaves the list when its time is up. */
 import type { Fault, FaultOrder } from '../../protocol/faults.ts'
-import type { Logger } from '../process/logger.ts'
+import type { Logger } from '../logger/logger.ts'
 
 export type FaultList = {
   all(): Fault[]

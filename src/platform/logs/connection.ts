@@ -1,8 +1,8 @@
 /** Keeps a connection to one node of a log, and moves on to the next node whenever it fails. */
 import type { Entry, FollowerInput, Place } from '../../core/follower/state.ts'
-import type { LogAddress } from '../process/log-url.ts'
-import type { Logger } from '../process/logger.ts'
-import { StartError } from '../process/start-error.ts'
+import { StartError } from '../base/start-error.ts'
+import type { LogAddress } from '../config/log-url.ts'
+import type { Logger } from '../logger/logger.ts'
 import { openEtcd } from './etcd.ts'
 import type { Log, OpenLog } from './log.ts'
 import { openStream } from './stream.ts'

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import type { Entry } from '../../core/follower/state.ts'
 import { MalformedError } from '../../protocol/codec.ts'
-import { StartError } from '../process/start-error.ts'
+import { StartError } from '../base/start-error.ts'
 import { LOG_NAME } from './log.ts'
 
 const COUNT = z

@@ -1,9 +1,9 @@
 /** The block that says that the cluster is ready: its form under Docker Compose, and the parts that the launcher shares. */
 
-import type { Compose } from './compose.ts'
-import type { Config } from './config.ts'
-import { packageFile } from './installation.ts'
-import { table } from './table.ts'
+import { packageFile } from '../base/installation.ts'
+import type { Compose } from '../config/compose.ts'
+import type { Config } from '../config/config.ts'
+import { table } from '../text/table.ts'
 
 type Addresses = Record<'http' | 'broker' | 'proxy', string>
 

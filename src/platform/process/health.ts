@@ -7,11 +7,11 @@
 
 import { createServer, type Server, type ServerResponse } from 'node:http'
 import { isSameSecret } from '../keys/tokens.ts'
+import { recentLog } from '../logger/recent-log.ts'
+import { trace } from '../logger/trace.ts'
 import { processReadings, type Readings, readMetrics } from '../metrics/measure.ts'
 import { toPrometheus } from '../metrics/prometheus.ts'
 import { isOwnHost } from './http-guard.ts'
-import { recentLog } from './recent-log.ts'
-import { trace } from './trace.ts'
 
 /** These paths say what users do. Web pages must not read them by DNS rebinding, so they need an address as Host. */
 const PRIVATE = ['/trace', '/logs']

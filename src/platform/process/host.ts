@@ -1,7 +1,7 @@
 /** What the service `info` tells about a server's process and machine. */
 import { release, type } from 'node:os'
 import type { Host } from '../../protocol/service.ts'
-import { version } from './version.ts'
+import { version } from '../base/version.ts'
 
 /** @param server the server's name */
 export function describeHost(server: string): Host {

@@ -1,9 +1,9 @@
 /** The ports that each process listens on, and what happens if other machines can reach them. */
 
 import { existsSync } from 'node:fs'
-import { type Config, ConfigError } from './config.ts'
-import { commandName } from './installation.ts'
-import type { Logger } from './logger.ts'
+import { commandName } from '../base/installation.ts'
+import { type Config, ConfigError } from '../config/config.ts'
+import type { Logger } from '../logger/logger.ts'
 
 export type Role = 'ref' | 'broker' | 'proxy' | 'server' | 'client' | 'console' | 'amqp'
 type Port = { port: number; owner: string }

@@ -3,10 +3,10 @@ import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { type Module, PluginError } from '../../protocol/plugin.ts'
+import { StartError } from '../base/start-error.ts'
 import { sha256Of } from '../store/format.ts'
 import { TextError } from '../text/decode.ts'
 import { checkSources, isPluginFile, placeOf } from './plugin-sources.ts'
-import { StartError } from './start-error.ts'
 
 /**
  * The time limit for loading a file. A file that takes longer is waiting for something, which it must not do while it

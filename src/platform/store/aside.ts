@@ -1,8 +1,8 @@
 /** Sets files aside in a folder `private/damaged-<time>`, where a person can examine them. */
 import { mkdir, readdir, rename } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { syncPath } from '../files/atomic.ts'
-import { privateFolder } from '../process/private-folder.ts'
+import { syncPath } from '../disk/atomic.ts'
+import { privateFolder } from '../disk/private-folder.ts'
 
 export const isAside = (name: string): boolean => name.startsWith('damaged-')
 

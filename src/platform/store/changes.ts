@@ -1,7 +1,7 @@
 /** Remembers which public files of a server are damaged or were repaired, and says once that a repair cannot go on. */
 import type { FileChange } from '../../protocol/changes.ts'
-import { resetCommand } from '../process/installation.ts'
-import type { Logger } from '../process/logger.ts'
+import { resetCommand } from '../base/installation.ts'
+import type { Logger } from '../logger/logger.ts'
 
 /** How long the other servers get to start and answer before a file counts as lost. */
 const PATIENCE_MS = 4000

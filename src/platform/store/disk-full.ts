@@ -4,8 +4,8 @@
  */
 
 import { statfs } from 'node:fs/promises'
+import { everySecond } from '../base/every-second.ts'
 import { measure } from '../metrics/measure.ts'
-import { everySecond } from '../process/every-second.ts'
 
 /**
  * The disk counts as full below this many free bytes, or below a twentieth of a small disk. It counts as usable again

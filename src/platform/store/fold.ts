@@ -1,7 +1,7 @@
 /** Reads the public files for the core, which rebuilds the services' state from them. */
 import { foldFiles, UnreadableLine } from '../../core/restart/fold.ts'
 import type { Application } from '../../protocol/service.ts'
-import { DamageError } from '../files/damage.ts'
+import { DamageError } from '../disk/damage.ts'
 import type { Readable } from '../files/lines.ts'
 
 const CHUNK_BYTES = 1 << 20

@@ -8,10 +8,10 @@ import { EMPTY_CHECKPOINT } from '../../core/restart/recovery.ts'
 import type { Checkpoint } from '../../core/types.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, NO_CLUSTER } from '../../protocol/replica.ts'
-import { readChecked } from '../files/checked-json.ts'
+import { StartError } from '../base/start-error.ts'
+import { readChecked } from '../disk/checked-json.ts'
+import { privateFolder } from '../disk/private-folder.ts'
 import { type FileState, hasAllSums } from '../files/sums.ts'
-import { privateFolder } from '../process/private-folder.ts'
-import { StartError } from '../process/start-error.ts'
 
 /**
  * Format 2 added the cluster's identity. Format 3 has checksums of the public files' blocks instead of a digest of each

@@ -5,7 +5,7 @@
 import { closeSync, fdatasyncSync, linkSync, lstatSync, openSync, renameSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { syncPathSync } from '../files/atomic.ts'
+import { syncPathSync } from '../disk/atomic.ts'
 import { type PublicFiles, publicPath, type Recent } from '../files/files.ts'
 import { readAt, readRange } from '../files/lines.ts'
 import { BLOCK_BYTES, type Sums, takeBlocks, wrongBlocks } from '../files/sums.ts'

@@ -6,8 +6,8 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { readWindow, showWindow, WINDOW_FORMAT, type Window } from '../../core/writes/window.ts'
-import { replaceFile } from '../files/atomic.ts'
-import { privateFolder } from '../process/private-folder.ts'
+import { replaceFile } from '../disk/atomic.ts'
+import { privateFolder } from '../disk/private-folder.ts'
 
 const windowPath = (directory: string): string => join(privateFolder(directory), 'window')
 const sumOf = (bytes: Uint8Array): number => crc32(bytes, WINDOW_FORMAT)

@@ -4,7 +4,7 @@
  */
 import type { Socket } from 'node:net'
 import { LIMITS } from '../../protocol/limits.ts'
-import { everySecond } from '../process/every-second.ts'
+import { everySecond } from '../base/every-second.ts'
 import { type Handshake, KeyRefusal, type Side, shakeHands } from './handshake.ts'
 import { COMMAND, type Frames, type Framing, Inlet, isPing, MORE, PING, pongTo, sizeOf } from './wire.ts'
 

@@ -1,7 +1,7 @@
 /** Hashes passwords with Argon2id on Node's thread pool. One hash runs at a time, so the disk keeps its threads. */
 import { promisify } from 'node:util'
 import sodium from 'sodium-native'
-import { createRate } from '../../platform/process/rate.ts'
+import { createRate } from '../../platform/base/rate.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { Refused } from './ask.ts'
 

@@ -2,7 +2,7 @@
 import type { Replica } from '../../core/replica.ts'
 import type { Effect, Input } from '../../core/types.ts'
 import { makeCopied } from '../../core/views/copy.ts'
-import { trace } from '../../platform/process/trace.ts'
+import { trace } from '../../platform/logger/trace.ts'
 import type { Store } from '../../platform/store/store.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'

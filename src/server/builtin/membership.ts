@@ -5,7 +5,7 @@
 import type { Replica } from '../../core/replica.ts'
 import type { Input } from '../../core/types.ts'
 import { reportOf } from '../../core/views/report.ts'
-import { everySecond } from '../../platform/process/every-second.ts'
+import { everySecond } from '../../platform/base/every-second.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import { type Endpoint, type Instance, isEndpoint, isView, sameView } from '../../protocol/replica.ts'

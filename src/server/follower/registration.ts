@@ -2,7 +2,7 @@
  * A follower's heartbeats. ref names the cluster, lists its servers, and confirms the log once (L8). After that, no
  * request depends on ref.
  */
-import { everySecond } from '../../platform/process/every-second.ts'
+import { everySecond } from '../../platform/base/every-second.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { type Cluster, isCluster, NO_CLUSTER, type Report } from '../../protocol/replica.ts'
 import type { ServerContext } from '../context.ts'

@@ -1,5 +1,5 @@
 /** The forms of a publication that some subscribers of the course expect. */
-import type { Config } from '../../platform/process/config.ts'
+import type { Config } from '../../platform/config/config.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
 
 export type PublicationForm = Pick<Config, 'publicationEnvelope' | 'publicationSeconds'>

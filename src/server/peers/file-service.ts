@@ -2,9 +2,9 @@
  * The service `file`: gives bytes of a public file to a server whose own file is damaged. That server has the
  * checksums, so it need not trust the sender.
  */
-import { DamageError } from '../../platform/files/damage.ts'
+import { DamageError } from '../../platform/disk/damage.ts'
 import type { Readable } from '../../platform/files/lines.ts'
-import type { Complain } from '../../platform/sockets/complaints.ts'
+import type { Complain } from '../../platform/logger/complaints.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { FileService } from '../status.ts'

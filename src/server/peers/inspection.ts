@@ -1,5 +1,5 @@
 /** The services `checksums` and `line`, with which the console looks into a server's public files without copying them. */
-import { DamageError } from '../../platform/files/damage.ts'
+import { DamageError } from '../../platform/disk/damage.ts'
 import { offsetAfter, type Readable } from '../../platform/files/lines.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'

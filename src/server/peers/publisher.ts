@@ -3,7 +3,7 @@
  * so that publications without a subscriber are neither made nor sent.
  */
 
-import { trace } from '../../platform/process/trace.ts'
+import { trace } from '../../platform/logger/trace.ts'
 import { connectSocket, connectTo, createSocket, createSocketWriter, readLoop } from '../../platform/sockets/sockets.ts'
 import { lastClock, setLastClock, WIDE } from '../../protocol/carried.ts'
 import { encode } from '../../protocol/codec.ts'

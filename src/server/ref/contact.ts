@@ -1,5 +1,5 @@
 /** Logs a server's contact with ref: a heartbeat now and then, and when ref stops answering and answers again. */
-import type { Logger } from '../../platform/process/logger.ts'
+import type { Logger } from '../../platform/logger/logger.ts'
 import type { Data } from '../../protocol/envelope.ts'
 
 const TELL_MS = 9500

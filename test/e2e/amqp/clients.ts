@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { TestContext } from 'node:test'
 import { connect, type Message, type Options } from 'amqplib'
-import { isDoneWithin } from '../../../src/client/done-within.ts'
+import { isDoneWithin } from '../../../src/platform/base/done-within.ts'
 import { waitFor } from '../support/wait.ts'
 
 const PYTHON = '/usr/bin/python3'

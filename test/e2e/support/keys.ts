@@ -3,8 +3,8 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ask as askWith } from '../../../src/cli/cluster/ask.ts'
+import type { Config } from '../../../src/platform/config/config.ts'
 import { ClusterKey, clusterKeyFile } from '../../../src/platform/keys/cluster-key.ts'
-import type { Config } from '../../../src/platform/process/config.ts'
 import { curveOptions } from '../../../src/platform/sockets/sockets.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 

@@ -2,7 +2,7 @@
 import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
 import { planCluster, portsOf } from '../../../src/cluster/plan.ts'
-import { loadConfig } from '../../../src/platform/process/config.ts'
+import { loadConfig } from '../../../src/platform/config/config.ts'
 
 /** Keeps all ports below the ephemeral ones (32768 …), which outgoing connections use. */
 const HIGHEST_OFFSET = 22_000

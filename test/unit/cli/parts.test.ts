@@ -10,7 +10,7 @@ import { csvRow } from '../../../src/cli/commands/logs/csv.ts'
 import { describeEvent } from '../../../src/cli/terminal/events.ts'
 import { bar } from '../../../src/cli/terminal/progress.ts'
 import { show } from '../../../src/cli/terminal/reply.ts'
-import { table } from '../../../src/platform/process/table.ts'
+import { table } from '../../../src/platform/text/table.ts'
 
 test('a CSV row quotes what needs it, and nothing else', () => {
   assert.equal(csvRow(['a', 1, null, undefined, true]), 'a,1,,,true\r\n')

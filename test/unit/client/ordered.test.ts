@@ -6,7 +6,7 @@ import fc from 'fast-check'
 import { CallError } from '../../../src/client/error.ts'
 import { type OrderedContext, subscribeOrdered } from '../../../src/client/ordered.ts'
 import type { Item } from '../../../src/client/pages.ts'
-import { endedBy } from '../../../src/client/waiting.ts'
+import { endedBy } from '../../../src/platform/base/waiting.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 
 /** How one answer comes out: how much of the order that server knows, how large its page is, or no answer. */

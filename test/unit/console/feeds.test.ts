@@ -5,9 +5,9 @@ import { setImmediate as turn } from 'node:timers/promises'
 import fc from 'fast-check'
 import type { Data, Subscription } from '../../../src/client/client.ts'
 import type { Page } from '../../../src/client/pages.ts'
-import { onAbort } from '../../../src/client/waiting.ts'
 import { type Sink, streamEvents } from '../../../src/console/event-stream.ts'
 import { createFeed, type Feed, itemOf, type Open } from '../../../src/console/feeds.ts'
+import { onAbort } from '../../../src/platform/base/waiting.ts'
 import { createTurns, type Turns } from '../../../src/rpc/turns.ts'
 
 const PAGE_ITEMS = 3

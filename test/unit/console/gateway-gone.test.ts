@@ -5,7 +5,7 @@ import { after, before, test } from 'node:test'
 import { connect as connectClient } from '../../../src/client/client.ts'
 import { createGateway, type Gateway } from '../../../src/console/gateway.ts'
 import { HTTP_LIMITS } from '../../../src/console/limits.ts'
-import { createLogger } from '../../../src/platform/process/logger.ts'
+import { createLogger } from '../../../src/platform/logger/logger.ts'
 
 const HEAD = 'POST /rpc HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 1000\r\n\r\n'
 /** More than may be in progress at a time: were they kept, the last would be refused. */

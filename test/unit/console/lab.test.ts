@@ -8,9 +8,9 @@ import { judge } from '../../../src/console/lab/challenge.ts'
 import { diskFiles, followCopies } from '../../../src/console/lab/files.ts'
 import { whoIsFirst } from '../../../src/console/lab/lessons/lesson.ts'
 import { nameSurvivors } from '../../../src/console/watch/survivors.ts'
+import { loadConfig } from '../../../src/platform/config/config.ts'
 import { makeClusterKey, readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { openOrders } from '../../../src/platform/lab/orders.ts'
-import { loadConfig } from '../../../src/platform/process/config.ts'
 import type { Fault } from '../../../src/protocol/faults.ts'
 
 const line = (user: string, id = `lab-${user}`): string =>

@@ -12,7 +12,7 @@ import { createKept } from '../../../src/console/kept.ts'
 import { HTTP_LIMITS } from '../../../src/console/limits.ts'
 import { addOperatorRoutes } from '../../../src/console/operate/routes.ts'
 import { findProcesses } from '../../../src/console/watch/processes.ts'
-import { createLogger } from '../../../src/platform/process/logger.ts'
+import { createLogger } from '../../../src/platform/logger/logger.ts'
 
 /** Nobody is there, so an event stream waits. */
 const client = connectClient({ broker: 'tcp://127.0.0.1:1', proxy: 'tcp://127.0.0.1:1' })

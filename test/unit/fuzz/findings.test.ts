@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { makeGroup, readSegment } from '../../../src/core/records/journal.ts'
 import { readWindow } from '../../../src/core/writes/window.ts'
-import { showChecked } from '../../../src/platform/files/checked-json.ts'
+import { showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { firstSaved, readSaved } from '../../../src/platform/store/format.ts'
 
 test('the journal refuses a record of copied lines with malformed files', () => {

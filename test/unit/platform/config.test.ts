@@ -4,8 +4,8 @@ import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { test } from 'node:test'
 import { parse } from 'dotenv'
-import { ConfigError, loadConfig, VARIABLE_NAMES } from '../../../src/platform/process/config.ts'
-import { forRank } from '../../../src/platform/process/per-rank.ts'
+import { ConfigError, loadConfig, VARIABLE_NAMES } from '../../../src/platform/config/config.ts'
+import { forRank } from '../../../src/platform/config/per-rank.ts'
 
 test('without any variable everything has a value that works', () => {
   const config = loadConfig({})

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { everySecond } from '../../../src/platform/process/every-second.ts'
+import { everySecond } from '../../../src/platform/base/every-second.ts'
 
 test('all is done at the same time, each until it is ended', (t) => {
   t.mock.timers.enable({ apis: ['setInterval'] })

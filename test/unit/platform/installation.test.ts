@@ -5,10 +5,10 @@ import { mkdirSync, readdirSync, readFileSync, realpathSync, symlinkSync, writeF
 import { dirname, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
+import { adaptHelp, findInstallation, resetCommand } from '../../../src/platform/base/installation.ts'
+import { packageRoot } from '../../../src/platform/base/version.ts'
 import { clusterKeyFile, makeClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { ignoreClusterKey, isSeenByGit } from '../../../src/platform/keys/git.ts'
-import { adaptHelp, findInstallation, resetCommand } from '../../../src/platform/process/installation.ts'
-import { packageRoot } from '../../../src/platform/process/version.ts'
 import { temporaryFolder } from '../../e2e/support/temporary.ts'
 
 /** Makes a folder with one file, and links to that file. */

@@ -7,8 +7,8 @@ import { inspect } from 'node:util'
 import { Worker } from 'node:worker_threads'
 import { ClusterKey, clusterKeyFile, makeClusterKey, readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { readKeyFile } from '../../../src/platform/keys/key-file.ts'
+import { createAudit } from '../../../src/platform/logger/audit.ts'
 import { readMetrics } from '../../../src/platform/metrics/measure.ts'
-import { createAudit } from '../../../src/platform/process/audit.ts'
 import { temporaryFolder } from '../../e2e/support/temporary.ts'
 
 const ROUNDS = 20

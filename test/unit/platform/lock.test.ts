@@ -5,12 +5,12 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { lockDirectory } from '../../../src/platform/process/lock.ts'
-import { StartError } from '../../../src/platform/process/start-error.ts'
+import { StartError } from '../../../src/platform/base/start-error.ts'
+import { lockDirectory } from '../../../src/platform/disk/lock.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'compasso-lock-'))
 after(() => rmSync(root, { recursive: true, force: true }))
-const lockModule = new URL('../../../src/platform/process/lock.js', import.meta.url).href
+const lockModule = new URL('../../../src/platform/disk/lock.js', import.meta.url).href
 const locks = (directory: string): string[] => readdirSync(directory).filter((name) => name.includes('lock'))
 
 /** Another process that takes the lock, says so, and stays until it is killed. */

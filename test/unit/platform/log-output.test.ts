@@ -15,7 +15,7 @@ const PROGRAM = `
 test('a process goes on while nobody reads its log, and later says how much it left out', {
   timeout: 60_000,
 }, async (t) => {
-  const module = new URL('../../../src/platform/process/logger.js', import.meta.url).href
+  const module = new URL('../../../src/platform/logger/logger.js', import.meta.url).href
   const child = spawn(process.execPath, ['--input-type=module', '-e', PROGRAM, module])
   t.after(() => child.kill('SIGKILL'))
   assert.equal(String(await once(child.stderr, 'data')), 'done')

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { loadConfig } from '../../../src/platform/process/config.ts'
+import { loadConfig } from '../../../src/platform/config/config.ts'
 
 test('LOG_URL names several nodes, and for RabbitMQ a user and a virtual host', () => {
   assert.equal(loadConfig({}).logAddress, null)

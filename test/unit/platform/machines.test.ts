@@ -7,7 +7,7 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { checkNode } from '../../../src/cli/commands/doctor/machine.ts'
-import { holderOf, lockDirectory } from '../../../src/platform/process/lock.ts'
+import { holderOf, lockDirectory } from '../../../src/platform/disk/lock.ts'
 import { imitating, type MachineFault } from '../../e2e/support/machines.ts'
 import { temporaryFolder } from '../../e2e/support/temporary.ts'
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { createRecentLog, KEPT_RECORDS } from '../../../src/platform/logger/recent-log.ts'
 import { METRICS } from '../../../src/platform/metrics/catalogue.ts'
 import { createHistogram, observe, quantile } from '../../../src/platform/metrics/histogram.ts'
 import { toPrometheus } from '../../../src/platform/metrics/prometheus.ts'
-import { createRecentLog, KEPT_RECORDS } from '../../../src/platform/process/recent-log.ts'
 
 test('a histogram has cumulative buckets in seconds, and a bound belongs to its bucket', async () => {
   const histogram = createHistogram()

@@ -4,8 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
+import { StartError } from '../../../src/platform/base/start-error.ts'
 import { loadServices } from '../../../src/platform/process/plugins.ts'
-import { StartError } from '../../../src/platform/process/start-error.ts'
 import { createApplication, NO_HOST } from '../../../src/services/index.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'compasso-plugins-'))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createPretty, escapeControls } from '../../../src/platform/process/pretty.ts'
+import { createPretty, escapeControls } from '../../../src/platform/logger/pretty.ts'
 import { escapeJson } from '../../../src/protocol/escape.ts'
 
 const pretty = createPretty(false)

@@ -5,14 +5,14 @@ import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { after, test } from 'node:test'
+import { packageFile } from '../../../src/platform/base/installation.ts'
 import {
   type Config,
   envWarnings,
   loadConfig,
   readEnvironment,
   VARIABLE_NAMES,
-} from '../../../src/platform/process/config.ts'
-import { packageFile } from '../../../src/platform/process/installation.ts'
+} from '../../../src/platform/config/config.ts'
 
 const checkout = join(import.meta.dirname, '../../../..')
 const root = realpathSync(mkdtempSync(join(tmpdir(), 'compasso-settings-')))

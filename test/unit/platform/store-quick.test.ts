@@ -13,9 +13,9 @@ import {
   showWindow,
   type Window,
 } from '../../../src/core/writes/window.ts'
+import { StartError } from '../../../src/platform/base/start-error.ts'
+import { readChecked, showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { closeFiles } from '../../../src/platform/files/check.ts'
-import { readChecked, showChecked } from '../../../src/platform/files/checked-json.ts'
-import { StartError } from '../../../src/platform/process/start-error.ts'
 import { type Saved, sha256Of } from '../../../src/platform/store/format.ts'
 import { loadDirectory } from '../../../src/platform/store/load.ts'
 import { createApplication } from '../../../src/services/index.ts'

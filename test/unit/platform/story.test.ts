@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { createTeller } from '../../../src/platform/process/pretty.ts'
-import { type LogRecord, STOPPING } from '../../../src/platform/process/story.ts'
+import { createTeller } from '../../../src/platform/logger/pretty.ts'
+import { type LogRecord, STOPPING } from '../../../src/platform/logger/story.ts'
 import { decodeRequest } from '../../../src/protocol/codec.ts'
 
 const at = (seconds: number): number => Date.parse('2026-12-22T19:54:50') + seconds * 1000

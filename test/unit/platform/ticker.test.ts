@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { createTicker, type Ticker } from '../../../src/platform/process/ticker.ts'
+import { createTicker, type Ticker } from '../../../src/platform/base/ticker.ts'
 
 /** A ticker that looks after each tick, on a clock of the test's. */
 function start(t: TestContext) {

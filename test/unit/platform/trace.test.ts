@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { get } from 'node:http'
 import { Writable } from 'node:stream'
 import { test } from 'node:test'
+import { Trace } from '../../../src/platform/logger/trace.ts'
 import { startHealth } from '../../../src/platform/process/health.ts'
-import { Trace } from '../../../src/platform/process/trace.ts'
 import { type Happening, MOST_RECORDS_PER_SECOND, type TraceRecord } from '../../../src/protocol/trace.ts'
 
 const sent = (): Happening => ({ kind: 'sent', link: 'client>broker', message: 'm' })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createLogger } from '../../../src/platform/process/logger.ts'
+import { createLogger } from '../../../src/platform/logger/logger.ts'
 import { type Contact, createContact } from '../../../src/server/ref/contact.ts'
 
 function watch(): { contact: Contact; told: string[] } {

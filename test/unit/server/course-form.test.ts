@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { loadConfig } from '../../../src/platform/process/config.ts'
+import { loadConfig } from '../../../src/platform/config/config.ts'
 import { inForm } from '../../../src/server/peers/course-form.ts'
 
 const MAP = { type: 'publication', message: 'oi', timestamp: 1_795_236_212_936 }

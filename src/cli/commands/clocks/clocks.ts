@@ -1,8 +1,8 @@
 /** `compasso clocks`: shows the Lamport clock of every process, and the synchronisation of the servers' physical clocks. */
 
 import type { Command } from 'commander'
-import { isColorSupported } from '../../../platform/process/colours.ts'
-import { type Config, loadConfig } from '../../../platform/process/config.ts'
+import { type Config, loadConfig } from '../../../platform/config/config.ts'
+import { isColorSupported } from '../../../platform/text/colours.ts'
 import { readInterval } from '../../cluster/numbers.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'

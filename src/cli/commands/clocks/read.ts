@@ -5,7 +5,7 @@
 
 import { lookup } from 'node:dns/promises'
 import { type ProcessPlan, planCluster, reachable } from '../../../cluster/plan.ts'
-import type { Config } from '../../../platform/process/config.ts'
+import type { Config } from '../../../platform/config/config.ts'
 import { type ClockStatus, readClockStatus } from '../../../protocol/clock-status.ts'
 import { readClock } from '../../../protocol/envelope.ts'
 import { ownClock } from '../../cluster/ask.ts'

@@ -1,9 +1,9 @@
 /** Draws the clocks as text: a table of all processes, and a plot of the servers' offsets over time. Has no side effects. */
 
 import { type Color, plot } from 'simple-ascii-chart'
-import { escapeControls } from '../../../platform/process/pretty.ts'
-import { table, withCommas } from '../../../platform/process/table.ts'
-import { terminalWidth } from '../../../platform/process/wrap.ts'
+import { escapeControls } from '../../../platform/logger/pretty.ts'
+import { table, withCommas } from '../../../platform/text/table.ts'
+import { terminalWidth } from '../../../platform/text/wrap.ts'
 import type { Room } from '../../terminal/watch.ts'
 import type { Clocks, ProcessClocks } from './read.ts'
 

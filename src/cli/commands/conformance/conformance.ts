@@ -1,8 +1,8 @@
 /** `compasso conformance`: tests any broker against the rules of docs/protocol.md. */
 
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { loadConfig } from '../../../platform/process/config.ts'
-import { commandName } from '../../../platform/process/installation.ts'
+import { commandName } from '../../../platform/base/installation.ts'
+import { loadConfig } from '../../../platform/config/config.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
 import { requireThere } from '../../cluster/probe.ts'
 import { servicesOfGateway } from '../../cluster/services.ts'

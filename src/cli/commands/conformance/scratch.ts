@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { tryPort } from '../../../cluster/checks.ts'
 import { readLines } from '../../../cluster/output.ts'
 import { planCluster, portsOf } from '../../../cluster/plan.ts'
-import { type Environment, loadConfig, VARIABLE_NAMES } from '../../../platform/process/config.ts'
+import { type Environment, loadConfig, VARIABLE_NAMES } from '../../../platform/config/config.ts'
 import { Failure } from '../../cluster/failure.ts'
 import { beforeLeaving } from '../../terminal/signals.ts'
 

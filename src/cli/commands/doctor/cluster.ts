@@ -1,10 +1,10 @@
 /** The checks of `doctor` that concern the cluster: which processes can be reached, answers, versions, clocks. */
 
 import { type Client, connect } from '../../../client/client.ts'
-import type { Config } from '../../../platform/process/config.ts'
-import { commandName, startCommand } from '../../../platform/process/installation.ts'
-import { StartError } from '../../../platform/process/start-error.ts'
-import { version } from '../../../platform/process/version.ts'
+import { commandName, startCommand } from '../../../platform/base/installation.ts'
+import { StartError } from '../../../platform/base/start-error.ts'
+import { version } from '../../../platform/base/version.ts'
+import type { Config } from '../../../platform/config/config.ts'
 import { type ClockStatus, readClockStatus } from '../../../protocol/clock-status.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { type Process, whyDown } from '../../cluster/down.ts'

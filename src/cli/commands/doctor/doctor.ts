@@ -1,10 +1,10 @@
 /** `compasso doctor`: finds out what is wrong with an installation, and says what to do about it. */
 
 import type { Command } from 'commander'
-import { isColorSupported } from '../../../platform/process/colours.ts'
-import { commandName } from '../../../platform/process/installation.ts'
-import { escapeControls } from '../../../platform/process/pretty.ts'
-import { wrapAt } from '../../../platform/process/wrap.ts'
+import { commandName } from '../../../platform/base/installation.ts'
+import { escapeControls } from '../../../platform/logger/pretty.ts'
+import { isColorSupported } from '../../../platform/text/colours.ts'
+import { wrapAt } from '../../../platform/text/wrap.ts'
 import { EXIT } from '../../cluster/failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { type Finding, type State, wrong } from './finding.ts'

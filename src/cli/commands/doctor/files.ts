@@ -1,7 +1,8 @@
 /** The check of `doctor` that concerns the public files: whether they hold what their servers wrote. */
+
+import { commandName } from '../../../platform/base/installation.ts'
+import type { Config } from '../../../platform/config/config.ts'
 import { serversIn } from '../../../platform/files/compare.ts'
-import type { Config } from '../../../platform/process/config.ts'
-import { commandName } from '../../../platform/process/installation.ts'
 import { findChangedFiles } from '../../../platform/store/audit.ts'
 import { noGoodCopy, wayOut } from '../../../platform/store/changes.ts'
 import { type FileChange, readChanges } from '../../../protocol/changes.ts'

@@ -1,6 +1,6 @@
 /**
  * Checks Lamport's rule in the log records of all processes of a run, as `LOG_LEVEL=debug` writes them
- * (platform/process/message-log.ts). Takes records and returns a report, without side effects.
+ * (platform/logger/message-log.ts). Takes records and returns a report, without side effects.
  *
  * The conditions:
  * 1. After a process has received a message, its clock is at least the clock that the message carried.

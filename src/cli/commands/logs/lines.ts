@@ -3,8 +3,8 @@
 import { createReadStream } from 'node:fs'
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { commandName } from '../../../platform/base/installation.ts'
 import { serversIn } from '../../../platform/files/compare.ts'
-import { commandName } from '../../../platform/process/installation.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { Failure } from '../../cluster/failure.ts'
 

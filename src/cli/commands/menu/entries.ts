@@ -1,7 +1,7 @@
 /** The entries of the menu. Most of them call a service, whose schema determines the questions. */
 
 import type { Client, Data } from '../../../client/client.ts'
-import { commandName, packageFile } from '../../../platform/process/installation.ts'
+import { commandName, packageFile } from '../../../platform/base/installation.ts'
 import { Failure } from '../../cluster/failure.ts'
 import { type Field, inOrder, type KnownService, readValue } from '../../cluster/fields.ts'
 import { readItems } from '../../cluster/pages.ts'

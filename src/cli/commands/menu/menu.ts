@@ -2,8 +2,8 @@
 
 import type { Command } from 'commander'
 import { CallError } from '../../../client/error.ts'
-import { loadConfig } from '../../../platform/process/config.ts'
-import { escapeControls } from '../../../platform/process/pretty.ts'
+import { loadConfig } from '../../../platform/config/config.ts'
+import { escapeControls } from '../../../platform/logger/pretty.ts'
 import { requireProcess } from '../../cluster/down.ts'
 import { Failure, hintFor } from '../../cluster/failure.ts'
 import { allServices } from '../../cluster/services.ts'

@@ -1,5 +1,5 @@
 /** Lets the user choose a name by its number, from a list that fits the screen. */
-import { table } from '../../../platform/process/table.ts'
+import { table } from '../../../platform/text/table.ts'
 import { print } from '../../terminal/output.ts'
 import { show } from '../../terminal/reply.ts'
 import type { Prompter } from './prompter.ts'

@@ -1,7 +1,7 @@
 /** Asks the user questions. The answers are lines of standard input, so that a script can give them too. */
 
 import type { Key } from 'node:readline'
-import { wrapAt } from '../../../platform/process/wrap.ts'
+import { wrapAt } from '../../../platform/text/wrap.ts'
 import { EXIT } from '../../cluster/failure.ts'
 import { openLines } from '../../terminal/lines.ts'
 import { print } from '../../terminal/output.ts'

@@ -1,6 +1,6 @@
 /** `compasso reset`: deletes the data of a stopped cluster. */
 import type { Command } from 'commander'
-import { resetCommand } from '../../../platform/process/installation.ts'
+import { resetCommand } from '../../../platform/base/installation.ts'
 
 const HELP = `
 It lists what it will delete, and asks. It deletes only the files that Compasso has made in DATA_DIR: all messages,

@@ -1,8 +1,9 @@
 /** The counts of security events. Only the console knows all processes, so `status` asks it. */
+
+import type { Config } from '../../../platform/config/config.ts'
 import { readClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { monitoringToken } from '../../../platform/keys/tokens.ts'
-import type { AuditEvent } from '../../../platform/process/audit.ts'
-import type { Config } from '../../../platform/process/config.ts'
+import type { AuditEvent } from '../../../platform/logger/audit.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { gatewayUrl, getJson } from '../../cluster/http.ts'
 

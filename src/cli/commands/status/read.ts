@@ -1,8 +1,8 @@
 /** Reads the state of the cluster: ref reports which servers there are, and each server reports its own state. */
 // The current interface of zod has a hundred files. Loading them would be a third of this command's time.
 import { z } from 'zod/v3'
+import type { Config } from '../../../platform/config/config.ts'
 import type { Credentials } from '../../../platform/keys/pair.ts'
-import type { Config } from '../../../platform/process/config.ts'
 import { AskError, ask } from '../../cluster/ask.ts'
 import { requireProcess } from '../../cluster/down.ts'
 import { Failure } from '../../cluster/failure.ts'

@@ -1,6 +1,6 @@
 /** `compasso status`: shows all servers with their state and position. */
 import type { Command } from 'commander'
-import { type Config, loadConfig } from '../../../platform/process/config.ts'
+import { type Config, loadConfig } from '../../../platform/config/config.ts'
 import { readInterval } from '../../cluster/numbers.ts'
 import { print, printJson, tableOf } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'

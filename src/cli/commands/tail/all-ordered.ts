@@ -5,7 +5,7 @@
 import type { Client, Data } from '../../../client/client.ts'
 import { HISTORY_DEADLINE_MS, read } from '../../../client/ordered.ts'
 import type { Page } from '../../../client/pages.ts'
-import { createBell, pause } from '../../../client/waiting.ts'
+import { createBell, pause } from '../../../platform/base/waiting.ts'
 
 type Reader = { client: Client; show(event: Data): void; onReady(): void; signal: AbortSignal }
 

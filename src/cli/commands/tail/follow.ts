@@ -2,9 +2,9 @@
 
 import type { Client, Data, Subscription } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
-import { endedBy, pause } from '../../../client/waiting.ts'
-import { loadConfig } from '../../../platform/process/config.ts'
-import { commandName } from '../../../platform/process/installation.ts'
+import { commandName } from '../../../platform/base/installation.ts'
+import { endedBy, pause } from '../../../platform/base/waiting.ts'
+import { loadConfig } from '../../../platform/config/config.ts'
 import { connectSocket, createSocket, watchPeers } from '../../../platform/sockets/sockets.ts'
 import { Failure } from '../../cluster/failure.ts'
 import { clientCredentials } from '../../cluster/keys.ts'

@@ -1,7 +1,7 @@
 /** `compasso tail`: shows messages as they are published. */
 
 import { type Command, InvalidArgumentError } from 'commander'
-import { commandName } from '../../../platform/process/installation.ts'
+import { commandName } from '../../../platform/base/installation.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
 import { withClient } from '../../cluster/session.ts'
 import { describeEvent } from '../../terminal/events.ts'

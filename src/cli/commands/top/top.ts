@@ -1,8 +1,8 @@
 /** `compasso top`: shows what the cluster is doing now. It asks only the console, whose port Docker publishes too. */
 
 import { type Command, Option } from 'commander'
-import { loadConfig } from '../../../platform/process/config.ts'
-import { startCommand } from '../../../platform/process/installation.ts'
+import { startCommand } from '../../../platform/base/installation.ts'
+import { loadConfig } from '../../../platform/config/config.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import type { Summary } from '../../../protocol/summary.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'

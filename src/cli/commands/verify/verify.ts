@@ -1,8 +1,8 @@
 /** `compasso verify`: checks that the files of all servers are the same, and that no position is missing. */
 import { type Command, Option } from 'commander'
+import { loadConfig } from '../../../platform/config/config.ts'
 import { compareServers, type FileReport, type LogReport, serversIn } from '../../../platform/files/compare.ts'
-import { loadConfig } from '../../../platform/process/config.ts'
-import { escapeControls } from '../../../platform/process/pretty.ts'
+import { escapeControls } from '../../../platform/logger/pretty.ts'
 import type { ChangedFile } from '../../../platform/store/audit.ts'
 import { noGoodCopy, wayOut } from '../../../platform/store/changes.ts'
 import { EXIT } from '../../cluster/failure.ts'

@@ -5,9 +5,9 @@
 
 import { existsSync } from 'node:fs'
 import { closest } from '../../protocol/closest.ts'
+import { packageFile } from '../base/installation.ts'
 import { readText, TextError } from '../text/decode.ts'
 import { interpolate, parseStatements, type Statement } from './env-syntax.ts'
-import { packageFile } from './installation.ts'
 
 export type EnvFile = { values: Record<string, string>; warnings: string[] }
 

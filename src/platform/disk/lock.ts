@@ -17,10 +17,10 @@ import { existsSync } from 'node:fs'
 import { mkdir, readdir, rename, stat, unlink } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { StartError, unusable } from '../base/start-error.ts'
 import { followPointer, POINTER_ENDING, publishPointer } from './lock-pointer.ts'
 import { ask, type Listener, listen } from './lock-socket.ts'
 import { privateFolder } from './private-folder.ts'
-import { StartError, unusable } from './start-error.ts'
 
 export type DirectoryLock = {
   release(): Promise<void>

@@ -2,7 +2,7 @@
 
 import pino from 'pino'
 import { escapeJson } from '../../protocol/escape.ts'
-import type { Config } from './config.ts'
+import type { Config } from '../config/config.ts'
 import { createLogOutput } from './log-output.ts'
 import { createPretty, createTeller } from './pretty.ts'
 import { recentLog } from './recent-log.ts'

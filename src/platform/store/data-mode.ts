@@ -1,8 +1,8 @@
 /** Who may read the data: DATA_MODE. */
 import { chmodSync, readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Config } from '../process/config.ts'
-import type { Logger } from '../process/logger.ts'
+import type { Config } from '../config/config.ts'
+import type { Logger } from '../logger/logger.ts'
 
 const PERMISSIONS = 0o777
 const READ = 0o444

@@ -6,10 +6,10 @@
 import { createRequire } from 'node:module'
 import { stripVTControlCharacters } from 'node:util'
 import type { PrettyOptions } from 'pino-pretty'
-import { isColorSupported } from './colours.ts'
+import { isColorSupported } from '../text/colours.ts'
+import { terminalWidth, wrapAt } from '../text/wrap.ts'
 import { escapeControls } from './phrases.ts'
 import { type LogRecord, Story } from './story.ts'
-import { terminalWidth, wrapAt } from './wrap.ts'
 
 export { escapeControls }
 

@@ -9,8 +9,8 @@ import { existsSync, readFileSync, readlinkSync } from 'node:fs'
 import { readFile, rename, symlink, unlink, writeFile } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { StartError } from '../base/start-error.ts'
 import { ask, type Listener, listen, ownName } from './lock-socket.ts'
-import { StartError } from './start-error.ts'
 
 /** `boot` and `pids` (the namespace of process ids) are empty on systems other than Linux. */
 type Machine = { host: string; boot: string; pids: string }
