@@ -3,6 +3,7 @@
  * written to a temporary file, fsynced and renamed over the old file. Then the folder is fsynced, because it holds the
  * name.
  */
+
 import {
   closeSync,
   existsSync,
@@ -19,7 +20,7 @@ import {
 import { open, rename } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { isFull } from '../journal/writer.ts'
+import { isFull } from './full.ts'
 
 const RETRY_MS = 1000
 

@@ -1,4 +1,5 @@
 /** JSON files that detect changed bytes: their last member is the CRC-32 of all the text before it. */
+import { createHash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 
 const CHECKED = /^([\s\S]*),\n {2}"crc": (\d{1,10})\n}\n$/
@@ -16,3 +17,5 @@ export function readChecked(text: string): unknown {
   if (String(crc32(match[1]!)) !== match[2]) throw new Error('its checksum is wrong')
   return JSON.parse(`${match[1]}}`)
 }
+
+export const sha256Of = (text: string | Uint8Array): string => createHash('sha256').update(text).digest('hex')

@@ -3,13 +3,15 @@
  * are kept in memory: every read is compared with them, and a checkpoint can state them without reading the files
  * again.
  */
+
 import { closeSync, fdatasync, fstatSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { quote } from '../../protocol/errors.ts'
 import { isLogName } from '../../protocol/names.ts'
 import type { Query } from '../../protocol/service.ts'
-import { isFull, type WriterOptions } from '../journal/writer.ts'
+import { isFull } from '../disk/full.ts'
+import type { WriterOptions } from '../journal/writer.ts'
 import type { Readable } from './lines.ts'
 import { type Page, queryLines } from './query.ts'
 import { BlockSums, type FileState, type Sums } from './sums.ts'

@@ -9,11 +9,13 @@
  *
  * The first files are short, so that an idle server needs little room. The more is written, the longer new files are.
  */
+
 import { closeSync, fdatasyncSync, writeSync } from 'node:fs'
 import { idleNote, makeGroup, nextNote } from '../../core/records/journal.ts'
-import type { Claim } from '../store/format.ts'
+import { isFull } from '../disk/full.ts'
+import type { Claim } from './segments.ts'
 import { makeFree, makeSegment, releaseSegment, SEGMENT_BYTES, type Segment } from './segments.ts'
-import { createWriter, isFull, type Writer, type WriterOptions } from './writer.ts'
+import { createWriter, type Writer, type WriterOptions } from './writer.ts'
 
 /** The maximum number of free files, made from old segments or prepared in advance. */
 const MOST_FREE = 3

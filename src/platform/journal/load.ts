@@ -10,7 +10,7 @@ import { packageFile } from '../base/installation.ts'
 import { StartError } from '../base/start-error.ts'
 import { DamageError, reading } from '../disk/damage.ts'
 import { PRIVATE } from '../disk/private-folder.ts'
-import type { Claim } from '../store/format.ts'
+import type { Claim } from './segments.ts'
 import { findSegments, SEGMENT_ENDING, segmentPath } from './segments.ts'
 
 /** The folder of a server's directory that holds its private files, and the ending of the segments' names. */

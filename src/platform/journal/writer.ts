@@ -1,6 +1,7 @@
 /** Writes the journal's groups one at a time and in order. Each is fsynced before the next is written. */
 
 import { fdatasync, fdatasyncSync, writeSync } from 'node:fs'
+import { isFull } from '../disk/full.ts'
 import { createHistogram, observe } from '../metrics/histogram.ts'
 
 /** Groups with fewer bytes than this are fsynced in the event loop. */
@@ -106,8 +107,3 @@ export function createWriter({ onFailure, onFull }: WriterOptions): Writer {
     written: () => (queue.length === 0 ? Promise.resolve() : new Promise((resolve) => waiting.push(resolve))),
   }
 }
-
-const FULL: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT'])
-
-/** Whether an error says that the disk is full. */
-export const isFull = (error: Error): boolean => FULL.has((error as NodeJS.ErrnoException).code)

@@ -1,10 +1,11 @@
 /** Loads the user's own services: every .js, .mjs and .ts file directly in `SERVICES_DIR`. */
+
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { type Module, PluginError } from '../../protocol/plugin.ts'
 import { StartError } from '../base/start-error.ts'
-import { sha256Of } from '../store/format.ts'
+import { sha256Of } from '../disk/checked-json.ts'
 import { TextError } from '../text/decode.ts'
 import { checkSources, isPluginFile, placeOf } from './plugin-sources.ts'
 

@@ -1,7 +1,7 @@
 /**
  * The format of `private/server.json`: a server's last checkpoint, and the journal files that must follow it.
  */
-import { createHash } from 'node:crypto'
+
 import { join } from 'node:path'
 import { z } from 'zod'
 import { EMPTY_CHECKPOINT } from '../../core/restart/recovery.ts'
@@ -12,18 +12,13 @@ import { StartError } from '../base/start-error.ts'
 import { readChecked } from '../disk/checked-json.ts'
 import { privateFolder } from '../disk/private-folder.ts'
 import { type FileState, hasAllSums } from '../files/sums.ts'
+import type { Claim } from '../journal/segments.ts'
 
 /**
  * Format 2 added the cluster's identity. Format 3 has checksums of the public files' blocks instead of a digest of each
  * file. Format 4 has the folder `private` (layout.ts).
  */
 export const FORMAT = 4
-
-/**
- * What must exist of a journal segment: the number of groups up to the last one with a record, and the least length of
- * the file. If both are 0, the file may be missing, because it was about to be made.
- */
-export type Claim = { segment: number; groups: number; bytes: number }
 
 export type Saved = {
   format: number
@@ -104,5 +99,3 @@ export function refuseNewer(format: unknown, path: string): void {
   if (!(Number(format) <= FORMAT))
     throw new StartError(`${path} has format ${format}, of a newer version; this one knows formats up to ${FORMAT}`)
 }
-
-export const sha256Of = (text: string | Uint8Array): string => createHash('sha256').update(text).digest('hex')

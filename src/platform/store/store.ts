@@ -2,6 +2,7 @@
  * A server's directory: journal, public files and checkpoints. The methods carry out effects of the core; core/types.ts
  * has their contract.
  */
+
 import { CHECKPOINT_STEPS, type CheckpointEffect, type CheckpointStep } from '../../core/writes/checkpoint.ts'
 import type { Window } from '../../core/writes/window.ts'
 import type { Cluster, Position, ViewId } from '../../protocol/replica.ts'
@@ -9,12 +10,13 @@ import type { Application, Query } from '../../protocol/service.ts'
 import { replaceFile, retryWhenFull, syncPath } from '../disk/atomic.ts'
 import { showChecked } from '../disk/checked-json.ts'
 import { DamageError } from '../disk/damage.ts'
+import { isFull } from '../disk/full.ts'
 import { readRest } from '../files/check.ts'
 import { type CopiedLines, copyLines, type Hint } from '../files/copy.ts'
 import type { PublicFiles } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
 import type { Journal } from '../journal/journal.ts'
-import { isFull, type WriterOptions } from '../journal/writer.ts'
+import type { WriterOptions } from '../journal/writer.ts'
 import type { Logger } from '../logger/logger.ts'
 import type { Changes } from './changes.ts'
 import { FORMAT, type Saved, savedPath } from './format.ts'

@@ -2,6 +2,7 @@
  * Every byte of a server's directory, flipped, and every file cut at every byte: what is loaded is what was written, or
  * damage is reported with file and place. Never anything else.
  */
+
 import assert from 'node:assert/strict'
 import { closeSync, ftruncateSync, openSync, readdirSync, readFileSync, rmSync, truncateSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,9 +10,10 @@ import { after, before, test } from 'node:test'
 import { showState } from '../../../sim/checks/whole.ts'
 import { readSegment } from '../../../src/core/records/journal.ts'
 import { WINDOW_POSITIONS } from '../../../src/core/writes/window.ts'
+import { sha256Of } from '../../../src/platform/disk/checked-json.ts'
 import { closeFiles } from '../../../src/platform/files/check.ts'
 import { readJournal } from '../../../src/platform/journal/load.ts'
-import { readSaved, sha256Of } from '../../../src/platform/store/format.ts'
+import { readSaved } from '../../../src/platform/store/format.ts'
 import { type Loaded, loadDirectory } from '../../../src/platform/store/load.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { copyOf, fill, newDirectory, open, removeDirectories, segmentsOf, start, textOf } from './store-harness.ts'

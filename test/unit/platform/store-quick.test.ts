@@ -1,4 +1,5 @@
 /** What makes a start quick however long the history is: the window that a clean stop leaves, and old parts that are checked later. */
+
 import assert from 'node:assert/strict'
 import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,9 +15,9 @@ import {
   type Window,
 } from '../../../src/core/writes/window.ts'
 import { StartError } from '../../../src/platform/base/start-error.ts'
-import { readChecked, showChecked } from '../../../src/platform/disk/checked-json.ts'
+import { readChecked, sha256Of, showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { closeFiles } from '../../../src/platform/files/check.ts'
-import { type Saved, sha256Of } from '../../../src/platform/store/format.ts'
+import type { Saved } from '../../../src/platform/store/format.ts'
 import { loadDirectory } from '../../../src/platform/store/load.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { copyOf, fill, newDirectory, open, othersWith, removeDirectories, request, start } from './store-harness.ts'
