@@ -4,7 +4,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
-import { connectSocket } from '../../src/platform/sockets/sockets.ts'
+import { connectSocket } from '../../src/platform/net/libzmq/sockets.ts'
 import { HeardBack, type OpenDriver, textsOf } from '../driver.ts'
 
 /** @param root a compiled checkout of the version */

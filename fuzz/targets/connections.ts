@@ -3,14 +3,14 @@ import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { parseClientKey } from '../../src/platform/keys/client-keys.ts'
 import { ClusterKey, parseClusterKey } from '../../src/platform/keys/cluster-key.ts'
-import type { Gate } from '../../src/platform/keys/gates.ts'
 import { formatKeyFile, parseKeyFile } from '../../src/platform/keys/key-file.ts'
 import { KEY_BYTES, makePair } from '../../src/platform/keys/pair.ts'
 import { createTokens, readToken } from '../../src/platform/keys/tokens.ts'
-import { seal, TAG_BYTES } from '../../src/platform/zmtp/box.ts'
-import { Direction, EncryptedFraming } from '../../src/platform/zmtp/encrypted.ts'
-import type { Side } from '../../src/platform/zmtp/handshake.ts'
-import { Peer } from '../../src/platform/zmtp/peer.ts'
+import type { Gate } from '../../src/platform/net/gates.ts'
+import { seal, TAG_BYTES } from '../../src/platform/net/zmtp/box.ts'
+import { Direction, EncryptedFraming } from '../../src/platform/net/zmtp/encrypted.ts'
+import type { Side } from '../../src/platform/net/zmtp/handshake.ts'
+import { Peer } from '../../src/platform/net/zmtp/peer.ts'
 import {
   commandBody,
   commandFrame,
@@ -20,7 +20,7 @@ import {
   pack,
   sizeOf,
   writeProperties,
-} from '../../src/platform/zmtp/wire.ts'
+} from '../../src/platform/net/zmtp/wire.ts'
 import { BYTES, JSON_TEXT } from '../formats.ts'
 import { type Targets, unless } from '../target.ts'
 import { json } from './samples.ts'

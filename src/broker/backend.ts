@@ -5,9 +5,9 @@
  * requests, and a stuck one soon gets none.
  */
 
-import type { Gate } from '../platform/keys/gates.ts'
-import type { PortLog } from '../platform/zmtp/port-log.ts'
-import { listen, type Peer } from '../platform/zmtp/zmtp.ts'
+import type { Gate } from '../platform/net/gates.ts'
+import type { PortLog } from '../platform/net/zmtp/port-log.ts'
+import { listen, type Peer } from '../platform/net/zmtp/zmtp.ts'
 import { GIVE_UP_MS, type Request } from './dispatch.ts'
 import type { Outlet } from './traffic.ts'
 

@@ -1,11 +1,11 @@
 /** The broker's sockets and timers. The rules are in traffic.ts and dispatch.ts. */
 
 import { randomBytes } from 'node:crypto'
-import { clientGate, clusterGate, type Gate } from '../platform/keys/gates.ts'
 import { measure } from '../platform/metrics/measure.ts'
+import { clientGate, clusterGate, type Gate } from '../platform/net/gates.ts'
+import { createFront } from '../platform/net/zmtp/front.ts'
+import { createPortLog } from '../platform/net/zmtp/port-log.ts'
 import type { RoleContext } from '../platform/process/role.ts'
-import { createFront } from '../platform/zmtp/front.ts'
-import { createPortLog } from '../platform/zmtp/port-log.ts'
 import { type BackEnd, createBackEnd } from './backend.ts'
 import { MAX_WAITING, Traffic } from './traffic.ts'
 

@@ -5,8 +5,8 @@
  */
 import { randomBytes } from 'node:crypto'
 import { onAbort, pause } from '../platform/base/waiting.ts'
-import type { SocketKinds } from '../platform/sockets/sockets.ts'
-import { WELCOME_TOPIC } from '../platform/sockets/welcome.ts'
+import type { SocketKinds } from '../platform/net/libzmq/sockets.ts'
+import { WELCOME_TOPIC } from '../protocol/welcome.ts'
 
 /** The wait for an answer before the question is asked again. It doubles each time. */
 const ASK_AGAIN_MS = 1000

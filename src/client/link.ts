@@ -1,7 +1,7 @@
 /** The connection to one broker. Messages are frames `[batch number, '', body]`; a reply has the same first two frames. */
 
 import type { Credentials } from '../platform/keys/pair.ts'
-import { dial } from '../platform/zmtp/zmtp.ts'
+import { dial } from '../platform/net/zmtp/zmtp.ts'
 
 export type LinkOptions = {
   credentials?: Credentials | undefined

@@ -9,10 +9,10 @@ import { mergeClient, mergeTrusted, tick } from '../core/lamport.ts'
 import { type Complain, createComplaints } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/logger/message-log.ts'
-import { WELCOME_TOPIC } from '../platform/sockets/welcome.ts'
 import { firstClock, lastClock, withLastClock } from '../protocol/carried.ts'
 import { encode } from '../protocol/codec.ts'
 import { REPLICA_PREFIX, ROLL_CALL_PREFIX, TOPIC_BYTES } from '../protocol/topics.ts'
+import { WELCOME_TOPIC } from '../protocol/welcome.ts'
 import { RollCall } from './roll-call.ts'
 import { createTopics, MOST_TOPICS, type Topics } from './topics.ts'
 
@@ -129,7 +129,7 @@ export class Forward {
   }
 
   /**
-   * Answers a welcome subscription (platform/sockets/welcome.ts). Only the client that asked has subscribed to this
+   * Answers a welcome subscription (protocol/welcome.ts). Only the client that asked has subscribed to this
    * topic.
    */
   #welcome(topic: Buffer): void {

@@ -1,11 +1,11 @@
 /** The proxy's sockets and timers. The rules are in forward.ts. */
 
-import { clientGate, clusterGate } from '../platform/keys/gates.ts'
 import { measure } from '../platform/metrics/measure.ts'
+import { clientGate, clusterGate } from '../platform/net/gates.ts'
+import { bindGuarded } from '../platform/net/libzmq/guarded.ts'
+import { createSocketWriter, readLoop } from '../platform/net/libzmq/sockets.ts'
+import { createPortLog } from '../platform/net/zmtp/port-log.ts'
 import type { RoleContext } from '../platform/process/role.ts'
-import { bindGuarded } from '../platform/sockets/guarded.ts'
-import { createSocketWriter, readLoop } from '../platform/sockets/sockets.ts'
-import { createPortLog } from '../platform/zmtp/port-log.ts'
 import { Forward } from './forward.ts'
 
 /**

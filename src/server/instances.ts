@@ -1,6 +1,6 @@
 /** Finds all brokers or proxies behind a name. In Docker's DNS, a service has one address for each running container. */
 import { Resolver } from 'node:dns/promises'
-import { readUrl } from '../platform/zmtp/address.ts'
+import { readUrl } from '../platform/net/zmtp/address.ts'
 
 const EVERY_MS = 500
 /** Other URLs are used as they are, because DNS knows neither an IP address nor a name from /etc/hosts. */

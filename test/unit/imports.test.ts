@@ -155,7 +155,9 @@ test('no object literal is spread where it is written', () => {
 })
 
 test('sockets are made in one place', () => {
-  const wrong = files.filter((file) => importsOf(file).includes('zeromq') && !file.startsWith('src/platform/sockets/'))
+  const wrong = files.filter(
+    (file) => importsOf(file).includes('zeromq') && !file.startsWith('src/platform/net/libzmq/'),
+  )
   const typesOnly = (file: string): boolean => /import type [^\n]* from 'zeromq'/.test(textOf(file))
   assert.deepEqual(
     wrong.filter((file) => !typesOnly(file)),

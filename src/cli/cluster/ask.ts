@@ -1,6 +1,6 @@
 /** Sends a single request to a process of the cluster. */
 import { createClock } from '../../core/lamport.ts'
-import type { Destination } from '../../platform/zmtp/exchange.ts'
+import type { Destination } from '../../platform/net/zmtp/exchange.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { EXIT, Failure } from './failure.ts'
 
@@ -17,7 +17,7 @@ export class AskError extends Failure {}
  */
 export async function ask(to: Destination, service: string, data: Data = {}): Promise<Data> {
   const { url } = to
-  const { exchange } = await import('../../platform/zmtp/exchange.ts')
+  const { exchange } = await import('../../platform/net/zmtp/exchange.ts')
   const { decode, encode } = await import('../../protocol/codec.ts')
   const request = encode({ service, data: { ...data, timestamp: Date.now(), clock: ownClock.tick() } })
   try {

@@ -4,7 +4,7 @@ import type { Config } from '../../platform/config/config.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import type { Cause } from '../../platform/logger/story.ts'
-import { dial } from '../../platform/zmtp/zmtp.ts'
+import { dial } from '../../platform/net/zmtp/zmtp.ts'
 import { readRoster } from './servers.ts'
 
 /** Long enough for a process on a busy machine, which must not be called down. */

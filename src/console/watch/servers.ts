@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import type { Readable } from '../../platform/files/lines.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
-import { createExchanges } from '../../platform/zmtp/exchange.ts'
+import { createExchanges } from '../../platform/net/zmtp/exchange.ts'
 import { decode, encode } from '../../protocol/codec.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 

@@ -3,7 +3,7 @@
  * answers are in memory, and many replies share the same answer. So if one event answers thousands of large requests,
  * their replies neither fill the memory nor block the event loop.
  */
-import type { Frames, Line } from '../../platform/zmtp/zmtp.ts'
+import type { Frames, Line } from '../../platform/net/zmtp/zmtp.ts'
 
 export type ReplyLine = {
   /** The number of replies that are not encoded yet. */

@@ -5,9 +5,9 @@
  * lost; then it is sent again.
  */
 
-import { clusterGate } from '../../platform/keys/gates.ts'
-import { createPortLog } from '../../platform/zmtp/port-log.ts'
-import { dial, type Frames, type Line, listen, type Peer } from '../../platform/zmtp/zmtp.ts'
+import { clusterGate } from '../../platform/net/gates.ts'
+import { createPortLog } from '../../platform/net/zmtp/port-log.ts'
+import { dial, type Frames, type Line, listen, type Peer } from '../../platform/net/zmtp/zmtp.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type Endpoint, type Instance, type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'

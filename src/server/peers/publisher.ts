@@ -4,7 +4,13 @@
  */
 
 import { trace } from '../../platform/logger/trace.ts'
-import { connectSocket, connectTo, createSocket, createSocketWriter, readLoop } from '../../platform/sockets/sockets.ts'
+import {
+  connectSocket,
+  connectTo,
+  createSocket,
+  createSocketWriter,
+  readLoop,
+} from '../../platform/net/libzmq/sockets.ts'
 import { lastClock, setLastClock, WIDE } from '../../protocol/carried.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'

@@ -3,7 +3,7 @@
  * views over it, and for reading the files of another server.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { dial, type Frames } from '../../platform/zmtp/zmtp.ts'
+import { dial, type Frames } from '../../platform/net/zmtp/zmtp.ts'
 import { decode, encode } from '../../protocol/codec.ts'
 import { type Data, isMap, readClock } from '../../protocol/envelope.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { createSocket, readLoop } from '../../../src/platform/sockets/sockets.ts'
+import { createSocket, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
 import { decode } from '../../../src/protocol/codec.ts'
 import { SERVERS_TOPIC } from '../../../src/protocol/topics.ts'
 import { type Cluster, startCluster, waitFor } from '../support/cluster.ts'

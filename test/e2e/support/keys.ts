@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { ask as askWith } from '../../../src/cli/cluster/ask.ts'
 import type { Config } from '../../../src/platform/config/config.ts'
 import { ClusterKey, clusterKeyFile } from '../../../src/platform/keys/cluster-key.ts'
-import { curveOptions } from '../../../src/platform/sockets/sockets.ts'
+import { curveOptions } from '../../../src/platform/net/libzmq/sockets.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 
 /** A constant, so that a test and the processes that it forks have the same. */

@@ -1,6 +1,6 @@
 /** Reads and compares the clocks of a cluster's servers. */
 
-import { dial } from '../../../src/platform/zmtp/zmtp.ts'
+import { dial } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { type ClockStatus, readClockStatus } from '../../../src/protocol/clock-status.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Envelope } from '../../../src/protocol/envelope.ts'

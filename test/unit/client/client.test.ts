@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CallError, type Client, connect } from '../../../src/client/client.ts'
-import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/sockets/sockets.ts'
+import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 import { type Answer, type Fake, fakeBroker } from './fake-broker.ts'

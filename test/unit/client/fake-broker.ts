@@ -1,5 +1,5 @@
 /** A broker with a server behind it, as far as a client sees. */
-import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/sockets/sockets.ts'
+import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectBroker } from '../../../src/client/link.ts'
-import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/sockets/sockets.ts'
+import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
 import { waitFor } from '../../e2e/support/wait.ts'
 

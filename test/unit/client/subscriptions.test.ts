@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/sockets/sockets.ts'
+import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
 import { encode } from '../../../src/protocol/codec.ts'
 import { waitFor } from '../../e2e/support/wait.ts'
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { bindSocket, createSocket } from '../../../src/platform/sockets/sockets.ts'
+import { bindSocket, createSocket } from '../../../src/platform/net/libzmq/sockets.ts'
 
 /** Long enough for the two heartbeats that caused the crash. */
 const UNREAD_MS = 2500

@@ -8,7 +8,7 @@ import {
   createSocketWriter,
   readLoop,
   watchPeers,
-} from '../../../src/platform/sockets/sockets.ts'
+} from '../../../src/platform/net/libzmq/sockets.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 
 const ANY = 'tcp://127.0.0.1:*'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createFront } from '../../../src/platform/zmtp/front.ts'
-import { dial } from '../../../src/platform/zmtp/zmtp.ts'
+import { createFront } from '../../../src/platform/net/zmtp/front.ts'
+import { dial } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { waitFor } from '../../e2e/support/wait.ts'
 import { openPeer, requestFrames } from '../../e2e/support/zmtp.ts'
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { Peer } from '../../../src/platform/zmtp/peer.ts'
+import { Peer } from '../../../src/platform/net/zmtp/peer.ts'
 import {
   commandBody,
   commandFrame,
@@ -14,7 +14,7 @@ import {
   pongTo,
   sizeOf,
   writeProperties,
-} from '../../../src/platform/zmtp/wire.ts'
+} from '../../../src/platform/net/zmtp/wire.ts'
 
 const MESSAGE = [Buffer.from('message')]
 

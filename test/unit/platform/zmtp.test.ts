@@ -11,7 +11,7 @@ import {
   type ListenOptions,
   listen,
   type Peer,
-} from '../../../src/platform/zmtp/zmtp.ts'
+} from '../../../src/platform/net/zmtp/zmtp.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { waitFor } from '../../e2e/support/wait.ts'
 import { openPeer, requestFrames } from '../../e2e/support/zmtp.ts'

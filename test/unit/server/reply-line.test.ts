@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Frames } from '../../../src/platform/zmtp/zmtp.ts'
+import type { Frames } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { createReplyLine } from '../../../src/server/clients/reply-line.ts'
 
 /** A connection whose kernel takes something only while it is open. */

@@ -11,8 +11,8 @@
  *     READY     ←  if the gate lets the permanent key in; otherwise ERROR
  */
 import { randomBytes } from 'node:crypto'
-import type { Gate } from '../keys/gates.ts'
-import { type Credentials, KEY_BYTES, makePair } from '../keys/pair.ts'
+import { type Credentials, KEY_BYTES, makePair } from '../../keys/pair.ts'
+import type { Gate } from '../gates.ts'
 import { seal, sharedKey, TAG_BYTES, unseal } from './box.ts'
 import { Direction, EncryptedFraming } from './encrypted.ts'
 import { beginsVersion1, Version1Framing } from './version-1.ts'

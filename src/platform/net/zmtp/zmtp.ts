@@ -6,9 +6,9 @@
  */
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
-import { everySecond } from '../base/every-second.ts'
-import type { Gate } from '../keys/gates.ts'
-import type { Credentials } from '../keys/pair.ts'
+import { everySecond } from '../../base/every-second.ts'
+import type { Credentials } from '../../keys/pair.ts'
+import type { Gate } from '../gates.ts'
 import { readUrl, routeTo } from './address.ts'
 import { type OnFailed, Peer, type PeerOptions } from './peer.ts'
 import type { PortLog } from './port-log.ts'

@@ -1,4 +1,4 @@
-import type { Credentials } from '../keys/pair.ts'
+import type { Credentials } from '../../keys/pair.ts'
 import { KeyRefusal } from './handshake.ts'
 import { dial, type Frames, type Line } from './zmtp.ts'
 

@@ -11,10 +11,10 @@
 
 import { everySecond } from '../base/every-second.ts'
 import type { Config } from '../config/config.ts'
+import { type ClientKey, findClientKey, listClientKeys, listPublicKeys } from '../keys/client-keys.ts'
+import type { ClusterKey } from '../keys/cluster-key.ts'
+import { fingerprint, type KeyPair } from '../keys/pair.ts'
 import type { Audit } from '../logger/audit.ts'
-import { type ClientKey, findClientKey, listClientKeys, listPublicKeys } from './client-keys.ts'
-import type { ClusterKey } from './cluster-key.ts'
-import { fingerprint, type KeyPair } from './pair.ts'
 
 export type Gate = {
   /** The pair with which the port proves that it belongs to the cluster. */

@@ -5,8 +5,8 @@
  */
 import { createRequire } from 'node:module'
 import type { Context, Dealer, Publisher, Router, Subscriber, XPublisher, XSubscriber } from 'zeromq'
-import { LIMITS } from '../../protocol/limits.ts'
-import type { Credentials } from '../keys/pair.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import type { Credentials } from '../../keys/pair.ts'
 import { needsIpv6 } from '../zmtp/address.ts'
 
 export { type PeerCount, watchPeers } from './peers.ts'

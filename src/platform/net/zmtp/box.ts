@@ -3,7 +3,7 @@
  * cryptography. A box is a tag of 16 bytes, followed by the encrypted content.
  */
 import { createCipheriv, createDecipheriv, createSecretKey, hkdfSync, type KeyObject } from 'node:crypto'
-import { KEY_BYTES, sodium } from '../keys/pair.ts'
+import { KEY_BYTES, sodium } from '../../keys/pair.ts'
 
 export const TAG_BYTES = 16
 

@@ -4,8 +4,8 @@
  * `zapEnforceDomain` is set.
  */
 import type { Context, Reply } from 'zeromq'
-import { StartError } from '../base/start-error.ts'
-import type { Gate } from '../keys/gates.ts'
+import { StartError } from '../../base/start-error.ts'
+import type { Gate } from '../gates.ts'
 import type { PortLog } from '../zmtp/port-log.ts'
 import { watchPeers } from './peers.ts'
 import {

@@ -1,7 +1,7 @@
 /** Logs why connections to a port fail: each reason at once, but at most once every few seconds. */
 
-import { createComplaints } from '../logger/complaints.ts'
-import type { Logger } from '../logger/logger.ts'
+import { createComplaints } from '../../logger/complaints.ts'
+import type { Logger } from '../../logger/logger.ts'
 import type { OnFailed } from './peer.ts'
 
 export type PortLog = { onFailed: OnFailed; onAbandoned(address: string | null): void }

@@ -6,7 +6,7 @@
  * dropped. A client that reads nothing at all is disconnected (zmtp.ts).
  */
 
-import type { Gate } from '../keys/gates.ts'
+import type { Gate } from '../gates.ts'
 import type { PortLog } from './port-log.ts'
 import { type Frames, listen, type Peer } from './zmtp.ts'
 

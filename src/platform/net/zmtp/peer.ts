@@ -3,8 +3,8 @@
  * are sent together leave in one write.
  */
 import type { Socket } from 'node:net'
-import { LIMITS } from '../../protocol/limits.ts'
-import { everySecond } from '../base/every-second.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { everySecond } from '../../base/every-second.ts'
 import { type Handshake, KeyRefusal, type Side, shakeHands } from './handshake.ts'
 import { COMMAND, type Frames, type Framing, Inlet, isPing, MORE, PING, pongTo, sizeOf } from './wire.ts'
 
