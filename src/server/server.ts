@@ -196,6 +196,6 @@ async function startEngine(context: ServerContext, parts: ServerParts): Promise<
     throw new StartError(`${directory} was written ${logAddress === null ? 'with' : 'without'} LOG_URL; ${ONE_ENGINE}`)
   if (logAddress === null) return startBuiltinEngine(context, parts)
   // The log engine and its AMQP library are loaded only if they are used.
-  const { startLogEngine } = await import('./follower/start.ts')
+  const { startLogEngine } = await import('./log-engine/start.ts')
   return startLogEngine(context, parts, logAddress)
 }

@@ -1,15 +1,15 @@
 /** Followers on a simulated log that loses, doubles and delays appends, with disks that lose what was not fsynced. */
 import assert from 'node:assert/strict'
 import { createRandom, type Random } from '../../../sim/random.ts'
-import { createFollower, firstCheckpoint, stepFollower } from '../../../src/core/follower/follower.ts'
-import { wholeLines } from '../../../src/core/follower/held.ts'
+import { createFollower, firstCheckpoint, stepFollower } from '../../../src/core/log-engine/follower.ts'
+import { wholeLines } from '../../../src/core/log-engine/held.ts'
 import {
   type Follower,
   type FollowerCheckpoint,
   type FollowerEffect,
   type FollowerInput,
   stateOf,
-} from '../../../src/core/follower/state.ts'
+} from '../../../src/core/log-engine/state.ts'
 import type { ParsedLine } from '../../../src/core/records/lines.ts'
 import { rememberLines } from '../../../src/core/restart/remember.ts'
 import { linesOf } from '../../../src/core/restart/tails.ts'

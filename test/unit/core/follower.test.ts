@@ -1,7 +1,7 @@
-/** The invariants of the log engine (src/core/follower/README.md). FOLLOWER_SEEDS=5000 runs more storms. */
+/** The invariants of the log engine (src/core/log-engine/README.md). FOLLOWER_SEEDS=5000 runs more storms. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { firstCheckpoint } from '../../../src/core/follower/follower.ts'
+import { firstCheckpoint } from '../../../src/core/log-engine/follower.ts'
 import type { Outcome } from '../../../src/core/types.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { APP, linesIn, Server, World } from './follower-world.ts'

@@ -1,18 +1,18 @@
 /** Runs one follower: connects it with the log, the directory and the clients, and carries out its effects. */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { checkpointOf, createFollower, type Found, stepFollower } from '../../core/follower/follower.ts'
-import { type Follower, type FollowerEffect, type FollowerInput, stateOf } from '../../core/follower/state.ts'
+import { checkpointOf, createFollower, type Found, stepFollower } from '../../core/log-engine/follower.ts'
+import { type Follower, type FollowerEffect, type FollowerInput, stateOf } from '../../core/log-engine/state.ts'
 import { quorumOf } from '../../core/ref/next-view.ts'
 import type { LogAddress } from '../../platform/config/log-url.ts'
 import { trace } from '../../platform/logger/trace.ts'
-import { type Connection, connectLog } from '../../platform/logs/connection.ts'
 import type { ChatState } from '../../services/chat/state.ts'
 import { createOutcomes } from '../clients/outcomes.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
 import { createSteps } from '../steps.ts'
 import type { Directory } from './directory.ts'
+import { type Connection, connectLog } from './drivers/connection.ts'
 
 /** etcd then holds up to twice as much, which is far below its default quota of 2 GiB. */
 const KEPT_BYTES = 16 << 20

@@ -1,7 +1,8 @@
-/** Starts the log engine, whose servers follow a log on etcd or RabbitMQ. src/core/follower has its rules. */
-import { firstCheckpoint } from '../../core/follower/follower.ts'
-import { stateOf } from '../../core/follower/state.ts'
+/** Starts the log engine, whose servers follow a log on etcd or RabbitMQ. src/core/log-engine has its rules. */
+
 import { showDigest } from '../../core/hash.ts'
+import { firstCheckpoint } from '../../core/log-engine/follower.ts'
+import { stateOf } from '../../core/log-engine/state.ts'
 import { followWall } from '../../core/time/physical.ts'
 import { everySecond } from '../../platform/base/every-second.ts'
 import type { LogAddress } from '../../platform/config/log-url.ts'

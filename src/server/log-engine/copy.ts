@@ -5,8 +5,8 @@
  */
 import { appendFile, open, stat } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { areSame } from '../../core/follower/fold.ts'
-import { describeForgotten, type Follower } from '../../core/follower/state.ts'
+import { areSame } from '../../core/log-engine/fold.ts'
+import { describeForgotten, type Follower } from '../../core/log-engine/state.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { retryWhenFull } from '../../platform/disk/atomic.ts'
 import { type CheckedFile, checkFiles, closeFiles, type DamagedFile, openDamaged } from '../../platform/files/check.ts'

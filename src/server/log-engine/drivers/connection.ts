@@ -1,8 +1,8 @@
 /** Keeps a connection to one node of a log, and moves on to the next node whenever it fails. */
-import type { Entry, FollowerInput, Place } from '../../core/follower/state.ts'
-import { StartError } from '../base/start-error.ts'
-import type { LogAddress } from '../config/log-url.ts'
-import type { Logger } from '../logger/logger.ts'
+import type { Entry, FollowerInput, Place } from '../../../core/log-engine/state.ts'
+import { StartError } from '../../../platform/base/start-error.ts'
+import type { LogAddress } from '../../../platform/config/log-url.ts'
+import type { Logger } from '../../../platform/logger/logger.ts'
 import { openEtcd } from './etcd.ts'
 import type { Log, OpenLog } from './log.ts'
 import { openStream } from './stream.ts'

@@ -1,7 +1,7 @@
 /** The log on RabbitMQ: a stream, over AMQP 0-9-1. An entry's cursor is RabbitMQ's offset, which counts from 0. */
 import { type ConsumeMessage, connect } from 'amqplib'
-import type { Place } from '../../core/follower/state.ts'
-import { StartError } from '../base/start-error.ts'
+import type { Place } from '../../../core/log-engine/state.ts'
+import { StartError } from '../../../platform/base/start-error.ts'
 import { LOG_NAME, type Log, type OpenLog, type Reading } from './log.ts'
 
 /** How many entries RabbitMQ sends ahead. */

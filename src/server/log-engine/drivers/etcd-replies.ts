@@ -1,8 +1,8 @@
 /** Checks the replies of etcd's JSON gateway. It writes numbers as text and bytes as base64, and leaves out empty fields. */
 import { z } from 'zod'
-import type { Entry } from '../../core/follower/state.ts'
-import { MalformedError } from '../../protocol/codec.ts'
-import { StartError } from '../base/start-error.ts'
+import type { Entry } from '../../../core/log-engine/state.ts'
+import { StartError } from '../../../platform/base/start-error.ts'
+import { MalformedError } from '../../../protocol/codec.ts'
 import { LOG_NAME } from './log.ts'
 
 const COUNT = z

@@ -1,6 +1,6 @@
 /** The contract of a log that another cluster replicates: read from a place, and append. */
-import type { Entry, Place } from '../../core/follower/state.ts'
-import type { LogAddress, LogNode } from '../config/log-url.ts'
+import type { Entry, Place } from '../../../core/log-engine/state.ts'
+import type { LogAddress, LogNode } from '../../../platform/config/log-url.ts'
 
 /** The key in etcd, and the stream in RabbitMQ. */
 export const LOG_NAME = 'compasso.log'
