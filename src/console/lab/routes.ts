@@ -1,10 +1,10 @@
 /** The routes under `/lab`. Each answers with the Lab's whole state. docs/lab.md describes them. */
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
+import { HttpError } from '../../gateway/http-error.ts'
+import { readQuery } from '../../gateway/query.ts'
 import { FAULT_KINDS, type FaultKind, MOST_FAULT_SECONDS, USUAL_FAULT_SECONDS } from '../../protocol/faults.ts'
 import type { LabState } from '../../protocol/lab.ts'
-import { HttpError } from '../http-error.ts'
-import { readQuery } from '../query.ts'
 import { type Challenge, runChallenge } from './challenge.ts'
 import { LESSONS, type LessonRun, runLesson } from './lessons/run.ts'
 import { findSurroundings, type LabContext } from './surroundings.ts'

@@ -1,10 +1,10 @@
 /** What the Lab works with. This differs between `npm start`, which has a launcher, and Docker Compose. */
 import type { FastifyRequest } from 'fastify'
 import type { Client } from '../../client/client.ts'
+import { isFromThisMachine, isProxied } from '../../gateway/access/caller.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { openOrders } from '../../platform/lab/orders.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
-import { isFromThisMachine, isProxied } from '../access/caller.ts'
 import type { Processes } from '../watch/processes.ts'
 import type { Watched } from '../watch/watcher.ts'
 import { type Breaker, connectLauncher, orderFaults } from './breaker.ts'

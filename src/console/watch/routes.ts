@@ -1,12 +1,12 @@
 /** The routes `GET /live` and `GET /line`, which feed the console's page. */
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance } from 'fastify'
+import { callerOf } from '../../gateway/access/caller.ts'
+import { shareStreams } from '../../gateway/access/shares.ts'
+import { readPosition, startEventStream } from '../../gateway/events/events-route.ts'
+import { HttpError } from '../../gateway/http-error.ts'
+import { HTTP_LIMITS } from '../../gateway/limits.ts'
 import type { PublicLine } from '../../protocol/live.ts'
-import { callerOf } from '../access/caller.ts'
-import { shareStreams } from '../access/shares.ts'
-import { readPosition, startEventStream } from '../events-route.ts'
-import { HttpError } from '../http-error.ts'
-import { HTTP_LIMITS } from '../limits.ts'
 import { AskError, ask } from './servers.ts'
 import { type Listener, type Watched, watch } from './watcher.ts'
 

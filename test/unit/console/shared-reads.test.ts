@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { shareReads } from '../../../src/console/shared-reads.ts'
+import { shareReads } from '../../../src/gateway/events/shared-reads.ts'
 
 test('readers share a read, which goes on until the last one has left, and is not kept afterwards', async () => {
   const share = shareReads<string>()

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { type AddressInfo, connect, type Socket } from 'node:net'
 import { test } from 'node:test'
-import { shareConnections } from '../../../src/console/access/shares.ts'
+import { shareConnections } from '../../../src/gateway/access/shares.ts'
 
 test('when all connections are taken, the oldest idle one makes room', async (t) => {
   const server = createServer()

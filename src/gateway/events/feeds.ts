@@ -3,9 +3,9 @@
  * subscription of the client library, and the newest items in memory. A reader that needs older ones reads pages of the history
  * until it has caught up; see event-stream.ts.
  */
-import type { Data, Subscription } from '../client/client.ts'
-import { pause } from '../platform/base/waiting.ts'
-import { toJson } from '../rpc/to-json.ts'
+import type { Data, Subscription } from '../../client/client.ts'
+import { pause } from '../../platform/base/waiting.ts'
+import { toJson } from '../../rpc/to-json.ts'
 import { createKept, type Item } from './kept.ts'
 
 /** Subscribes to everything after a position. */

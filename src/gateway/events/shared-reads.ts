@@ -1,4 +1,4 @@
-import { onAbort } from '../platform/base/waiting.ts'
+import { onAbort } from '../../platform/base/waiting.ts'
 
 type Shared<Result> = { result: Promise<Result>; readers: number; abandoned: AbortController }
 

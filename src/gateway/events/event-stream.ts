@@ -7,10 +7,10 @@
  * for at most a second. If the reader has not read a whole page by then, the rest is requested again later.
  */
 
-import type { Page } from '../client/pages.ts'
-import { isDoneWithin } from '../platform/base/done-within.ts'
-import { pause } from '../platform/base/waiting.ts'
-import type { Turns } from '../rpc/turns.ts'
+import type { Page } from '../../client/pages.ts'
+import { isDoneWithin } from '../../platform/base/done-within.ts'
+import { pause } from '../../platform/base/waiting.ts'
+import type { Turns } from '../../rpc/turns.ts'
 import { type Feed, itemOf } from './feeds.ts'
 
 /** The source of the events. */
