@@ -1,5 +1,5 @@
 /** Records every message of a run for the console's Lab. It only watches: a run is the same with and without it. */
-import type { Recording } from '../src/protocol/recording.ts'
+import type { Recording } from '../src/protocol/console/recording.ts'
 import type { Happening, MessageLink } from '../src/protocol/trace.ts'
 
 export type Recorder = Pick<Recording, 'records' | 'moments'> & {

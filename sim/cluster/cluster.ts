@@ -1,5 +1,5 @@
 /** Runs one seed: a whole cluster with its faults, then a calm period in which it must become whole. */
-import type { Recording } from '../../src/protocol/recording.ts'
+import type { Recording } from '../../src/protocol/console/recording.ts'
 import type { Rank } from '../../src/protocol/replica.ts'
 import { createCheck } from '../checks/check.ts'
 import { countCopies } from '../checks/copies.ts'

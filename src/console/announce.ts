@@ -3,7 +3,7 @@ import { pause } from '../platform/base/waiting.ts'
 import type { Compose } from '../platform/config/compose.ts'
 import { composeBanner, hostAddresses } from '../platform/process/banner.ts'
 import type { RoleContext } from '../platform/process/role.ts'
-import type { LiveProcess } from '../protocol/live.ts'
+import type { LiveProcess } from '../protocol/console/live.ts'
 
 const EVERY_MS = 500
 /** How long a cluster that works may wait for its other servers. Some may be gone for good. */

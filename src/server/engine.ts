@@ -8,11 +8,11 @@ import type { Endpoint, Rank } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import type { ChatState } from '../services/chat/state.ts'
 import type { Intake } from './clients/intake.ts'
+import type { Publisher } from './clients/publisher.ts'
 import type { Peers } from './peers/peers.ts'
-import type { Publisher } from './peers/publisher.ts'
 import type { Receivers } from './peers/receive.ts'
+import type { Tools } from './peers/tools.ts'
 import type { PeerLink } from './ref/asking.ts'
-import type { Tools } from './status.ts'
 
 /** The parts that every server has before its engine starts. */
 export type ServerParts = Pick<RoleContext, 'config' | 'setHealth' | 'fatal'> & {

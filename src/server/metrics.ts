@@ -4,7 +4,7 @@ import { fsyncTimes } from '../platform/journal/writer.ts'
 import { sumOf } from '../platform/metrics/histogram.ts'
 import type { Readings } from '../platform/metrics/measure.ts'
 import { readClockStatus } from '../protocol/clock-status.ts'
-import type { Tools } from './status.ts'
+import type { Tools } from './peers/tools.ts'
 
 export function serverReadings(tools: Tools, logs: readonly string[]): Readings {
   const { state, position, time } = tools.status()

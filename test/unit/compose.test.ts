@@ -11,7 +11,7 @@ import { readCompose } from '../../src/platform/config/compose.ts'
 import { loadConfig, VARIABLE_NAMES } from '../../src/platform/config/config.ts'
 import { connectSocket, createSocket as createZmqSocket } from '../../src/platform/net/libzmq/sockets.ts'
 import { composeBanner } from '../../src/platform/process/banner.ts'
-import type { LiveProcess } from '../../src/protocol/live.ts'
+import type { LiveProcess } from '../../src/protocol/console/live.ts'
 import { followInstances } from '../../src/server/instances.ts'
 import { waitFor } from '../e2e/support/wait.ts'
 

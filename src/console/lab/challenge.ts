@@ -1,6 +1,7 @@
 /** "Break the promise": clients publish while the player breaks servers. Then every OK is looked up in every file. */
+
+import type { ChallengeState, Copy, Said, Verdict } from '../../protocol/console/lab.ts'
 import type { FaultOrder } from '../../protocol/faults.ts'
-import type { ChallengeState, Copy, Said, Verdict } from '../../protocol/lab.ts'
 import { beginExperiment, type Experiment } from './experiment.ts'
 import type { Surroundings } from './surroundings.ts'
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { compareServers } from '../../platform/files/compare.ts'
 import { NEWLINE, type Readable } from '../../platform/files/lines.ts'
-import type { Copy, Line } from '../../protocol/lab.ts'
+import type { Copy, Line } from '../../protocol/console/lab.ts'
 
 const PIECE_BYTES = 512 * 1024
 

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { z } from 'zod'
 import { readClockStatus } from '../../protocol/clock-status.ts'
-import type { Symptoms } from '../../protocol/lab.ts'
+import type { Symptoms } from '../../protocol/console/lab.ts'
 import { ask, readRoster } from '../watch/servers.ts'
 
 const STATUS = z.object({

@@ -1,7 +1,7 @@
 /** Turns readings of all processes into what an operator asks: how much, how fast, who is behind, and why. Pure. */
 import { createHistogram, quantile, sumOf } from '../../platform/metrics/histogram.ts'
 import type { Readings } from '../../platform/metrics/measure.ts'
-import type { Latency, ProcessSummary, ServerSummary, Summary, Trouble } from '../../protocol/summary.ts'
+import type { Latency, ProcessSummary, ServerSummary, Summary, Trouble } from '../../protocol/console/summary.ts'
 import type { Measured } from './gather.ts'
 
 /** `at` is a monotonic time, ms. */

@@ -1,6 +1,6 @@
 /** What the page knows of the running cluster, from the stream `/live`. Everything that is kept here has a limit. */
 import { batch, signal } from '@preact/signals'
-import type { LiveServer, LiveStatus, LiveTrace } from '../../protocol/live.ts'
+import type { LiveServer, LiveStatus, LiveTrace } from '../../protocol/console/live.ts'
 import type { Note } from './score/notes.ts'
 import { needsLogin } from './session.tsx'
 

@@ -1,6 +1,6 @@
 /** The state of the cluster in one sentence, which every view shows. */
 import type { FileChange } from '../../protocol/changes.ts'
-import type { LiveServer, LiveStatus } from '../../protocol/live.ts'
+import type { LiveServer, LiveStatus } from '../../protocol/console/live.ts'
 import { commandName } from './installation.ts'
 import { connection, isAnswering, isServing, isSurvivor, status } from './live.ts'
 import { capitalised, list, number, serversNamed, stateNamed, t } from './words.ts'

@@ -8,7 +8,7 @@
  */
 import { parseLine, spans, textOf } from '../../core/records/lines.ts'
 import { positionAt, type Readable } from '../../platform/files/lines.ts'
-import type { Listing, PastName, PastPlaylist, PastState } from '../../protocol/past.ts'
+import type { Listing, PastName, PastPlaylist, PastState } from '../../protocol/console/past.ts'
 import type { Application } from '../../protocol/service.ts'
 import type { State } from '../../services/index.ts'
 import { describeTrack } from '../../services/music/tracks.ts'

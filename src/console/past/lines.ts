@@ -1,8 +1,8 @@
 /** Finds the last lines up to a position in all public files, by binary search. */
 import type { Readable } from '../../platform/files/lines.ts'
 import { queryLines } from '../../platform/files/query.ts'
+import type { PastLine } from '../../protocol/console/past.ts'
 import type { Data } from '../../protocol/envelope.ts'
-import type { PastLine } from '../../protocol/past.ts'
 import { describeTrack } from '../../services/music/tracks.ts'
 import type { Files } from './fold.ts'
 

@@ -3,7 +3,7 @@
  * length that all servers have reached.
  */
 import { z } from 'zod'
-import type { Comparison, Difference } from '../../protocol/live.ts'
+import type { Comparison, Difference } from '../../protocol/console/live.ts'
 import { ask } from './servers.ts'
 
 const CHECKSUMS = z.object({

@@ -8,7 +8,7 @@ import { json } from 'node:stream/consumers'
 import { z } from 'zod'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
 import { bearer } from '../../platform/process/http-guard.ts'
-import type { LiveProcess } from '../../protocol/live.ts'
+import type { LiveProcess } from '../../protocol/console/live.ts'
 
 /** `url` is the process's health port, as `http://host:port`. */
 export type Process = LiveProcess & { url: string }

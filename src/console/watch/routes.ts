@@ -6,7 +6,7 @@ import { shareStreams } from '../../gateway/access/shares.ts'
 import { readPosition, startEventStream } from '../../gateway/events/events-route.ts'
 import { HttpError } from '../../gateway/http-error.ts'
 import { HTTP_LIMITS } from '../../gateway/limits.ts'
-import type { PublicLine } from '../../protocol/live.ts'
+import type { PublicLine } from '../../protocol/console/live.ts'
 import { AskError, ask } from './servers.ts'
 import { type Listener, type Watched, watch } from './watcher.ts'
 

@@ -1,5 +1,5 @@
 /** Tells a server that is cut off from a healthy one that has lost the others. Neither of them hears a quorum. */
-import type { LiveServer } from '../../protocol/live.ts'
+import type { LiveServer } from '../../protocol/console/live.ts'
 import type { Roster } from './servers.ts'
 
 const WORKING = ['installed', 'frozen', 'full']

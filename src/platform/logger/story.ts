@@ -3,8 +3,9 @@
  * error always has a sentence. The other records are for machines: they are shown with `LOG_LEVEL=debug`, and always
  * with `LOG_FORMAT=json`.
  */
+
+import type { LogLevel, Sentence } from '../../protocol/console/summary.ts'
 import type { FaultKind } from '../../protocol/faults.ts'
-import type { LogLevel, Sentence } from '../../protocol/summary.ts'
 import { OwnStory } from './own-story.ts'
 import {
   are,

@@ -10,10 +10,10 @@ import { replicaTopic } from '../../protocol/topics.ts'
 import type { ChatState } from '../../services/chat/state.ts'
 import { isPublic } from '../accounts/privacy.ts'
 import { createOutcomes } from '../clients/outcomes.ts'
+import type { Publisher } from '../clients/publisher.ts'
 import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import type { Peers } from '../peers/peers.ts'
-import type { Publisher } from '../peers/publisher.ts'
 import type { Effects } from '../steps.ts'
 
 /** The number of bytes of public lines in one piece for a server that copies. */

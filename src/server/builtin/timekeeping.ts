@@ -14,10 +14,10 @@ import type { ClockStatus } from '../../protocol/clock-status.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type TimekeepingEnvelope, timekeepingEnvelope } from '../../protocol/timekeeping.ts'
 import { SERVERS_TOPIC } from '../../protocol/topics.ts'
+import type { Publisher } from '../clients/publisher.ts'
 import type { ServerContext } from '../context.ts'
 import { wallClock } from '../faults.ts'
 import type { Peers } from '../peers/peers.ts'
-import type { Publisher } from '../peers/publisher.ts'
 
 export type TimekeepingOptions = {
   replica: Replica

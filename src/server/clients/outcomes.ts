@@ -12,11 +12,11 @@ import type { ChatState } from '../../services/chat/state.ts'
 import { UNCERTAIN } from '../accounts/ask.ts'
 import { checkToken } from '../accounts/authorise.ts'
 import { withoutPrivateText } from '../accounts/privacy.ts'
-import { createChat } from '../chat.ts'
 import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
-import type { Publisher } from '../peers/publisher.ts'
+import { createChat } from './chat-log.ts'
 import { createLookups, type Lookups } from './lookups.ts'
+import type { Publisher } from './publisher.ts'
 import { answer, answerFound, hasRoom, type Token } from './replies.ts'
 
 export type Outcomes = {

@@ -7,7 +7,7 @@ import type { Readable } from '../../platform/files/lines.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
-import type { FileService } from '../status.ts'
+import type { FileService } from './tools.ts'
 
 /** The maximum number of bytes in a reply. */
 const MOST_BYTES = 512 * 1024

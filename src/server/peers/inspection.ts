@@ -4,7 +4,7 @@ import { offsetAfter, type Readable } from '../../platform/files/lines.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
-import type { FileService } from '../status.ts'
+import type { FileService } from './tools.ts'
 
 /** The maximum number of reads at the same time. `file` has its own limit, so the console cannot hold up a repair. */
 const MOST_READS = 8

@@ -7,7 +7,7 @@ import type { Others, Standing } from '../../platform/store/store.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type Endpoint, type Instance, isEndpoint, type Rank, type Report } from '../../protocol/replica.ts'
 import type { ServerContext } from '../context.ts'
-import type { Tools } from '../status.ts'
+import type { Tools } from '../peers/tools.ts'
 import { connectLink, type PeerLink } from './asking.ts'
 
 const HEARTBEAT_MS = 1000

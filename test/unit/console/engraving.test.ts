@@ -6,7 +6,7 @@ import { type Engraving, engrave, type Manuscript, type Typesetter } from '../..
 import { findJourney, mainMessagesOf, outlineOf } from '../../../src/console/page/score/journey.ts'
 import type { Box, Point } from '../../../src/console/page/score/labels.ts'
 import { arrowsOf, type Note } from '../../../src/console/page/score/notes.ts'
-import type { PublicLine } from '../../../src/protocol/live.ts'
+import type { PublicLine } from '../../../src/protocol/console/live.ts'
 import type { Happening, MessageLink } from '../../../src/protocol/trace.ts'
 
 /** The room for the score on a phone of 390 px, and on a desktop. */

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { findJourney } from '../../../src/console/page/score/journey.ts'
 import { arrowsOf, layOut, type Note } from '../../../src/console/page/score/notes.ts'
-import type { PublicLine } from '../../../src/protocol/live.ts'
+import type { PublicLine } from '../../../src/protocol/console/live.ts'
 import type { Happening, MessageLink } from '../../../src/protocol/trace.ts'
 
 const ORIGIN = 'server-1@1'

@@ -4,7 +4,7 @@ import { describeSummary } from '../../../src/cli/commands/top/view.ts'
 import { type Sample, summarise } from '../../../src/console/operate/summary.ts'
 import { createHistogram, observe } from '../../../src/platform/metrics/histogram.ts'
 import type { Readings } from '../../../src/platform/metrics/measure.ts'
-import type { Trouble } from '../../../src/protocol/summary.ts'
+import type { Trouble } from '../../../src/protocol/console/summary.ts'
 
 const sample = (second: number, ...servers: Readings[]): Sample => ({
   at: second * 1000,

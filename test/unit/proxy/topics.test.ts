@@ -5,7 +5,7 @@ import { encode } from '../../../src/protocol/codec.ts'
 import { Forward } from '../../../src/proxy/forward.ts'
 import { ROLL_CALL_MS } from '../../../src/proxy/roll-call.ts'
 import { MANY_TOPICS, MOST_TOPICS } from '../../../src/proxy/topics.ts'
-import { createSubscriptions, MOST_SUBSCRIPTIONS } from '../../../src/server/peers/subscriptions.ts'
+import { createSubscriptions, MOST_SUBSCRIPTIONS } from '../../../src/server/clients/subscriptions.ts'
 
 const frame = (kind: 0 | 1, topic: string): Buffer => Buffer.concat([Buffer.of(kind), Buffer.from(topic)])
 

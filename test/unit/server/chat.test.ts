@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Notice } from '../../../src/core/types.ts'
 import type { Logger } from '../../../src/platform/logger/logger.ts'
-import { createChat } from '../../../src/server/chat.ts'
+import { createChat } from '../../../src/server/clients/chat-log.ts'
 
 test('a few messages per second are logged, direct ones without their text, and the others are counted', () => {
   const logged: unknown[] = []

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { loadConfig } from '../../../src/platform/config/config.ts'
-import { inForm } from '../../../src/server/peers/course-form.ts'
+import { inForm } from '../../../src/server/clients/course-form.ts'
 
 const MAP = { type: 'publication', message: 'oi', timestamp: 1_795_236_212_936 }
 

@@ -4,7 +4,7 @@ import { lastClock } from '../../../src/protocol/carried.ts'
 import { decode } from '../../../src/protocol/codec.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
-import { encodeMaps } from '../../../src/server/peers/publisher.ts'
+import { encodeMaps } from '../../../src/server/clients/publisher.ts'
 
 const maps = (count: number, text = ''): Data[] => Array.from({ length: count }, (_, n) => ({ n, text, clock: n }))
 const decoded = (bodies: Uint8Array[]): unknown[] => bodies.map((body) => decode(body))

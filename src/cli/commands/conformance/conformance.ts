@@ -1,15 +1,15 @@
 /** `compasso conformance`: tests any broker against the rules of docs/protocol.md. */
 
 import { type Command, InvalidArgumentError, Option } from 'commander'
+import { describeTarget, type Judged, linesFor, summary, toJson } from '../../../conformance/report.ts'
+import type { Level } from '../../../conformance/rule.ts'
+import type { Target } from '../../../conformance/run.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
 import { requireThere } from '../../cluster/probe.ts'
 import { servicesOfGateway } from '../../cluster/services.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
-import { describeTarget, type Judged, linesFor, summary, toJson } from './report.ts'
-import type { Level } from './rule.ts'
-import type { Target } from './run.ts'
 
 type Options = { proxy?: string; level: Level; force?: true; json?: true }
 
@@ -79,8 +79,8 @@ function readUrl(text: string): string {
 async function conformance(target: Target, json: boolean): Promise<number> {
   await requireThere('broker', [target.broker])
   if (target.proxy !== null) await requireThere('proxy', [target.proxy])
-  const { rulesOf } = await import('./rules/index.ts')
-  const { runRules } = await import('./run.ts')
+  const { rulesOf } = await import('../../../conformance/rules/index.ts')
+  const { runRules } = await import('../../../conformance/run.ts')
   const rules = rulesOf(target.level)
   const width = Math.max(...rules.map(({ id }) => id.length))
   const judged: Judged[] = []

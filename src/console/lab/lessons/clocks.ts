@@ -1,6 +1,6 @@
 /** The lessons about clocks that are wrong. */
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
-import type { Line } from '../../../protocol/lab.ts'
+import type { Line } from '../../../protocol/console/lab.ts'
 import type { Experiment } from '../experiment.ts'
 import { type Lesson, OTHER, sayThrough, stampOf, whoIsFirst } from './lesson.ts'
 

@@ -1,7 +1,7 @@
 /** The last lesson: the learner finds a hidden fault from its symptoms, all of which are measured. */
 import { randomInt } from 'node:crypto'
+import type { Said, Symptoms } from '../../../protocol/console/lab.ts'
 import { FAULT_KINDS, type FaultKind } from '../../../protocol/faults.ts'
-import type { Said, Symptoms } from '../../../protocol/lab.ts'
 import { probe } from '../servers.ts'
 import { measured } from './clocks.ts'
 import type { Lesson } from './lesson.ts'

@@ -1,6 +1,6 @@
 /** What a lesson is, and the steps that several lessons share. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Copy, Line } from '../../../protocol/lab.ts'
+import type { Copy, Line } from '../../../protocol/console/lab.ts'
 import type { Experiment } from '../experiment.ts'
 
 /**

@@ -1,6 +1,6 @@
 /** The lessons about the one order that all servers share. */
 import { randomInt } from 'node:crypto'
-import type { Said } from '../../../protocol/lab.ts'
+import type { Said } from '../../../protocol/console/lab.ts'
 import { allHave, type Lesson, OTHER, stampOf, together, whoIsFirst } from './lesson.ts'
 
 export const whoWasFirst: Lesson = async (lab, predict) => {

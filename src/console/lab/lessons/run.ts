@@ -1,6 +1,6 @@
 /** Runs a lesson, and keeps its state for the page. */
 import { once } from 'node:events'
-import type { LessonState, Observation } from '../../../protocol/lab.ts'
+import type { LessonState, Observation } from '../../../protocol/console/lab.ts'
 import { beginExperiment } from '../experiment.ts'
 import type { Surroundings } from '../surroundings.ts'
 import { clockThatLies, heardBeforeSaid } from './clocks.ts'

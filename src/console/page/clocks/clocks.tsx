@@ -1,6 +1,6 @@
 /** The view Clocks: how wrong the servers' physical clocks are, the Lamport clocks, and why both exist. */
 import { useEffect, useState } from 'preact/hooks'
-import type { LiveServer } from '../../../protocol/live.ts'
+import type { LiveServer } from '../../../protocol/console/live.ts'
 import { isAnswering, now, status } from '../live.ts'
 import { Composer, findPosition } from '../messages/composer.tsx'
 import { linkTo } from '../route.ts'

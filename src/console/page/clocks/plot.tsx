@@ -1,5 +1,5 @@
 /** The corrected offset of each server's clock over the last minute, between the bounds of its error. */
-import type { LiveStatus } from '../../../protocol/live.ts'
+import type { LiveStatus } from '../../../protocol/console/live.ts'
 import { isAnswering, statuses } from '../live.ts'
 import { useWidth } from '../width.ts'
 import { duration, t } from '../words.ts'

@@ -1,7 +1,7 @@
 /** The view History: the cluster as it stood at any position. The address `#history/50` opens position 50. */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { Listing, Past, PastName } from '../../../protocol/past.ts'
+import type { Listing, Past, PastName } from '../../../protocol/console/past.ts'
 import { request } from '../api.ts'
 import { status } from '../live.ts'
 import { linkTo, route } from '../route.ts'

@@ -1,5 +1,5 @@
 /** The last lines of the public files up to a position, as sentences, newest first. */
-import type { PastLine } from '../../../protocol/past.ts'
+import type { PastLine } from '../../../protocol/console/past.ts'
 import { linkTo } from '../route.ts'
 import { number, t } from '../words.ts'
 

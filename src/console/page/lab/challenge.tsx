@@ -1,5 +1,5 @@
 /** The challenge "Break the promise". */
-import type { ChallengeState, LabState, Verdict } from '../../../protocol/lab.ts'
+import type { ChallengeState, LabState, Verdict } from '../../../protocol/console/lab.ts'
 import { notes, statuses } from '../live.ts'
 import { number, t } from '../words.ts'
 import { Workbench } from './breaking.tsx'

@@ -1,6 +1,6 @@
 /** Shows what a lesson has observed. */
 import type { ComponentChildren } from 'preact'
-import type { Observation, Said, Symptoms } from '../../../protocol/lab.ts'
+import type { Observation, Said, Symptoms } from '../../../protocol/console/lab.ts'
 import { capitalised, duration, locale, number, serversNamed, t } from '../words.ts'
 import { describeFault, signed } from './faults.tsx'
 

@@ -1,6 +1,6 @@
 /** Opens a file that the simulator wrote, when it is chosen or dropped anywhere on the page. */
 import { signal } from '@preact/signals'
-import type { Recording } from '../../../protocol/recording.ts'
+import type { Recording } from '../../../protocol/console/recording.ts'
 import { linkTo } from '../route.ts'
 
 const FORMAT: Recording['format'] = 'compasso-simulation-1'

@@ -1,7 +1,7 @@
 /** Plays a run of the simulator. A run has tens of thousands of notes, so the score shows one passage at a time. */
 import { useSignal } from '@preact/signals'
 import { useMemo, useState } from 'preact/hooks'
-import type { Moment, Recording } from '../../../protocol/recording.ts'
+import type { Moment, Recording } from '../../../protocol/console/recording.ts'
 import { describeArrow } from '../score/describe.ts'
 import { arrowsOf, isServer, layOut, type Note } from '../score/notes.ts'
 import { END, Player } from '../score/player.tsx'

@@ -1,6 +1,6 @@
 /** The Lab's state, as the console last reported it. */
 import { signal } from '@preact/signals'
-import type { LabState } from '../../../protocol/lab.ts'
+import type { LabState } from '../../../protocol/console/lab.ts'
 import { type ApiError, request } from '../api.ts'
 import { connection } from '../live.ts'
 import { usePoll } from '../poll.ts'

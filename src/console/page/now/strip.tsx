@@ -1,5 +1,5 @@
 /** The last half minute in real time: when each server was there, and a bar for each position that it wrote. */
-import type { LiveServer, LiveStatus } from '../../../protocol/live.ts'
+import type { LiveServer, LiveStatus } from '../../../protocol/console/live.ts'
 import { BreakButton } from '../lab/faults.tsx'
 import { bars, isAnswering, isServing, isSurvivor, now, STRIP_MS, status, statuses } from '../live.ts'
 import type { Choice } from '../score/story.tsx'

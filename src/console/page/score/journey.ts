@@ -1,5 +1,5 @@
 /** Finds the journey of one event in the traces of all processes. This file draws nothing and needs no browser. */
-import type { PublicLine } from '../../../protocol/live.ts'
+import type { PublicLine } from '../../../protocol/console/live.ts'
 import { arrowsOf, isServer, keyOf, type MessageNote, type Note } from './notes.ts'
 
 export type Milestone = 'asked' | 'taken' | 'copied' | 'stored' | 'safe' | 'answered' | 'heard' | 'ordered'

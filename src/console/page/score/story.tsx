@@ -2,7 +2,7 @@
 import { type ReadonlySignal, signal, useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import type { PublicLine } from '../../../protocol/live.ts'
+import type { PublicLine } from '../../../protocol/console/live.ts'
 import { request } from '../api.ts'
 import { bars, isServing, notes, now, status } from '../live.ts'
 import { useWidth } from '../width.ts'

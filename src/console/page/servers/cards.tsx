@@ -1,5 +1,5 @@
 /** One card for each process: its state, its figures, and how full its queues are. */
-import type { ProcessSummary, Queue, ServerSummary } from '../../../protocol/summary.ts'
+import type { ProcessSummary, Queue, ServerSummary } from '../../../protocol/console/summary.ts'
 import { processNamed, t } from '../words.ts'
 import { age, bytes, figure, labelNamed, latencies, percent, toneOf, troubleNamed, whole } from './words.ts'
 

@@ -1,6 +1,6 @@
 /** The newest log lines of the processes, newest first. */
 import { useState } from 'preact/hooks'
-import type { LogLine, Sentence } from '../../../protocol/summary.ts'
+import type { LogLine, Sentence } from '../../../protocol/console/summary.ts'
 import { request } from '../api.ts'
 import { usePoll } from '../poll.ts'
 import { capitalised, processNamed, t } from '../words.ts'

@@ -1,6 +1,6 @@
 /** The view Servers: how much the cluster does, how fast, and who is behind and why. */
 import { useState } from 'preact/hooks'
-import type { Summary } from '../../../protocol/summary.ts'
+import type { Summary } from '../../../protocol/console/summary.ts'
 import { request } from '../api.ts'
 import { connection } from '../live.ts'
 import { usePoll } from '../poll.ts'

@@ -1,5 +1,5 @@
 /** The words and units of the view Servers. A value that is not known is a dash. */
-import type { Latency, Trouble } from '../../../protocol/summary.ts'
+import type { Latency, Trouble } from '../../../protocol/console/summary.ts'
 import { duration, number, t } from '../words.ts'
 
 const orDash =

@@ -1,6 +1,6 @@
 /** Rules about ids, batches and frames. */
-import { encode } from '../../../../protocol/codec.ts'
-import { isMap } from '../../../../protocol/envelope.ts'
+import { encode } from '../../protocol/codec.ts'
+import { isMap } from '../../protocol/envelope.ts'
 import { tryDecode } from '../connection.ts'
 import { expect } from '../deviation.ts'
 import { type Probe, readReply } from '../probe.ts'

@@ -1,15 +1,15 @@
 /** `compasso verify`: checks that the files of all servers are the same, and that no position is missing. */
 import { type Command, Option } from 'commander'
-import { loadConfig } from '../../../platform/config/config.ts'
-import { compareServers, type FileReport, type LogReport, serversIn } from '../../../platform/files/compare.ts'
-import { escapeControls } from '../../../platform/logger/pretty.ts'
-import type { ChangedFile } from '../../../platform/store/audit.ts'
-import { noGoodCopy, wayOut } from '../../../platform/store/changes.ts'
-import { EXIT } from '../../cluster/failure.ts'
-import { print, printJson, printTable } from '../../terminal/output.ts'
-import { describeGap, GAP_ADVICE, isBeingWritten } from '../logs/gap.ts'
-import { Damage, longestFiles } from '../logs/lines.ts'
-import { mergeLines } from '../logs/merged.ts'
+import { loadConfig } from '../../platform/config/config.ts'
+import { compareServers, type FileReport, type LogReport, serversIn } from '../../platform/files/compare.ts'
+import { escapeControls } from '../../platform/logger/pretty.ts'
+import type { ChangedFile } from '../../platform/store/audit.ts'
+import { noGoodCopy, wayOut } from '../../platform/store/changes.ts'
+import { EXIT } from '../cluster/failure.ts'
+import { print, printJson, printTable } from '../terminal/output.ts'
+import { describeGap, GAP_ADVICE, isBeingWritten } from './logs/gap.ts'
+import { Damage, longestFiles } from './logs/lines.ts'
+import { mergeLines } from './logs/merged.ts'
 
 type Options = { data?: string; json?: true }
 /** What is wrong with the longest copies, which a comparison cannot show. */
@@ -46,7 +46,7 @@ async function verify(dataDir: string, json: boolean): Promise<number> {
   const differing = logs.flatMap((log) => log.servers).filter((report) => report.result === 'differs').length
   const prefixes = logs.length > 0 && differing === 0
   const flaw = await findFlaw(dataDir)
-  const { findChangedFiles } = await import('../../../platform/store/audit.ts')
+  const { findChangedFiles } = await import('../../platform/store/audit.ts')
   const changed = await findChangedFiles(dataDir, servers)
   if (json) printJson({ dataDir, servers, prefixes, ...flaw, changed, files: logs })
   else {

@@ -1,7 +1,7 @@
 /** What the console tells its pages on the stream `GET /live`. This file has only types, and browsers use them too. */
-import type { FileChange } from './changes.ts'
-import type { ClockStatus } from './clock-status.ts'
-import type { TraceBatch } from './trace.ts'
+import type { FileChange } from '../changes.ts'
+import type { ClockStatus } from '../clock-status.ts'
+import type { TraceBatch } from '../trace.ts'
 
 export type LiveProcess = {
   /** `ref`, `broker`, `server-2`, or the user name of a bot. */

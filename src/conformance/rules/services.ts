@@ -1,5 +1,5 @@
 /** Rules about the services that go beyond the course's protocol. */
-import type { Data } from '../../../../protocol/envelope.ts'
+import type { Data } from '../../protocol/envelope.ts'
 import { expect, NotApplicable } from '../deviation.ts'
 import type { Probe } from '../probe.ts'
 import type { Rule } from '../rule.ts'

@@ -1,5 +1,5 @@
 /** What the routes under `/lab` answer. It holds facts only: the page has the words, in each language. */
-import type { Fault, FaultKind } from './faults.ts'
+import type { Fault, FaultKind } from '../faults.ts'
 
 export type LabState = {
   servers: number[]

@@ -1,8 +1,8 @@
 /** Plain sockets to the broker and the proxy under test, without retries or other help. */
-import { createSocket, readLoop } from '../../../platform/net/libzmq/sockets.ts'
-import { decode } from '../../../protocol/codec.ts'
-import { isMap } from '../../../protocol/envelope.ts'
-import { WELCOME_TOPIC } from '../../../protocol/welcome.ts'
+import { createSocket, readLoop } from '../platform/net/libzmq/sockets.ts'
+import { decode } from '../protocol/codec.ts'
+import { isMap } from '../protocol/envelope.ts'
+import { WELCOME_TOPIC } from '../protocol/welcome.ts'
 import { Deviation, Silence } from './deviation.ts'
 
 /** The time limit for one reply. A healthy Compasso broker is always faster. */

@@ -1,5 +1,5 @@
 /** The file that `npm run sim -- --seed S --trace run.json` writes, and that the console's Lab plays. */
-import type { TraceRecord } from './trace.ts'
+import type { TraceRecord } from '../trace.ts'
 
 export type Recording = {
   format: 'compasso-simulation-1'

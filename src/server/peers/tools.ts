@@ -2,13 +2,13 @@
  * Answers requests that arrive on the servers' own port: from tools, from programs in other languages, and from servers
  * that repair their files.
  */
-import type { Readable } from '../platform/files/lines.ts'
-import type { FileChange } from '../protocol/changes.ts'
-import { decodeRequest, encode } from '../protocol/codec.ts'
-import { type Data, errorReply, type Request, readBody, replyEnvelope } from '../protocol/envelope.ts'
-import { quote, type Refusal, refuse } from '../protocol/errors.ts'
-import type { ServerContext } from './context.ts'
-import type { ClusterTime } from './time.ts'
+import type { Readable } from '../../platform/files/lines.ts'
+import type { FileChange } from '../../protocol/changes.ts'
+import { decodeRequest, encode } from '../../protocol/codec.ts'
+import { type Data, errorReply, type Request, readBody, replyEnvelope } from '../../protocol/envelope.ts'
+import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import type { ServerContext } from '../context.ts'
+import type { ClusterTime } from '../time.ts'
 
 /** The part of a server that answers: the engine, or a stand-in while the server is still loading. */
 export type Tools = {

@@ -1,5 +1,5 @@
 /** The rules that every server of the course's protocol keeps. They need none of the rules of level `full`. */
-import { readClock, readTimestamp } from '../../../../protocol/envelope.ts'
+import { readClock, readTimestamp } from '../../protocol/envelope.ts'
 import { expect } from '../deviation.ts'
 import type { Probe, Reply } from '../probe.ts'
 import type { Rule } from '../rule.ts'

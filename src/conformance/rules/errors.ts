@@ -1,7 +1,7 @@
 /** Rules about errors: their fields, and the code for each kind of invalid request. */
-import { encode } from '../../../../protocol/codec.ts'
-import type { Data } from '../../../../protocol/envelope.ts'
-import { ERROR_CODES, type ErrorCode, isRetriable, readCode } from '../../../../protocol/errors.ts'
+import { encode } from '../../protocol/codec.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { ERROR_CODES, type ErrorCode, isRetriable, readCode } from '../../protocol/errors.ts'
 import { expect } from '../deviation.ts'
 import { type Probe, readReply } from '../probe.ts'
 import type { Rule } from '../rule.ts'

@@ -1,8 +1,8 @@
 /** Shows the verdicts: one line for each rule as soon as it was tested, or one JSON document at the end. */
 
-import { packageFile } from '../../../platform/base/installation.ts'
-import { isColorSupported } from '../../../platform/text/colours.ts'
-import { wrapAt } from '../../../platform/text/wrap.ts'
+import { packageFile } from '../platform/base/installation.ts'
+import { isColorSupported } from '../platform/text/colours.ts'
+import { wrapAt } from '../platform/text/wrap.ts'
 import type { Rule } from './rule.ts'
 import type { Target, Verdict } from './run.ts'
 

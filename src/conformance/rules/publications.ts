@@ -2,8 +2,8 @@
  * Rules about publications. Other proxies do not report when a subscription is active, so each message is published
  * repeatedly until it arrives.
  */
-import type { Data } from '../../../../protocol/envelope.ts'
-import { RESERVED_PREFIXES } from '../../../../protocol/names.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { RESERVED_PREFIXES } from '../../protocol/names.ts'
 import { type Listener, mapsIn } from '../connection.ts'
 import { expect } from '../deviation.ts'
 import type { Probe } from '../probe.ts'

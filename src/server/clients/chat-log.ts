@@ -2,10 +2,10 @@
  * Logs the messages that this server has taken, so that each is in the cluster's log output once: a few per second, and
  * how many more there were.
  */
-import type { Notice } from '../core/types.ts'
-import { createFew } from '../platform/base/few.ts'
-import type { Logger } from '../platform/logger/logger.ts'
-import type { Data } from '../protocol/envelope.ts'
+import type { Notice } from '../../core/types.ts'
+import { createFew } from '../../platform/base/few.ts'
+import type { Logger } from '../../platform/logger/logger.ts'
+import type { Data } from '../../protocol/envelope.ts'
 
 export function createChat(logger: Logger): { tell(event: Notice): void } {
   const isShown = createFew((messages) => logger.info({ messages }, 'said more'))
