@@ -7,9 +7,9 @@
 import { get } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../src/client/client.ts'
-import { consoleUrl, hasNoBrowser, startBrowser } from '../test/e2e/support/browser.ts'
-import { startCluster } from '../test/e2e/support/cluster.ts'
-import { residentOf } from '../test/e2e/support/memory.ts'
+import { consoleUrl, hasNoBrowser, startBrowser } from '../test/support/browser.ts'
+import { startCluster } from '../test/support/cluster.ts'
+import { residentOf } from '../test/support/memory.ts'
 import { cpuSeconds } from './cpu.ts'
 import { spreadOf } from './statistics.ts'
 

@@ -1,5 +1,5 @@
 /** Runs the benchmark: every work in every setting, on all systems. */
-import { ENGINES, type TestLog } from '../test/e2e/support/engines.ts'
+import { ENGINES, type TestLog } from '../test/support/engines.ts'
 import { atEnd, isEnding } from './cleanup.ts'
 import { type Cluster, createCluster } from './cluster.ts'
 import { startLoader } from './loader.ts'

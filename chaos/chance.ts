@@ -1,5 +1,5 @@
 /** Random choices that follow from a seed. */
-import { random } from '../test/e2e/support/garbage.ts'
+import { random } from '../test/support/garbage.ts'
 
 export type Chance = {
   /** A number in [0, 1). */

@@ -2,10 +2,10 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { damage, TARGETS, WAYS } from '../test/e2e/support/hostile/damage.ts'
-import { cutPower } from '../test/e2e/support/hostile/power.ts'
-import { injectFsync } from '../test/e2e/support/hostile/syscalls.ts'
-import { waitFor } from '../test/e2e/support/wait.ts'
+import { damage, TARGETS, WAYS } from '../test/support/hostile/damage.ts'
+import { cutPower } from '../test/support/hostile/power.ts'
+import { injectFsync } from '../test/support/hostile/syscalls.ts'
+import { waitFor } from '../test/support/wait.ts'
 import { type Fault, seconds } from './fault.ts'
 
 const diskFull: Fault = {

@@ -1,6 +1,6 @@
 /** The type of a fault. */
-import type { Hostile } from '../test/e2e/support/hostile/hostile.ts'
-import type { Tool } from '../test/e2e/support/hostile/tools.ts'
+import type { Hostile } from '../test/support/hostile/hostile.ts'
+import type { Tool } from '../test/support/hostile/tools.ts'
 import type { Chance } from './chance.ts'
 
 export type Fault = {

@@ -3,7 +3,7 @@
  * Ctrl-C ends it early, with a verdict on the run so far.
  */
 import { parseArgs } from 'node:util'
-import { isMissing } from '../test/e2e/support/hostile/tools.ts'
+import { isMissing } from '../test/support/hostile/tools.ts'
 import { runChaos } from './chaos.ts'
 import type { Fault } from './fault.ts'
 import { FAULTS } from './storm.ts'

@@ -1,6 +1,6 @@
 /** Faults of a server's process, network and clock. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { between, type Direction } from '../test/e2e/support/hostile/network.ts'
+import { between, type Direction } from '../test/support/hostile/network.ts'
 import type { Chance } from './chance.ts'
 import { type Fault, type Struck, seconds } from './fault.ts'
 

@@ -3,8 +3,8 @@
  * except by faults that break all of them. During those, the only promise is that no acknowledged write is lost.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Hostile } from '../test/e2e/support/hostile/hostile.ts'
-import { waitFor } from '../test/e2e/support/wait.ts'
+import type { Hostile } from '../test/support/hostile/hostile.ts'
+import { waitFor } from '../test/support/wait.ts'
 import type { Chance } from './chance.ts'
 import { DISK_FAULTS } from './disk-faults.ts'
 import type { Fault } from './fault.ts'

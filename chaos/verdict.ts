@@ -1,6 +1,6 @@
 /** The verdict: compares what the clients were told with the files of all servers. */
-import { areEqual, type PublicFiles } from '../test/e2e/support/files.ts'
-import { assertOrder, compare, type Findings, type Operation, orderedLines } from '../test/e2e/support/history.ts'
+import { areEqual, type PublicFiles } from '../test/support/files.ts'
+import { assertOrder, compare, type Findings, type Operation, orderedLines } from '../test/support/history.ts'
 
 export type Verdict = Findings & {
   /** Impossible positions, sequence numbers, orders or ids in the files. */

@@ -2,9 +2,9 @@
 import { renameSync, statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { between } from '../test/e2e/support/hostile/network.ts'
-import { cutPower } from '../test/e2e/support/hostile/power.ts'
-import { waitFor } from '../test/e2e/support/wait.ts'
+import { between } from '../test/support/hostile/network.ts'
+import { cutPower } from '../test/support/hostile/power.ts'
+import { waitFor } from '../test/support/wait.ts'
 import { type Fault, seconds } from './fault.ts'
 
 const kill: Fault = {

@@ -4,8 +4,8 @@ import { before, test } from 'node:test'
 import { connect } from '../../src/client/client.ts'
 import { httpGet } from '../../src/console/watch/processes.ts'
 import type { LessonState } from '../../src/protocol/console/lab.ts'
-import { labUrl, postLab, useLab } from '../e2e/support/lab.ts'
-import { waitFor } from '../e2e/support/wait.ts'
+import { labUrl, postLab, useLab } from '../support/lab.ts'
+import { waitFor } from '../support/wait.ts'
 import { createProject, MINUTE_MS } from './project.ts'
 
 const { name, env, docker, compose } = await createProject('lab', { BOTS: '0' })

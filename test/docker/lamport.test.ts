@@ -8,7 +8,7 @@ import { before, test } from 'node:test'
 import type { Clocks } from '../../src/cli/commands/clocks/read.ts'
 import { createLamportChecker, REQUIRED } from '../../src/cli/commands/lamport/check.ts'
 import { readLog } from '../../src/cli/commands/lamport/lamport.ts'
-import { waitFor } from '../e2e/support/wait.ts'
+import { waitFor } from '../support/wait.ts'
 import { createProject, MINUTE_MS } from './project.ts'
 
 const { compose } = await createProject('lamport', {

@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after } from 'node:test'
 import { promisify } from 'node:util'
-import { freeOffset } from '../e2e/support/ports.ts'
-import { waitFor } from '../e2e/support/wait.ts'
+import { freeOffset } from '../support/ports.ts'
+import { waitFor } from '../support/wait.ts'
 
 export const MINUTE_MS = 60_000
 /** Somebody who is neither root nor the image's own user, wherever a test may give files away. */

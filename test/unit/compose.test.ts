@@ -13,7 +13,7 @@ import { connectSocket, createSocket as createZmqSocket } from '../../src/platfo
 import { composeBanner } from '../../src/platform/process/banner.ts'
 import type { LiveProcess } from '../../src/protocol/console/live.ts'
 import { followInstances } from '../../src/server/instances.ts'
-import { waitFor } from '../e2e/support/wait.ts'
+import { waitFor } from '../support/wait.ts'
 
 const read = (file: string): string => readFileSync(join(import.meta.dirname, '../../..', file), 'utf8')
 const yaml = read('docker-compose.yml').replace(/^\s*#.*$/gm, '')

@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline'
 import type { TestContext } from 'node:test'
 import { connect, type Message, type Options } from 'amqplib'
 import { isDoneWithin } from '../../../src/platform/base/done-within.ts'
-import { waitFor } from '../support/wait.ts'
+import { waitFor } from '../../support/wait.ts'
 
 const PYTHON = '/usr/bin/python3'
 const HERE = join(import.meta.dirname, '..', '..', '..', '..', 'test', 'e2e', 'amqp')

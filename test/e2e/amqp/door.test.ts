@@ -8,9 +8,9 @@ import { createInterface } from 'node:readline'
 import { after, before, describe, type TestContext, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
-import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
-import { freePorts } from '../support/ports.ts'
-import { type Rabbit, rabbitIsMissing, startRabbit } from '../support/rabbitmq.ts'
+import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { freePorts } from '../../support/ports.ts'
+import { type Rabbit, rabbitIsMissing, startRabbit } from '../../support/rabbitmq.ts'
 import {
   historyOf,
   idsIn,

@@ -21,8 +21,8 @@ import { tmpdir } from 'node:os'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
-import { type Cluster, startCluster, waitFor } from '../support/cluster.ts'
-import { freeOffset } from '../support/ports.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { freeOffset } from '../../support/ports.ts'
 
 const root = join(import.meta.dirname, '..', '..', '..', '..')
 const run = promisify(execFile)

@@ -11,9 +11,9 @@ import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { Router } from 'zeromq'
 import { decode, encode } from '../../../src/protocol/codec.ts'
+import { type Cluster, startCluster } from '../../support/cluster.ts'
+import type { Output } from '../../support/python.ts'
 import { root, until, watch } from '../processes/broker-harness.ts'
-import { type Cluster, startCluster } from '../support/cluster.ts'
-import type { Output } from '../support/python.ts'
 
 const skip = toolsAreMissing()
 let cluster: Cluster

@@ -6,10 +6,10 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { HTTP_LIMITS } from '../../../src/gateway/limits.ts'
-import { prepareChat, retrying, startWriter } from '../support/clients.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
-import { type EventReader, type Received, readEvents } from '../support/events.ts'
-import { peakOf } from '../support/memory.ts'
+import { prepareChat, retrying, startWriter } from '../../support/clients.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { type EventReader, type Received, readEvents } from '../../support/events.ts'
+import { peakOf } from '../../support/memory.ts'
 
 let cluster: Cluster
 let client: Client

@@ -7,11 +7,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { readEvents } from '../../support/events.ts'
+import { random } from '../../support/garbage.ts'
+import { freeOffset } from '../../support/ports.ts'
 import { EXAMPLES } from '../../unit/rpc/json-rpc-examples.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
-import { readEvents } from '../support/events.ts'
-import { random } from '../support/garbage.ts'
-import { freeOffset } from '../support/ports.ts'
 
 const project = join(import.meta.dirname, '..', '..', '..', '..')
 /** The methods in the examples of the JSON-RPC specification for which Compasso has no service. */

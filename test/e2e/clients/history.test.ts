@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
-import { plainClient, retrying, startWriter } from '../support/clients.ts'
-import { type Cluster, linesOf, waitFor } from '../support/cluster.ts'
-import { onEachEngine } from '../support/engines.ts'
-import { assertSettled } from '../support/history.ts'
+import { plainClient, retrying, startWriter } from '../../support/clients.ts'
+import { type Cluster, linesOf, waitFor } from '../../support/cluster.ts'
+import { onEachEngine } from '../../support/engines.ts'
+import { assertSettled } from '../../support/history.ts'
 
 type Item = Data & { n: number }
 type Page = { items: Item[]; next: number | null }

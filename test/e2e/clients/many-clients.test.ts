@@ -7,11 +7,11 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { Request } from 'zeromq'
 import { decode, encode } from '../../../src/protocol/codec.ts'
+import { plainClient } from '../../support/clients.ts'
+import { type Cluster, linesOf, startCluster } from '../../support/cluster.ts'
+import { assertSettled, type Operation } from '../../support/history.ts'
+import { type Lines, runPython, startPython } from '../../support/python.ts'
 import { pythonIsMissing, root } from '../processes/broker-harness.ts'
-import { plainClient } from '../support/clients.ts'
-import { type Cluster, linesOf, startCluster } from '../support/cluster.ts'
-import { assertSettled, type Operation } from '../support/history.ts'
-import { type Lines, runPython, startPython } from '../support/python.ts'
 
 type Data = Record<string, unknown>
 type Exchange = {

@@ -6,11 +6,11 @@ import { after, before, type TestContext, test } from 'node:test'
 import { type Client, connect, type Data, type Subscription } from '../../../src/client/client.ts'
 import { createSocket, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
 import { decode } from '../../../src/protocol/codec.ts'
+import { plainClient, prepareChat, retrying } from '../../support/clients.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { assertPeaks } from '../../support/memory.ts'
 import { pythonIsMissing, root, watch } from '../processes/broker-harness.ts'
 import { collect } from '../processes/proxy-parts.ts'
-import { plainClient, prepareChat, retrying } from '../support/clients.ts'
-import { type Cluster, startCluster, waitFor } from '../support/cluster.ts'
-import { assertPeaks } from '../support/memory.ts'
 
 const PATIENT = { deadlineMs: 60_000 }
 let cluster: Cluster

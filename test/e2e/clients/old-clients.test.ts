@@ -7,10 +7,10 @@ import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { Request, Subscriber } from 'zeromq'
 import { decode } from '../../../src/protocol/codec.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { assertSettled } from '../../support/history.ts'
+import { runPython } from '../../support/python.ts'
 import { pythonIsMissing } from '../processes/broker-harness.ts'
-import { type Cluster, startCluster, waitFor } from '../support/cluster.ts'
-import { assertSettled } from '../support/history.ts'
-import { runPython } from '../support/python.ts'
 
 type Data = Record<string, unknown>
 type Old = { service: string; fields: Record<string, string>; hex: string }

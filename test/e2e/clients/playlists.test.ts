@@ -12,9 +12,9 @@ import { CallError, type Client, connect, type Data } from '../../../src/client/
 import { type ParsedLine, parseLine, REFUSALS } from '../../../src/core/records/lines.ts'
 import { createApplication, type State } from '../../../src/services/index.ts'
 import { CATALOGUE } from '../../../src/services/music/tracks.ts'
-import { areEqual, type Cluster, type PublicFiles, waitFor } from '../support/cluster.ts'
-import { onEachEngine } from '../support/engines.ts'
-import { random } from '../support/garbage.ts'
+import { areEqual, type Cluster, type PublicFiles, waitFor } from '../../support/cluster.ts'
+import { onEachEngine } from '../../support/engines.ts'
+import { random } from '../../support/garbage.ts'
 
 const CLIENTS = 10
 const SERVERS = ['server-1', 'server-2', 'server-3']

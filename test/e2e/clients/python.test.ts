@@ -1,9 +1,9 @@
 /** The programs of examples/python on a real cluster: a client that retries, and a subscriber that misses nothing. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { type Lines, runExample, startPython } from '../../support/python.ts'
 import { pythonIsMissing } from '../processes/broker-harness.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
-import { type Lines, runExample, startPython } from '../support/python.ts'
 
 const skip = pythonIsMissing()
 let cluster: Cluster

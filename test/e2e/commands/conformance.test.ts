@@ -5,12 +5,12 @@ import { execFile, spawn } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
+import { type Cluster, startCluster } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
+import { startSpoiler } from '../../support/spoiler.ts'
+import { FULL_FAULTS, oftenUnavailable } from '../../support/spoiler-faults.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 import { pythonIsMissing, root, until, watch } from '../processes/broker-harness.ts'
-import { type Cluster, startCluster } from '../support/cluster.ts'
-import { compasso } from '../support/command.ts'
-import { startSpoiler } from '../support/spoiler.ts'
-import { FULL_FAULTS, oftenUnavailable } from '../support/spoiler-faults.ts'
-import { temporaryFolder } from '../support/temporary.ts'
 
 type Judged = {
   id: string

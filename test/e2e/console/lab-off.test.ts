@@ -7,10 +7,10 @@ import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import type { Browser } from 'playwright-core'
 import { applyMutant, MUTANTS } from '../../../sim/mutants/mutants.ts'
-import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../support/browser.ts'
-import { type Cluster, startCluster } from '../support/cluster.ts'
-import { labUrl, postLab } from '../support/lab.ts'
-import { crossedLabels } from '../support/score.ts'
+import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
+import { type Cluster, startCluster } from '../../support/cluster.ts'
+import { labUrl, postLab } from '../../support/lab.ts'
+import { crossedLabels } from '../../support/score.ts'
 
 const ROOT = join(import.meta.dirname, '../../../..')
 

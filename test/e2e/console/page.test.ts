@@ -6,11 +6,11 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
 import { type Client, connect } from '../../../src/client/client.ts'
-import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, startBrowser } from '../support/browser.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
-import { compasso } from '../support/command.ts'
-import { useLab } from '../support/lab.ts'
-import { crossedLabels, isMarkInView } from '../support/score.ts'
+import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
+import { useLab } from '../../support/lab.ts'
+import { crossedLabels, isMarkInView } from '../../support/score.ts'
 
 const skip = hasNoBrowser()
 let cluster: Cluster

@@ -4,9 +4,9 @@ import { after, before, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { CATALOGUE } from '../../../src/services/music/tracks.ts'
-import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../support/browser.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
-import { useLab } from '../support/lab.ts'
+import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { useLab } from '../../support/lab.ts'
 
 const skip = hasNoBrowser()
 const TRACK = CATALOGUE[0]!

@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { startProcess } from '../support/child.ts'
-import { ENGINES } from '../support/engines.ts'
-import { isMissing } from '../support/hostile/tools.ts'
+import { startProcess } from '../../support/child.ts'
+import { ENGINES } from '../../support/engines.ts'
+import { isMissing } from '../../support/hostile/tools.ts'
 
 const PROGRAM = join(import.meta.dirname, '..', 'support', 'hosts-main.js')
 

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import { connect, type Data } from '../../../src/client/client.ts'
-import { areEqual, type Cluster, startCluster, waitFor } from '../support/cluster.ts'
-import { askEtcd, type Etcd, startEtcd } from '../support/etcd.ts'
-import { modesIn } from '../support/files.ts'
-import { isMissing } from '../support/hostile/tools.ts'
+import { areEqual, type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { askEtcd, type Etcd, startEtcd } from '../../support/etcd.ts'
+import { modesIn } from '../../support/files.ts'
+import { isMissing } from '../../support/hostile/tools.ts'
 
 const skip = isMissing('etcd')
 const folders = mkdtempSync(join(tmpdir(), 'compasso-log-'))

@@ -6,12 +6,12 @@ import { after, test } from 'node:test'
 import { connect as connectAmqp } from 'amqplib'
 import { type Client, connect, type Data } from '../../../src/client/client.ts'
 import { readSaved } from '../../../src/server/log-engine/directory.ts'
-import { retrying } from '../support/clients.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
-import { compasso } from '../support/command.ts'
-import { onEachEngine } from '../support/engines.ts'
-import { assertSettled } from '../support/history.ts'
-import { temporaryFolder } from '../support/temporary.ts'
+import { retrying } from '../../support/clients.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
+import { onEachEngine } from '../../support/engines.ts'
+import { assertSettled } from '../../support/history.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 const PATIENCE = { deadlineMs: 60_000 }
 

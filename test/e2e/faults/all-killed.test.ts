@@ -3,9 +3,16 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { type PlainClient, plainClient, prepareChat, retrying, startWriter, type Writer } from '../support/clients.ts'
-import { type Cluster, startCluster } from '../support/cluster.ts'
-import { assertSettled, type Operation } from '../support/history.ts'
+import {
+  type PlainClient,
+  plainClient,
+  prepareChat,
+  retrying,
+  startWriter,
+  type Writer,
+} from '../../support/clients.ts'
+import { type Cluster, startCluster } from '../../support/cluster.ts'
+import { assertSettled, type Operation } from '../../support/history.ts'
 
 const TIMES = 2
 const USERS = ['ana', 'rui', 'eva', 'lia', 'zoe']

@@ -5,10 +5,10 @@ import { appendFileSync, existsSync, readFileSync, rmSync, truncateSync, writeFi
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { prepareChat, retrying } from '../support/clients.ts'
-import { areEqual, startCluster, waitFor } from '../support/cluster.ts'
-import { compasso } from '../support/command.ts'
-import { ENGINES } from '../support/engines.ts'
+import { prepareChat, retrying } from '../../support/clients.ts'
+import { areEqual, startCluster, waitFor } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
+import { ENGINES } from '../../support/engines.ts'
 
 const NO_COPY = 'no server has a good copy of publications.jsonl'
 

@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { type TestContext, test } from 'node:test'
-import { waitFor } from '../support/wait.ts'
+import { waitFor } from '../../support/wait.ts'
 
 const PROGRAM = join(import.meta.dirname, '..', '..', '..', 'chaos', 'main.js')
 

@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { waitFor } from '../support/cluster.ts'
-import { orderedLines } from '../support/history.ts'
-import { isMissing } from '../support/hostile/tools.ts'
-import { startTrial } from '../support/hostile/trial.ts'
+import { waitFor } from '../../support/cluster.ts'
+import { orderedLines } from '../../support/history.ts'
+import { isMissing } from '../../support/hostile/tools.ts'
+import { startTrial } from '../../support/hostile/trial.ts'
 
 const skip = isMissing('faketime')
 const HOUR_S = 3600

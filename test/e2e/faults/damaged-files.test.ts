@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { waitFor } from '../support/cluster.ts'
-import { random } from '../support/garbage.ts'
-import { damage, type Target, type Way } from '../support/hostile/damage.ts'
-import { startTrial } from '../support/hostile/trial.ts'
+import { waitFor } from '../../support/cluster.ts'
+import { random } from '../../support/garbage.ts'
+import { damage, type Target, type Way } from '../../support/hostile/damage.ts'
+import { startTrial } from '../../support/hostile/trial.ts'
 
 const CASES: readonly (readonly [Target, Way])[] = [
   ['journal', 'flipped bit'],

@@ -7,10 +7,10 @@ import { existsSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileS
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { retrying } from '../support/clients.ts'
-import { type Cluster, waitFor } from '../support/cluster.ts'
-import { contentsIn } from '../support/files.ts'
-import { startLives } from '../support/lives.ts'
+import { retrying } from '../../support/clients.ts'
+import { type Cluster, waitFor } from '../../support/cluster.ts'
+import { contentsIn } from '../../support/files.ts'
+import { startLives } from '../../support/lives.ts'
 
 function flip(path: string, at: number): void {
   const bytes = readFileSync(path)

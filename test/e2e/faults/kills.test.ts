@@ -1,8 +1,8 @@
 /** Kills processes of every kind with `kill -9` at random moments under load, several at a time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { random } from '../support/garbage.ts'
-import { startTrial } from '../support/hostile/trial.ts'
+import { random } from '../../support/garbage.ts'
+import { startTrial } from '../../support/hostile/trial.ts'
 
 const ROUNDS = 5
 

@@ -5,9 +5,9 @@ import { after, before, test } from 'node:test'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { probe, readServers, readStatus } from '../../../src/console/lab/servers.ts'
 import { askWith } from '../../../src/console/watch/servers.ts'
-import { areEqual, type Cluster, startCluster, waitFor } from '../support/cluster.ts'
-import { TEST_KEY } from '../support/keys.ts'
-import { postLab, useLab } from '../support/lab.ts'
+import { areEqual, type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { TEST_KEY } from '../../support/keys.ts'
+import { postLab, useLab } from '../../support/lab.ts'
 
 askWith(TEST_KEY.credentials)
 

@@ -4,12 +4,12 @@ import { mkdirSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { startCluster, waitFor } from '../support/cluster.ts'
-import { compasso } from '../support/command.ts'
-import { replace } from '../support/hostile/control.ts'
-import { findFaketime, isMissing } from '../support/hostile/tools.ts'
-import { imitating } from '../support/machines.ts'
-import { temporaryFolder } from '../support/temporary.ts'
+import { startCluster, waitFor } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
+import { replace } from '../../support/hostile/control.ts'
+import { findFaketime, isMissing } from '../../support/hostile/tools.ts'
+import { imitating } from '../../support/machines.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 const skip = isMissing('faketime')
 const NIGHT_S = 8 * 3600

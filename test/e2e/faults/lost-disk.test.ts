@@ -4,9 +4,9 @@ import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { prepareChat, retrying, startWriter } from '../support/clients.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
-import { assertOrder, assertSettled } from '../support/history.ts'
+import { prepareChat, retrying, startWriter } from '../../support/clients.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { assertOrder, assertSettled } from '../../support/history.ts'
 
 const BOT_RATE = '20'
 

@@ -1,8 +1,8 @@
 /** Pauses processes with SIGSTOP for some seconds, and lets them go on with SIGCONT. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { waitFor } from '../support/cluster.ts'
-import { startTrial } from '../support/hostile/trial.ts'
+import { waitFor } from '../../support/cluster.ts'
+import { startTrial } from '../../support/hostile/trial.ts'
 
 /** Longer than the 3 s after which `ref` declares a server dead. */
 const STOPPED_MS = 5000

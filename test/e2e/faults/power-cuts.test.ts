@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { waitFor } from '../support/cluster.ts'
-import { cutPower } from '../support/hostile/power.ts'
-import { isMissing } from '../support/hostile/tools.ts'
-import { startTrial } from '../support/hostile/trial.ts'
+import { waitFor } from '../../support/cluster.ts'
+import { cutPower } from '../../support/hostile/power.ts'
+import { isMissing } from '../../support/hostile/tools.ts'
+import { startTrial } from '../../support/hostile/trial.ts'
 
 const skip = isMissing('disks')
 

@@ -4,11 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { plainClient, prepareChat, startWriter, type Writer } from '../../support/clients.ts'
+import { type Cluster, startCluster } from '../../support/cluster.ts'
+import { assertSettled, type Operation } from '../../support/history.ts'
+import { startPythonPublisher } from '../../support/python.ts'
 import { pythonIsMissing } from '../processes/broker-harness.ts'
-import { plainClient, prepareChat, startWriter, type Writer } from '../support/clients.ts'
-import { type Cluster, startCluster } from '../support/cluster.ts'
-import { assertSettled, type Operation } from '../support/history.ts'
-import { startPythonPublisher } from '../support/python.ts'
 
 const SERVERS = ['server-1', 'server-2', 'server-3']
 const ROUNDS = 2

@@ -6,8 +6,8 @@ import { basename, join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { retrying } from '../../support/clients.ts'
 import { freePorts, local, type Running, startRole, until, withCleanup } from '../processes/broker-harness.ts'
-import { retrying } from '../support/clients.ts'
 
 type AtEnd = Parameters<Parameters<typeof withCleanup>[0]>[0]
 type Site = {

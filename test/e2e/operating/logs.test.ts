@@ -9,10 +9,10 @@ import { connect } from '../../../src/client/client.ts'
 import { type ProcessPlan, planCluster } from '../../../src/cluster/plan.ts'
 import { type Config, loadConfig } from '../../../src/platform/config/config.ts'
 import type { LogLine } from '../../../src/protocol/console/summary.ts'
-import { endProcess, startProcess } from '../support/child.ts'
-import { plantKey } from '../support/keys.ts'
-import { freeOffset } from '../support/ports.ts'
-import { waitFor } from '../support/wait.ts'
+import { endProcess, startProcess } from '../../support/child.ts'
+import { plantKey } from '../../support/keys.ts'
+import { freeOffset } from '../../support/ports.ts'
+import { waitFor } from '../../support/wait.ts'
 
 const dataDir = mkdtempSync(join(tmpdir(), 'compasso-logs-'))
 const running = new Map<string, ChildProcess>()

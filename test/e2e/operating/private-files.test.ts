@@ -4,9 +4,9 @@ import { chmodSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from '
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { type Cluster, startCluster } from '../support/cluster.ts'
-import { compasso } from '../support/command.ts'
-import { modesIn } from '../support/files.ts'
+import { type Cluster, startCluster } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
+import { modesIn } from '../../support/files.ts'
 
 const FORMULAS = ['=HYPERLINK("http://x")', "=cmd|' /C calc'!A0", '+1+1', '-1+1', '@SUM(A1)']
 const ESCAPES = 'a\u001b[2Jb\u009b2Jc\u009d0;d\u202ee'

@@ -4,10 +4,10 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { plainClient } from '../support/clients.ts'
-import { type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
-import { assertOrder, assertSettled } from '../support/history.ts'
-import { ask } from '../support/keys.ts'
+import { plainClient } from '../../support/clients.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { assertOrder, assertSettled } from '../../support/history.ts'
+import { ask } from '../../support/keys.ts'
 
 const SERVER = join(import.meta.dirname, '..', '..', '..', 'src', 'server', 'main.js')
 

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from '../../../src/protocol/codec.ts'
+import { peakOf } from '../../support/memory.ts'
+import { waitFor } from '../../support/wait.ts'
+import { openPeer, type RawPeer, requestFrames } from '../../support/zmtp.ts'
 import { until, withCleanup } from '../processes/broker-harness.ts'
 import { dealerWorker, echo, plainClient, request, startBroker } from '../processes/broker-parts.ts'
 import { collect, publication, publisher, publishUntil, startProxy, subscriber } from '../processes/proxy-parts.ts'
-import { peakOf } from '../support/memory.ts'
-import { waitFor } from '../support/wait.ts'
-import { openPeer, type RawPeer, requestFrames } from '../support/zmtp.ts'
 
 const IDLE = 2000
 /** From docs/overload.md: the memory of an idle connection, and of a process without connections. */

@@ -11,11 +11,11 @@ import { makeLine } from '../../../src/core/records/lines.ts'
 import { encode } from '../../../src/protocol/codec.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Instance, Member, Rank, View } from '../../../src/protocol/replica.ts'
-import { orderedLines } from '../support/history.ts'
-import { ask, INSIDER } from '../support/keys.ts'
-import { startLives } from '../support/lives.ts'
-import { NAMES } from '../support/target.ts'
-import { temporaryFolder } from '../support/temporary.ts'
+import { orderedLines } from '../../support/history.ts'
+import { ask, INSIDER } from '../../support/keys.ts'
+import { startLives } from '../../support/lives.ts'
+import { NAMES } from '../../support/target.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 type Lives = Awaited<ReturnType<typeof startLives>>
 type Speaker = { rank: Rank; instance: Instance }

@@ -6,11 +6,11 @@ import { after, before, test } from 'node:test'
 import { Request } from 'zeromq'
 import { decode } from '../../../src/protocol/codec.ts'
 import { ERROR_CODES } from '../../../src/protocol/errors.ts'
-import { plainClient } from '../support/clients.ts'
-import { MALFORMED, MISTAKEN, sendTo } from '../support/garbage.ts'
-import { assertSettled } from '../support/history.ts'
-import { optionsFor } from '../support/keys.ts'
-import { startTarget, type Target } from '../support/target.ts'
+import { plainClient } from '../../support/clients.ts'
+import { MALFORMED, MISTAKEN, sendTo } from '../../support/garbage.ts'
+import { assertSettled } from '../../support/history.ts'
+import { optionsFor } from '../../support/keys.ts'
+import { startTarget, type Target } from '../../support/target.ts'
 
 const COUNT = 3000
 

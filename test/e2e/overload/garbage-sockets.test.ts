@@ -6,10 +6,10 @@ import { Dealer, Publisher, XSubscriber } from 'zeromq'
 import { connect } from '../../../src/client/client.ts'
 import { encode } from '../../../src/protocol/codec.ts'
 import type { View } from '../../../src/protocol/replica.ts'
-import { waitFor } from '../support/cluster.ts'
-import { bodies, greetings, noise, random, writeRaw } from '../support/garbage.ts'
-import { ask, INSIDER, optionsFor } from '../support/keys.ts'
-import { NAMES, startTarget, type Target } from '../support/target.ts'
+import { waitFor } from '../../support/cluster.ts'
+import { bodies, greetings, noise, random, writeRaw } from '../../support/garbage.ts'
+import { ask, INSIDER, optionsFor } from '../../support/keys.ts'
+import { NAMES, startTarget, type Target } from '../../support/target.ts'
 
 const COUNT = 3000
 

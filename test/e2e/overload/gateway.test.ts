@@ -7,10 +7,10 @@ import { connect as connectSocket, type Socket } from 'node:net'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../../src/client/client.ts'
-import { type Ask, prepareChat, retrying, startWriter } from '../support/clients.ts'
-import { startCluster } from '../support/cluster.ts'
-import { assertSettled } from '../support/history.ts'
-import { peakOf } from '../support/memory.ts'
+import { type Ask, prepareChat, retrying, startWriter } from '../../support/clients.ts'
+import { startCluster } from '../../support/cluster.ts'
+import { assertSettled } from '../../support/history.ts'
+import { peakOf } from '../../support/memory.ts'
 
 /** From docs/overload.md. */
 const BOUND_MIB = 512

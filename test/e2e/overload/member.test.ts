@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../../src/client/client.ts'
-import { prepareChat, retrying, startWriter } from '../support/clients.ts'
-import { startCluster, waitFor } from '../support/cluster.ts'
-import { operationsOf, startFlood } from '../support/flood.ts'
-import { assertSettled } from '../support/history.ts'
-import { assertPeaks, peaksOf } from '../support/memory.ts'
+import { prepareChat, retrying, startWriter } from '../../support/clients.ts'
+import { startCluster, waitFor } from '../../support/cluster.ts'
+import { operationsOf, startFlood } from '../../support/flood.ts'
+import { assertSettled } from '../../support/history.ts'
+import { assertPeaks, peaksOf } from '../../support/memory.ts'
 
 const BOUND_MIB = 512
 const STOPPED_MS = 10_000

@@ -5,9 +5,9 @@ import { connect as connectTcp } from 'node:net'
 import { test } from 'node:test'
 import { Dealer, Subscriber, XSubscriber } from 'zeromq'
 import { encode } from '../../../src/protocol/codec.ts'
+import { INSIDER } from '../../support/keys.ts'
 import { local, pythonIsMissing, root, until, watch, withCleanup } from '../processes/broker-harness.ts'
 import { collect, publication, publisher, publishUntil, startProxy, subscriber } from '../processes/proxy-parts.ts'
-import { INSIDER } from '../support/keys.ts'
 
 test('garbage on both sides is dropped, and the proxy goes on', async () => {
   await withCleanup(async (atEnd) => {

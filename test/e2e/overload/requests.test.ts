@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { type Ask, prepareChat, retrying, startWriter } from '../support/clients.ts'
-import { startCluster, waitFor } from '../support/cluster.ts'
-import { type Flood, type FloodPlan, operationsOf, startFlood } from '../support/flood.ts'
-import { assertSettled } from '../support/history.ts'
-import { assertPeaks, peaksOf } from '../support/memory.ts'
+import { type Ask, prepareChat, retrying, startWriter } from '../../support/clients.ts'
+import { startCluster, waitFor } from '../../support/cluster.ts'
+import { type Flood, type FloodPlan, operationsOf, startFlood } from '../../support/flood.ts'
+import { assertSettled } from '../../support/history.ts'
+import { assertPeaks, peaksOf } from '../../support/memory.ts'
 
 /** From docs/overload.md. */
 const BOUND_MIB = 512

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { plainClient } from '../support/clients.ts'
-import { type Cluster, startCluster } from '../support/cluster.ts'
-import { waitFor } from '../support/wait.ts'
+import { plainClient } from '../../support/clients.ts'
+import { type Cluster, startCluster } from '../../support/cluster.ts'
+import { waitFor } from '../../support/wait.ts'
 
 /** A service that blocks the event loop of one server, as a long calculation would. */
 const PLUGIN = `const cell = new Int32Array(new SharedArrayBuffer(4))

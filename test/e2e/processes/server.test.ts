@@ -10,8 +10,8 @@ import type { Credentials } from '../../../src/platform/keys/pair.ts'
 import { connectSocket, createSocket } from '../../../src/platform/net/libzmq/sockets.ts'
 import { readClockStatus } from '../../../src/protocol/clock-status.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
-import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../support/cluster.ts'
-import { TEST_KEY } from '../support/keys.ts'
+import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { TEST_KEY } from '../../support/keys.ts'
 
 type Reply = { service: string; id?: string; data: Record<string, unknown> }
 

@@ -7,10 +7,10 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { areEqual, linesOf, startCluster, waitFor } from '../support/cluster.ts'
-import { seemingly } from '../support/container.ts'
-import { publicFilesIn } from '../support/files.ts'
-import { freeOffset } from '../support/ports.ts'
+import { areEqual, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { seemingly } from '../../support/container.ts'
+import { publicFilesIn } from '../../support/files.ts'
+import { freeOffset } from '../../support/ports.ts'
 
 const project = join(import.meta.dirname, '..', '..', '..', '..')
 const root = mkdtempSync(join(tmpdir(), 'compasso-start-'))
@@ -35,7 +35,7 @@ async function launch(args: string[], env: Record<string, string>): Promise<Ende
 }
 
 test('the launcher starts nothing and ends if the process that started it is already gone', async (t) => {
-  const cluster = await startCluster({ servers: 1, preload: new URL('../support/orphan.js', import.meta.url).href })
+  const cluster = await startCluster({ servers: 1, preload: new URL('../../support/orphan.js', import.meta.url).href })
   t.after(() => cluster.stop())
   await assert.rejects(cluster.ready, /ended before the cluster was ready \(code 0,/)
   assert.equal(cluster.starts('ref'), 0)

@@ -12,14 +12,14 @@ import { type DialOptions, dial, type Frames, type Line } from '../../../src/pla
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 import type { Member, View } from '../../../src/protocol/replica.ts'
+import { prepareChat, retrying } from '../../support/clients.ts'
+import { areEqual, type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
+import { orderedLines } from '../../support/history.ts'
+import { ask, TEST_KEY } from '../../support/keys.ts'
+import { knock } from '../../support/knock.ts'
+import { NAMES } from '../../support/target.ts'
 import { collect } from '../processes/proxy-parts.ts'
-import { prepareChat, retrying } from '../support/clients.ts'
-import { areEqual, type Cluster, startCluster, waitFor } from '../support/cluster.ts'
-import { compasso } from '../support/command.ts'
-import { orderedLines } from '../support/history.ts'
-import { ask, TEST_KEY } from '../support/keys.ts'
-import { knock } from '../support/knock.ts'
-import { NAMES } from '../support/target.ts'
 
 /** The cluster's public key is no secret: it is in the key file of every client. */
 const KEYS = [undefined, { ...makePair(), serverKey: TEST_KEY.credentials.serverKey }]

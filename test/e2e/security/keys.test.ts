@@ -10,15 +10,15 @@ import { clusterKeyFile, readClusterKey } from '../../../src/platform/keys/clust
 import { readKeyFile } from '../../../src/platform/keys/key-file.ts'
 import { makePair } from '../../../src/platform/keys/pair.ts'
 import type { View } from '../../../src/protocol/replica.ts'
+import { prepareChat, retrying, startWriter } from '../../support/clients.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
+import { assertSettled } from '../../support/history.ts'
+import { TEST_KEY } from '../../support/keys.ts'
+import { knock } from '../../support/knock.ts'
+import { runPython } from '../../support/python.ts'
 import { pythonIsMissing, root } from '../processes/broker-harness.ts'
 import { collect } from '../processes/proxy-parts.ts'
-import { prepareChat, retrying, startWriter } from '../support/clients.ts'
-import { type Cluster, startCluster, waitFor } from '../support/cluster.ts'
-import { compasso } from '../support/command.ts'
-import { assertSettled } from '../support/history.ts'
-import { TEST_KEY } from '../support/keys.ts'
-import { knock } from '../support/knock.ts'
-import { runPython } from '../support/python.ts'
 
 const SETTINGS = { ACCESS: 'keys', BROKER_ROUTES: 'mean=5566,sum=5567' }
 const folder = mkdtempSync(join(tmpdir(), 'compasso-key-files-'))

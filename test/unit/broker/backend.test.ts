@@ -4,8 +4,8 @@ import { createBackEnd } from '../../../src/broker/backend.ts'
 import { Dispatch } from '../../../src/broker/dispatch.ts'
 import { dial } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
-import { waitFor } from '../../e2e/support/wait.ts'
-import { openPeer } from '../../e2e/support/zmtp.ts'
+import { waitFor } from '../../support/wait.ts'
+import { openPeer } from '../../support/zmtp.ts'
 
 async function setUp(t: TestContext) {
   const port = (await freePorts(1))[0]!

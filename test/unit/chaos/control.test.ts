@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { createControl } from '../../e2e/support/hostile/control.ts'
+import { createControl } from '../../support/hostile/control.ts'
 
 test('a command stands in front of the process that it is for, whatever options Node is given', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'compasso-control-'))

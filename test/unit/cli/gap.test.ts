@@ -6,8 +6,8 @@ import { type TestContext, test } from 'node:test'
 import { isBeingWritten } from '../../../src/cli/commands/logs/gap.ts'
 import { longestFiles } from '../../../src/cli/commands/logs/lines.ts'
 import { mergeLines } from '../../../src/cli/commands/logs/merged.ts'
-import { compasso } from '../../e2e/support/command.ts'
-import { temporaryFolder } from '../../e2e/support/temporary.ts'
+import { compasso } from '../../support/command.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 const line = (n: number): string => `{"n":${n},"time":1798234705967,"user":"a\u2028b"}\n`
 

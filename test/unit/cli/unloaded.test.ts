@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { explainUnloaded } from '../../../src/cli/cluster/unloaded.ts'
-import { temporaryFolder } from '../../e2e/support/temporary.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 test('a file that has the unknown service is named, with the way to load it', (t) => {
   const folder = temporaryFolder(t)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { waitFor } from '../../e2e/support/wait.ts'
+import { waitFor } from '../../support/wait.ts'
 import { type Answer, fakeBroker } from './fake-broker.ts'
 
 const ok: Answer = ({ data }) => ({ status: 'OK', value: data.value })

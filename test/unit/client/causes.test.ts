@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { freePorts } from '../../e2e/support/ports.ts'
+import { freePorts } from '../../support/ports.ts'
 import { start, unavailable } from './calls-harness.ts'
 
 test('a timeout repeats what the refusal of an earlier attempt said', () => {

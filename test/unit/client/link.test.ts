@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { connectBroker } from '../../../src/client/link.ts'
 import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
-import { waitFor } from '../../e2e/support/wait.ts'
+import { waitFor } from '../../support/wait.ts'
 
 /** Where nobody listens: a ZeroMQ socket that was just closed may take a last message. */
 async function emptyEndpoint(): Promise<string> {

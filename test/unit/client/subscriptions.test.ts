@@ -3,7 +3,7 @@ import { type TestContext, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
 import { encode } from '../../../src/protocol/codec.ts'
-import { waitFor } from '../../e2e/support/wait.ts'
+import { waitFor } from '../../support/wait.ts'
 
 const NOBODY = 'tcp://127.0.0.1:9'
 

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { comparisonOf } from '../../../src/console/watch/comparison.ts'
 import { BLOCK_BYTES, BlockSums } from '../../../src/platform/files/sums.ts'
-import { temporaryFolder } from '../../e2e/support/temporary.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 test('one different byte anywhere in the shared part is found, and a longer file is no difference', async (t) => {
   const path = join(temporaryFolder(t), 'chat.jsonl')

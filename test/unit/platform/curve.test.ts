@@ -16,8 +16,8 @@ import { createFront } from '../../../src/platform/net/zmtp/front.ts'
 import { type Side, shakeHands } from '../../../src/platform/net/zmtp/handshake.ts'
 import { Inlet, sizeOf, writeProperties } from '../../../src/platform/net/zmtp/wire.ts'
 import { dial, listen, type Reading } from '../../../src/platform/net/zmtp/zmtp.ts'
-import { knock } from '../../e2e/support/knock.ts'
-import { waitFor } from '../../e2e/support/wait.ts'
+import { knock } from '../../support/knock.ts'
+import { waitFor } from '../../support/wait.ts'
 
 const clusterKey = new ClusterKey()
 const { credentials } = clusterKey

@@ -6,7 +6,7 @@ import { after, type TestContext, test } from 'node:test'
 import { PublicFiles } from '../../../src/platform/files/files.ts'
 import { createChanges } from '../../../src/platform/store/changes.ts'
 import { guardFiles, SMALL_BYTES } from '../../../src/platform/store/guard.ts'
-import { waitFor } from '../../e2e/support/wait.ts'
+import { waitFor } from '../../support/wait.ts'
 import {
   copyOf,
   fill,

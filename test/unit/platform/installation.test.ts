@@ -9,7 +9,7 @@ import { adaptHelp, findInstallation, resetCommand } from '../../../src/platform
 import { packageRoot } from '../../../src/platform/base/version.ts'
 import { clusterKeyFile, makeClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { ignoreClusterKey, isSeenByGit } from '../../../src/platform/keys/git.ts'
-import { temporaryFolder } from '../../e2e/support/temporary.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 /** Makes a folder with one file, and links to that file. */
 function layOut(t: TestContext, file: string, ...links: string[]): string {

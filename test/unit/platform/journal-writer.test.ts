@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { closeSync, openSync } from 'node:fs'
 import { test } from 'node:test'
 import { createWriter } from '../../../src/platform/journal/writer.ts'
-import { waitFor } from '../../e2e/support/wait.ts'
+import { waitFor } from '../../support/wait.ts'
 
 function writerTo(path: string) {
   const seen = { failures: [] as string[], full: 0, done: 0 }

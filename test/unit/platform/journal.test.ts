@@ -7,7 +7,7 @@ import { eventsRecord, type JournalRecord, readSegment } from '../../../src/core
 import { Journal } from '../../../src/platform/journal/journal.ts'
 import { findSegments, segmentPath } from '../../../src/platform/journal/segments.ts'
 import type { Origin } from '../../../src/protocol/replica.ts'
-import { waitFor } from '../../e2e/support/wait.ts'
+import { waitFor } from '../../support/wait.ts'
 
 const directories: string[] = []
 after(() => {

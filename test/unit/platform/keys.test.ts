@@ -9,7 +9,7 @@ import { ClusterKey, clusterKeyFile, makeClusterKey, readClusterKey } from '../.
 import { readKeyFile } from '../../../src/platform/keys/key-file.ts'
 import { createAudit } from '../../../src/platform/logger/audit.ts'
 import { readMetrics } from '../../../src/platform/metrics/measure.ts'
-import { temporaryFolder } from '../../e2e/support/temporary.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 const ROUNDS = 20
 /** Threads can begin at the same instant, which processes cannot. They share nothing else. */

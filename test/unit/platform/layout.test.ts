@@ -19,8 +19,8 @@ import { holderOf, lockDirectory } from '../../../src/platform/disk/lock.ts'
 import type { CheckpointFile } from '../../../src/platform/store/format.ts'
 import { arrange, hasCheckpoint } from '../../../src/platform/store/layout.ts'
 import { loadSaved } from '../../../src/server/log-engine/directory.ts'
-import { contentsIn, filesOf } from '../../e2e/support/files.ts'
-import { oldData, unpackData } from '../../e2e/support/old-data.ts'
+import { contentsIn, filesOf } from '../../support/files.ts'
+import { oldData, unpackData } from '../../support/old-data.ts'
 import { Disk } from './interrupt.ts'
 import {
   copyOf,

@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { checkNode } from '../../../src/cli/commands/doctor/machine.ts'
 import { holderOf, lockDirectory } from '../../../src/platform/disk/lock.ts'
-import { imitating, type MachineFault } from '../../e2e/support/machines.ts'
-import { temporaryFolder } from '../../e2e/support/temporary.ts'
+import { imitating, type MachineFault } from '../../support/machines.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 const project = join(import.meta.dirname, '..', '..', '..', '..')
 const moduleOf = (path: string): string => new URL(`../../../src/platform/${path}.js`, import.meta.url).href

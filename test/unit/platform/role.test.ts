@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
-import { seemingly } from '../../e2e/support/container.ts'
-import { testKeysDir } from '../../e2e/support/keys.ts'
+import { seemingly } from '../../support/container.ts'
+import { testKeysDir } from '../../support/keys.ts'
 
 const roleModule = new URL('../../../src/platform/process/role.js', import.meta.url).href
 
@@ -53,7 +53,7 @@ test('it stops when the process that started it is gone', async () => {
 })
 
 test('it stops if the process that started it was gone before it began', async () => {
-  const orphan = new URL('../../e2e/support/orphan.js', import.meta.url)
+  const orphan = new URL('../../support/orphan.js', import.meta.url)
   const started = run('process.exit(7)', { NODE_OPTIONS: `--import=${orphan}` }, true)
   assert.equal(await started.closed, 0)
 })

@@ -9,8 +9,8 @@ import { showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { firstSaved } from '../../../src/platform/store/format.ts'
 import type { Others, Standing } from '../../../src/platform/store/store.ts'
 import type { State } from '../../../src/services/index.ts'
-import { contentsIn } from '../../e2e/support/files.ts'
-import { waitFor } from '../../e2e/support/wait.ts'
+import { contentsIn } from '../../support/files.ts'
+import { waitFor } from '../../support/wait.ts'
 import {
   copyOf,
   fill,

@@ -10,7 +10,7 @@ import type { Window } from '../../../src/core/writes/window.ts'
 import { closeFiles } from '../../../src/platform/files/check.ts'
 import { loadDirectory } from '../../../src/platform/store/load.ts'
 import { createApplication } from '../../../src/services/index.ts'
-import { contentsIn } from '../../e2e/support/files.ts'
+import { contentsIn } from '../../support/files.ts'
 import { copyOf, newDirectory, open, removeDirectories, request } from './store-harness.ts'
 
 after(removeDirectories)

@@ -16,7 +16,7 @@ import { makeGroup, readSegment } from '../../../src/core/records/journal.ts'
 import { StartError } from '../../../src/platform/base/start-error.ts'
 import { showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { FORMAT } from '../../../src/platform/store/format.ts'
-import { contentsIn } from '../../e2e/support/files.ts'
+import { contentsIn } from '../../support/files.ts'
 import {
   copyOf,
   fill,

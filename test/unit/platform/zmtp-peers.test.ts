@@ -13,7 +13,7 @@ import { exchange } from '../../../src/platform/net/zmtp/exchange.ts'
 import { createFront } from '../../../src/platform/net/zmtp/front.ts'
 import { createPortLog } from '../../../src/platform/net/zmtp/port-log.ts'
 import { commandBody, commandFrame, greeting, writeProperties } from '../../../src/platform/net/zmtp/wire.ts'
-import { waitFor } from '../../e2e/support/wait.ts'
+import { waitFor } from '../../support/wait.ts'
 
 const clusterKey = new ClusterKey()
 const { credentials } = clusterKey

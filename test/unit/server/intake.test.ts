@@ -15,7 +15,7 @@ import { answer, type Token } from '../../../src/server/clients/replies.ts'
 import type { ServerContext } from '../../../src/server/context.ts'
 import { createTime } from '../../../src/server/time.ts'
 import { createApplication } from '../../../src/services/index.ts'
-import { waitFor } from '../../e2e/support/wait.ts'
+import { waitFor } from '../../support/wait.ts'
 
 const HOST = { server: 'server-1', version: '0', node: '20', os: 'linux', uptimeSeconds: () => 1 }
 const EMPTY = Buffer.alloc(0)

@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { RegistryFile } from '../../../src/server/registry.ts'
 import { Names } from '../../../src/services/names.ts'
-import { temporaryFolder } from '../../e2e/support/temporary.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 function setUp(t: TestContext, users = 0) {
   const directory = temporaryFolder(t)

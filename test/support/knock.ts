@@ -1,5 +1,5 @@
-import type { Credentials } from '../../../src/platform/keys/pair.ts'
-import { connectSocket, createSocket, type SocketKind } from '../../../src/platform/net/libzmq/sockets.ts'
+import type { Credentials } from '../../src/platform/keys/pair.ts'
+import { connectSocket, createSocket, type SocketKind } from '../../src/platform/net/libzmq/sockets.ts'
 
 /** Connects with ZeroMQ's library, and reports how the first handshake ends. The other side decides, never a timer here. */
 export async function knock(kind: SocketKind, url: string, key?: Credentials): Promise<'open' | 'closed'> {

@@ -1,6 +1,6 @@
 /**
  * Creates data directories with this build, on which `upgrade.test.ts` starts every later build. Before a format changes, run
- * `node scripts/run.mjs test/e2e/support/old-data-main.js format-1`, with a new name.
+ * `node scripts/run.mjs test/support/old-data-main.js format-1`, with a new name.
  *
  * `<name>-stopped` comes from a clean stop. For `<name>-killed`, all processes were killed while a client wrote and a server
  * copied from the others, so its journals are needed. Both have keys and passwords. In `<name>-etcd`, the servers followed a log.
@@ -8,11 +8,11 @@
 import { execFileSync } from 'node:child_process'
 import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Client, Data } from '../../../src/client/client.ts'
-import { readSegment } from '../../../src/core/records/journal.ts'
-import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
-import { createTokens } from '../../../src/platform/keys/tokens.ts'
-import { CATALOGUE } from '../../../src/services/music/tracks.ts'
+import type { Client, Data } from '../../src/client/client.ts'
+import { readSegment } from '../../src/core/records/journal.ts'
+import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
+import { createTokens } from '../../src/platform/keys/tokens.ts'
+import { CATALOGUE } from '../../src/services/music/tracks.ts'
 import { retrying, startWriter, type Writer } from './clients.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from './cluster.ts'
 import { startEtcd } from './etcd.ts'
@@ -151,7 +151,7 @@ async function fill(cluster: Cluster, client: Client): Promise<Omit<Known, 'last
 }
 
 function addKey({ dataDir }: Cluster): void {
-  const command = join(import.meta.dirname, '..', '..', '..', 'src', 'cli', 'main.js')
+  const command = join(import.meta.dirname, '..', '..', 'src', 'cli', 'main.js')
   const env = { ...process.env, ...WITH_KEYS, DATA_DIR: dataDir }
   execFileSync(process.execPath, [command, 'keys', 'add', 'ana', '--out', join(dataDir, KEY_FILE)], { env })
 }

@@ -2,11 +2,11 @@
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { ask as askWith } from '../../../src/cli/cluster/ask.ts'
-import type { Config } from '../../../src/platform/config/config.ts'
-import { ClusterKey, clusterKeyFile } from '../../../src/platform/keys/cluster-key.ts'
-import { curveOptions } from '../../../src/platform/net/libzmq/sockets.ts'
-import type { Data } from '../../../src/protocol/envelope.ts'
+import { ask as askWith } from '../../src/cli/cluster/ask.ts'
+import type { Config } from '../../src/platform/config/config.ts'
+import { ClusterKey, clusterKeyFile } from '../../src/platform/keys/cluster-key.ts'
+import { curveOptions } from '../../src/platform/net/libzmq/sockets.ts'
+import type { Data } from '../../src/protocol/envelope.ts'
 
 /** A constant, so that a test and the processes that it forks have the same. */
 const SECRET = Buffer.alloc(32, 'only for tests')

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { waitFor } from './wait.ts'
 
-export const PROGRAM = join(import.meta.dirname, '..', '..', '..', '..', 'bin', 'compasso.mjs')
+export const PROGRAM = join(import.meta.dirname, '..', '..', '..', 'bin', 'compasso.mjs')
 
 /** On a busy machine any command may say these lines, so `Ended` leaves them out. `printed` sees them. */
 const SLOW = /^compasso: (no answer yet|this answer is stale): .*\n/gm

@@ -12,7 +12,7 @@ import { endProcess, hasEnded, startProcess } from './child.ts'
 import { createDisks, type Disks } from './hostile/disks.ts'
 import { tool } from './hostile/tools.ts'
 
-export const DEPLOY = join(import.meta.dirname, '..', '..', '..', '..', 'deploy')
+export const DEPLOY = join(import.meta.dirname, '..', '..', '..', 'deploy')
 const NUMBERS = [1, 2, 3]
 const KEPT_OUTPUT = 20_000
 

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import { connect } from '../../../src/client/client.ts'
+import { connect } from '../../src/client/client.ts'
 import { prepareChat, retrying, startWriter, type Writer } from './clients.ts'
 import { startCluster } from './cluster.ts'
 import { assertSettled, type Operation } from './history.ts'

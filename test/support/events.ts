@@ -1,6 +1,6 @@
 /** A reader of server-sent events that reconnects with the last id that it has seen, as browsers do. */
 import { type ClientRequest, get, type IncomingMessage } from 'node:http'
-import type { Data } from '../../../src/client/client.ts'
+import type { Data } from '../../src/client/client.ts'
 
 export type Received = { id: number; data: Data }
 

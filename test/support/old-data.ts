@@ -15,7 +15,7 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import { CallError, type Client, connect, type Data } from '../../../src/client/client.ts'
+import { CallError, type Client, connect, type Data } from '../../src/client/client.ts'
 import type { Cluster } from './cluster.ts'
 import { askEtcd, type Etcd, startEtcd } from './etcd.ts'
 import { waitFor } from './wait.ts'
@@ -75,7 +75,7 @@ export async function answer(client: Client, { service, data, id }: Omit<Answere
 
 type Header = { known: Known; files: { path: string; bytes: number; stored: number }[] }
 
-const FOLDER = join(import.meta.dirname, '..', '..', '..', '..', 'test', 'vectors', 'data')
+const FOLDER = join(import.meta.dirname, '..', '..', '..', 'test', 'vectors', 'data')
 
 export const oldData = (): string[] => readdirSync(FOLDER).map((name) => name.replace(/\.gz$/, ''))
 

@@ -1,12 +1,12 @@
 /**
  * Breaks a cluster on three hosts while clients work, and prints one line for each fault. It ends with an error if a
- * promise of docs/engines.md was broken. Run it as root: unshare --net node dist/test/e2e/support/hosts-main.js etcd
+ * promise of docs/engines.md was broken. Run it as root: unshare --net node dist/test/support/hosts-main.js etcd
  */
 import assert from 'node:assert/strict'
 import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'dotenv'
-import { loadConfig } from '../../../src/platform/config/config.ts'
+import { loadConfig } from '../../src/platform/config/config.ts'
 import { assertPrefixes, publicFilesIn } from './files.ts'
 import { assertHistory, assertSettled } from './history.ts'
 import { etcdOn, rabbitOn } from './host-logs.ts'

@@ -3,7 +3,7 @@
  * text identifies the operation in the files.
  */
 import assert from 'node:assert/strict'
-import { readOrigin } from '../../../src/protocol/replica.ts'
+import { readOrigin } from '../../src/protocol/replica.ts'
 import type { Cluster } from './cluster.ts'
 import { areEqual, assertPrefixes, linesOf, type PublicFiles } from './files.ts'
 import { waitFor } from './wait.ts'

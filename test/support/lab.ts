@@ -1,6 +1,6 @@
 /** Uses the routes of a cluster's Lab. */
 import assert from 'node:assert/strict'
-import type { LabState } from '../../../src/protocol/console/lab.ts'
+import type { LabState } from '../../src/protocol/console/lab.ts'
 
 type Cluster = { config: { httpPort: number } }
 

@@ -10,7 +10,7 @@ import { waitFor } from './wait.ts'
 
 /** Debian's Python, which has python3-zmq; another one in the path may not. */
 const PYTHON = '/usr/bin/python3'
-const EXAMPLES = join(import.meta.dirname, '..', '..', '..', '..', 'examples', 'python')
+const EXAMPLES = join(import.meta.dirname, '..', '..', '..', 'examples', 'python')
 
 export type Output = { code: number; stdout: string; stderr: string }
 

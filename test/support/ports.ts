@@ -1,8 +1,8 @@
 /** Finds free ports for a cluster, even while other test files do the same. */
 import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
-import { planCluster, portsOf } from '../../../src/cluster/plan.ts'
-import { loadConfig } from '../../../src/platform/config/config.ts'
+import { planCluster, portsOf } from '../../src/cluster/plan.ts'
+import { loadConfig } from '../../src/platform/config/config.ts'
 
 /** Keeps all ports below the ephemeral ones (32768 …), which outgoing connections use. */
 const HIGHEST_OFFSET = 22_000

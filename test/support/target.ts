@@ -1,7 +1,7 @@
 /** A cluster that tests send garbage to, and the check that this did no harm. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { connect } from '../../../src/client/client.ts'
+import { connect } from '../../src/client/client.ts'
 import { prepareChat, retrying, startWriter } from './clients.ts'
 import { type Cluster, startCluster, waitFor } from './cluster.ts'
 import { sendTo } from './garbage.ts'

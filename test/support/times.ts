@@ -1,9 +1,9 @@
 /** Reads and compares the clocks of a cluster's servers. */
 
-import { dial } from '../../../src/platform/net/zmtp/zmtp.ts'
-import { type ClockStatus, readClockStatus } from '../../../src/protocol/clock-status.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
-import type { Envelope } from '../../../src/protocol/envelope.ts'
+import { dial } from '../../src/platform/net/zmtp/zmtp.ts'
+import { type ClockStatus, readClockStatus } from '../../src/protocol/clock-status.ts'
+import { decode, encode } from '../../src/protocol/codec.ts'
+import type { Envelope } from '../../src/protocol/envelope.ts'
 import type { Cluster } from './cluster.ts'
 import { ask, TEST_KEY } from './keys.ts'
 

@@ -1,5 +1,5 @@
 /** Reads of clients, with the check that each sees the writes that the same client had been told of before. */
-import type { Data } from '../../../src/client/client.ts'
+import type { Data } from '../../src/client/client.ts'
 import type { Ask } from './clients.ts'
 
 type Kind = 'published' | 'written' | 'user' | 'channel'

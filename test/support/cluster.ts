@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { planCluster } from '../../../src/cluster/plan.ts'
-import { type Config, loadConfig } from '../../../src/platform/config/config.ts'
+import { planCluster } from '../../src/cluster/plan.ts'
+import { type Config, loadConfig } from '../../src/platform/config/config.ts'
 import { assertPrefixes, type PublicFiles, publicFilesIn } from './files.ts'
 import { plantKey } from './keys.ts'
 import { freeOffset } from './ports.ts'
@@ -73,7 +73,7 @@ export type Cluster = {
   killAll(): Promise<void>
 }
 
-const LAUNCHER = join(import.meta.dirname, '..', '..', '..', 'src', 'cluster', 'main.js')
+const LAUNCHER = join(import.meta.dirname, '..', '..', 'src', 'cluster', 'main.js')
 const READY_LIMIT_MS = 60_000
 const STOP_LIMIT_MS = 10_000
 /** After this time the launcher is considered to hang. */

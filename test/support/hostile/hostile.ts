@@ -2,7 +2,7 @@
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { loadConfig } from '../../../../src/platform/config/config.ts'
+import { loadConfig } from '../../../src/platform/config/config.ts'
 import { type Cluster, type ProcessName, startCluster } from '../cluster.ts'
 import { ask } from '../keys.ts'
 import { freeOffset } from '../ports.ts'

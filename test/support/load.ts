@@ -3,7 +3,7 @@
  * are two kinds: the client library, which retries, and plain REQ sockets, which do not.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { CallError, type ClientOptions, connect, type Data } from '../../../src/client/client.ts'
+import { CallError, type ClientOptions, connect, type Data } from '../../src/client/client.ts'
 import { type Ask, plainClient } from './clients.ts'
 import { random } from './garbage.ts'
 import type { Operation } from './history.ts'

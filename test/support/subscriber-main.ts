@@ -1,5 +1,5 @@
 /** A process that subscribes to a channel and sends the text of each message, without its padding, to its parent process. */
-import { connect } from '../../../src/client/client.ts'
+import { connect } from '../../src/client/client.ts'
 
 const [proxy, channel] = process.argv.slice(2) as [string, string]
 process.on('disconnect', () => process.exit(0))
