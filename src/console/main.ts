@@ -1,4 +1,4 @@
-/** The process of the HTTP gateway. */
+/** The console's process: the HTTP gateway, with the page and its routes. */
 
 import { connect } from '../client/client.ts'
 import { watchCluster } from '../client/readiness.ts'
@@ -24,6 +24,7 @@ import { createApplication, NO_HOST } from '../services/index.ts'
 import { announceCluster } from './announce.ts'
 import { addLabRoutes } from './lab/routes.ts'
 import { addOperatorRoutes } from './operate/routes.ts'
+import { pageFiles } from './page-files.ts'
 import { addPastRoute } from './past/route.ts'
 import { createOutageLog } from './watch/outage.ts'
 import { findProcesses } from './watch/processes.ts'
@@ -57,6 +58,7 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
       const discover = (): object => servedAt(openRpc, request)
       return createInvoke({ client: access.clientFor(request), methods, discover, turns }, key, noRoom)
     },
+    page: pageFiles,
     routes: [
       access.addTo,
       (http) => addLiveRoute(http, watched),

@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { extname, join, posix, sep } from 'node:path'
+import type { PageFiles } from '../gateway/front-page.ts'
 import { commandName } from '../platform/base/installation.ts'
 
 const FOLDER = join(import.meta.dirname, 'page')
@@ -16,14 +17,6 @@ const TYPES: Readonly<Record<string, string>> = {
   '.css': 'text/css; charset=utf-8',
   '.svg': 'image/svg+xml',
   '.woff2': 'font/woff2',
-}
-
-export type PageFiles = {
-  html: string
-  /** The Content-Security-Policy for `html`. */
-  policy: string
-  /** All other files, by their path below `/page/`. */
-  files: ReadonlyMap<string, { type: string; bytes: Buffer }>
 }
 
 let loaded: PageFiles | undefined

@@ -1,8 +1,32 @@
 /** The page `GET /`, which describes the gateway for people with curl. Browsers get the console instead. */
+import type { FastifyInstance } from 'fastify'
+import { HttpError } from './http-error.ts'
+
+export type PageFiles = {
+  html: string
+  /** The Content-Security-Policy for `html`. */
+  policy: string
+  /** All other files, by their path below `/page/`. */
+  files: ReadonlyMap<string, { type: string; bytes: Buffer }>
+}
+
+export function addFrontPage(app: FastifyInstance, page: (() => PageFiles) | undefined): void {
+  app.get('/', { exposeHeadRoute: true }, async ({ headers }, reply) => {
+    if (page === undefined || !headers.accept?.includes('text/html'))
+      return reply.type('text/plain; charset=utf-8').send(frontPage(`http://${headers.host ?? 'localhost'}`))
+    return reply.header('content-security-policy', page().policy).type('text/html; charset=utf-8').send(page().html)
+  })
+  app.get<{ Params: { '*': string } }>('/page/*', { exposeHeadRoute: true }, async ({ params }, reply) => {
+    const file = page?.().files.get(params['*'])
+    if (file === undefined) throw new HttpError(404, 'the page has no such file')
+    return reply.type(file.type).send(file.bytes)
+  })
+}
+
 import { packageFile } from '../platform/base/installation.ts'
 
 /** @param base the address of the gateway as the client knows it, `http://host:port` */
-export function frontPage(base: string): string {
+function frontPage(base: string): string {
   return `Compasso: the HTTP gateway of a replicated messaging and RPC cluster.
 
 POST /rpc                       JSON-RPC 2.0: method = service, params = its data

@@ -6,12 +6,11 @@ import { STATUS_CODES } from 'node:http'
 import type { Socket } from 'node:net'
 import Fastify, { type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Client } from '../client/client.ts'
-import { pageFiles } from '../console/page-files.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { type GuardOptions, refusalOf } from '../platform/process/http-guard.ts'
 import { shareConnections } from './access/shares.ts'
 import { addEventsRoute, askToReconnect, isEventSource, STOPPING } from './events/events-route.ts'
-import { frontPage } from './front-page.ts'
+import { addFrontPage, type PageFiles } from './front-page.ts'
 import { endsConnection, errorBody, HttpError } from './http-error.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import { servedAt } from './openrpc-server.ts'
@@ -28,6 +27,8 @@ export type GatewayOptions = {
   /** The answer to `/healthz`. `ready`: whether the cluster answers requests. */
   health(): { ready: boolean } & Record<string, unknown>
   invokeFor: RpcRouteOptions['invokeFor']
+  /** What a browser gets at `/`. */
+  page?: () => PageFiles
   routes?: ((app: FastifyInstance) => void)[]
 }
 
@@ -63,8 +64,7 @@ export function createGateway(options: GatewayOptions): Gateway {
   const read = (url: string, handler: (request: FastifyRequest, reply: FastifyReply) => unknown): void => {
     app.route({ method: ['GET', 'HEAD'], url, handler: async (request, reply) => handler(request, reply) })
   }
-  read('/', showFrontPage)
-  read('/page/*', sendPageFile)
+  addFrontPage(app, options.page)
   read('/openrpc.json', (request) => servedAt(openRpc, request))
   read('/healthz', (_, reply) => {
     const state = health()
@@ -176,19 +176,6 @@ function addGuard(app: FastifyInstance, guard: GuardOptions): void {
 
 const text = (header: string | string[] | undefined): string | undefined =>
   header === undefined ? undefined : String(header)
-
-function showFrontPage(request: FastifyRequest, reply: FastifyReply): unknown {
-  if (!request.headers.accept?.includes('text/html'))
-    return reply.type('text/plain; charset=utf-8').send(frontPage(`http://${request.headers.host ?? 'localhost'}`))
-  const { html, policy } = pageFiles()
-  return reply.header('content-security-policy', policy).type('text/html; charset=utf-8').send(html)
-}
-
-function sendPageFile(request: FastifyRequest, reply: FastifyReply): unknown {
-  const file = pageFiles().files.get((request.params as { '*': string })['*'])
-  if (file === undefined) throw new HttpError(404, 'the page has no such file')
-  return reply.type(file.type).send(file.bytes)
-}
 
 function sendError(reply: FastifyReply, status: number, message: string): FastifyReply {
   if (endsConnection(status)) reply.header('connection', 'close')

@@ -8,35 +8,45 @@ import { test } from 'node:test'
 const root = resolve(import.meta.dirname, import.meta.url.endsWith('.ts') ? '../..' : '../../..')
 const IMPORT = /(?:^|[;\n])\s*(?:import|export)\b[^'"`;]*?\bfrom\s*['"]([^'"]+)['"]|\bimport\s*\(?\s*['"]([^'"]+)['"]/g
 
-/** What each folder may import besides itself; `node:` and packages are named where they are limited. */
-const MAY: Readonly<Record<string, { folders: readonly string[]; packages: 'any' | readonly string[] }>> = {
-  'src/protocol': { folders: [], packages: ['@msgpack/msgpack', 'msgpackr'] },
-  'src/core': { folders: ['src/protocol'], packages: ['node:buffer', 'node:zlib'] },
-  'src/platform': { folders: ['src/core', 'src/protocol'], packages: 'any' },
-  'src/broker': { folders: ['src/platform', 'src/core', 'src/protocol'], packages: 'any' },
-  'src/proxy': { folders: ['src/platform', 'src/core', 'src/protocol'], packages: 'any' },
-  'src/ref': { folders: ['src/platform', 'src/core', 'src/protocol'], packages: 'any' },
-  'src/server': { folders: ['src/platform', 'src/core', 'src/protocol', 'src/services'], packages: 'any' },
-  'src/client': { folders: ['src/platform', 'src/core', 'src/protocol'], packages: 'any' },
-  'src/rpc': { folders: ['src/protocol', 'src/client'], packages: ['zod'] },
-  // The services are pure: what they take and answer, and their schemas.
-  'src/console': {
-    folders: ['src/platform', 'src/core', 'src/protocol', 'src/client', 'src/rpc', 'src/services'],
-    packages: 'any',
-  },
-  'src/amqp': {
-    folders: ['src/platform', 'src/protocol', 'src/client', 'src/rpc', 'src/services'],
-    packages: 'any',
-  },
-  'src/cluster': { folders: ['src/platform', 'src/core', 'src/protocol', 'src/client'], packages: 'any' },
-  // The services (pure, no I/O) tell the command line their fields and what they take, before anything is sent.
-  'src/cli': {
-    folders: ['src/cluster', 'src/platform', 'src/core', 'src/protocol', 'src/client', 'src/services'],
-    packages: 'any',
-  },
+const BELOW = ['platform', 'core', 'protocol']
+/** The folders of src that each folder may import besides itself. */
+const MAY: Readonly<Record<string, readonly string[]>> = {
+  protocol: [],
+  core: ['protocol'],
+  services: ['protocol'],
+  platform: ['core', 'protocol'],
+  broker: BELOW,
+  proxy: BELOW,
+  ref: BELOW,
+  server: [...BELOW, 'services'],
+  client: BELOW,
+  rpc: ['platform', 'protocol', 'client'],
+  gateway: ['platform', 'protocol', 'client', 'rpc'],
+  console: [...BELOW, 'client', 'rpc', 'services', 'gateway'],
+  amqp: ['platform', 'protocol', 'client', 'rpc', 'services'],
+  cluster: BELOW,
+  conformance: ['platform', 'protocol'],
+  cli: [...BELOW, 'client', 'services', 'cluster', 'conformance'],
   // The broker's rules (broker/traffic.ts) take time and sockets as arguments, as the core does.
-  sim: { folders: ['src/core', 'src/protocol', 'src/services', 'src/broker'], packages: 'any' },
+  sim: ['core', 'protocol', 'services', 'broker'],
 }
+/** The packages of the folders that must stay free of input and output. */
+const PACKAGES: Readonly<Record<string, readonly string[]>> = {
+  protocol: ['@msgpack/msgpack', 'msgpackr'],
+  core: ['node:buffer', 'node:zlib'],
+  services: ['zod', 'unhomoglyph'],
+  rpc: ['zod'],
+}
+/** The floors of src/platform, from the ground up. A folder imports only from lower floors. */
+const FLOORS = [
+  ['text', 'metrics'],
+  ['base'],
+  ['disk'],
+  ['keys', 'journal'],
+  ['config', 'files'],
+  ['logger'],
+  ['process', 'net', 'store', 'lab'],
+]
 /** Things that make code depend on when and where it runs; the core gets all of them as arguments. */
 const IMPURE =
   /\b(?:Date\.now|new Date\(\)|Math\.random|performance\.|process\.|setTimeout|setInterval|setImmediate|async |await )/
@@ -55,28 +65,24 @@ function sourcesBelow(folder: string): string[] {
 
 const textOf = (file: string): string => readFileSync(join(root, file), 'utf8')
 const importsOf = (file: string): string[] => [...textOf(file).matchAll(IMPORT)].map((match) => (match[1] ?? match[2])!)
-/** Types cost nothing at run time: those of the services may be imported by clients and what is built on them. */
 const typesOf = (file: string): string[] =>
   [...textOf(file).matchAll(/(?:^|\n)import type [^'"`;]*? from '([^']+)'/g)].map((match) => match[1]!)
-const TYPES_MAY: Readonly<Record<string, string>> = {
-  'src/client': 'src/services',
-}
 const isBelow = (path: string, folder: string): boolean => path === folder || path.startsWith(`${folder}/`)
+const targetsOf = (file: string): string[] =>
+  importsOf(file)
+    .filter((name) => name.startsWith('.'))
+    .map((name) => join(dirname(file), name))
+const unitOf = (file: string): string => (isBelow(file, 'sim') ? 'sim' : file.split('/')[1]!)
 
-/** A folder of services depends on the protocol, itself, and what all services share, not on another one. */
-function unitOf(file: string): string {
-  const service = /^src\/server\/services\/[^/]+(?=\/)/.exec(file)
-  if (service !== null) return service[0]
-  if (isBelow(file, 'src/services')) return 'src/services'
-  return isBelow(file, 'sim') ? 'sim' : file.split('/').slice(0, 2).join('/')
-}
-
-function mayImport(unit: string): { folders: readonly string[]; packages: 'any' | readonly string[] } {
-  // The services' own folder only gathers them.
-  if (isBelow(unit, 'src/services')) return { folders: ['src/protocol'], packages: 'any' }
-  const rule = MAY[unit]
-  assert.ok(rule, `${unit} is not in the table of who may import whom`)
-  return rule
+function assertNoCycle(edges: ReadonlyMap<string, readonly string[]>): void {
+  const done = new Set<string>()
+  const walk = (node: string, path: readonly string[]): void => {
+    if (path.includes(node)) assert.fail([...path.slice(path.indexOf(node)), node].join(' → '))
+    if (done.has(node)) return
+    for (const target of edges.get(node) ?? []) walk(target, [...path, node])
+    done.add(node)
+  }
+  for (const node of edges.keys()) walk(node, [])
 }
 
 test('there is something to check', () => {
@@ -85,43 +91,48 @@ test('there is something to check', () => {
 })
 
 test('nobody imports what is above or beside them', () => {
-  const wrong: string[] = []
-  for (const file of files) {
+  const wrong = files.flatMap((file) => {
     const unit = unitOf(file)
-    const { folders, packages } = mayImport(unit)
-    const types = new Set(typesOf(file))
-    for (const name of importsOf(file)) {
-      if (name.startsWith('.')) {
-        const target = join(dirname(file), name)
-        const typesFrom = TYPES_MAY[unit]
-        if (typesFrom !== undefined && types.has(name) && isBelow(target, typesFrom)) continue
-        const shared = isBelow(unit, 'src/services') && dirname(target) === 'src/services'
-        if (!shared && ![unit, ...folders].some((folder) => isBelow(target, folder)))
-          wrong.push(`${file} imports ${target}`)
-      } else if (packages !== 'any' && !packages.includes(name)) wrong.push(`${file} imports ${name}`)
-      else if (isBelow(unit, 'src/services') && name.startsWith('node:')) wrong.push(`${file} imports ${name}`)
+    assert.ok(MAY[unit], `${unit} is not in the table of allowed imports`)
+    const isAllowed = (name: string): boolean => {
+      if (!name.startsWith('.')) return PACKAGES[unit]?.includes(name) ?? true
+      const target = unitOf(join(dirname(file), name))
+      // Types cost nothing at run time, so the library may use those of the services.
+      if (unit === 'client' && target === 'services') return typesOf(file).includes(name)
+      return target === unit || MAY[unit]!.includes(target)
     }
-  }
+    return importsOf(file).flatMap((name) => (isAllowed(name) ? [] : `${file} imports ${name}`))
+  })
   assert.deepEqual(wrong, [])
 })
 
+test('a folder of platform imports only from lower floors', () => {
+  const folderOf = (file: string): string => file.split('/')[2]!
+  const floorOf = (file: string): number => FLOORS.findIndex((floor) => floor.includes(folderOf(file)))
+  const wrong = files
+    .filter((file) => unitOf(file) === 'platform')
+    .flatMap((file) => {
+      assert.notEqual(floorOf(file), -1, `${file} is on no floor`)
+      return targetsOf(file)
+        .filter((target) => unitOf(target) === 'platform' && folderOf(target) !== folderOf(file))
+        .filter((target) => floorOf(target) >= floorOf(file))
+        .map((target) => `${file} imports ${target}`)
+    })
+  assert.deepEqual(wrong, [])
+})
+
+test('a group of services imports no other group', () => {
+  const groupOf = (file: string) => /^src\/services\/([^/]+)\//.exec(file)?.[1]
+  const wrong = files
+    .filter(groupOf)
+    .flatMap((file) => targetsOf(file).filter((target) => ![undefined, groupOf(file)].includes(groupOf(target))))
+  assert.deepEqual(wrong, [])
+})
+
+test('the folders of src form no cycle', () => assertNoCycle(new Map(Object.entries(MAY))))
+
 test('no file imports itself by way of others, not even its types', () => {
-  const targets = new Map(
-    files.map((file) => [
-      file,
-      importsOf(file)
-        .filter((name) => name.startsWith('.'))
-        .map((name) => join(dirname(file), name)),
-    ]),
-  )
-  const done = new Set<string>()
-  const walk = (file: string, path: readonly string[]): void => {
-    if (path.includes(file)) assert.fail([...path.slice(path.indexOf(file)), file].join(' → '))
-    if (done.has(file)) return
-    for (const target of targets.get(file) ?? []) walk(target, [...path, file])
-    done.add(file)
-  }
-  for (const file of files) walk(file, [])
+  assertNoCycle(new Map(files.map((file) => [file, targetsOf(file)])))
 })
 
 test('the page imports only types from other folders, because a browser cannot load their code', () => {

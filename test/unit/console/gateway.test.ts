@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { connect as connectClient } from '../../../src/client/client.ts'
+import { pageFiles } from '../../../src/console/page-files.ts'
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.ts'
 import { HTTP_LIMITS } from '../../../src/gateway/limits.ts'
 import { createLogger } from '../../../src/platform/logger/logger.ts'
@@ -34,6 +35,7 @@ const invoke: Invoke = async (invocation) => {
 
 before(async () => {
   gateway = createGateway({
+    page: pageFiles,
     client,
     openRpc: { openrpc: '1.2.6' },
     logger: createLogger({ logLevel: 'info', logFormat: 'json' }, 'console', { write: (line) => logged.push(line) }),
