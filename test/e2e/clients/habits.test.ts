@@ -84,13 +84,14 @@ test('a client of ZMTP 2.0 is served by the broker, ref and the proxy', async (t
 test('the broker, ref and the proxy log why a handshake has failed', async (t) => {
   const { brokerPort, refPort, proxyOutUrls } = cluster.config
   for (const port of [brokerPort, refPort]) openVersion2(t, port, 2)
-  const socket = new Subscriber({ linger: 0, plainUsername: 'ana', plainPassword: 'secret' })
-  t.after(() => socket.close())
-  socket.connect(proxyOutUrls[0]!)
-  for (const line of [
-    'for clients: its socket type is SUB',
-    'of ref: its socket type is SUB',
-    'for subscribers: it has a key',
-  ])
+  for (const line of ['for clients: its socket type is SUB', 'of ref: its socket type is SUB'])
     await waitFor(() => cluster.log().includes(`at the port ${line}`), line)
+  // The subscriber may notice the mismatch first and hang up, and libzmq does not connect again after that.
+  await waitFor(async () => {
+    const socket = new Subscriber({ linger: 0, plainUsername: 'ana', plainPassword: 'secret', receiveTimeout: 1000 })
+    socket.connect(proxyOutUrls[0]!)
+    await socket.receive().catch(() => {})
+    socket.close()
+    return cluster.log().includes('at the port for subscribers: it has a key')
+  }, "the proxy's line")
 })

@@ -25,6 +25,7 @@ import { Disk } from './interrupt.ts'
 import {
   copyOf,
   fill,
+  keepInMemory,
   logger,
   newDirectory,
   open,
@@ -34,6 +35,7 @@ import {
   textOf,
 } from './store-harness.ts'
 
+keepInMemory()
 after(removeDirectories)
 
 const KILLED = new Error('killed')

@@ -16,8 +16,19 @@ import { readJournal } from '../../../src/platform/journal/load.ts'
 import { readSaved } from '../../../src/platform/store/format.ts'
 import { type Loaded, loadDirectory } from '../../../src/platform/store/load.ts'
 import { createApplication } from '../../../src/services/index.ts'
-import { copyOf, fill, newDirectory, open, removeDirectories, segmentsOf, start, textOf } from './store-harness.ts'
+import {
+  copyOf,
+  fill,
+  keepInMemory,
+  newDirectory,
+  open,
+  removeDirectories,
+  segmentsOf,
+  start,
+  textOf,
+} from './store-harness.ts'
 
+keepInMemory()
 after(removeDirectories)
 
 const OPTIONS = { segmentBytes: 4096, checkpointBytes: 1 << 20 }
@@ -39,8 +50,9 @@ before(async () => {
   await fill(donor, 2)
   const third = await open(directory, OPTIONS)
   await third.copyFrom(donor)
-  await donor.close()
+  // At once, because an empty group follows the last one a moment later.
   killed = copyOf(directory)
+  await donor.close()
   await third.close()
   // As after a power cut: what was not fsynced of a public file is gone, its events are in the journal only.
   const path = join(directory, 'publications.jsonl')

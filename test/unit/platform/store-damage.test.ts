@@ -14,6 +14,7 @@ import { waitFor } from '../../support/wait.ts'
 import {
   copyOf,
   fill,
+  keepInMemory,
   logged,
   newDirectory,
   open,
@@ -26,6 +27,7 @@ import {
   textOf,
 } from './store-harness.ts'
 
+keepInMemory()
 after(removeDirectories)
 
 /** A stopped server with a checkpoint and something behind it. */

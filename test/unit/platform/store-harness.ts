@@ -1,6 +1,6 @@
 /** Servers on real directories for the tests of the store: the real replica and the real store, without sockets. */
 import assert from 'node:assert/strict'
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createReplica, type Replica, step } from '../../../src/core/replica.ts'
@@ -26,8 +26,17 @@ export function removeDirectories(): void {
   for (const directory of directories) rmSync(directory, { recursive: true, force: true })
 }
 
+let place = tmpdir()
+
+/** For tests that open thousands of directories, and would spend their time waiting for the disk. */
+export function keepInMemory(): void {
+  // A container's /dev/shm may be tiny.
+  if (existsSync('/dev/shm') && statfsSync('/dev/shm').bavail * statfsSync('/dev/shm').bsize > 1 << 30)
+    place = '/dev/shm'
+}
+
 export function newDirectory(): string {
-  const directory = mkdtempSync(join(tmpdir(), 'compasso-store-'))
+  const directory = mkdtempSync(join(place, 'compasso-store-'))
   directories.push(directory)
   return directory
 }
