@@ -12,8 +12,11 @@ import { join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { filesBelow, root, setup } from './setup.mjs'
 
-/** How many test files run at the same time. In e2e tests each process needs a core; docker tests share one Docker engine. */
-const AT_ONCE = { unit: availableParallelism(), sim: availableParallelism(), e2e: 2, docker: 1 }
+/**
+ * How many test files run at the same time: one more than there are cores, because tests also wait for disks and timers.
+ * An e2e test has many processes, and docker tests share one Docker engine.
+ */
+const AT_ONCE = { unit: availableParallelism() + 1, sim: availableParallelism() + 1, e2e: 3, docker: 1 }
 const MINUTE_MS = 60_000
 /** The time limit for one test file. Only a file that hangs reaches it. */
 const LIMIT_MS = { unit: 10 * MINUTE_MS, sim: 20 * MINUTE_MS, e2e: 10 * MINUTE_MS, docker: 20 * MINUTE_MS }

@@ -30,9 +30,16 @@ function makeCopy(base: string, folder: string, mutant: Mutant): void {
 }
 
 /** @returns the seed that failed and why, or null if all seeds passed */
-async function hunt(folder: string, { profile, seeds }: Mutant): Promise<{ seed: number; why: string } | null> {
+async function hunt(
+  folder: string,
+  profile: string,
+  from: number,
+  seeds: number,
+): Promise<{ seed: number; why: string } | null> {
   const args = [
     join(folder, 'dist/sim/main.js'),
+    '--from',
+    String(from),
     '--seeds',
     String(seeds),
     '--profile',
@@ -67,7 +74,9 @@ async function main(filter: string): Promise<number> {
       for (const [index, mutant] of waiting) {
         const folder = join(work, String(index))
         makeCopy(base, folder, mutant)
-        const found = await hunt(folder, mutant)
+        const { profile, seeds, caughtBy } = mutant
+        const known = caughtBy === undefined ? null : await hunt(folder, profile, caughtBy, 1)
+        const found = known ?? (await hunt(folder, profile, 1, seeds))
         rmSync(folder, { recursive: true })
         if (found === null) missed++
         const verdict =

@@ -80,7 +80,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
     const warned = cluster
       .records()
       .filter(
-        ({ process, level, msg }) => process === 'server-1' && level !== 'info' && /jsonl|damage/.test(String(msg)),
+        ({ process, level, msg }) => process === 'server-1' && Number(level) >= 40 && /jsonl|damage/.test(String(msg)),
       )
     assert.ok(warned.length <= 2, JSON.stringify(warned))
     writeFileSync(paths[1]!, backup)
