@@ -113,7 +113,7 @@ test('the package contains what it needs and nothing else', () => {
   const declarations = files.filter((path) => path.endsWith('.d.ts'))
   assert.ok(declarations.length < 30, `${declarations.length} declarations`)
   assert.deepEqual(
-    declarations.filter((path) => !/^dist\/src\/(client|protocol|server\/services)\//.test(path)),
+    declarations.filter((path) => !/^dist\/src\/(client|protocol|services)\//.test(path)),
     [],
   )
 })

@@ -72,7 +72,7 @@ async function nodeClient(number: number): Promise<Exchange[]> {
 }
 
 async function pythonClients(first: number, count: number): Promise<Exchange[]> {
-  const script = join(root, 'test', 'e2e', 'support', 'many_clients.py')
+  const script = join(root, 'test', 'support', 'many_clients.py')
   const args = [script, cluster.config.brokerUrls[0]!, ...[first, count, ROUNDS].map(String), CHANNEL]
   const { code, stdout, stderr } = await runPython(args)
   assert.deepEqual([code, stderr], [0, ''])

@@ -433,7 +433,7 @@ test('everyday commands load none of the modules that are slow to load', async (
   for (const line of ['--help', 'status', 'channels']) {
     const { errors } = await compasso(words(line), { ...env, NODE_DEBUG: 'esm,module' })
     assert.ok(errors.includes('node_modules/commander/'), 'Node says what it loads')
-    const slow = /node_modules\/(zod\/v4|zeromq|pino|fastify|amqplib)|server\/services/.exec(errors)
+    const slow = /node_modules\/(zod\/v4|zeromq|pino|fastify|amqplib)|src\/services/.exec(errors)
     assert.equal(slow?.[0], undefined, line)
   }
 })

@@ -46,7 +46,7 @@ const idsOf = ({ rules }: Report, result: string): string[] =>
 
 /** Starts the student's server, optionally with a fault. @returns the URLs of its broker and its proxy */
 async function student(t: TestContext, fault = ''): Promise<[broker: string, proxy: string]> {
-  const script = join(root, 'test', 'e2e', 'support', 'course_server.py')
+  const script = join(root, 'test', 'support', 'course_server.py')
   const running = watch(spawn('/usr/bin/python3', [script, 'tcp://127.0.0.1:*', 'tcp://127.0.0.1:*', fault]))
   t.after(() => running.stop())
   const urls = (): RegExpExecArray | null => /^listening (\S+) (\S+)\n/m.exec(running.output())

@@ -8,7 +8,7 @@ import { startProcess } from '../../support/child.ts'
 import { ENGINES } from '../../support/engines.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 
-const PROGRAM = join(import.meta.dirname, '..', 'support', 'hosts-main.js')
+const PROGRAM = join(import.meta.dirname, '..', '..', 'support', 'hosts-main.js')
 
 for (const engine of ENGINES) {
   const isLeftOut = engine.name === 'rabbitmq' && !process.env.RABBITMQ_HOSTS

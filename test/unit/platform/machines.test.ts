@@ -35,7 +35,7 @@ function machine(t: TestContext) {
   }
   /** Starts a process in which `tries` candidates ask for the lock at once. It says `locked` for each that gets it. */
   const lock = (faults: MachineFault[], { directory = shared, tries = 1, TMPDIR = tmp } = {}) => {
-    const script = `const { lockDirectory } = await import('${moduleOf('process/lock')}')
+    const script = `const { lockDirectory } = await import('${moduleOf('disk/lock')}')
       const all = await Promise.allSettled(Array.from({ length: ${tries} }, () => lockDirectory(${JSON.stringify(directory)})))
       console.log(all.filter(({ value }) => value).map(() => 'locked').join() || all[0].reason.message)`
     return run(script, faults, TMPDIR)
