@@ -79,7 +79,7 @@ test("one block says that the cluster is ready, with the console's address on th
   await waitFor(async () => (await fetch(`${url}/healthz`)).ok, 'the console at that address', MINUTE_MS)
 })
 
-test('bots chat, and every file is a prefix of the longest at every look', () => chat(20))
+test('bots chat, and every file is always a prefix of the longest copy', () => chat(20))
 
 test('every container shows its log', async () => {
   for (const service of SERVICES) await logsMatch(service, /\S/)
@@ -125,7 +125,7 @@ test('while nobody writes', async (t) => {
   })
 })
 
-test('containers are confined: own user, no capability, nothing to write to, bounded', async () => {
+test('containers have their own user, no capabilities, a read-only file system and limits', async () => {
   const [server] = await containers('server')
   const status = await docker('exec', server!.Name, 'sh', '-c', `cat /proc/${ROLE_PID}/status`)
   const field = (key: string): string => new RegExp(`^${key}:\\s*(.*)$`, 'm').exec(status)?.[1] ?? ''
@@ -160,7 +160,7 @@ test("only root reads the cluster's key, and it is in no environment, log, image
   assert.ok(!readdirSync(dataDir).includes('keys'))
 })
 
-test('only the ports of clients are open, to this machine', async () => {
+test('only the client ports are published, and only on loopback', async () => {
   const open: string[] = []
   for (const service of SERVICES) {
     const [{ NetworkSettings }] = JSON.parse(await docker('inspect', (await containers(service))[0]!.Name))
@@ -171,7 +171,7 @@ test('only the ports of clients are open, to this machine', async () => {
   assert.doesNotMatch(await compose('logs', '--no-color'), /ACCESS=open/, 'and nobody warns of ports that are not')
 })
 
-test('top, the metrics and the past of all containers reach this machine through the console', async () => {
+test('the console serves top, metrics and past states of all containers to the host', async () => {
   const base = `http://127.0.0.1:${env.HTTP_HOST_PORT}`
   const top = async (): Promise<string> => (await compasso(['top', '--once', '--url', base])).out
   await waitFor(async () => (await top()).match(/^server-\d +\d/gm)?.length === 3, 'three servers in top', MINUTE_MS)
@@ -204,7 +204,7 @@ test('the console finds all containers, and shows a message of a bot', { skip: h
   assert.equal(await page.evaluate("getComputedStyle(document.querySelector('.strip')).display"), 'grid')
 })
 
-test('a server that is killed comes back and has everything', async () => {
+test('a killed server restarts and has all events', async () => {
   const [first, second] = await containers('server')
   await docker('kill', first!.Name)
   // The others go on as soon as ref has noticed.
@@ -259,7 +259,7 @@ test('a second broker and proxy join, and clients survive the loss of the first 
   await isServed('without the second')
 })
 
-test('a second ref says that it waits, and the first one goes on', async () => {
+test('a second ref logs that it waits, and the first one keeps running', async () => {
   await compose('up', '--detach', '--no-build', '--no-recreate', '--no-deps', '--scale', 'ref=2', 'ref')
   await waitFor(async () => /another ref is running/.test(await logOf('ref')), 'the second ref to wait', MINUTE_MS)
   assert.equal(JSON.parse(await docker('exec', `${name}-ref-2`, 'compasso', 'status', '--json')).servers.length, 3)

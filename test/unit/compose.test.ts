@@ -1,4 +1,4 @@
-/** docker-compose.yml agrees with .env.example, and what only a container does is right. */
+/** docker-compose.yml agrees with .env.example, and the code that runs only in containers works. */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { Resolver } from 'node:dns/promises'
@@ -50,7 +50,7 @@ const HOST = {
   COMPOSE_PROXY_OUT_PORT: '15558',
 }
 
-test("the block under Compose has the host's ports, needs only Docker, and fits into 100 columns", () => {
+test("the ready message under Compose has the host's ports, needs only Docker, and fits 100 columns", () => {
   for (const ACCESS of ['open', 'keys']) {
     const text = composeBanner(loadConfig({ ACCESS }), readCompose(HOST)!, 3)
     assert.match(text, /ready, with 3 servers\.\n\n +console +http:\/\/127\.0\.0\.1:18080 .*\n.*:15555 .*\n.*:15558 /)
@@ -61,7 +61,7 @@ test("the block under Compose has the host's ports, needs only Docker, and fits 
   }
 })
 
-test('the block admits missing servers, and names no port that Docker chooses', () => {
+test('the ready message reports missing servers, and names no port that Docker chooses', () => {
   const text = composeBanner(loadConfig({}), readCompose({ ...HOST, COMPOSE_HTTP_PORT: '8080-8081' })!, 2)
   assert.match(text, /2 of 3 servers\.\n\n +console +docker compose ps console/)
   assert.equal(readCompose({ HTTP_HOST_PORT: '8080' }), null)

@@ -79,12 +79,12 @@ function mayImport(unit: string): { folders: readonly string[]; packages: 'any' 
   return rule
 }
 
-test('there is something to check', () => {
+test('the check finds source files', () => {
   assert.ok(files.length > 30)
   assert.ok(files.flatMap(importsOf).length > 100)
 })
 
-test('nobody imports what is above or beside them', () => {
+test('no file imports from a higher or a sibling layer', () => {
   const wrong: string[] = []
   for (const file of files) {
     const unit = unitOf(file)
@@ -105,7 +105,7 @@ test('nobody imports what is above or beside them', () => {
   assert.deepEqual(wrong, [])
 })
 
-test('no file imports itself by way of others, not even its types', () => {
+test('no file is part of an import cycle, even through types', () => {
   const targets = new Map(
     files.map((file) => [
       file,
@@ -165,7 +165,7 @@ test('sockets are made in one place', () => {
   )
 })
 
-test('the core has no clock, no chance, no promises and no environment', () => {
+test('the core uses no clock, randomness, promises or environment', () => {
   const wrong = files
     .filter((file) => isBelow(file, 'src/core'))
     .flatMap((file) => {

@@ -1,4 +1,4 @@
-/** The door between a real RabbitMQ server and a real cluster. All tests share both, and run in order. */
+/** The AMQP gateway between a real RabbitMQ server and a real cluster. All tests share both, and run in order. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -73,7 +73,7 @@ async function startDoor(t: TestContext, url: string) {
   return { warnings, isReady, stop }
 }
 
-describe('the door', { skip: rabbitIsMissing() || pikaIsMissing() }, () => {
+describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () => {
   before(async () => {
     rabbit = await startRabbit({ config: [`max_message_size = ${RABBIT_MESSAGE_BYTES}`] })
     cluster = await startCluster({ env: { AMQP_URL: rabbit.url } })
@@ -135,7 +135,7 @@ describe('the door', { skip: rabbitIsMissing() || pikaIsMissing() }, () => {
     assert.match(await ask('compasso.rpc', rpc('channel', ['fado'], 1)), /already_exists/)
   })
 
-  test('logs the errors of JSON-RPC that it cannot tell the sender', async (t) => {
+  test('logs the JSON-RPC errors that it cannot return to the sender', async (t) => {
     const { send, ask } = await openSender(t, rabbit.url)
     await ask('compasso.rpc', `[${rpc('play', ['rui', 'told'], 1)}, ${rpc('play', ['rui', 'untold'])}]`)
     await logged(/compasso\.rpc.*untold.*refused a notification/)
@@ -171,7 +171,7 @@ describe('the door', { skip: rabbitIsMissing() || pikaIsMissing() }, () => {
     assert.equal(cluster.starts('amqp'), 1)
   })
 
-  test('two doors carry out a repeated request once, and tell requests with the same correlation_id apart', async (t) => {
+  test('two AMQP gateways run a repeated request once, and tell apart requests with one correlation_id', async (t) => {
     const second = await startDoor(t, rabbit.url)
     await waitFor(second.isReady, 'the second door', LIMIT_MS)
     const { ask, channel } = await openSender(t, rabbit.url)
@@ -208,7 +208,7 @@ describe('the door', { skip: rabbitIsMissing() || pikaIsMissing() }, () => {
     )
   })
 
-  test('publishes the events of channels once with two doors, and misses none while no door runs', async (t) => {
+  test('publishes each channel event once with two AMQP gateways, and misses none while neither runs', async (t) => {
     const second = await startDoor(t, rabbit.url)
     await waitFor(second.isReady, 'the second door', LIMIT_MS)
     const { channel, inbox, received } = await openSender(t, rabbit.url)
@@ -239,7 +239,7 @@ describe('the door', { skip: rabbitIsMissing() || pikaIsMissing() }, () => {
     assert.deepEqual([...new Set(numbers())], upTo(30))
   })
 
-  test('uses a queue that somebody else has declared differently, and waits for one that is locked', async (t) => {
+  test('uses a queue that another client declared differently, and waits for a locked queue', async (t) => {
     const { channel, ask } = await openSender(t, rabbit.url)
     cluster.kill('amqp', 'SIGSTOP')
     for (const queue of ['service_soma', 'service_info']) await channel.deleteQueue(queue)
@@ -287,7 +287,7 @@ describe('the door', { skip: rabbitIsMissing() || pikaIsMissing() }, () => {
     assert.deepEqual(idsIn(await ask('usuarios_queue', historyOf('teo'))), upTo(40))
   })
 
-  test('gives every answer, and records every play once, while a server, the door and RabbitMQ are killed', async (t) => {
+  test('answers every request and records each play once, despite kills of a server, itself and RabbitMQ', async (t) => {
     const players = ['p1', 'p2', 'p3'].map((user) => ({ user, ask: startPika(t, rabbit.url), count: 0 }))
     /** Each player goes on for a limited number of plays, and the fault comes in the middle of them. */
     const playDuring = async (fault: () => Promise<void>): Promise<void> => {

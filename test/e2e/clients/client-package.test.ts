@@ -103,7 +103,7 @@ const here = (code: string): string =>
     .replaceAll('tcp://127.0.0.1:5555', cluster.config.brokerUrls[0]!)
     .replaceAll('tcp://127.0.0.1:5558', cluster.config.proxyOutUrls[0]!)
 
-test('the package contains what it needs and nothing else', () => {
+test('the package contains only the files that it needs', () => {
   for (const path of ['dist/src/client/client.js', 'dist/src/client/client.d.ts', 'bin/compasso.mjs', 'README.md'])
     assert.ok(files.includes(path), `${path} is missing`)
   const strange = files.filter(

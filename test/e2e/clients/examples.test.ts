@@ -66,7 +66,7 @@ test('a client in C logs in, creates a channel, publishes and reads it back', { 
   assert.deepEqual([again.code, again.stderr], [0, ''], 'the channel may exist already')
 })
 
-test('a page that is not the last one is named as such', { skip }, async () => {
+test('the client in C reports that more pages follow', { skip }, async () => {
   await client('channel', 'long')
   for (let i = 0; i < 12; i++) await client('publish', 'cora', 'long', 'x'.repeat(60_000))
   const { code, stderr } = await client('history', 'long')

@@ -128,7 +128,7 @@ onEachEngine(prepare, () => {
     for (const [question, code] of wrong) await assert.rejects(page(question), { code }, JSON.stringify(question))
   })
 
-  test('a finally refused request stays refused on every server, even when its channel exists later', async () => {
+  test('a request refused for good stays refused on every server, even after its channel is created', async () => {
     const publish = (id: string) =>
       client.call('publish', { user: 'ana', channel: 'later', message: id }, { id }).then(
         ({ status }) => String(status),

@@ -97,7 +97,7 @@ test('the publications of thirty callers of the gateway arrive as maps', async (
   assert.equal(bodies().filter(Array.isArray).length, 0)
 })
 
-test('a subscription under another spelling hears the channel that exists', async (t) => {
+test('a subscription with another spelling receives the existing channel', async (t) => {
   await create(['baião', 'xote'])
   const client = reader(t)
   const names = ['baião'.normalize('NFD'), 'xote ']

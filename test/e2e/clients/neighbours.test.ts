@@ -25,7 +25,7 @@ function readingOf(url: string, signal: AbortSignal, cursors: number[] = []): Re
   return { address, node: address.nodes[0]!, from: { offset: 0, cursor: 0 }, onEntry, onFailure: () => {}, signal }
 }
 
-describe('the programs of others', { concurrency: true }, () => {
+describe('compatibility with other programs', { concurrency: true }, () => {
   let cluster: Cluster
   let client: Client
   before(async () => {
@@ -68,7 +68,7 @@ describe('the programs of others', { concurrency: true }, () => {
     )
   })
 
-  test('an etcd without its JSON gateway is told which setting it needs', { skip: isMissing('etcd') }, async (t) => {
+  test('the error for an etcd without its JSON gateway names the setting', { skip: isMissing('etcd') }, async (t) => {
     const ending = new AbortController()
     let etcd: ReturnType<typeof startProcess> | null = null
     t.after(() => {

@@ -124,7 +124,7 @@ function prepare(started: Cluster): void {
 }
 
 onEachEngine(prepare, () => {
-  test('ten clients change playlists while servers are killed, and every answer is true', async (t) => {
+  test('ten clients change playlists while servers are killed, and every answer is correct', async (t) => {
     const clients = Array.from({ length: CLIENTS }, () => connect({ broker: cluster.config.brokerUrls }))
     t.after(() => Promise.all(clients.map((client) => client.close(0))))
     const workers = clients.map((client, index) => startWorker(client, `c${index + 1}`, index + 1))

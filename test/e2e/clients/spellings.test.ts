@@ -28,7 +28,7 @@ after(async () => {
   await cluster?.stop()
 })
 
-test('a user in NFD needs the token, and publishes under the existing names', async () => {
+test('a user name in NFD needs the token, and publishes under the existing names', async () => {
   const said = { user: nfd('joão'), channel: nfd('baião'), message: 'olá' }
   assert.equal((await ask('publish', said)).code, 'unauthorised')
   assert.equal((await ask('publish', { ...said, token })).status, 'OK')
@@ -51,7 +51,7 @@ test('private_history shows a private text only with the token', async () => {
   assert.match(JSON.stringify(await ask('history', { user: nfd('joão'), token })), /secret/)
 })
 
-test('an empty password is no password', async () => {
+test('an empty password counts as absent', async () => {
   const reply = await ask('login', { user: 'eva', password: '' })
   assert.deepEqual([reply.status, reply.token], ['sucesso', undefined])
   assert.equal((await ask('account', { user: 'eva' })).protected, false)

@@ -9,7 +9,7 @@ import type { Row } from '../../../bench/report.ts'
 const program = join(import.meta.dirname, '../../../bench/main.js')
 const WORKS = ['publish', 'sum-1', 'fanout-3', 'memory', 'recover']
 
-test('--json has a row for each work, with every round', async () => {
+test('--json has a row for each workload, with every round', async () => {
   const args = [program, '--json', '--quick', '--seconds', '1', '--work', WORKS.join(',')]
   const { stdout } = await promisify(execFile)(process.execPath, args, { maxBuffer: 1 << 24 })
   const { filesAreEqual, rows } = JSON.parse(stdout) as { filesAreEqual: boolean; rows: Row[] }

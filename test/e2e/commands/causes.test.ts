@@ -52,7 +52,7 @@ async function lose(...names: string[]): Promise<void> {
   for (const name of names) await waitFor(async () => !(await cluster.isReady(name)), `${name} to end`)
 }
 
-test('who lists the users who have logged in or written, and the library suggests a service', async (t) => {
+test('the command "who" lists users who logged in or wrote, and the library suggests a service', async (t) => {
   const client = connect({ broker: cluster.config.brokerUrls })
   t.after(() => client.close(0))
   await client.call('login', { user: 'rita' })
@@ -67,9 +67,10 @@ test('who lists the users who have logged in or written, and the library suggest
   await assert.rejects(client.call('double', {}), /unknown_service: .*SERVICES_DIR/)
 })
 
-test('a route without a worker is named', () => fails('call mean 1 2', /^compasso: unavailable: no worker for mean — /))
+test('a route with no worker is reported', () =>
+  fails('call mean 1 2', /^compasso: unavailable: no worker for mean — /))
 
-test('a missing ref is named, also if a server is missing too', async () => {
+test('the error names a missing ref, even if a server is missing too', async () => {
   await lose('ref', 'server-2')
   await Promise.all([
     fails('status', /^compasso: ref is down: nothing is ordered .* or check REF_URL\n$/),
@@ -80,7 +81,7 @@ test('a missing ref is named, also if a server is missing too', async () => {
   assert.match((await run('doctor')).out, /ref is down[^→]*→ run docker start c-ref-1\n/)
 })
 
-test('a missing broker is named, and status still finds the container of ref', async () => {
+test('the error names a missing broker, and status still finds the container of ref', async () => {
   await lose('broker')
   showContainers(['proxy', 'running', cluster.config.proxyOutPort], ['broker', 'exited'], ['ref', 'running'])
   await fails('channels', /^compasso: the broker is down: .* — run docker start c-broker-1\n$/)

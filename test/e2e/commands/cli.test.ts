@@ -37,7 +37,7 @@ const linesOfJson = (text: string): Record<string, unknown>[] =>
     .filter((line) => line !== '')
     .map((line) => JSON.parse(line))
 
-test('call: any service, with its fields by position or by name', async () => {
+test('call takes the fields of any service by position or by name', async () => {
   assert.equal(await done('call sum 10 5'), 'result: 15\n')
   assert.equal(await done('call sum -1.5 b=2'), 'result: 0.5\n')
   assert.match(await done('call search name=joão'), /^name: João Carvalho\nage: \d+\n/)
@@ -362,7 +362,7 @@ test('without a cluster every command fails soon and says what to do', async () 
   })
 })
 
-test('doctor without a cluster: what is missing, and which process uses a port', async () => {
+test('doctor without a cluster reports what is missing and which process uses a port', async () => {
   const offset = await freeOffset({})
   const server = createServer().listen(5558 + offset, '127.0.0.1')
   const { code, out } = await compasso(['doctor'], {

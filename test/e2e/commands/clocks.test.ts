@@ -55,7 +55,7 @@ test('--json lists every process with its Lamport clock; clocks that are seconds
   for (const { name, clock, role } of clocks.processes) if (role === 'server') assert.ok(clock! <= own, name)
 })
 
-test('the table, once and repeatedly, as plain lines if the output is not a terminal', async () => {
+test('clocks prints its table once or repeatedly, as plain lines if the output is not a terminal', async () => {
   const once = await compasso(['clocks'], env)
   assert.equal(once.code, 0, once.errors)
   assert.match(once.out, /^coordinator: server 1, term \d+, round \d+\nprocess +lamport +before, ms/)
@@ -99,7 +99,7 @@ test('without a cluster clocks prints one line and exits with 3', async () => {
   assert.match(ended.errors, /^compasso: no ref at tcp:\/\/127\.0\.0\.1:9 [^\n]*\n$/)
 })
 
-test("Lamport's rule holds over the logs of all processes, and a changed log is found to break it", async () => {
+test("the logs of all processes keep Lamport's rule, and the check fails on a changed log", async () => {
   const file = join(cluster.dataDir, 'run.log')
   const check = (): ReturnType<typeof compasso> => compasso(['lamport', file, '--json'], env)
   const seen = (link: string): number =>

@@ -69,7 +69,7 @@ test('reset on the data of a cluster', async (t) => {
     assert.ok(!existsSync(join(copy, 'server-1')))
   })
 
-  await t.test("it deletes all that Compasso made, also after a kill, and nobody else's files", async () => {
+  await t.test("it deletes all of Compasso's files, even after a kill, and no other files", async () => {
     const foreign = ['.gitkeep', 'keys/ana.key', 'notes.txt', 'server-1/backup.jsonl', 'server-7/logins.jsonl']
     plant(dataDir, foreign)
     const { code, out } = await compasso(['reset', '--yes'], env)
@@ -82,13 +82,13 @@ test('reset on the data of a cluster', async (t) => {
 
   const { cluster, ports } = await start()
   t.after(() => cluster.killAll())
-  await t.test('the next cluster is new', async () => {
+  await t.test('the next start creates a new cluster', async () => {
     const { code, out } = await compasso(['users'], ports)
     assert.equal(code, 0)
     assert.doesNotMatch(out, /rita/)
   })
 
-  await t.test('ref says so if the folder is deleted under the running cluster', async () => {
+  await t.test('ref reports that the folder was deleted while the cluster runs', async () => {
     rmSync(dataDir, { recursive: true, maxRetries: 5 })
     await waitFor(() => cluster.log().includes('the data folder was deleted: stop the cluster'), 'the sentence')
     await cluster.killAll()

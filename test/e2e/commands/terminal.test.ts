@@ -34,7 +34,7 @@ const start = (terminal: Terminal, args: string): Promise<void> =>
   terminal.run(`node "$PROGRAM" ${args}; echo "code $? $(stty -a | grep -Eow -- '-?echo')"`)
 const ends = (terminal: Terminal, code: number): Promise<void> => terminal.shows(`code ${code} echo`)
 
-test('the menu forgets a wrong answer, keeps results in sight, and offers names by number', { skip }, async (t) => {
+test('the menu discards a wrong answer, keeps results visible, and offers names by number', { skip }, async (t) => {
   const terminal = openTerminal(t, env, SMALL)
   await start(terminal, 'menu --user ana')
   await terminal.answer(CHOICE, 'chart')

@@ -38,7 +38,7 @@ async function run(line: string, input: Buffer = Buffer.alloc(0), cwd = home): P
 
 const utf16 = (content: string): Buffer => Buffer.from(`\ufeff${content}`, 'utf16le')
 
-test('a cluster gives a warning once, not once for each process', () => {
+test('a cluster prints a warning once, not once for each process', () => {
   assert.equal(cluster.log().match(/h\.cjs is not loaded as a plug-in/g)?.length, 1)
 })
 
@@ -71,7 +71,7 @@ test('publish stores the right text, or says why it sends none', async () => {
   )
 })
 
-test('a password and a token mean the same in every encoding', async () => {
+test('a password and a token work in every encoding', async () => {
   assert.equal((await run('password rita', utf16('coração-123\r\n'))).out, 'rita has a new password\n')
   assert.equal((await run('logout rita')).code, 0)
   assert.equal((await run('login rita', Buffer.from('coração-123\n'))).out, 'rita is logged in\n')

@@ -50,7 +50,7 @@ test('a file that ends in .CSV is CSV, which Excel reads as UTF-8 text', async (
   assert.match(readFileSync(join(folder, 'ALL.CSV'), 'utf8'), /^\ufeffn,log,.*,"x;'=1\+1"\r\n$/s)
 })
 
-test('call refuses an unknown field, unless the schema takes any, and shows every field of the reply', async () => {
+test('call refuses an unknown field unless the schema allows it, and shows every field of the reply', async () => {
   const [builtIn, closed, loose, right] = await Promise.all([
     run('call profile.set ana cidade=Olinda'),
     run('call closed 1 --data {"valeu":2}'),
@@ -69,7 +69,7 @@ test('top with a limit lists the hits, and catalog says that it shows a part', a
   assert.match(catalog.errors, /these are 2 of \d+ tracks/)
 })
 
-test('tail and completion find a name whose accent is typed as a character of its own', async (t) => {
+test('tail and completion find a name typed with a combining accent', async (t) => {
   const tail = startCommand(['tail', 'baião'.normalize('NFD')], env)
   t.after(() => tail.child.kill())
   await tail.printed('listening to')
@@ -95,7 +95,7 @@ test('all channels are followed from a position in one pass, new channels includ
   assert.deepEqual([seen, [...services]], [['x;=1+1', 'heard', 'last'], ['publications']])
 })
 
-test('history and the menu find a message behind more than one page scans', async () => {
+test('history and the menu find a message beyond the lines that one page scans', async () => {
   for (let sent = 0; sent < BULK; sent += 20)
     await Promise.all(Array.from({ length: 20 }, () => publish('bulk', 'x'.repeat(65_536))))
   await publish('2024', 'newest')

@@ -44,7 +44,7 @@ describe('without the Lab', { skip: hasNoBrowser() }, () => {
     await cluster.stop()
   })
 
-  test('there are no routes and no buttons, but commands to type', async (t) => {
+  test('the console has no Lab routes or buttons, and shows commands to type', async (t) => {
     assert.equal((await fetch(labUrl(cluster))).status, 404)
     assert.equal((await postLab(cluster, '/faults', { kind: 'kill', servers: [1] })).status, 404)
     const page = await openConsole(t, browser, cluster, 'lab')
@@ -56,7 +56,7 @@ describe('without the Lab', { skip: hasNoBrowser() }, () => {
     assert.equal(await page.getByText('Take the first lesson').count(), 0)
   })
 
-  test('a simulated run is played, and its broken promise is marked', async (t) => {
+  test('the page plays a simulated run and marks its broken promise', async (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'compasso-run-'))
     t.after(() => rmSync(folder, { recursive: true }))
     const [good, bad] = [join(folder, 'good.json'), join(folder, 'bad.json')]

@@ -133,7 +133,7 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
     await waitFor(() => areEqual(cluster.publicFiles()), 'equal files')
   })
 
-  test('a lesson says so if one of its names has a password', async (t) => {
+  test('a lesson reports that one of its user names has a password', async (t) => {
     const client = connect({ broker: cluster.config.brokerUrls })
     t.after(() => client.close())
     const account = { user: 'ana', password: 'hush-hush one' }
@@ -145,7 +145,7 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
   })
 
   // This test damages a file, so it comes last.
-  test('a player who takes a message out of a file wins, and gets a report', async (t) => {
+  test('a player who deletes a message from a file wins, and gets a report', async (t) => {
     const publications = () => cluster.publicFiles()['server-1']!['publications.jsonl']!
     const { length } = publications()
     const page = await openConsole(t, browser, cluster, 'lab/challenge')

@@ -55,7 +55,7 @@ async function say(page: Page, message: string): Promise<void> {
   await page.press('.composer > input', 'Enter')
 }
 
-test('what somebody says becomes the story, and the keyboard steps through it', { skip }, async (t) => {
+test('a published message becomes the story, and the keyboard steps through it', { skip }, async (t) => {
   const page = await openConsole(t, browser, cluster, '')
   await shows(page, 'h2', 'Say something, and watch it travel')
   await traced(page)
@@ -100,7 +100,7 @@ test('what somebody says becomes the story, and the keyboard steps through it', 
   assert.doesNotMatch(await page.innerText('body'), /\b(the|server|events|on disk)\b/)
 })
 
-test('nothing crosses a label of the score, and the safe moment is in view, also on a phone', { skip }, async (t) => {
+test('nothing overlaps a label of the score, and the safe moment is visible, even on a phone', { skip }, async (t) => {
   const [desktop, phone] = [
     { width: 1280, height: 800 },
     { width: 390, height: 844 },
@@ -228,7 +228,7 @@ test('a direct message can be sent from the page, and no feed has its text', { s
   assert.equal(await page.locator('.conversation li').count(), 0, "another user's messages are shown as hers")
 })
 
-test('the page says so if logging out fails, and writes as guest once it has worked', { skip }, async (t) => {
+test('the page reports a failed logout, and writes as guest after a successful one', { skip }, async (t) => {
   const page = await openConsole(t, browser, cluster, 'login')
   await page.getByLabel('Name', { exact: true }).fill('nara')
   await page.getByLabel('Password', { exact: true }).fill('hush-hush two')
@@ -248,7 +248,7 @@ test('the page says so if logging out fails, and writes as guest once it has wor
   assert.equal(await page.inputValue('.composer label input'), 'guest')
 })
 
-test('Clocks has the offsets of `compasso clocks`, and by wrong clocks arrows run backwards', { skip }, async (t) => {
+test('Clocks matches `compasso clocks`, and wrong clocks make arrows run backwards', { skip }, async (t) => {
   const page = await openConsole(t, browser, cluster, 'clocks')
   await traced(page)
   await client.call('publish', { user: 'rui', channel: 'choro', message: 'In time' })
@@ -274,7 +274,7 @@ test('Clocks has the offsets of `compasso clocks`, and by wrong clocks arrows ru
   await shows(page, '.story h2', 'Once more')
 })
 
-test('the page says when a server is down or cut off, when a file is damaged, and when all is well again', {
+test('the page reports a server that is down or cut off, a damaged file, and the recovery', {
   skip,
 }, async (t) => {
   const page = await openConsole(t, browser, cluster, 'now')

@@ -46,7 +46,7 @@ async function shows(page: Page, selector: string, text: string | RegExp): Promi
 
 const linesIn = (log: string) => linesOf(cluster.publicFiles(), 'server-1', `${log}.jsonl`)
 
-test('History shows at every position what the files say, and is used with the keyboard', { skip }, async (t) => {
+test('History matches the files at every position, and works with the keyboard', { skip }, async (t) => {
   const last = Number((await waitFor(() => linesIn('logins')[1], 'the last event')).n)
   const page = await openConsole(t, browser, cluster, `history/${last}`)
   await shows(page, '.past-lines', 'gal writes privately to rita')
@@ -81,7 +81,7 @@ test('History shows at every position what the files say, and is used with the k
   await waitFor(() => page.url().endsWith(`#history/${last}`), 'the address to name the position')
 })
 
-test('Servers shows rates and bounds, says who is in trouble and why, and filters the log', { skip }, async (t) => {
+test("Servers shows rates and bounds, explains a server's problem, and filters the log", { skip }, async (t) => {
   const page = await openConsole(t, browser, cluster, 'servers')
   await shows(page, '.process-card', /broker.*connected servers[1-3].*open requests\d+ of 20,000/)
   await waitFor(async () => {

@@ -49,7 +49,7 @@ const says = (cluster: Cluster, line: RegExp): Promise<unknown> =>
     60_000,
   )
 
-test('etcd is compacted; then two servers repair each other and go on from their checkpoints, and an empty one copies', {
+test('after etcd is compacted, two servers repair each other and resume, and an empty one copies', {
   skip,
 }, async (t) => {
   const { url, nodes } = await etcdFor(t)
@@ -95,7 +95,7 @@ test('etcd is compacted; then two servers repair each other and go on from their
   assert.match(readFileSync(channels, 'utf8'), /other/)
 })
 
-test('a second cluster, a change of engine and a log that has forgotten are refused, and the files stay', {
+test('a second cluster, another engine and a truncated log are refused, and the files are kept', {
   skip,
 }, async (t) => {
   const { url, nodes } = await etcdFor(t)
@@ -130,13 +130,13 @@ test('a second cluster, a change of engine and a log that has forgotten are refu
   assert.deepEqual(cluster.publicFiles(), files)
 })
 
-test('servers do not follow two logs, if the nodes in LOG_URL are not one cluster', { skip }, async (t) => {
+test('servers do not follow two logs if the nodes in LOG_URL are not one cluster', { skip }, async (t) => {
   const [one, other] = [await etcdFor(t), await etcdFor(t)]
   const cluster = await start(t, `${one.url},127.0.0.1:${other.nodes[0]!.port}`, 2)
   await assert.rejects(cluster.ready, /LOG_URL leads to another log than the one that this cluster follows/)
 })
 
-test('a server says that the log has no quorum, and that it was deleted', { skip }, async (t) => {
+test('a server reports that the log has no quorum, and that it was deleted', { skip }, async (t) => {
   const { url, nodes } = await etcdFor(t, 2)
   const cluster = await start(t, url, 1)
   await cluster.ready

@@ -35,7 +35,7 @@ onEachEngine(prepare, (engine) => {
     }
   })
 
-  test('a read sees what another client was told just before', async () => {
+  test('a read sees a write that was just acknowledged to another client', async () => {
     for (const user of names('user', 50)) {
       await clients[0]!.call('login', { user }, PATIENCE)
       const { users, stale } = await clients[1]!.call('users', {}, PATIENCE)
@@ -84,7 +84,7 @@ onEachEngine(prepare, (engine) => {
 
   if (engine.name !== 'rabbitmq') return
 
-  test('the stream has had gaps in its offsets, and a server can restart after them', async () => {
+  test('a server can restart after gaps in the offsets of the stream', async () => {
     const last = async () =>
       readSaved(await readFile(join(cluster.dataDir, 'server-1/private/log.json'), 'utf8')).checkpoint.ledger.last
     await waitFor(() => last().then(({ offset, cursor }) => cursor >= offset), 'a checkpoint after a gap')
@@ -92,7 +92,7 @@ onEachEngine(prepare, (engine) => {
     await cluster.back('server-1', 1)
   })
 
-  test('a wrong password ends the start with one line, which does not show it', async (t) => {
+  test('a wrong password fails the start with one line that omits the password', async (t) => {
     const LOG_URL = cluster.config.logAddress!.shown.replace('//', '//guest:secret@')
     const other = await startCluster({ servers: 1, env: { LOG_URL }, dataDir: temporaryFolder(t) })
     await assert.rejects(other.ready, /\(LOG_URL\) cannot be used: it refuses the user guest/).finally(other.killAll)

@@ -17,7 +17,7 @@ import { assertSettled, type Operation } from '../../support/history.ts'
 const TIMES = 2
 const USERS = ['ana', 'rui', 'eva', 'lia', 'zoe']
 
-test('all killed at once under load and started again: nothing is lost, doubled or out of order', async (t) => {
+test('no write is lost, doubled or reordered when all processes are killed under load', async (t) => {
   let cluster = await startCluster()
   const { dataDir, portOffset } = cluster
   t.after(async () => {

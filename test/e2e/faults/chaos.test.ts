@@ -18,7 +18,7 @@ function chaos(t: TestContext, ...words: string[]) {
   return { child, lines, text: () => lines.join('\n'), code: async () => (await closed)[0] }
 }
 
-test('a short run with some kinds of faults', async (t) => {
+test('a short chaos run with several kinds of faults passes', async (t) => {
   const run = chaos(t, '--minutes', '0.2', '--seed', '7', '--faults', 'kill,pause,cut one way,kill all servers')
   assert.equal(await run.code(), 0, run.text())
   const text = run.text()

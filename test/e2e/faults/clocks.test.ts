@@ -12,7 +12,7 @@ import { startTrial } from '../../support/hostile/trial.ts'
 const skip = isMissing('faketime')
 const HOUR_S = 3600
 
-test('clocks jump by an hour: no process ends, no write is lost, and no server follows', { skip }, async (t) => {
+test("a clock jump of an hour ends no process, loses no write and moves no server's time", { skip }, async (t) => {
   const { hostile, load, finish } = await startTrial(t, { clocks: true })
   const { cluster, clocks, names } = hostile
   const set = async (name: string, seconds: number): Promise<void> => {

@@ -8,7 +8,7 @@ import { startTrial } from '../../support/hostile/trial.ts'
 
 const skip = isMissing('strace')
 
-test('a failed fsync ends the server, and it comes back; each server in turn', { skip }, async (t) => {
+test('each server in turn exits after a failed fsync, and recovers', { skip }, async (t) => {
   const { hostile, load, finish } = await startTrial(t)
   const { cluster, directory, servers } = hostile
   for (const server of servers) {

@@ -6,7 +6,7 @@ import { startTrial } from '../../support/hostile/trial.ts'
 
 const ROUNDS = 5
 
-test('random kill -9 of servers, ref, broker and proxy', async (t) => {
+test('the cluster survives random kill -9 of servers, ref, broker and proxy', async (t) => {
   const { hostile, load, finish } = await startTrial(t)
   const { cluster, servers } = hostile
   const next = random(1)

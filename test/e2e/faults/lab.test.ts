@@ -45,7 +45,7 @@ async function heal(): Promise<void> {
   await waitFor(() => areEqual(cluster.publicFiles()), 'equal files')
 }
 
-test('wrong orders and other sites are refused', async () => {
+test('invalid orders and requests from other sites are refused', async () => {
   const order = { kind: 'kill', servers: [1] }
   for (const [wrong, error] of [
     [{ kind: 'burn' }, /kind: .*pause/],
@@ -89,7 +89,7 @@ test('servers with full disks refuse writes', async () => {
   await heal()
 })
 
-test('a kill heals by itself, and a wrong clock outlasts the restart', async () => {
+test('a killed server restarts by itself, and keeps its wrong clock', async () => {
   const starts = cluster.starts('server-3')
   await breakServers('clock', [3], { ms: -90_000 })
   await breakServers('kill', [3], { seconds: 1 })
@@ -103,7 +103,7 @@ test('a kill heals by itself, and a wrong clock outlasts the restart', async () 
   await heal()
 })
 
-test('servers stay paused and dead, until the console dies', async () => {
+test('servers stay paused or dead until the console exits', async () => {
   const [first] = await whole()
   const starts = { console: cluster.starts('console'), server: cluster.starts('server-2') }
   await breakServers('pause', [1])

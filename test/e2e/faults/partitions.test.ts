@@ -63,7 +63,7 @@ test('single links are cut: from a server to ref, to the broker, to the proxy, a
   await trial.finish()
 })
 
-test('if two servers do not hear each other, ref leaves one out, and the order goes on', { skip }, async (t) => {
+test('if two servers cannot reach each other, ref excludes one and ordering continues', { skip }, async (t) => {
   const trial = await startTrial(t, { network: true })
   const { cluster } = trial.hostile
   await cutWhile(trial, between('server-1', ['server-2']), async () => {
@@ -78,7 +78,7 @@ test('if two servers do not hear each other, ref leaves one out, and the order g
   await trial.finish()
 })
 
-test('if no server hears another, no write is answered OK and then lost', { skip }, async (t) => {
+test('if no server can reach another, no write is answered OK and then lost', { skip }, async (t) => {
   const trial = await startTrial(t, { network: true })
   const { network, servers } = trial.hostile
   const before = network.held()

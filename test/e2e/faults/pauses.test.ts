@@ -7,7 +7,7 @@ import { startTrial } from '../../support/hostile/trial.ts'
 /** Longer than the 3 s after which `ref` declares a server dead. */
 const STOPPED_MS = 5000
 
-test('a paused server is left out and comes back; a short pause has no consequence', async (t) => {
+test('a paused server is excluded and rejoins; a short pause has no effect', async (t) => {
   const { hostile, load, finish } = await startTrial(t)
   const { cluster } = hostile
   const leftOut = (rank: number): number =>

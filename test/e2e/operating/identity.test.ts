@@ -62,7 +62,7 @@ async function startSite(atEnd: AtEnd): Promise<Site> {
 const serversIn = (folder: string): string[] => readdirSync(folder).filter((name) => name.startsWith('server-'))
 const MACHINES = ['ana', 'bia', 'caio']
 
-test('ref loses its state while every server is down: each server finds its data again, and nothing is lost', async () => {
+test('if ref loses its state while all servers are down, each server finds its data again', async () => {
   await withCleanup(async (atEnd) => {
     const site = await startSite(atEnd)
     for (const machine of MACHINES) site.start(machine)

@@ -54,7 +54,7 @@ after(async () => {
   rmSync(dataDir, { recursive: true, force: true })
 })
 
-test('each process shows its own work', async () => {
+test('each process logs its own work', async () => {
   await shows('server-1', /clock \d+ {2}#\S+ {2}\S+: /)
   await shows('server-1', /replicated \d+ events? from server-1@\d/)
   await shows('server-1', /heartbeat to ref: rank 1, clock \d+/)
@@ -79,7 +79,7 @@ test('the broker names the service that has no worker', async () => {
   await shows('broker', /WARN no worker for mean/)
 })
 
-test('a missing ref and a missing broker are named, and so is the return of ref', async () => {
+test('the logs report a missing ref, a missing broker, and the return of ref', async () => {
   await Promise.all(['ref', 'broker'].map((name) => endProcess(running.get(name)!)))
   await shows('server-1', /WARN ref is down: /)
   start('ref')

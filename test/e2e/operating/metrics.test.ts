@@ -43,7 +43,7 @@ test('every process serves its metrics, and the console serves every metric of t
     await counted(new RegExp(`^compasso_${name}(_count)?\\{`), Number.NEGATIVE_INFINITY)
 })
 
-test('each request of a batch is counted, and made-up services share one label', async () => {
+test('each request of a batch is counted, and unknown services share one label', async () => {
   await Promise.all(Array.from({ length: 500 }, () => client.call('mean', { values: [1] })))
   await assert.rejects(client.call('made-up', {}))
   await counted(/^compasso_requests_total.*"mean"/, 500)
@@ -54,7 +54,7 @@ test('each request of a batch is counted, and made-up services share one label',
   await counted(/^compasso_requests_total.*"\(unknown\)"/, 1)
 })
 
-test('logs and the past tell of a direct message, but not its text', async () => {
+test('/logs and /past show a direct message without its text', async () => {
   const dst = await waitFor(async () => (await client.call('users', {})).users[0], 'the bot to log in')
   await waitFor(async () => {
     await client.call('message', { src: 'rita', dst, message: 'a secret' })
@@ -73,7 +73,7 @@ test('logs and the past tell of a direct message, but not its text', async () =>
   assert.doesNotMatch(JSON.stringify(past), /a secret/)
 })
 
-test('wrong parameters are refused with what is allowed', async () => {
+test('invalid parameters are refused with the allowed values', async () => {
   const cases: [string, RegExp][] = [
     ['/logs?level=loud', /level: .*info.*warn.*error/],
     ['/logs?proces=ref', /takes process, level, text/],
@@ -88,7 +88,7 @@ test('wrong parameters are refused with what is allowed', async () => {
   assert.equal((await top('--url', 'nonsense')).code, 2)
 })
 
-test('top fits 80 × 24 and names a paused server; without a cluster it says so', async () => {
+test('top fits 80 × 24, names a paused server, and reports a missing cluster', async () => {
   await waitFor(async () => {
     const { requests, latency, view } = JSON.parse((await top('--json')).out) as Summary
     return requests > 0 && latency !== null && view?.members === 3

@@ -37,7 +37,7 @@ after(async () => {
 
 const call = (service: string, data: Data): Promise<Data> => client.call(service, data)
 
-test('double works on every server, and its error explains the field', async () => {
+test('the plug-in double works on every server, and its error explains the field', async () => {
   const answers = await Promise.all(Array.from({ length: 30 }, (_, i) => call('double', { value: i })))
   assert.deepEqual(
     answers.map(({ result }) => result),

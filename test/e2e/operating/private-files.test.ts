@@ -50,11 +50,11 @@ test('an export as CSV has no formula and no control character', async () => {
   assert.doesNotMatch(out, RAW_CONTROL)
 })
 
-test('only the owner reads the data', () => {
+test('only the owner can read the data', () => {
   for (const folder of ['ref', 'server-1']) assert.deepEqual(modesIn(at(folder)), ['file 600', 'folder 700'])
 })
 
-test('DATA_MODE reaches old and new files, but neither the keys nor what a link points to', async () => {
+test('DATA_MODE applies to old and new files, but not to keys or to the targets of links', async () => {
   const keysBefore = modesIn(at('keys'))
   mkdirSync(at('server-9'))
   writeFileSync(at('server-9', 'messages.jsonl'), '')

@@ -72,7 +72,7 @@ test('without a worker, clients get back-pressure, and the broker stays small', 
   })
 })
 
-test('garbage at the front end is dropped or passed on, and the broker goes on', async () => {
+test('the broker drops or forwards garbage at the front end, and keeps running', async () => {
   await withCleanup(async (atEnd) => {
     const { ports, broker } = await startBroker(atEnd)
     const bodies: number[] = []
@@ -137,7 +137,7 @@ test('a worker in Python serves one service', { skip: pythonIsMissing() }, async
   })
 })
 
-test('requests that no worker answers are refused in the end', async () => {
+test('requests that no worker answers are eventually refused', async () => {
   await withCleanup(async (atEnd) => {
     const { ports } = await startBroker(atEnd)
     const ask = plainClient(ports.front, atEnd)

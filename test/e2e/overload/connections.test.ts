@@ -32,7 +32,7 @@ async function openMany(count: number, open: () => Promise<RawPeer>, atEnd: (und
   return peers
 }
 
-test('a broker with two thousand idle connections', async (t) => {
+test('a broker works with two thousand idle connections', async (t) => {
   await withCleanup(async (atEnd) => {
     const { ports, broker } = await startBroker(atEnd)
     dealerWorker(ports.back, atEnd, (frames) => echo(frames.at(-1)!))
@@ -49,7 +49,7 @@ test('a broker with two thousand idle connections', async (t) => {
   })
 })
 
-test('a proxy with two thousand idle subscribers', async (t) => {
+test('a proxy works with two thousand idle subscribers', async (t) => {
   await withCleanup(async (atEnd) => {
     const { ports, proxy } = await startProxy(atEnd)
     const source = publisher(ports.in, atEnd)
@@ -71,7 +71,7 @@ test('a proxy with two thousand idle subscribers', async (t) => {
   })
 })
 
-test('clients that request large replies and never read: the broker stays small, disconnects them, and serves others', async (t) => {
+test('the broker stays small, disconnects clients that never read large replies, and serves others', async (t) => {
   await withCleanup(async (atEnd) => {
     const { ports, broker } = await startBroker(atEnd)
     const large = encode({ service: 'large', data: { status: 'OK', items: 'x'.repeat(500_000) } })

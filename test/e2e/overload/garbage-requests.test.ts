@@ -44,7 +44,7 @@ test('broker, ref and servers answer every kind of invalid request with an error
   await target.assertUnharmed((line) => t.diagnostic(line))
 })
 
-test('thousands of invalid messages to every socket that takes requests', async (t) => {
+test('the cluster survives thousands of invalid messages to every socket that takes requests', async (t) => {
   await Promise.all(
     target.requestUrls.map((url, index) => sendTo(url, 100 + index, COUNT, optionsFor(target.cluster.config, url))),
   )

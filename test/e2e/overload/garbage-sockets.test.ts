@@ -19,7 +19,7 @@ before(async () => {
 })
 after(() => target?.cluster.stop())
 
-test('a worker that answers with garbage', async (t) => {
+test('the cluster survives a worker that answers with garbage', async (t) => {
   const socket = new Dealer({ ...INSIDER, linger: 0, sendTimeout: 20_000 })
   t.after(() => socket.close())
   socket.connect(target.cluster.config.brokerBackUrls[0]!)
@@ -99,7 +99,7 @@ test('garbage to publishers and subscribers does not break a subscription', asyn
   await target.assertUnharmed((line) => t.diagnostic(line))
 })
 
-test('forged messages between servers on the peer channel', async (t) => {
+test('the cluster survives forged messages on the peer channel', async (t) => {
   const next = random(13)
   // Without the cluster's name, no message would get past the first check.
   const { cluster } = (await ask(target.cluster.config.refUrl, 'status')).view as View
@@ -147,7 +147,7 @@ function lie(next: () => number, cluster: string): Uint8Array {
   return encode({ service, data })
 }
 
-test('bytes that are neither ZeroMQ nor HTTP, on every port', async (t) => {
+test('every port survives bytes that are neither ZeroMQ nor HTTP', async (t) => {
   const { brokerPort, brokerBackPort, proxyInPort, proxyOutPort, refPort } = target.cluster.config
   const portOf = (url: string): number => Number(/:(\d+)/.exec(url.replace(/^\w+:/, ''))![1])
   const health = NAMES.map((name) => portOf(target.cluster.healthUrl(name)))
@@ -163,7 +163,7 @@ test('bytes that are neither ZeroMQ nor HTTP, on every port', async (t) => {
   for (const name of NAMES) assert.ok(await target.cluster.isReady(name), `${name} is ready`)
 })
 
-test('frames above the size limit', async (t) => {
+test('the cluster survives frames above the size limit', async (t) => {
   const large = Buffer.alloc(6 << 20, 0x90)
   const urls = [...target.requestUrls, target.cluster.config.brokerBackUrls[0]!]
   for (const url of urls) {

@@ -53,7 +53,7 @@ function askOver(port: number, signal: AbortSignal): Ask {
 }
 type Reply = { result?: Record<string, unknown>; error?: { data?: { code: string; retriable: boolean } } }
 
-test('batches whose replies are not read, bodies that never end, and streams that are not read', async (t) => {
+test('the gateway survives unread batch replies, endless bodies and unread streams', async (t) => {
   const cluster = await startCluster()
   const { httpPort } = cluster.config
   const client = connect({ broker: cluster.config.brokerUrls })

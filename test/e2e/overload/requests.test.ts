@@ -63,7 +63,7 @@ async function isFast(ask: Ask): Promise<boolean> {
   return performance.now() - at < 1000
 }
 
-test('ten times as many requests as fit, from clients that never slow down, and some that never read', async (t) => {
+test('the cluster survives tenfold overload from clients that never slow down or never read', async (t) => {
   const { okay, told } = await endure([
     // The broker takes 20,000 requests at a time.
     { kind: 'library', connections: 5, inFlight: 20_000, bytes: 100, seconds: 5 },
@@ -78,7 +78,7 @@ test('ten times as many requests as fit, from clients that never slow down, and 
   t.diagnostic(told)
 })
 
-test('messages of the largest size, as fast as possible', async (t) => {
+test('the cluster survives a flood of messages of the largest size', async (t) => {
   const { okay, told } = await endure([
     { kind: 'library', connections: 4, inFlight: 200, bytes: 65_000, seconds: 3 },
     { kind: 'pipeline', connections: 4, inFlight: 200, bytes: 65_000, seconds: 3 },

@@ -52,7 +52,7 @@ async function readHistory(client: Client): Promise<Set<string>> {
   return texts
 }
 
-test('subscribers that pause or never read: the others get everything, and one that continues finds the rest in the history', async (t) => {
+test('stalled subscribers do not affect the others, and one that resumes finds the rest in the history', async (t) => {
   await withCleanup(async (atEnd) => {
     const cluster = await startCluster()
     atEnd(() => cluster.stop())

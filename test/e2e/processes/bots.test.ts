@@ -34,7 +34,7 @@ test('bots log in, create channels, subscribe, publish, write to each other, and
   cluster.assertPrefixes()
 })
 
-test('bots go on when a server, the broker or the proxy dies; a bot that dies keeps its name', async (t) => {
+test('bots continue when a server, the broker or the proxy dies; a restarted bot keeps its name', async (t) => {
   const cluster = await startCluster({ bots: 2, env: { BOT_RATE: '20' } })
   t.after(() => cluster.stop())
   await cluster.ready

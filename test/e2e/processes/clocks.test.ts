@@ -41,7 +41,7 @@ async function until(
   )
 }
 
-test('three clocks that disagree by seconds come together, and neither clocks nor the times of events go back', async (t) => {
+test('three clocks that are seconds apart converge, and neither clocks nor event times go back', async (t) => {
   const cluster = await startCluster({ env: { CLOCK_SKEW_MS: '1:+3000,2:-2000,3:+500' } })
   try {
     await cluster.ready

@@ -67,7 +67,7 @@ test('the lowest rank is the coordinator, and announces it on the topic "servers
 })
 
 for (const signal of ['SIGSTOP', 'SIGKILL'] as const)
-  test(`${signal} to the coordinator: another server takes over with a later term; the old one changes nothing`, async (t) => {
+  test(`after ${signal}, a new coordinator takes over with a later term, and the old one has no effect`, async (t) => {
     const before = await led(3, 0)
     const name = `server-${before.coordinator}`
     const starts = cluster.starts(name)

@@ -171,7 +171,7 @@ test('a data directory that is not writable is reported in one line with exit co
   )
 })
 
-test('options that npm took for its own are not lost in silence', async () => {
+test('options that npm consumed are reported', async () => {
   const hint = ['compasso: put -- before the options: npm start -- --servers 5']
   for (const [args, env] of [
     [['5'], {}],
@@ -182,7 +182,7 @@ test('options that npm took for its own are not lost in silence', async () => {
   }
 })
 
-test('a cluster whose output nobody reads any more stops without an error', async () => {
+test('a cluster stops without an error when the reader of its output is gone', async () => {
   const env = { DATA_DIR: join(root, 'unread'), PORT_OFFSET: String(await freeOffset({ REPLICAS: '1', BOTS: '0' })) }
   const launcher = join(project, 'dist', 'src', 'cluster', 'main.js')
   const child = spawn(process.execPath, [launcher, '--servers', '1', '--bots', '0'], {

@@ -90,7 +90,7 @@ suite('an open gateway', () => {
     assert.equal(await statusOf('/lab/heal', { 'x-forwarded-for': '127.0.0.1' }, {}), 404)
   })
 
-  test('an address that asks too often is slowed, and others are not', async () => {
+  test('a client address that sends too many requests is throttled, and others are not', async () => {
     const from = (address: string): Headers => ({ 'x-forwarded-for': address })
     const statuses = await Promise.all(
       Array.from({ length: 60 }, (_, i) => statusOf('/', from(`10.0.0.${i}, 192.0.2.1`))),
@@ -102,7 +102,7 @@ suite('an open gateway', () => {
     assert.match(replies.at(-1).error.data.description, /slow down/)
   })
 
-  test('a program that takes all streams and connections keeps nobody out', async (t) => {
+  test('a program that takes all streams and connections does not lock out other clients', async (t) => {
     const held: (IncomingMessage | Socket)[] = []
     t.after(() => held.map((one) => one.destroy()))
     const path = '/events?channel=choro'
@@ -118,7 +118,7 @@ suite('an open gateway', () => {
     assert.equal(await statusOf(path), 200)
   })
 
-  test('her stream is shared with nobody, and ends with her token', async () => {
+  test("a user's stream is not shared, and ends when the token does", async () => {
     await assertAnswers()
     const stream = await send('/events?user=rita&from=0', rita)
     let seen = ''
@@ -147,7 +147,7 @@ suite('with ACCESS=keys', () => {
   afterEach(assertAnswers)
   after(() => cluster.stop())
 
-  test('strangers get no data', async () => {
+  test('clients without a credential get no data', async () => {
     const forged = (user: string) => bearer(`${Buffer.from(user).toString('base64url')}.${2 ** 45}.${'A'.repeat(43)}`)
     const health = ['/trace', '/logs'].map((path) => new URL(path, cluster.healthUrl('server-1')).href)
     for (const headers of [{}, forged('rita'), forged('nobody')]) {
@@ -158,7 +158,7 @@ suite('with ACCESS=keys', () => {
     assert.equal(await statusOf('/lab', rita), 404)
   })
 
-  test('nobody claims a name', async () => {
+  test('a client cannot claim a name', async () => {
     assert.equal(await finalStatusOf('/session', {}, { user: 'eva', password, claim: true }), 401)
     assert.equal(
       await call('register_user', { user: 'eva', new_password: password, claim: true }, rita),
@@ -166,7 +166,7 @@ suite('with ACCESS=keys', () => {
     )
   })
 
-  test('monitoring has a way in, which calls no service', async () => {
+  test('monitoring has access, but cannot call a service', async () => {
     const monitor = bearer(monitoringToken(readClusterKey(cluster.config.keysDir)))
     assert.equal(await statusOf('/metrics', monitor), 200)
     await waitFor(async () => (await jsonOf('/logs?process=server-1', monitor)).lines.length > 0, "the server's log")

@@ -129,16 +129,16 @@ test('a forged publication reaches no subscriber', async (t) => {
   assert.deepEqual(new Set(heard), new Set(['really said']))
 })
 
-test('a server hands no file to a stranger', async (t) => {
+test('a server gives no file to a peer without the key', async (t) => {
   const [{ endpoint }] = (await wholeView()).members as [Member]
   assert.deepEqual(await send(t, endpoint.peer, 'eve', [request('file', { log: 'publications', from: 0, to: 50 })]), [])
 })
 
-test('a forged joiner is not heard', async (t) => {
+test('a forged request to join is ignored', async (t) => {
   assert.deepEqual(await send(t, cluster.config.refUrl, 'eve', [heartbeat(await wholeView(), 4, 'eve')]), [])
 })
 
-test("heartbeats in a member's name are not heard", async (t) => {
+test("forged heartbeats in a member's name are ignored", async (t) => {
   const view = await wholeView()
   for (const { rank, instance } of view.members)
     assert.deepEqual(
@@ -147,7 +147,7 @@ test("heartbeats in a member's name are not heard", async (t) => {
     )
 })
 
-test('a stranger cannot make a server leave, forget one, or claim its disk', async (t) => {
+test('a peer without the key cannot make a server leave, forget one, or claim its disk', async (t) => {
   const view = await wholeView()
   const [{ rank, instance }] = view.members as [Member]
   const disks = [{ rank, cluster: view.cluster, name: 'eve' }]
@@ -159,7 +159,7 @@ test('a stranger cannot make a server leave, forget one, or claim its disk', asy
   assert.deepEqual(await send(t, cluster.config.refUrl, instance, requests), [])
 })
 
-test("course servers get ranks without a key, but not a thousand, and never a member's", async (t) => {
+test('a limited number of course servers get ranks without a key, but never the rank of a member', async (t) => {
   const batch = Array.from({ length: 1000 }, (_, i) => ({ service: 'rank', data: { user: `server-${i + 1}` } }))
   const messages = [batch, batch.slice(0, 3), ...batch].map((body) => [EMPTY, encode(body)])
   const replies = await send(t, cluster.config.refUrl, 'eve', messages)
@@ -183,7 +183,7 @@ test("a well-formed event in a member's name reaches no file", async (t) => {
   assert.ok(!isStored('forged'))
 })
 
-test('the refusals are logged, a few of many, and counted in status', async () => {
+test('refusals are logged at a limited rate, and counted in status', async () => {
   const logged = (name: string) =>
     cluster.records().filter(({ process, audit }) => process === name && audit === 'key_refused')
   for (const name of NAMES) assert.ok(logged(name).length > 0, name)

@@ -1,4 +1,4 @@
-/** A cluster with ACCESS=keys that makes its key itself: who gets in at which port. */
+/** A cluster with ACCESS=keys that makes its key itself: which keys each port accepts. */
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -47,7 +47,7 @@ after(async () => {
   rmSync(folder, { recursive: true })
 })
 
-test('of all processes that started at once, one made the key; no secret is readable by others or in the log', () => {
+test('one of the processes that start together makes the key; no secret is logged or readable by others', () => {
   const { keysDir } = cluster.config
   assert.equal(cluster.records().filter(({ msg }) => msg === "made the cluster's key").length, 1)
   assert.deepEqual(readdirSync(keysDir).sort(), ['clients', 'cluster.json'])
@@ -58,7 +58,7 @@ test('of all processes that started at once, one made the key; no secret is read
   }
 })
 
-test('the command line needs only the file, and says what is missing without it', async () => {
+test('the command line needs only the key file, and reports a missing one', async () => {
   assert.equal((await compasso(['login', 'ana'], { KEY_FILE: fileOf('ana') })).code, 0)
   const without = await compasso(['users'], { PORT_OFFSET: String(cluster.portOffset) })
   assert.equal(without.code, 1)
@@ -94,7 +94,7 @@ test('a removed key loses its open connections, and the others go on', async (t)
   assert.ok(!heardByRui.includes('after'))
 })
 
-test('each port opens for the keys that are meant for it, and for no other', async () => {
+test('each port accepts only the keys that are meant for it', async () => {
   const { config } = cluster
   const { credentials, clientCredentials } = readClusterKey(config.keysDir)
   const { members } = (await ask({ url: config.refUrl, credentials }, 'status')).view as View
@@ -128,7 +128,7 @@ test('each port opens for the keys that are meant for it, and for no other', asy
   }
 })
 
-test('broker, proxy and a server restart under load, and 400 connections shake hands again', async (t) => {
+test('broker, proxy and a server restart under load, and 400 connections repeat their handshake', async (t) => {
   const clients = Array.from({ length: 200 }, () => connectAs(t, 'ana'))
   const users = ['writer-1', 'writer-2', 'writer-3', 'writer-4']
   const call = retrying(clients[0]!)
@@ -161,7 +161,7 @@ test('broker, proxy and a server restart under load, and 400 connections shake h
   assert.deepEqual(victims.map(cluster.starts), [2, 2, 2])
 })
 
-test('beyond loopback, the cluster does not start until somebody has decided', async () => {
+test('a cluster that listens beyond loopback does not start until ACCESS is set', async () => {
   const { code, errors } = await compasso(['start'], { BIND_HOST: '0.0.0.0', DATA_DIR: join(folder, 'data') })
   assert.equal(code, 2)
   assert.match(errors, /^compasso: BIND_HOST=0\.0\.0\.0 .* ACCESS=keys \(.*\) or ACCESS=open \(.*\)\n$/)

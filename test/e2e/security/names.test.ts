@@ -79,7 +79,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       }
     })
 
-    test('nobody else writes as her', async () => {
+    test('no other client can write under a claimed name', async () => {
       const data = { ...say('rita'), name: 'mine', track: 'external:1' }
       const playlists = ['create', 'add', 'remove', 'delete'].map((verb) => `playlist.${verb}`)
       for (const service of ['publish', 'login', 'register_user', 'play', 'profile.set', ...playlists])
@@ -91,7 +91,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       await refused(STORE_HASH, { user: 'rui', hash: 'mine', replaces: null }, 'unknown_service')
     })
 
-    test("SUB '' and history show neither her direct messages nor a hash", async (t) => {
+    test("SUB '' and history show neither protected direct messages nor a hash", async (t) => {
       const spy = new Subscriber({ linger: 0 })
       t.after(() => spy.close())
       spy.connect(cluster.config.proxyOutUrls[0]!)
@@ -123,7 +123,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       assert.doesNotMatch(seen + JSON.stringify(items) + past, /secret|argon2/)
     })
 
-    test('of racing claims with one id, one wins, and a replay of the id gives no token', async () => {
+    test('one of several concurrent claims with one id wins, and a replay of the id returns no token', async () => {
       const claim = async (password: string): Promise<string | undefined> => {
         const client = connect({ broker: cluster.config.brokerUrls })
         try {
@@ -143,7 +143,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       assert.equal(await claim('hush-hush d'), undefined)
     })
 
-    test('a late copy of a removal leaves a later password alone', async () => {
+    test('a delayed duplicate of a removal does not remove a later password', async () => {
       const remove = () =>
         stranger.call('login', { user: 'gil', password, release: true }, { id: 'removal', deadlineMs: 60_000 })
       await accepted('login', { user: 'gil', password })
@@ -199,12 +199,12 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       await accepted('publish', say('bia', token))
     })
 
-    test("nobody uses up a broker's ids", async () => {
+    test("a client cannot use up a broker's ids", async () => {
       const id = stampId(writeStamp(Buffer.alloc(8, 0xab), 7, 0), 1)
       await assert.rejects(stranger.call('login', { user: 'rui' }, { id, deadlineMs: 60_000 }), /reserved for brokers/)
     })
 
-    test('names that look like hers are refused, and ordinary names are not', async () => {
+    test('names that look like a claimed name are refused, and ordinary names are not', async () => {
       await accepted('login', { user: 'lia', password })
       for (const user of ['José', 'Jose', 'bot-1', 'bot-l', '李明', 'Рита', 'Ana Maria', 'coco', 'علی\u200cرضا'])
         await accepted('login', { user })
@@ -218,7 +218,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
       assert.deepEqual(twins.map(({ status }) => status).sort(), ['erro', 'sucesso'])
     })
 
-    test('guessing is slowed, and the operator can still give the name back', async (t) => {
+    test('password guessing is throttled, and the operator can still restore the name', async (t) => {
       await accepted('login', { user: 'leo', password })
       await waitFor(
         async () => {

@@ -25,7 +25,7 @@ test('an old queue drops a byte order mark, and names the cause if a body is not
   assert.match((await ask(search, Buffer.from('\ufeff{"nome": "ana"}', 'utf16le'))).error, /está em UTF-16/)
 })
 
-test('the limit on the results of a batch in a queue counts bytes', async () => {
+test('the size limit on the results of a batch in a queue counts bytes', async () => {
   const cluster = { call: async () => ({ text: '字'.repeat(100_000) }) } as unknown as Client
   const batch = Array.from({ length: 20 }, (_, id) => ({ jsonrpc: '2.0', method: 'chinese', id }))
   const handler = createRpcHandler(cluster, new Map(), () => {})

@@ -5,7 +5,7 @@ import { dumps, loads } from '../../../src/amqp/dialects/python.ts'
 
 const again = (text: string): string => dumps(loads(Buffer.from(text)))
 
-test('what Python has written is written again with the same bytes', () => {
+test('JSON written by Python is reproduced byte for byte', () => {
   for (const text of [
     '[0, 0.0, -0.0, 15, 15.0, 0.0001, 9.9e-05, 9999999999999998.0, 1e+16, 1.5e+300, 123456789012345678901234567890]',
     String.raw`{"a, b": ["\u00e3\ud83c\udfb5\u007f\n\"\\/", null, true], "__proto__": {}}`,

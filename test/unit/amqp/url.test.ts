@@ -6,7 +6,7 @@ import { loadConfig } from '../../../src/platform/config/config.ts'
 const hasDoor = (url: string): boolean =>
   planCluster(loadConfig({ AMQP_URL: url }), {}).some(({ role }) => role === 'amqp')
 
-test('a cluster has a door only with AMQP_URL', () => {
+test('a cluster has an AMQP gateway only with AMQP_URL', () => {
   assert.equal(hasDoor(''), false)
   for (const url of [
     'amqp://localhost',

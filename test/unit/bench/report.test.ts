@@ -1,4 +1,4 @@
-/** What the benchmark makes of its rounds, and what it says to a wrong command line. */
+/** How the benchmark summarises its rounds, and how it reports an invalid command line. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readOptions } from '../../../bench/options.ts'
@@ -17,7 +17,7 @@ test('a ratio above 1 means that the first system is better, for rates and for t
   assert.deepEqual([times[1]!.unit, times[1]!.ratio], ['ms', { median: 3, low: 2, high: 4 }])
 })
 
-test('a wrong command line says what it takes', () => {
+test('an invalid command line is answered with the accepted values', () => {
   assert.deepEqual(readOptions(['--servers', '1,3', '--history', '5,0']).history, [0, 5])
   assert.throws(() => readOptions(['--servers', '0']), /--servers takes whole numbers from 1 to 99, got "0"/)
   assert.throws(() => readOptions(['--rounds', '1,2']), /--rounds takes one number/)

@@ -37,7 +37,7 @@ async function setUp(t: TestContext) {
   return { backEnd, port, replies, send, work }
 }
 
-test('requests wait for a worker, in order, and those that are done by then are left out', async (t) => {
+test('requests wait for a worker in order, and finished ones are skipped', async (t) => {
   const { backEnd, send, work } = await setUp(t)
   const requests = ['a', 'b', 'c'].map(send)
   assert.deepEqual([backEnd.waiting, backEnd.open, backEnd.workers], [3, false, 0])
@@ -51,7 +51,7 @@ test('requests wait for a worker, in order, and those that are done by then are 
   assert.equal(backEnd.open, false)
 })
 
-test('what waits while a worker reads nothing stays when it dies, and only what was given up is forgotten', async (t) => {
+test('requests queued for a stalled worker survive its death, unless they were given up', async (t) => {
   const { backEnd, port, send } = await setUp(t)
   const { socket } = await openPeer({ port, kind: 'DEALER' })
   await waitFor(() => backEnd.workers === 1, 'the worker')
@@ -66,7 +66,7 @@ test('what waits while a worker reads nothing stays when it dies, and only what 
   assert.equal(backEnd.waiting, waiting - 1)
 })
 
-test('who answers is given more, and who stands still no more than the others have', async (t) => {
+test('a worker that answers gets more requests than one that hangs', async (t) => {
   const { replies, send, work } = await setUp(t)
   const still = await work()
   const quick = await work()

@@ -5,7 +5,7 @@ import { decode, encode } from '../../../src/protocol/codec.ts'
 
 const body = (value: unknown): Buffer => Buffer.from(encode(value))
 
-test('requests are counted without decoding, and never more than a batch may have', () => {
+test('requests are counted without decoding, up to the limit of a batch', () => {
   for (const count of [1, 15, 16, 300, 1000])
     assert.equal(requestsIn(body(Array(count).fill({ service: 'sum' }))), count)
   for (const one of [{ service: 'sum' }, [], 7, Array(1001).fill(1)])
@@ -14,13 +14,13 @@ test('requests are counted without decoding, and never more than a batch may hav
     assert.equal(requestsIn(Buffer.from(garbage, 'latin1')), 1)
 })
 
-test('the service of one envelope, and of a batch for one service', () => {
+test('the service is read from one envelope, and from a batch for one service', () => {
   assert.equal(serviceOf(body({ service: 'mean', data: {} })), 'mean')
   assert.equal(serviceOf(body([{ service: 'mean' }, { service: 'mean' }])), 'mean')
   assert.equal(serviceOf(body([{ service: 'mean' }, { service: Buffer.from('mean') }])), 'mean')
 })
 
-test('mixed batches and what cannot be read belong to our servers', () => {
+test('mixed batches and unreadable bodies go to the servers', () => {
   for (const value of [
     [{ service: 'mean' }, { service: 'sum' }],
     [],

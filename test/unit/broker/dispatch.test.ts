@@ -40,7 +40,7 @@ test('numbers are unique and a request is answered once', () => {
   assert.ok(two.done && !one.done)
 })
 
-test('an overtaken request goes round again, one that is only old does not', () => {
+test('an overtaken request is dispatched again, but one that is only old is not', () => {
   const { dispatch, send } = start()
   const lost = send(0)
   const soonAfter = send(OVERTAKEN_MS - 1)
@@ -54,7 +54,7 @@ test('an overtaken request goes round again, one that is only old does not', () 
   assert.deepEqual(dispatch.sweep(1010, OPEN).again, [lost])
 })
 
-test('where replies are quick, little time is evidence enough', () => {
+test('when replies are fast, an overtaken request is dispatched again after a short time', () => {
   const { dispatch, send } = start()
   const lost = send(500)
   const wellAfter = send(500 + OVERTAKEN_MS)
@@ -63,7 +63,7 @@ test('where replies are quick, little time is evidence enough', () => {
   assert.deepEqual(dispatch.sweep(1000, OPEN).again, [lost])
 })
 
-test('replies in bursts, seconds apart, do not send everything round again', () => {
+test('bursts of replies that are seconds apart do not cause every request to be dispatched again', () => {
   const { dispatch, send } = start()
   const burst = [send(0), send(10), send(20)]
   assert.equal(dispatch.sweep(400, OPEN).again.length, 0)
@@ -76,14 +76,14 @@ test('replies in bursts, seconds apart, do not send everything round again', () 
   assert.deepEqual(dispatch.sweep(2200, OPEN).again, [lost], 'in the end silence tells')
 })
 
-test('a request goes round again when all is silent', () => {
+test('a request is dispatched again when no replies arrive', () => {
   const { dispatch, send } = start()
   const lost = send(1000)
   assert.deepEqual(dispatch.sweep(1499, OPEN).again, [])
   assert.deepEqual(dispatch.sweep(1500, OPEN).again, [lost])
 })
 
-test('replies keep waiting requests from going round, back ends do not speak for each other', () => {
+test('replies keep waiting requests from being dispatched again, but only on their own back end', () => {
   const { dispatch, send } = start()
   const late = send(0)
   const other = send(0, 1)
@@ -99,14 +99,14 @@ test('replies keep waiting requests from going round, back ends do not speak for
   assert.equal(other.attempts, 5)
 })
 
-test('nothing goes round to a back end whose queues are full', () => {
+test('no request is dispatched again to a back end whose queues are full', () => {
   const { dispatch, send } = start()
   send(0)
   assert.deepEqual(dispatch.sweep(5000, () => false).again, [])
   assert.equal(dispatch.sweep(5000, OPEN).again.length, 1)
 })
 
-test('after the last attempt it is given up, also when it never left', () => {
+test('a request is given up after the last attempt, even if it was never sent', () => {
   const { dispatch, send } = start()
   const sent = send(0)
   const unsent = dispatch.add(0, ROUTE, BODY, 1, 0)
@@ -123,7 +123,7 @@ test('after the last attempt it is given up, also when it never left', () => {
   assert.equal(dispatch.reply(sent.number, GIVE_UP_MS + 1), null)
 })
 
-test('handing back is no failed attempt, and ends when it goes round and round, or when all workers are behind', () => {
+test('handing back does not count as an attempt, and stops at a limit or when all workers are behind', () => {
   const { dispatch, send } = start()
   const one = send(0)
   for (let i = 0; i < MOST_RETURNS; i++) {
@@ -146,7 +146,7 @@ test('handing back is no failed attempt, and ends when it goes round and round, 
   assert.equal(serve(50, 0), true, 'no longer')
 })
 
-test('it is full at the bound of requests, each of a batch counted, and of bytes', () => {
+test('the dispatcher is full at its limit of bytes or of requests, counting each request of a batch', () => {
   const many = new Dispatch({ redispatchMs: 500, maxRequests: 2, maxBytes: 1000 })
   const first = many.add(0, ROUTE, BODY, 1, 0)
   assert.equal(many.full, false)
@@ -199,7 +199,7 @@ class History {
   }
 }
 
-test('whatever happens: one outcome each, at most five dispatches, only on evidence, bounded', () => {
+test('every request has one outcome and at most five justified dispatches, and the limits hold', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const { dispatch } = start()

@@ -6,13 +6,13 @@ import { writeStamp } from '../../../src/protocol/stamp.ts'
 const frames = (...parts: (string | Buffer)[]): Buffer[] => parts.map((part) => Buffer.from(part))
 const stamp = writeStamp(Buffer.alloc(8, 7), 3, 4)
 
-test('a client: identity, further frames, an empty one, a body', () => {
+test("a client's message has an identity, further frames, an empty frame and a body", () => {
   assert.deepEqual(readClient(frames('id', '', 'body')), { route: frames('id'), body: Buffer.from('body') })
   assert.deepEqual(readClient(frames('id', 'more', '', 'b')), { route: frames('id', 'more'), body: Buffer.from('b') })
   assert.deepEqual(readClient(frames('id', '', '')), { route: frames('id'), body: Buffer.alloc(0) })
 })
 
-test('anything else from a client is refused', () => {
+test("a client's message of any other form is refused", () => {
   const wrong = [
     frames('id'),
     frames('id', ''),
@@ -25,7 +25,7 @@ test('anything else from a client is refused', () => {
   for (const one of wrong) assert.equal(readClient(one), null, one.join('|'))
 })
 
-test('a worker: the stamp stands before the empty frame', () => {
+test("a worker's message has the stamp before the empty frame", () => {
   assert.deepEqual(readWorker(frames('id', stamp, '', 'body')), { stamp, body: Buffer.from('body') })
   assert.deepEqual(readWorker(frames('id', 'more', stamp, '', 'b')), { stamp, body: Buffer.from('b') })
   for (const wrong of [

@@ -38,7 +38,7 @@ function start(): {
 
 const ask = (service: string): Buffer => Buffer.from(encode({ service, id: 'i', data: {} }))
 
-test('a request is stamped before the empty frame and its reply finds the client', () => {
+test('a request is stamped before the empty frame, and its reply reaches the client', () => {
   const { traffic, sent, replies } = start()
   traffic.request([Buffer.from('id'), Buffer.from('more'), EMPTY, ask('sum')], 0)
   const [id, more, stamp, empty, body] = sent[0]![0]!
@@ -57,7 +57,7 @@ test('a request is stamped before the empty frame and its reply finds the client
   assert.equal(stampClock(sent[0]![1]![1]!), 43)
 })
 
-test('the clocks of clients and workers raise the broker, and what it passes on carries its own', () => {
+test("clients and workers advance the broker's clock, and forwarded messages carry that clock", () => {
   const { traffic, sent, replies } = start()
   const request = (clock: number): Buffer => Buffer.from(encode({ service: 'sum', data: { clock } }))
   traffic.request([Buffer.from('id'), EMPTY, request(70)], 0)
@@ -76,7 +76,7 @@ test('the clocks of clients and workers raise the broker, and what it passes on 
   assert.equal(traffic.clock, 90, 'nobody counts that far')
 })
 
-test('a reply to another run of the broker goes nowhere', () => {
+test('a reply meant for another run of the broker is dropped', () => {
   const { traffic, sent, replies } = start()
   traffic.request([Buffer.from('id'), EMPTY, ask('sum')], 0)
   traffic.reply([Buffer.from('id'), writeStamp(Buffer.alloc(8, 2), 1, 9), EMPTY, EMPTY], 1)
@@ -94,7 +94,7 @@ test('malformed messages are counted and dropped', () => {
   assert.equal(sent[0]!.length + replies.length, 0)
 })
 
-test('routes: by service, mixed batches and the unreadable to the servers', () => {
+test('requests are routed by service; mixed batches and unreadable bodies go to the servers', () => {
   const { traffic, sent, outlet } = start()
   outlet({ name: 'mean' })
   traffic.routes.set('mean', 1)
@@ -106,7 +106,7 @@ test('routes: by service, mixed batches and the unreadable to the servers', () =
   assert.deepEqual([sent[0]!.length, sent[1]!.length], [3, 1])
 })
 
-test('a full route refuses at once, the main back end makes clients wait', () => {
+test('a full route refuses at once, and a full main back end makes clients wait', () => {
   const { traffic, replies, outlet } = start()
   outlet({ name: 'mean', waiting: MAX_WAITING })
   traffic.routes.set('mean', 1)
@@ -119,7 +119,7 @@ test('a full route refuses at once, the main back end makes clients wait', () =>
   assert.equal(traffic.full, true)
 })
 
-test('what nobody answers is sent again, and refused in the end', () => {
+test('an unanswered request is sent again, and eventually refused', () => {
   const { traffic, sent, replies } = start()
   traffic.request([Buffer.from('id'), EMPTY, ask('sum')], 0)
   traffic.sweep(500)
@@ -132,7 +132,7 @@ test('what nobody answers is sent again, and refused in the end', () => {
   assert.equal(traffic.unanswered, 0)
 })
 
-test('what a worker hands back goes to the next under its number, and after a few times somebody has to answer', () => {
+test('a request that is handed back keeps its number, and can be handed back only a few times', () => {
   const { traffic, sent, replies } = start()
   traffic.request([Buffer.from('id'), EMPTY, ask('sum')], 0)
   for (let returned = 0; returned < MOST_RETURNS; returned++) {

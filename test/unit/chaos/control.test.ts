@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { createControl } from '../../support/hostile/control.ts'
 
-test('a command stands in front of the process that it is for, whatever options Node is given', (t) => {
+test('a command is put in front of its target process, whatever options Node is given', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'compasso-control-'))
   t.after(() => rmSync(directory, { recursive: true }))
   const { env, prefix } = createControl(directory)

@@ -1,4 +1,4 @@
-/** The verdict must see what it is there for: each kind of wrong file, made up here, is found. */
+/** The verdict detects each kind of wrong file that these tests construct. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isClean, judge, type Verdict } from '../../../chaos/verdict.ts'
@@ -42,7 +42,7 @@ const counts = ({ equal, ...lists }: Verdict) => ({
 })
 const NONE = { lost: 0, doubled: 0, phantom: 0, misplaced: 0, disorder: 0, equal: true }
 
-test('what was answered, once each and in order, is clean; an unknown one may be there or not', () => {
+test('the verdict is clean if each answered write is stored once and in order; unanswered ones are optional', () => {
   const clean = judge(OPERATIONS, filesOf(said('one', 'two', 'three')))
   assert.deepEqual(counts(clean), NONE)
   assert.ok(isClean(clean))
@@ -57,7 +57,7 @@ const WRONG: [what: string, files: PublicFiles, findings: Partial<typeof NONE>][
   ['doubled', filesOf(said('one', 'two', 'two', 'three')), { doubled: 2 }],
   ['never asked for', filesOf(said('one', 'two', 'three', 'other')), { phantom: 2 }],
   ['refused', filesOf(said('one', 'two', 'three', 'four')), { phantom: 2 }],
-  ['before what was answered earlier', filesOf(said('two', 'one', 'three')), { misplaced: 2 }],
+  ['stored before an earlier answer', filesOf(said('two', 'one', 'three')), { misplaced: 2 }],
   ['positions with a gap', filesOf([...said('one', 'two'), { message: 'three', n: 4 }]), { disorder: 2 }],
   ['a gap in seq', filesOf([...said('one', 'two'), { message: 'three', seq: 4 }]), { disorder: 2 }],
   ['an id with two effects', filesOf([...said('one', 'two'), { message: 'three', id: 'id-0' }]), { disorder: 2 }],
@@ -68,7 +68,7 @@ const WRONG: [what: string, files: PublicFiles, findings: Partial<typeof NONE>][
   ],
 ]
 for (const [what, files, findings] of WRONG)
-  test(`found: ${what}`, () => {
+  test(`the verdict detects: ${what}`, () => {
     const verdict = judge(OPERATIONS, files)
     assert.deepEqual(counts(verdict), { ...NONE, ...findings })
     assert.equal(isClean(verdict), false)

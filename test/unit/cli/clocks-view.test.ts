@@ -26,7 +26,7 @@ const server = (rank: number, status: ClockStatus | null, state = 'installed'): 
 })
 const broker: ProcessClocks = { name: 'broker', role: 'broker', clock: 88 }
 
-test('a table of all processes, the numbers under each other', () => {
+test('the table lists all processes and aligns the numbers', () => {
   const slewing = time({ rawOffsetMs: -2498.6, offsetMs: -300, slewing: true, driftPpm: null })
   const lines = describeClocks(summarise([broker, server(1, time()), server(2, slewing)]))
   assert.deepEqual(lines, [
@@ -39,7 +39,7 @@ test('a table of all processes, the numbers under each other', () => {
   ])
 })
 
-test('what is not known is said: no bound, no status, no answer, no coordinator', () => {
+test('the table marks a missing bound, status, answer or coordinator', () => {
   const unknown = time({ errorMs: null, coordinator: null })
   const dead: ProcessClocks = { ...server(3, null, 'down'), clock: null }
   const lines = describeClocks(summarise([{ ...broker, clock: null }, server(1, unknown), dead]))
@@ -50,7 +50,7 @@ test('what is not known is said: no bound, no status, no answer, no coordinator'
   assert.match(lines[5]!, /not known yet/)
 })
 
-test('the newest term speaks for all; who has no bound is not compared', () => {
+test('the view uses the newest term, and skips servers without an error bound', () => {
   const old = time({ term: 2, round: 90, coordinator: 3, offsetMs: 4 })
   const clocks = summarise([
     server(1, time({ offsetMs: 1 })),
@@ -66,7 +66,7 @@ test('names cannot forge a line', () => {
   assert.ok(!lines.join('').includes('\u001b'))
 })
 
-test('the plot shows the servers whose offset is known, once there is something to connect', () => {
+test('the plot shows servers with a known offset once it has points to connect', () => {
   const courses = new Map<string, Course>()
   const at = (seconds: number, offsetMs: number): void =>
     follow(courses, summarise([broker, server(1, time({ offsetMs })), server(2, time({ errorMs: null }))]), seconds)
@@ -84,7 +84,7 @@ test('the plot shows the servers whose offset is known, once there is something 
   assert.equal(courses.get('server-1')!.points.length, 300)
 })
 
-test('where the clocks meet in the plot it says 0, the agreed time', () => {
+test('the plot labels the agreed time, where the clocks meet, with 0', () => {
   const draw = (...offsets: number[]): string[] => {
     const points = offsets.map((offset, at): [number, number] => [at, offset])
     return plotCourses([{ name: 'server-1', points }], { width: 40, height: 12, colours: false })

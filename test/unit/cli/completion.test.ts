@@ -34,7 +34,7 @@ printf '%s\\n' "\${COMPREPLY[@]}"`
   return done.stdout.split('\n').filter((word) => word !== '')
 }
 
-test('every command is offered, and files only where a path belongs', async () => {
+test('completion offers every command, and files only for path arguments', async () => {
   const commands = await complete(program, [''])
   for (const command of program.commands) assert.ok(commands.includes(command.name()))
   assert.deepEqual(await complete(program, ['logs', 'export', '--format', 'c']), ['csv'])
@@ -55,7 +55,7 @@ test('bash completes commands, subcommands, options, services and shells', () =>
   assert.deepEqual(inBash(path, 'compasso', 'completion', ''), ['bash', 'zsh', 'fish'])
 })
 
-test('zsh and fish take theirs', (t) => {
+test('zsh and fish accept their completion scripts', (t) => {
   for (const shell of ['zsh', 'fish'] as const) {
     if (!has(shell)) t.diagnostic(`no ${shell} here: its script is not tried`)
     else assert.equal(spawnSync(shell, ['-n', scriptOf(shell)], { encoding: 'utf8' }).stderr, '')

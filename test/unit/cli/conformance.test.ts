@@ -20,12 +20,12 @@ const anchors = readFileSync(join(docs, 'protocol.md'), 'utf8')
       .replaceAll(' ', '-'),
   )
 
-test('every rule has an id of its own, and a section that there is', () => {
+test('every rule has a unique id and an existing section', () => {
   assert.equal(new Set(rules.map(({ id }) => id)).size, rules.length)
   for (const { id, section } of rules) assert.ok(anchors.includes(section), `${id}: #${section}`)
 })
 
-test('what a rule needs is tried before it, and on the same level', () => {
+test("a rule's prerequisites run before it and on the same level", () => {
   rules.forEach(({ id, needs = [], level }, index) => {
     for (const need of needs) {
       const at = rules.findIndex((rule) => rule.id === need)
@@ -35,14 +35,14 @@ test('what a rule needs is tried before it, and on the same level', () => {
   })
 })
 
-test("the course's level has only its rules, and docs/conformance.md has all", () => {
+test('the course level has only its own rules, and docs/conformance.md lists all rules', () => {
   assert.ok(rulesOf('course').every(({ level }) => level === 'course'))
   const page = readFileSync(join(docs, 'conformance.md'), 'utf8')
   for (const { id, says } of rules) assert.ok(page.includes(`| \`${id}\` | ${says} |`), `| \`${id}\` | ${says} |`)
   assert.equal(page.split('\n| `').length - 1, rules.length, 'and no others')
 })
 
-test('what came is described on one line, short and harmless', () => {
+test('a received value is described in one short, escaped line', () => {
   assert.equal(describe(undefined), 'nothing')
   assert.equal(describe({ a: Buffer.from('xyz'), b: new Uint8Array(2) }), '{"a":"(3 bytes)","b":"(2 bytes)"}')
   assert.equal(describe(10n ** 20n), '"100000000000000000000"')

@@ -23,10 +23,10 @@ const mixed = service({
 
 const cases: [what: string, of: KnownService | null, words: string[], data: Record<string, unknown>][] = [
   ['in order', add, ['10', '5'], { a: 10, b: 5 }],
-  ['by name, in any order', add, ['b=5', '10'], { a: 10, b: 5 }],
-  ['what is no number stays text, for the schema to refuse', add, ['ten', 'b=1e'], { a: 'ten', b: '1e' }],
+  ['fields are given by name, in any order', add, ['b=5', '10'], { a: 10, b: 5 }],
+  ['an invalid number stays text, so that the schema refuses it', add, ['ten', 'b=1e'], { a: 'ten', b: '1e' }],
   ['signs, fractions, exponents', add, ['-1.5', 'b=+.5e3'], { a: -1.5, b: 500 }],
-  ['a list takes all that are left', mean, ['label=x', '3', '4.5', '-8'], { label: 'x', values: [3, 4.5, -8] }],
+  ['a list takes all remaining words', mean, ['label=x', '3', '4.5', '-8'], { label: 'x', values: [3, 4.5, -8] }],
   ['a list with commas', mean, ['x', '3, 4, 8'], { label: 'x', values: [3, 4, 8] }],
   ['a list as JSON', mean, ['values=[1,2]'], { values: [1, 2] }],
   ['an empty list', mean, ['values='], { values: [] }],
@@ -39,9 +39,9 @@ const cases: [what: string, of: KnownService | null, words: string[], data: Reco
   ],
   ['a text with = needs its name', mixed, ['text=a=b=c'], { text: 'a=b=c' }],
   ['line ends in a text', mixed, ['text=a\nb'], { text: 'a\nb' }],
-  ['a name that is no field is kept: other languages have their own', add, ['soma=1'], { soma: 1 }],
+  ['an unknown field name is kept, because workers in other languages have their own', add, ['soma=1'], { soma: 1 }],
   [
-    'of an unknown service, JSON is JSON and the rest text',
+    'for an unknown service, valid JSON is parsed and the rest is text',
     null,
     ['x=2', 'y=two', 'z=[1]', 'n=null'],
     { x: 2, y: 'two', z: [1], n: 'null' },
@@ -64,7 +64,7 @@ test('more words than fields are refused, with the usage', () => {
   assert.throws(() => readWords(null, ['1']), /give each value as field=value/)
 })
 
-test('fields know their order, what they take, and whether they must be given', () => {
+test('fields have an order, a type and a required flag', () => {
   assert.equal(usageOf(add), '<a> <b>')
   assert.equal(usageOf(mean), '[label] <values>')
   assert.deepEqual([...add.fields[0]!.types].sort(), ['number', 'string'])
@@ -72,7 +72,7 @@ test('fields know their order, what they take, and whether they must be given', 
   assert.deepEqual([...mean.fields[1]!.types], ['array'])
 })
 
-test('every service that comes with Compasso has fields that can be told', () => {
+test('the fields of every built-in service can be listed', () => {
   const services = builtInServices()
   const knownService = (name: string) => services.find((one) => one.name === name) ?? null
   assert.ok(services.length > 6)

@@ -1,4 +1,4 @@
-/** Following all channels: the parts that a cluster that works does not show. */
+/** Following all channels: the cases that a healthy cluster does not produce. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { followAll } from '../../../src/cli/commands/tail/follow.ts'
@@ -23,7 +23,7 @@ function clientWith(events: Record<string, Data[] | CallError>): Client {
   return { call, subscribe } as unknown as Client
 }
 
-test('all channels are followed until the signal', async () => {
+test('all channels are followed until the signal aborts', async () => {
   const ending = new AbortController()
   const seen: unknown[] = []
   await followAll({
@@ -38,7 +38,7 @@ test('all channels are followed until the signal', async () => {
   assert.deepEqual(seen.sort(), ['one', 'two'])
 })
 
-test('when one of them cannot be followed, that is said, and nothing is waited for', async () => {
+test('a channel that cannot be followed is reported without waiting for the others', async () => {
   const refused = new CallError('internal', 'no', false)
   let ready = 0
   const following = followAll({

@@ -36,7 +36,7 @@ test('logs export and verify name a gap and fail', async (t) => {
   assert.deepEqual(JSON.parse(json.out).gap, { position: 2, linesBeyond: 1 })
 })
 
-test('a damaged last line is a failure, and half a line is named', async (t) => {
+test('a damaged last line is a failure, and a partial line is reported', async (t) => {
   const damaged = await compasso(['verify', '--data', dataWith(t, `${line(1)}\0\0\0\n`)])
   assert.equal(damaged.code, 1)
   assert.match(damaged.out, /DAMAGE: .*logins\.jsonl is damaged at line 2\n/)
@@ -45,7 +45,7 @@ test('a damaged last line is a failure, and half a line is named', async (t) => 
   assert.match(half.errors, /logins\.jsonl is only half written/)
 })
 
-test('a position that arrives in a new file, or completes half a line, is being written', async (t) => {
+test('a position that arrives in a new file, or completes a partial line, is not a gap', async (t) => {
   const beyond = Array.from({ length: 10_000 }, (_, index) => line(index + 3)).join('')
   for (const written of [0, 9]) {
     const data = dataWith(t, line(1) + beyond)

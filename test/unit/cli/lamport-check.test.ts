@@ -34,7 +34,7 @@ function check(lines: readonly Line[], least = 1): LamportReport {
 }
 const wrong = (...lines: Line[]): string[] => check([...whole, ...lines]).violations
 
-test('a run that keeps the rule: every message is checked, whichever line comes first', () => {
+test('every message of a correct run is checked, whichever line comes first', () => {
   const of = (name: string): Line[] => whole.filter(([process]) => process === name)
   for (const lines of [whole, [...of('a'), ...of('b')], [...of('b'), ...of('a')]]) {
     const report = check(lines)
@@ -44,35 +44,35 @@ test('a run that keeps the rule: every message is checked, whichever line comes 
   }
 })
 
-test('a receiver that did not take the clock', () => {
+test('the check finds a receiver that did not merge the clock', () => {
   const lines = [sent('c', 'server>ref', 'x', 90), received('d', 'server>ref', 'x', 90, 40)]
   assert.deepEqual(wrong(...lines), ['d received server>ref x with clock 90, but its own clock was 40 afterwards'])
 })
 
-test('a sender that did not add 1 to what it had heard or sent before', () => {
+test('the check finds a sender that did not increment its clock', () => {
   const heard = [received('d', 'tool>ref', 'x', 90, 90), sent('d', 'ref>tool', 'y', 90)]
   assert.deepEqual(wrong(...heard), ['d sent ref>tool y with clock 90, although its clock had been 90'])
   const twice = [sent('d', 'ref>tool', 'y', 91), sent('d', 'ref>tool', 'z', 91)]
   assert.deepEqual(wrong(...twice), ['d sent ref>tool z with clock 91, although its clock had been 91'])
 })
 
-test("a message that carried another clock than its sender's", () => {
+test("the check finds a message whose clock differs from its sender's", () => {
   const lines = [sent('c', 'server>broker', 'x', 90), received('d', 'server>broker', 'x', 80, 95)]
   assert.deepEqual(wrong(...lines), ['d received server>broker x with clock 80, but it was sent with clock 90'])
 })
 
-test('a message between our own processes that nobody has sent', () => {
+test('the check finds an internal message that no process sent', () => {
   assert.deepEqual(wrong(received('d', 'broker>server', 'x', 80, 95)), [
     'd received broker>server x with clock 80, but no process in these logs sent it',
   ])
 })
 
-test('a record without the clock of its process, and text that is no record of a process', () => {
+test('the check finds a record without a clock, and ignores text that no process logged', () => {
   assert.deepEqual(wrong(['d', { level: 30, pid: 7, msg: 'ready' }]), ['d wrote 1 records without a clock'])
   assert.deepEqual(wrong(['d', { level: 40, msg: 'Warning: what Node says' }], ['d', { level: 20, pid: 7 }]), [])
 })
 
-test('nothing passes because too little was looked at', () => {
+test('the check fails if it had too little to examine', () => {
   assert.equal(check([]).violations.length, REQUIRED.length)
   for (const link of REQUIRED) {
     const without = whole.filter(([, record]) => record.link !== link)
@@ -81,7 +81,7 @@ test('nothing passes because too little was looked at', () => {
   assert.equal(check(whole, 2).violations.length, REQUIRED.length)
 })
 
-test('outsiders are checked on our side; one absurdly far ahead is not believed, by rule', () => {
+test('messages of external peers are checked on our side, and a clock too far ahead is ignored', () => {
   const far = 2 ** 30
   const report = check([
     ...whole,
@@ -97,7 +97,7 @@ test('outsiders are checked on our side; one absurdly far ahead is not believed,
   assert.equal(wrong(sent('c', 'server>ref', 'y', far), received('d', 'server>ref', 'y', far, 95)).length, 1)
 })
 
-test('a process that begins again under the same number has a new clock', () => {
+test('a process that restarts under the same number has a new clock', () => {
   const begins: Line = ['d', { level: 20, pid: 7, run: 'again', clock: 0, msg: 'server begins' }]
   const lines = [sent('d', 'server>tool', 'x', 90), begins, sent('d', 'server>tool', 'y', 1)]
   assert.deepEqual(wrong(...lines), [])

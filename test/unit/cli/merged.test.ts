@@ -36,7 +36,7 @@ async function merge(data: string): Promise<[number, string][]> {
   return events
 }
 
-test('files come together by position, each from the server that has most of it', async () => {
+test('files are merged by position, each from the server with the longest copy', async () => {
   const data = dataWith({
     'server-1/logins.jsonl': line(1) + line(4),
     'server-1/publications.jsonl': line(2),
@@ -54,7 +54,7 @@ test('files come together by position, each from the server that has most of it'
   ])
 })
 
-test('it ends before the first position that is not there yet', async () => {
+test('the merge ends before the first missing position', async () => {
   const data = dataWith({ 'server-1/a.jsonl': line(1) + line(2) + line(4), 'server-1/b.jsonl': '' })
   assert.deepEqual(await merge(data), [
     [1, 'a'],
@@ -62,7 +62,7 @@ test('it ends before the first position that is not there yet', async () => {
   ])
 })
 
-test('a last line that is half written is not there yet, a damaged one before is an error', async () => {
+test('a partial last line is ignored, and a damaged earlier line is an error', async () => {
   const half = dataWith({ 'server-1/a.jsonl': `${line(1)}{"n":2,"te` })
   assert.deepEqual(await merge(half), [[1, 'a']])
   const damaged = dataWith({ 'server-1/a.jsonl': `${line(1)}{"n":2,"te\n${line(3)}` })
@@ -80,4 +80,4 @@ test('events without effect count as positions and are left out', async () => {
   ])
 })
 
-test('nothing there is nothing', async () => assert.deepEqual(await merge(join(root, 'nowhere')), []))
+test('the merge is empty if there are no files', async () => assert.deepEqual(await merge(join(root, 'nowhere')), []))

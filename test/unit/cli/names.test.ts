@@ -16,7 +16,7 @@ function clientWith(channels: readonly string[]): Client {
   return { call } as unknown as Client
 }
 
-test('names are read to the last page, and later only those that are new', async () => {
+test('names are read to the last page, and later only new ones are read', async () => {
   const channels = ['samba', 'choro', 'fado', 'axé', 'rock']
   const first = await namesAfter(clientWith(channels), 'channels')
   assert.deepEqual(first, { names: channels.toSorted(), last: 'axé' })
@@ -25,7 +25,7 @@ test('names are read to the last page, and later only those that are new', async
   assert.deepEqual(await namesAfter(clientWith([]), 'channels'), { names: [], last: null })
 })
 
-test('a channel exists when something may come after it', async () => {
+test('exists tells known channels from unknown ones, and passes on a timeout', async () => {
   const client = clientWith(['samba'])
   assert.deepEqual(
     [await exists(client, 'channels', 'samba'), await exists(client, 'channels', 'salsa')],

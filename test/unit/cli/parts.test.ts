@@ -12,13 +12,13 @@ import { bar } from '../../../src/cli/terminal/progress.ts'
 import { show } from '../../../src/cli/terminal/reply.ts'
 import { table } from '../../../src/platform/text/table.ts'
 
-test('a CSV row quotes what needs it, and nothing else', () => {
+test('a CSV row quotes only the cells that need it', () => {
   assert.equal(csvRow(['a', 1, null, undefined, true]), 'a,1,,,true\r\n')
   assert.equal(csvRow(['say "hi"', 'a,b', 'two\nlines', 'a\r\nb']), '"say ""hi""","a,b","two\nlines","a\r\nb"\r\n')
   assert.equal(csvRow([{ a: [1] }, [1, 2]]), '"{""a"":[1]}","[1,2]"\r\n')
 })
 
-test('what people wrote is no formula in a spreadsheet, and nothing that a terminal obeys; numbers stay numbers', () => {
+test('CSV escapes formulas and control characters, and leaves numbers unchanged', () => {
   assert.equal(csvRow([-1, +2, 'a=b', 'a - b', "it's"]), "-1,2,a=b,a - b,it's\r\n")
   assert.equal(csvRow(['=1+1', '+1', '-1', '@SUM(A1)', ' =1', '＝1']), "'=1+1,'+1,'-1,'@SUM(A1),' =1,'＝1\r\n")
   assert.equal(csvRow(['=HYPERLINK("http://x","y")']), `"'=HYPERLINK(""http://x"",""y"")"\r\n`)
@@ -26,7 +26,7 @@ test('what people wrote is no formula in a spreadsheet, and nothing that a termi
   assert.equal(csvRow(['\u001b[2J\u009b\u202e', ['\u009b']]), '\\u001b[2J\\u009b\\u202e,"[""\\u009b""]"\r\n')
 })
 
-test('a table: columns as wide as their widest cell, numbers to the right', () => {
+test("a table's columns are as wide as their widest cell, and numbers are right-aligned", () => {
   assert.deepEqual(
     table([
       ['name', 'n'],
@@ -37,7 +37,7 @@ test('a table: columns as wide as their widest cell, numbers to the right', () =
   )
 })
 
-test('an event is one line, and what somebody wrote cannot break out of it', () => {
+test('an event is shown on one line, with control characters escaped', () => {
   const event = { timestamp: Date.now(), n: 7, channel: 'cho\u001b[2Jro', user: 'a\nb', message: 'x\r\u202ey' }
   assert.match(describeEvent(event, false), /^\d\d:\d\d:\d\d {2}#7 {2}cho\\u001b\[2Jro {2}a\\nb: x\\r\\u202ey$/)
   const direct = { time: Date.UTC(2001, 1, 3, 12), src: 'ana', dst: 'rui', message: 'hi' }
@@ -46,20 +46,20 @@ test('an event is one line, and what somebody wrote cannot break out of it', () 
   assert.match(describeEvent(direct, true), /\u001b\[\d\dmana\u001b\[39m/)
 })
 
-test('a progress bar', () => {
+test('a progress bar shows its label, its fill and the percentage', () => {
   assert.match(bar('exporting', 0), /^exporting {2}░{30} {2}0 %$/)
   assert.match(bar('exporting', 0.5), /^exporting {2}█{15}░{15} {2}50 %$/)
   assert.match(bar('exporting', 1), /^exporting {2}█{30} {2}100 %$/)
 })
 
-test('a value of a reply is one line', () => {
+test('a value of a reply is shown on one line', () => {
   assert.equal(show(null), '')
   assert.equal(show(['a', 2, true]), 'a, 2, true')
   assert.equal(show({ a: '\u001b' }), '{"a":"\\u001b"}')
   assert.equal(show('a\nb'), 'a\\nb')
 })
 
-test('an old Node is wrong, with what to do', () => {
+test('doctor reports a Node that is too old, and says which to install', () => {
   assert.equal(checkNode('20.15.0').state, 'ok')
   assert.deepEqual(checkNode('20.14.9'), {
     check: 'node',
@@ -69,7 +69,7 @@ test('an old Node is wrong, with what to do', () => {
   })
 })
 
-test('who is at an endpoint: nobody, something else, something silent, ZeroMQ', async (t) => {
+test('a probe tells apart a closed port, another program, a silent port and ZeroMQ', async (t) => {
   const listen = async (say: Buffer | null): Promise<string> => {
     const server = createServer((socket) => {
       socket.on('error', () => {})

@@ -1,4 +1,4 @@
-/** What every command has to have. */
+/** The requirements that every command must meet. */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -27,7 +27,7 @@ const pathOf = (command: Command): string =>
 /** Those that print no data, or have a form of their own for programs. */
 const NO_JSON = new Set(['', 'start', 'menu', 'completion', 'logs', 'logs export', 'playlist', 'keys', 'reset'])
 
-test('every command says what it does, and shows how with examples that are its own', () => {
+test('every command has a description and examples of its own', () => {
   for (const command of below(program)) {
     const help = helpOf(command)
     assert.notEqual(command.description(), '')
@@ -39,7 +39,7 @@ test('every command says what it does, and shows how with examples that are its 
   }
 })
 
-test('whatever prints data does so for programs too', () => {
+test('every command that prints data can also print it for programs', () => {
   for (const command of below(program))
     assert.equal(
       command.options.some(({ long }) => long === '--json'),
@@ -48,7 +48,7 @@ test('whatever prints data does so for programs too', () => {
     )
 })
 
-test('one command alone is the same as among all', async () => {
+test('a command is the same whether it is loaded alone or with all others', async () => {
   for (const command of program.commands) {
     const alone = (await createProgram(command.name())).commands.find((one) => one.name() === command.name())
     assert.equal(helpOf(alone!), helpOf(command))
@@ -86,7 +86,7 @@ test('every file that adds a command is in the list of commands', async () => {
   assert.deepEqual([...added].sort(), commandNames().sort())
 })
 
-test('words that people try get the command or the advice that they need', () => {
+test('commonly tried words lead to the right command or to advice', () => {
   const expected: [line: string, answer: RegExp][] = [
     ['export all.csv', /Did you mean logs export\?/],
     ['help export', /Did you mean logs export\?/],

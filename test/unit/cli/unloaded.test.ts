@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { explainUnloaded } from '../../../src/cli/cluster/unloaded.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
-test('a file that has the unknown service is named, with the way to load it', (t) => {
+test('the error names the file that defines an unknown service, and says how to load it', (t) => {
   const folder = temporaryFolder(t)
   writeFileSync(join(folder, 'double.mjs'), "statelessService({ name: 'twice' })")
   writeFileSync(join(folder, 'README.md'), "'triple'")

@@ -18,7 +18,7 @@ function check(line: string): void {
   refuseUnknownFields(service, readWords(service, words))
 }
 
-test('an unknown field is refused with the one that was meant', () => {
+test('an unknown field is refused with a suggestion', () => {
   for (const [line, message] of [
     ['profile.set ana cidade=Olinda', 'there is no field cidade; did you mean city?'],
     ['profile.set ana gênero=samba', 'there is no field gênero; did you mean genre?'],

@@ -10,7 +10,7 @@ test('quotes join words at the prompt, and apostrophes stay', () => {
   assert.deepEqual(words(`it's Rui's "open`), ["it's", "Rui's", '"open'])
 })
 
-test('a completed name is read back as it was', () => {
+test('a completed name is parsed back unchanged', () => {
   const name = fc.string({ unit: fc.constantFrom(...`a= "'\\`), minLength: 1 })
   fc.assert(fc.property(fc.array(name), (names) => assert.deepEqual(words(names.map(protect).join(' ')), names)))
 })

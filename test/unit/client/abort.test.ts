@@ -1,4 +1,4 @@
-/** Calls that are broken off, calls that wait for ever, and brokers that are away. */
+/** Aborted calls, calls without a deadline, and unreachable brokers. */
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
@@ -8,7 +8,7 @@ import { type Answer, fakeBroker } from './fake-broker.ts'
 
 const ok: Answer = ({ data }) => ({ status: 'OK', value: data.value })
 
-test('an aborted call rejects with the reason, at once, whenever that is; the others go on', async () => {
+test('an aborted call rejects at once with the reason, at any stage, and other calls continue', async () => {
   const broker = await fakeBroker(({ data }) => (data.value === 'never' ? null : { status: 'OK', value: data.value }))
   const client = connect({ broker: broker.url })
   const reason = new Error('enough')
@@ -33,7 +33,7 @@ test('an aborted call rejects with the reason, at once, whenever that is; the ot
   broker.close()
 })
 
-test('closing is over as soon as the last call is broken off', async () => {
+test('close resolves as soon as the last call is aborted', async () => {
   const broker = await fakeBroker(() => null)
   const client = connect({ broker: broker.url })
   const mine = new AbortController()
@@ -46,7 +46,7 @@ test('closing is over as soon as the last call is broken off', async () => {
   broker.close()
 })
 
-test('a call may wait for ever, and a deadline must be a number', async () => {
+test('a deadline may be infinite, but must be a number', async () => {
   let silent = true
   const broker = await fakeBroker((envelope) => (silent ? null : ok(envelope)))
   const client = connect({ broker: broker.url })
@@ -60,7 +60,7 @@ test('a call may wait for ever, and a deadline must be a number', async () => {
   broker.close()
 })
 
-test('a dead broker in front is passed over, and taken again when the other falls silent', async () => {
+test('a dead first broker is skipped, and used again when the second stops answering', async () => {
   const first = await fakeBroker(ok)
   first.close()
   let silent = false
@@ -80,7 +80,7 @@ test('a dead broker in front is passed over, and taken again when the other fall
   revived.close()
 })
 
-test('what is no endpoint is refused in one line that says what is', () => {
+test('an invalid endpoint is refused with an example', () => {
   for (const broker of ['localhost:5555', 'tcp://127.0.0.1', '', 7 as unknown as string])
     assert.throws(
       () => connect({ broker }),
@@ -89,7 +89,7 @@ test('what is no endpoint is refused in one line that says what is', () => {
   assert.throws(() => connect({ broker: 'tcp://127.0.0.1:9', proxy: 'http://x' }), /^TypeError: proxy must be/)
 })
 
-test('a subscription that makes no sense is refused', async () => {
+test('an invalid subscription is refused', async () => {
   const client = connect({ broker: 'tcp://127.0.0.1:9', proxy: 'tcp://127.0.0.1:9' })
   for (const from of [-1, 1.5, Number.NaN, 'first' as 'last', '3' as unknown as number])
     assert.throws(() => client.subscribe('samba', { from }), /^TypeError: from must be/)

@@ -75,7 +75,7 @@ async function run(fail: (service: string, count: number) => CallError | null, e
 
 const count = (calls: string[], service: string): number => calls.filter((one) => one === service).length
 
-test('a bot does what the course says, but only among bots', async () => {
+test('a bot behaves as the course requires, but interacts only with bots', async () => {
   const done = (calls: string[]) =>
     count(calls, 'publish') >= 80 && count(calls, 'message') >= 1 && count(calls, 'play') >= 2
   const { calls, channels, streams, lines, ready } = await run(() => null, done)
@@ -109,7 +109,7 @@ test('a bot does what the course says, but only among bots', async () => {
   )
 })
 
-test('a bot survives refusals and silence', async () => {
+test('a bot survives refusals and timeouts', async () => {
   const silent = new CallError('timeout', 'no reply', true)
   const final = new CallError('unknown_channel', 'gone', false)
   const fail = (service: string, n: number) => (n === 1 ? silent : service === 'publish' && n < 6 ? final : null)

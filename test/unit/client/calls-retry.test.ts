@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { type Outcome, ok, type Sent, start, unavailable } from './calls-harness.ts'
 
-test('silence: sent again with the same id after half a second, then less and less often', () => {
+test('an unanswered call is resent with the same id after half a second, then with backoff', () => {
   const { table, sent, add, reply } = start()
   const outcome = add('publish')
   table.flush(0)
@@ -26,7 +26,7 @@ test('silence: sent again with the same id after half a second, then less and le
   assert.equal(sent.length, 6)
 })
 
-test('a busy broker is not asked again, an overtaken call is', () => {
+test('a call is not resent to a busy broker unless it was overtaken', () => {
   const { table, sent, add, reply } = start()
   const slow = add('publish')
   table.flush(0)
@@ -51,7 +51,7 @@ test('a busy broker is not asked again, an overtaken call is', () => {
   assert.equal(slow.times, 0)
 })
 
-test('a retriable refusal is tried again until the deadline, and then is the reason', () => {
+test('a retriable refusal is retried until the deadline, and then becomes the error', () => {
   const { table, sent, add, reply } = start()
   const outcome = add('publish', {}, 3000)
   table.flush(0)
@@ -64,7 +64,7 @@ test('a retriable refusal is tried again until the deadline, and then is the rea
   assert.equal(table.pending, 0)
 })
 
-test('without any reply the deadline gives a timeout, even a short one', () => {
+test('a call without any reply times out at its deadline, even a short one', () => {
   const { table, add } = start()
   const short = add('sum', {}, 100)
   const long = add('sum', {}, 20_000)
@@ -79,7 +79,7 @@ test('without any reply the deadline gives a timeout, even a short one', () => {
   assert.equal(table.pending, 0)
 })
 
-test('a silent broker is left for the next', () => {
+test('the client moves to the next broker when one stops answering', () => {
   const { table, sent, add, reply, failovers } = start(2)
   const outcome = add('sum')
   table.flush(0)
@@ -96,7 +96,7 @@ test('a silent broker is left for the next', () => {
   assert.equal(sent[2]!.broker, 1)
 })
 
-test('whatever is lost or repeated, every call is settled exactly once', () => {
+test('every call is settled exactly once, despite lost and repeated messages', () => {
   const fate = fc.record({ lost: fc.boolean(), repeats: fc.nat(2), delay: fc.nat(1500), error: fc.boolean() })
   fc.assert(
     fc.property(

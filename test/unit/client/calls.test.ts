@@ -4,7 +4,7 @@ import { CallError } from '../../../src/client/error.ts'
 import { encode } from '../../../src/protocol/codec.ts'
 import { ok, start, unavailable } from './calls-harness.ts'
 
-test('one call travels alone, several as an array, each with id, clock and time', () => {
+test('one call is sent alone and several as an array, each with id, clock and time', () => {
   const { table, sent, add } = start()
   add('login', { user: 'ana' })
   table.flush(5)
@@ -33,7 +33,7 @@ test('one call travels alone, several as an array, each with id, clock and time'
   )
 })
 
-test('batches are by service, and a third of what is in flight from 100 to 1,000', () => {
+test('calls are batched by service, and a batch holds a third of the calls in flight, from 100 to 1,000', () => {
   const { table, sent, add } = start()
   for (let i = 0; i < 250; i++) add(i % 2 === 0 ? 'publish' : 'mean')
   table.flush(0)
@@ -54,7 +54,7 @@ test('batches are by service, and a third of what is in flight from 100 to 1,000
   assert.deepEqual([...new Set(large.sent.map(({ envelopes }) => envelopes.length))], [1000])
 })
 
-test('what had no room in the reply to a batch is asked again alone, and so is its service from then on', () => {
+test('a call whose result did not fit a batch reply is resent alone, as are later calls of its service', () => {
   const { table, sent, add, reply } = start()
   const shown = (from: number): string[] =>
     sent.slice(from).map(({ array, envelopes }) => `${envelopes[0]!.service} ${envelopes.length} ${array}`)
@@ -79,7 +79,7 @@ test('what had no room in the reply to a batch is asked again alone, and so is i
   assert.deepEqual(shown(6), ['plays 1 false', 'plays 1 false', 'publish 2 true'])
 })
 
-test('an early attempt in a batch says nothing of the later one alone, and a time-out stays one', () => {
+test('a late reply to a batched attempt does not settle the unbatched retry, which can still time out', () => {
   const { table, sent, add, reply } = start()
   const tooLarge = () => ({ status: 'erro', code: 'too_large', description: 'no room', retriable: false })
   const [first, second] = [add('plays'), add('plays')]
@@ -96,7 +96,7 @@ test('an early attempt in a batch says nothing of the later one alone, and a tim
   assert.equal(second!.error?.code, 'timeout')
 })
 
-test('a body never has more than 1 MiB, and what cannot be sent is refused alone', () => {
+test('a body is at most 1 MiB, and a call that cannot be sent fails alone', () => {
   const { table, sent, add } = start()
   const text = 'x'.repeat(60_000)
   const outcomes = Array.from({ length: 60 }, () => add('publish', { text }))
@@ -131,7 +131,7 @@ test('replies settle their calls in order, errors reject, the clock is merged', 
   assert.equal(table.pending, 0)
 })
 
-test('when a batch is refused as a whole each of its calls is asked alone, and only the wrong one fails', () => {
+test('the calls of a refused batch are resent one by one, and only the invalid one fails', () => {
   const { table, sent, add, reply } = start()
   const outcomes = [add('sum'), add('sum', { wrong: true }), add('sum')]
   table.flush(0)
@@ -164,7 +164,7 @@ test('when a batch is refused as a whole each of its calls is asked alone, and o
   assert.equal(table.pending, 0)
 })
 
-test('a refusal of a whole batch that is retriable is every call’s', () => {
+test('a retriable refusal of a whole batch applies to each of its calls', () => {
   const { table, sent, add } = start()
   const outcomes = [add('sum', {}, 10), add('sum', {}, 10)]
   table.flush(0)
@@ -172,7 +172,7 @@ test('a refusal of a whole batch that is retriable is every call’s', () => {
   for (const { error } of outcomes) assert.equal(error?.code, 'unavailable')
 })
 
-test('replies that make no sense are reported and leave the calls waiting', () => {
+test('malformed replies are reported and leave the calls waiting', () => {
   const { table, sent, add } = start()
   const outcome = add('sum')
   add('sum')
@@ -184,7 +184,7 @@ test('replies that make no sense are reported and leave the calls waiting', () =
   assert.equal(table.pending, 2)
 })
 
-test('abort rejects everything once', () => {
+test('abort rejects every call once', () => {
   const { table, sent, add, reply } = start()
   const waiting = add('sum')
   table.flush(0)

@@ -5,7 +5,7 @@ import { connect } from '../../../src/client/client.ts'
 import { freePorts } from '../../support/ports.ts'
 import { start, unavailable } from './calls-harness.ts'
 
-test('a timeout repeats what the refusal of an earlier attempt said', () => {
+test('a timeout includes the refusal of an earlier attempt', () => {
   const { table, sent, add, reply } = start()
   const outcome = add('sum')
   table.flush(0)

@@ -36,7 +36,7 @@ test('calls of one turn share a message, and get their own replies', async () =>
   })
 })
 
-test('an id given is the id sent; errors are CallErrors', async () => {
+test('a given id is sent unchanged, and errors are CallErrors', async () => {
   const refuse: Answer = () => ({ status: 'erro', code: 'unknown_channel', description: 'no such', retriable: false })
   await withClient([refuse], async (client, [fake]) => {
     await assert.rejects(client.call('treble', {}, { id: 'mine' }), (error) => {
@@ -49,7 +49,7 @@ test('an id given is the id sent; errors are CallErrors', async () => {
   })
 })
 
-test('the same id is tried until it is answered', async () => {
+test('a call is retried with the same id until it is answered', async () => {
   let attempts = 0
   const third: Answer = ({ data }) => {
     attempts++
@@ -64,7 +64,7 @@ test('the same id is tried until it is answered', async () => {
   })
 })
 
-test('a silent broker is left for another', async () => {
+test('the client switches to another broker when one stops answering', async () => {
   await withClient([() => null, ok], async (client, [silent, other]) => {
     assert.equal((await client.call('double', { n: 1 })).n, 1)
     assert.equal((await client.call('double', { n: 2 })).n, 2)
@@ -73,7 +73,7 @@ test('a silent broker is left for another', async () => {
   })
 })
 
-test('a broker that comes late is found, and a deadline is kept without one', async () => {
+test('the client finds a broker that starts late, and keeps its deadline without a broker', async () => {
   const probe = await fakeBroker(ok)
   probe.close()
   const client = connect({ broker: probe.url })
@@ -94,7 +94,7 @@ test('a broker that comes late is found, and a deadline is kept without one', as
   }
 })
 
-test('closing waits for replies, for a while, and refuses new calls', async () => {
+test('close waits a limited time for replies, and refuses new calls', async () => {
   await withClient([ok], async (client) => {
     const waiting = client.call('double', { n: 1 })
     const closed = client.close()
@@ -109,7 +109,7 @@ test('closing waits for replies, for a while, and refuses new calls', async () =
   })
 })
 
-test('closing may wait for ever', async () => {
+test('close can wait without a time limit', async () => {
   let attempts = 0
   const third: Answer = ({ data }) => (++attempts < 3 ? null : { status: 'OK', n: data.n })
   await withClient([third], async (client) => {

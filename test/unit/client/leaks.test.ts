@@ -9,7 +9,7 @@ const LIMIT_MS = 120_000
 /** A round has 800 subscriptions and 1,000 calls: to keep a hundred bytes of each would be more. */
 const GROWTH_BYTES = 512 << 10
 
-test('whatever is begun and ended, nothing is left, and the process ends', async (t) => {
+test('a process that uses clients leaks nothing and exits by itself', async (t) => {
   const program = fileURLToPath(new URL('./leaks-main.js', import.meta.url))
   const child = spawn(process.execPath, ['--expose-gc', '--unhandled-rejections=strict', program], {
     stdio: ['ignore', 'pipe', 'pipe'],

@@ -24,7 +24,7 @@ async function echo(url: string) {
   return { got, close: () => socket.close() }
 }
 
-test('what waits for a broker goes when it comes, but only what somebody still waits for', async (t) => {
+test('queued messages are sent when a broker connects, unless their calls have ended', async (t) => {
   const endpoint = await emptyEndpoint()
   const unwanted = new Set<number>()
   const replies: number[] = []
@@ -47,7 +47,7 @@ test('what waits for a broker goes when it comes, but only what somebody still w
   await waitFor(() => replies.includes(LAST + 1), 'what is sent then')
 })
 
-test('what waits for a broker has a bound in bytes', async (t) => {
+test('the queue for an absent broker is limited in bytes', async (t) => {
   const endpoint = await emptyEndpoint()
   const replies: number[] = []
   const link = connectBroker(endpoint, { isWanted: () => true, onReply: (batch) => replies.push(batch) })

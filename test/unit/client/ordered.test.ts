@@ -77,7 +77,7 @@ function fastTime(t: TestContext) {
   }
 }
 
-test('whichever servers answer, behind, stale or not at all, every item comes once and in order', async (t) => {
+test('every item arrives once and in order, even if servers are behind, stale or silent', async (t) => {
   const pass = fastTime(t)
   const fate = fc.record({
     behind: fc.nat(12),
@@ -120,7 +120,7 @@ test('whichever servers answer, behind, stale or not at all, every item comes on
   )
 })
 
-test('nobody reads on before what is there has been read', async () => {
+test('the next page is not fetched before the current one is consumed', async () => {
   const history = fakeHistory(() => true, [{ ...GOOD, size: 10 }])
   history.publish(1000)
   const subscription = subscribeOrdered(history.context, 'samba', 0, endedBy())
@@ -141,7 +141,7 @@ test('nobody reads on before what is there has been read', async () => {
   assert.equal(history.bells.size, 0)
 })
 
-test('a channel in which nothing happens is not searched again from its last message', async (t) => {
+test('an idle channel is not searched again from its last message', async (t) => {
   const pass = fastTime(t)
   const history = fakeHistory((n) => n === 3)
   history.publish(500)
@@ -157,7 +157,7 @@ test('a channel in which nothing happens is not searched again from its last mes
   await reading
 })
 
-test('from the last: what was there is left out, and only an exact answer says what was there', async (t) => {
+test('a subscription from "last" skips existing items, and takes its start only from an exact answer', async (t) => {
   const pass = fastTime(t)
   const history = fakeHistory(
     () => true,
@@ -180,7 +180,7 @@ test('from the last: what was there is left out, and only an exact answer says w
   subscription.close()
 })
 
-test('a user hears what others wrote, in the form of live publications', async () => {
+test('a user receives the messages of others in the form of live publications', async () => {
   const written = [
     { n: 4, src: 'ana', dst: 'rui', message: 'oi' },
     { n: 6, src: 'rui', dst: 'ana', message: 'oi, ana' },
@@ -200,7 +200,7 @@ test('a user hears what others wrote, in the form of live publications', async (
   assert.equal((await iterator.next()).done, true)
 })
 
-test('what is refused for good is told to whoever waits or reads, and nothing is left', async () => {
+test('a permanent refusal reaches every waiter and reader, and leaks nothing', async () => {
   const replies: (() => Data)[] = [
     () => {
       throw new CallError('unknown_channel', 'there is no channel "x"', false)
@@ -220,7 +220,7 @@ test('what is refused for good is told to whoever waits or reads, and nothing is
   }
 })
 
-test('it ends whenever it is aborted, quietly, and leaves nothing on the signal', async () => {
+test('an abort at any time ends the subscription quietly and leaves no listener on the signal', async () => {
   for (const publishes of [0, 5]) {
     for (let turns = 0; turns < 8; turns++) {
       const history = fakeHistory(() => true)

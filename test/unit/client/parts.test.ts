@@ -6,7 +6,7 @@ import { createStream } from '../../../src/client/stream.ts'
 import { createUlids } from '../../../src/client/ulid.ts'
 import { checkId, checkName } from '../../../src/protocol/names.ts'
 
-test('ULIDs are well-formed, unique, sorted, and good ids', () => {
+test('ULIDs are well-formed, unique, sorted, and valid as request ids', () => {
   const next = createUlids()
   const ids: string[] = []
   for (let i = 0; i < 20_000; i++) ids.push(next(1_700_000_000_000 + (i >> 8)))
@@ -19,7 +19,7 @@ test('ULIDs are well-formed, unique, sorted, and good ids', () => {
   assert.equal(createUlids()(1_469_918_176_385).slice(0, 10), '01ARYZ6S41')
 })
 
-test('two generators do not meet', () => {
+test('two generators produce no common id', () => {
   const one = createUlids()
   const two = createUlids()
   const ids = new Set<string>()
@@ -27,14 +27,14 @@ test('two generators do not meet', () => {
   assert.equal(ids.size, 2000)
 })
 
-test('recent ids are known, old ones forgotten', () => {
+test('recent ids are remembered, and old ones are forgotten', () => {
   const recent = createRecent(100)
   for (let i = 0; i < 1000; i++) assert.equal(recent.seen(`${i}`), false)
   for (let i = 900; i < 1000; i++) assert.equal(recent.seen(`${i}`), true)
   assert.equal(recent.seen('0'), false)
 })
 
-test('a stream gives what was pushed before and after it is read, and ends', async () => {
+test('a stream yields items pushed before and during reading, and ends', async () => {
   const stream = createStream<number>()
   stream.push(1, 10)
   stream.push(2, 10)
@@ -50,7 +50,7 @@ test('a stream gives what was pushed before and after it is read, and ends', asy
   assert.deepEqual(got, [1, 2, 3])
 })
 
-test('a stream that nobody reads is bounded in number and in bytes, loses the oldest and says how many', async () => {
+test('an unread stream is limited in items and bytes, drops the oldest and counts them', async () => {
   for (const bytes of [1, 100_000]) {
     const stream = createStream<number>()
     let dropped = 0
@@ -67,7 +67,7 @@ test('a stream that nobody reads is bounded in number and in bytes, loses the ol
   }
 })
 
-test('a reader that leaves is noticed', async () => {
+test('a stream notices when its reader stops', async () => {
   let left = 0
   const stream = createStream<number>()
   stream.push(1, 10)
@@ -75,7 +75,7 @@ test('a reader that leaves is noticed', async () => {
   assert.equal(left, 1)
 })
 
-test('every bot has a good name of its own, which follows from its number or its place', () => {
+test('every bot has a valid, unique name that follows from its number or its place', () => {
   const numbers = [
     ...Array.from({ length: 999 }, (_, i) => i + 1),
     numberAt('a', 1),

@@ -61,7 +61,7 @@ declare function takesText(value: string): void
 const client = connect({ broker: 'tcp://127.0.0.1:5555' })
 `
 
-test('wrong calls do not compile, right ones do', () => {
+test('valid calls compile, and invalid ones do not', () => {
   const folder = mkdtempSync(join(tmpdir(), 'compasso-types-'))
   try {
     const head = `import { CallError, connect } from ${JSON.stringify(join(root, 'src/client/client.ts'))}${HEAD}`

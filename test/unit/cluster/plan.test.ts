@@ -21,7 +21,7 @@ test('every process has its name, role and health port', () => {
   )
 })
 
-test('what a process reads from its variables is what was planned for it', () => {
+test('the variables of each process yield the configuration that was planned for it', () => {
   for (const { env, healthPort, role, name } of plan({
     PORT_OFFSET: '300',
     REPLICAS: '5',
@@ -44,6 +44,6 @@ test('no two processes share a port, however many there are', () => {
   assert.equal(new Set(ports).size, ports.length)
 })
 
-test('every role is stopped at some point', () => {
+test('the stop order includes every role', () => {
   assert.deepEqual(new Set(STOP_ORDER.flat()), new Set(plan({ AMQP_URL: 'amqp://localhost' }).map(({ role }) => role)))
 })

@@ -5,7 +5,7 @@ import { createLogger } from '../../../src/platform/logger/logger.ts'
 
 const logger = createLogger({ logLevel: 'info', logFormat: 'json' }, 'cluster', { write: () => {} })
 
-test('a cluster is ready once, when all its processes are at the same time', () => {
+test('a cluster becomes ready once, when all its processes are ready at the same time', () => {
   const ending = new AbortController()
   let told = 0
   const becomes = awaitReadiness(['ref', 'server-1', 'server-2'], logger, ending.signal, () => told++)

@@ -6,7 +6,7 @@ import { comparisonOf } from '../../../src/console/watch/comparison.ts'
 import { BLOCK_BYTES, BlockSums } from '../../../src/platform/files/sums.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
-test('one different byte anywhere in the shared part is found, and a longer file is no difference', async (t) => {
+test('a differing byte in the shared prefix is found, and extra length is not a difference', async (t) => {
   const path = join(temporaryFolder(t), 'chat.jsonl')
   const answerOf = async (rank: number, bytes: Buffer, shared: number) => {
     writeFileSync(path, bytes)

@@ -175,7 +175,7 @@ test('the outline of a story has only the acknowledgements to its own server, an
   )
 })
 
-test('with three servers, few notes go without their label', () => {
+test('with three servers, few notes lose their label', () => {
   const counts = { outline: { wanted: 0, written: 0 }, byClocks: { wanted: 0, written: 0 } }
   for (const scene of fc.sample(scenes, { numRuns: 50, seed: 1 })) {
     const views = viewsOf({ ...scene, size: 3 })

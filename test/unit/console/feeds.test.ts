@@ -1,4 +1,4 @@
-/** Many readers of one feed: whatever their pace and wherever they begin, each gets everything behind its position once, in order. */
+/** Each reader of a feed gets all events after its position once and in order, at any pace and from any start. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -125,7 +125,7 @@ const act = fc.oneof(
   { weight: 2, arbitrary: fc.record({ turns: fc.integer({ min: 1, max: 20 }) }) },
 )
 
-test('every reader gets all that is behind its position, once, in order, whatever happens in between', async (t) => {
+test('every reader gets all events after its position, once and in order', async (t) => {
   const pass = fastTime(t)
   await fc.assert(
     fc.asyncProperty(fc.nat(20), fc.array(act, { maxLength: 100 }), async (before, acts) => {
@@ -174,7 +174,7 @@ async function createLateFeed(history: History): Promise<Feed> {
   return feed
 }
 
-test('who joins a feed has read pages until then, and goes on without a subscription of its own', async () => {
+test('a reader catches up by pages, and then joins the feed without its own subscription', async () => {
   const history = createHistory()
   for (let i = 0; i < 10; i++) history.say(10, i % 3)
   // Of the last positions nothing is in the channel.
@@ -197,7 +197,7 @@ test('who joins a feed has read pages until then, and goes on without a subscrip
   feed.close()
 })
 
-test('readers that take nothing keep no turn: one that comes behind them gets everything, and so do they in the end', async (t) => {
+test('stalled readers hold no turn, so a later reader gets all events, and they eventually do too', async (t) => {
   const pass = fastTime(t)
   const history = createHistory()
   for (let i = 0; i < 20; i++) history.say(10, 0)
@@ -228,7 +228,7 @@ test('readers that take nothing keep no turn: one that comes behind them gets ev
   feed.close()
 })
 
-test('a reader that goes away while it waits for a turn, or has one, leaves it to the others', async () => {
+test('a reader that disconnects releases the turn that it holds or waits for', async () => {
   const history = createHistory()
   for (let i = 0; i < 10; i++) history.say(10, 0)
   const feed = await createLateFeed(history)
@@ -249,7 +249,7 @@ test('a reader that goes away while it waits for a turn, or has one, leaves it t
   feed.close()
 })
 
-test('a history that is refused for good ends the stream with the reason, and the turn', async () => {
+test('a permanent refusal of history ends the stream with the reason, and releases the turn', async () => {
   const history = createHistory()
   history.say(10, 0)
   const feed = await createLateFeed(history)
@@ -263,7 +263,7 @@ test('a history that is refused for good ends the stream with the reason, and th
   feed.close()
 })
 
-test('an event has nothing that the terminal of who reads it with curl obeys', () => {
+test('an event contains no terminal control characters', () => {
   const { text } = itemOf({ n: 7, message: 'a\u009b2Jb\u202ec\nd' })
   assert.equal(text, 'id: 7\ndata: {"n":7,"message":"a\\u009b2Jb\\u202ec\\nd"}\n\n')
 })
@@ -291,7 +291,7 @@ test('readers that keep up share one subscription', async () => {
   feed.close()
 })
 
-test('a feed whose subscription ends by itself goes on where it was', async () => {
+test('a feed whose subscription ends unexpectedly resumes at its position', async () => {
   const history = createHistory()
   let broken = true
   const open: Open = (from) => {
@@ -320,7 +320,7 @@ test('a feed whose subscription ends by itself goes on where it was', async () =
   feed.close()
 })
 
-test('a feed that cannot subscribe, because its client is closed, says so and ends with its last reader', async () => {
+test('a feed whose client is closed reports it, and ends with its last reader', async () => {
   const failures: unknown[] = []
   const open: Open = () => {
     throw new TypeError('the client is closed')

@@ -1,4 +1,4 @@
-/** Whoever goes away in the middle of a request is nobody's fault here: the gateway says nothing of it and keeps nothing. */
+/** A client that disconnects during a request is not an error: the gateway logs nothing and keeps nothing. */
 import assert from 'node:assert/strict'
 import { connect } from 'node:net'
 import { after, before, test } from 'node:test'
@@ -47,7 +47,7 @@ async function leaveAfter(turns: number, isReset: boolean): Promise<void> {
   else socket.destroy()
 }
 
-test('clients that go away while they send are not logged, and nothing of them is kept', async () => {
+test('a client that disconnects during its request is not logged and leaks nothing', async () => {
   const ask = (): Promise<Response> =>
     fetch(`http://127.0.0.1:${port}/rpc`, {
       method: 'POST',

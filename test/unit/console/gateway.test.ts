@@ -1,4 +1,4 @@
-/** The gateway's HTTP through a real server and real connections; the cluster behind it is in test/e2e/gateway*.test.ts. */
+/** The gateway's HTTP, with a real server and real connections. test/e2e/clients/gateway*.test.ts adds the cluster. */
 import assert from 'node:assert/strict'
 import { connect, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
@@ -75,7 +75,7 @@ for (const { what, send, receive } of EXAMPLES)
     assert.deepEqual(await response.json(), JSON.parse(receive))
   })
 
-test('only JSON, uncompressed, in UTF-8, is taken', async () => {
+test('only uncompressed JSON in UTF-8 is accepted', async () => {
   const body = call('echo', { id: 1 })
   for (const type of [
     'application/json',
@@ -98,7 +98,7 @@ test('only JSON, uncompressed, in UTF-8, is taken', async () => {
   assert.equal((await post(body, { ...JSON_TYPE, 'content-encoding': 'gzip' })).status, 415)
 })
 
-test('a body has at most 1 MiB, announced or not', async () => {
+test('a body is limited to 1 MiB, with or without Content-Length', async () => {
   const fitting = `"${'x'.repeat(LIMITS.frameBytes - 2)}"`
   assert.equal((await post(fitting)).status, 200)
   const announced = await post(`${fitting} `)
@@ -122,7 +122,7 @@ test('an empty body is a parse error', async () => {
   assert.equal(((await response.json()) as { error: { code: number } }).error.code, -32700)
 })
 
-test('other methods and paths are told what there is', async () => {
+test('an unknown method or path is answered with the available ones', async () => {
   for (const [method, path, allowed] of [
     ['GET', '/rpc', 'POST'],
     ['PUT', '/rpc', 'POST'],
@@ -139,7 +139,7 @@ test('other methods and paths are told what there is', async () => {
   assert.equal((await fetch(`${base}/%zz`)).status, 400)
 })
 
-test('an idempotency key is handed on, with or without quotes; one that cannot be is refused', async () => {
+test('an idempotency key is passed on, quoted or not, and an invalid one is refused', async () => {
   keys.length = 0
   for (const key of ['"01J8-x"', '01J8-x', 'y'.repeat(60)])
     assert.equal((await post(call('echo', { id: 1 }), { ...JSON_TYPE, 'idempotency-key': key })).status, 200)
@@ -151,7 +151,7 @@ test('an idempotency key is handed on, with or without quotes; one that cannot b
   }
 })
 
-test('the front page is text for curl and HTML without anything from elsewhere for a browser', async () => {
+test('the front page is text for curl, and self-contained HTML for a browser', async () => {
   const plain = await fetch(base)
   assert.equal(plain.headers.get('content-type'), 'text/plain; charset=utf-8')
   assert.match(await plain.text(), new RegExp(`curl -s ${base}/rpc`))
@@ -169,7 +169,7 @@ test('the front page is text for curl and HTML without anything from elsewhere f
   assert.doesNotMatch(forged, /<script>/)
 })
 
-test('healthz says whether requests would succeed, HEAD without a body', async () => {
+test('healthz reports whether requests would succeed, and HEAD has no body', async () => {
   ready = false
   assert.equal((await fetch(`${base}/healthz`)).status, 503)
   ready = true
@@ -183,7 +183,7 @@ test('healthz says whether requests would succeed, HEAD without a body', async (
   })
 })
 
-test('pages elsewhere are refused before anything is done, but for the one that is allowed', async () => {
+test('requests from other origins are refused before any work, except from the allowed origin', async () => {
   const ask = (headers: Record<string, string>, method = 'POST') =>
     exchangeRequest({ 'content-type': 'application/json', ...headers }, method, call('echo', { id: 1 }))
   keys.length = 0
@@ -203,7 +203,7 @@ test('pages elsewhere are refused before anything is done, but for the one that 
   assert.doesNotMatch(own, /access-control-allow-origin/)
 })
 
-test('only so many requests and calls are in progress at a time; the others are told to come again', async () => {
+test('concurrent requests and calls are limited, and the excess is told to retry', async () => {
   const batch = (size: number): string =>
     `[${Array(size)
       .fill(call('wait', { id: 1 }))
@@ -220,7 +220,7 @@ test('only so many requests and calls are in progress at a time; the others are 
   assert.equal((await post(call('echo', { id: 1 }))).status, 200)
 })
 
-test('bodies have a bound together, counted as they arrive', async () => {
+test('bodies share one size limit, counted as they arrive', async () => {
   const large = call('wait', { params: ['x'.repeat(LIMITS.frameBytes - 100)], id: 1 })
   const waiting = Array.from({ length: HTTP_LIMITS.bodyBytes >> 20 }, () => post(large))
   await until(() => letGo.length === waiting.length)
@@ -232,7 +232,7 @@ test('bodies have a bound together, counted as they arrive', async () => {
   assert.equal((await post(call('echo', { params: ['x'.repeat(1 << 19)], id: 1 }))).status, 200)
 })
 
-test('values have a bound together: a short text may make many', async () => {
+test('parsed values share one limit, because a short text can produce many', async () => {
   const many = call('wait', { params: Array(400_000).fill(1), id: 1 })
   const waiting = [post(many), post(many)]
   await until(() => letGo.length === 2)
@@ -244,7 +244,7 @@ test('values have a bound together: a short text may make many', async () => {
   assert.equal((await post(call('echo', { id: 1 }))).status, 200)
 })
 
-test('notifications count until they are done, and their response does not wait', async () => {
+test('notifications count against the limit until they finish, and their response does not wait', async () => {
   const batch = `[${Array(1000).fill(call('wait')).join()}]`
   for (let i = 0; i < HTTP_LIMITS.calls / 1000; i++) assert.equal((await post(batch)).status, 204)
   assert.equal((await post(call('echo', { id: 1 }))).status, 503)
@@ -252,7 +252,7 @@ test('notifications count until they are done, and their response does not wait'
   await until(async () => (await post(call('echo', { id: 1 }))).status === 200)
 })
 
-test('a client that goes away gives back what it had when its calls end', async () => {
+test("a disconnected client's share of the limits is released when its calls end", async () => {
   const abort = new AbortController()
   const gone = fetch(`${base}/rpc`, {
     method: 'POST',
@@ -267,7 +267,7 @@ test('a client that goes away gives back what it had when its calls end', async 
   assert.equal((await post(call('echo', { id: 1 }))).status, 200)
 })
 
-test('the results of a batch have a bound together; what has no room is an error', async () => {
+test('the results of a batch share one size limit, and a result that does not fit becomes an error', async () => {
   const response = await post(
     `[${Array(6)
       .fill(call('large', { id: 1 }))
@@ -278,7 +278,7 @@ test('the results of a batch have a bound together; what has no room is an error
   assert.equal(replies.filter(({ result }) => result !== undefined).length, 4)
 })
 
-test('a pipelined request is refused before it takes anything', async () => {
+test('a pipelined request is refused before it uses any resources', async () => {
   const body = call('wait', { id: 1 })
   const head = `POST /rpc HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n`
   const { calls } = gateway.counts()
@@ -289,7 +289,7 @@ test('a pipelined request is refused before it takes anything', async () => {
   assert.equal(gateway.counts().calls, calls + 1)
 })
 
-test('a request that does not come, comes too large, or is no HTTP, is told so and cut off', async () => {
+test('a request that is late, too large or not HTTP gets an error and is disconnected', async () => {
   assert.match(await exchange('garbage\r\n\r\n'), /^HTTP\/1.1 400 .*\{"error":/s)
   assert.match(await exchange(`GET / HTTP/1.1\r\nhost: x\r\nx: ${'y'.repeat(20_000)}\r\n\r\n`), /^HTTP\/1.1 431 /)
   assert.match(await slow, /^HTTP\/1.1 408 .*too slowly/s)

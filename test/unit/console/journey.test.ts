@@ -56,7 +56,7 @@ test('a journey has all notes of its event, and none of the events around it', (
   assert.deepEqual(stepsOf(line), [...UNTIL_SAFE, 'stored server-3', 'answered ana', 'ordered server-3'])
 })
 
-test('a server that was away writes the line late, and its next fsync belongs to another event', () => {
+test('a server that was down writes the line late, and its next fsync belongs to another event', () => {
   const { note, publish, stepsOf } = compose()
   const line = publish(['server-2'])
   note('server-3', { kind: 'ordered', log: 'chat', first: 1, last: 1 })
@@ -78,7 +78,7 @@ test('an event from before the trace, or from a gap in it, does not borrow the n
   assert.equal(stepsOf(missed), undefined)
 })
 
-test('every arrow points to the right whatever the clocks say, unless the score is drawn by them', () => {
+test('every arrow points to the right, unless the score is drawn by the clocks', () => {
   const { traces, publish } = compose()
   publish(BOTH)
   const backwards = (notes: Note[], byClocks: boolean): string[] => {

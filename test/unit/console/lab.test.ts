@@ -53,7 +53,7 @@ test('there is no Lab with LAB=0, or beyond loopback', () => {
     assert.equal(loadConfig(env).lab, false)
 })
 
-test('in a container there is a Lab only with LAB_DIR, and only if nothing switches it off', () => {
+test('a container has a Lab only with LAB_DIR, and only if no setting disables it', () => {
   const open = { BIND_HOST: '0.0.0.0', ACCESS: 'open' }
   assert.equal(loadConfig(open).labDir, null)
   const compose = { ...open, LAB_DIR: '/lab', HTTP_HOSTS: '' }
@@ -62,7 +62,7 @@ test('in a container there is a Lab only with LAB_DIR, and only if nothing switc
     assert.equal(loadConfig({ ...compose, ...env }).labDir, null)
 })
 
-test("an order counts only with the cluster's key, and only for its time", async (t) => {
+test("an order is valid only with the cluster's key, and only until it expires", async (t) => {
   const { folder } = await twoServers(t)
   const [own, foreign] = ['own', 'foreign'].map((name) => {
     makeClusterKey(join(folder, name))
@@ -77,7 +77,7 @@ test("an order counts only with the cluster's key, and only for its time", async
   assert.deepEqual(own!.read(), [])
 })
 
-test('a server that has lost the others is not called cut off', () => {
+test('a server that has lost the others is not reported as cut off', () => {
   const serversIn = (states: string) =>
     states.split(' ').map((state, index) => ({ rank: index + 1, state, position: 0, digest: null, time: null }))
   const named = (states: string, heardByRef: number[], before = 'installed'): string => {

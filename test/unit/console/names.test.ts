@@ -23,7 +23,7 @@ test('the page reads all pages of names once, and then only the last one', async
   assert.equal(list.asked, 4)
 })
 
-test('the page begins again if the cluster has forgotten its names', async () => {
+test('the page reloads all names if the cluster has lost them', async () => {
   const { list, read } = createList(25, 10)
   await read()
   list.all = ['only']

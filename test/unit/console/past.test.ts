@@ -31,7 +31,7 @@ function fileOf(log: string, index: number): [string, Readable] {
 const files = new Map(LOGS.map(fileOf))
 const POSITIONS = [0, 1, 2, 15_003, 7, 6, 20_000, 19_996, 19_997, 11, 10, 0]
 
-test('the state at a position does not depend on the positions that were asked before', async () => {
+test('the state at a position does not depend on earlier queries', async () => {
   const stateAt = createStateAt(createApplication())
   for (const position of POSITIONS) {
     const { users, playlists } = await stateAt(files, position)
@@ -42,7 +42,7 @@ test('the state at a position does not depend on the positions that were asked b
   }
 })
 
-test('the last lines are found without reading the files through, and have no text of direct messages', async () => {
+test('the last lines are found without reading whole files, and omit the text of direct messages', async () => {
   for (const position of POSITIONS) {
     bytesRead = 0
     const lines = await lastLines(files, position)

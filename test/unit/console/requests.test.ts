@@ -1,4 +1,4 @@
-/** What the gateway makes of requests as curl, browsers and other people's tools send them. */
+/** How the gateway handles requests as curl, browsers and other people's tools send them. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -79,7 +79,7 @@ test('every usual spelling of UTF-8 in the content type is accepted', async () =
   assert.equal((await post('/rpc', ECHO, 'application/json; v=1; charset=utf-16')).status, 415)
 })
 
-test('a byte order mark is dropped, also before a batch that is as deep as it may be', async () => {
+test('a byte order mark is dropped, even before a batch of the maximum depth', async () => {
   assert.deepEqual((await post('/body', '\ufeff{"user":"joão"}')).body, { user: 'joão' })
   const params = `${'['.repeat(14)}${']'.repeat(14)}`
   const { body } = await post('/rpc', `\ufeff[{"jsonrpc":"2.0","method":"echo","params":${params},"id":1}]`)
@@ -102,7 +102,7 @@ test('a body that is not UTF-8 is refused with the cause, on every route', async
   }
 })
 
-test('a query is UTF-8 in escapes, and any other is refused with the cause', async () => {
+test('a query must be percent-encoded UTF-8, and any other is refused with the cause', async () => {
   assert.deepEqual(await (await get('/query?a=bai%C3%A3o+x&b=100%&b=')).json(), { a: 'baião x', b: ['100%', ''] })
   const raw = connect(port, '127.0.0.1')
   raw.write('GET /query?channel=baião HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n')
@@ -125,7 +125,7 @@ test('the limit on the newest events of a feed counts bytes', () => {
   assert.equal(kept.base, 6)
 })
 
-test('a passing fault tells an EventSource to reconnect, and a lasting one does not', async (t) => {
+test('a temporary error tells an EventSource to reconnect, and a permanent one does not', async (t) => {
   t.after(() => {
     onEvents = () => {}
   })
@@ -158,11 +158,11 @@ test('the server of the OpenRPC document is an absolute URL, also behind a proxy
   assert.deepEqual(servers, [{ name: 'gateway', url: `https://127.0.0.1:${port}/rpc` }])
 })
 
-test('an address at which no process has ever answered has a series with 0', async () => {
+test('an address at which no process has ever answered has a series with the value 0', async () => {
   const lines = (await (await get('/metrics')).text()).split('\n')
   assert.ok(lines.includes(`compasso_up{process="${muteAddress}",role="unknown"} 0`), lines.join('\n'))
 })
 
-test('the log names a process whose lines it lacks', async () => {
+test('the log names a process whose lines are missing', async () => {
   assert.deepEqual(await (await get('/logs?process=server-9')).json(), { lines: [], unread: ['server-9'] })
 })

@@ -5,7 +5,7 @@ import { type AddressInfo, connect, type Socket } from 'node:net'
 import { test } from 'node:test'
 import { shareConnections } from '../../../src/gateway/access/shares.ts'
 
-test('when all connections are taken, the oldest idle one makes room', async (t) => {
+test('when all connections are in use, the oldest idle one is closed', async (t) => {
   const server = createServer()
   shareConnections(server, 2)
   t.after(() => server.close().closeAllConnections())

@@ -29,7 +29,7 @@ test('rates are per second, and a restart does not make them negative', () => {
   assert.deepEqual(services, [{ name: 'publish', requests: 10 }])
 })
 
-test('wrong requests are no failures of the cluster', () => {
+test('invalid requests do not count as failures of the cluster', () => {
   const samples = [sample(1, {}), sample(2, { refusals_total: { unknown_channel: 50, unavailable: 3 } })]
   assert.equal(summarise(samples, 0).failures, 3)
 })
@@ -39,7 +39,7 @@ test('a server that catches up adds no events to the rate of the cluster', () =>
   assert.equal(summarise(samples, 0).events, 10)
 })
 
-test('a server is behind only if it lacks what another had the time before, and the summary says why', () => {
+test('a server is behind only if it lacks events that another had at the previous poll; the summary says why', () => {
   const cases: [Readings, number | null, Trouble | null][] = [
     [{ position: 150 }, 0, null],
     [{ position: 90 }, 10, 'late'],

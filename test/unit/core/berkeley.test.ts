@@ -21,12 +21,12 @@ const clock = (rank: number, shows: number, more: Partial<SeenClock> = {}): Seen
 })
 const clocksOf = (...shows: number[]): SeenClock[] => shows.map((one, index) => clock(index + 1, one))
 
-test('the average of clocks that disagree by seconds', () => {
+test('clocks that disagree by seconds agree on their average', () => {
   const agreed = agree(clocksOf(3000, -2000, 500), 3)
   assert.deepEqual(agreed, { at: 500, voters: [1, 2, 3], thrownOut: [] })
 })
 
-test('a liar is thrown out and does not move the others', () => {
+test('an outlier is excluded and does not move the other clocks', () => {
   assert.deepEqual(agree(clocksOf(0, 3_600_000, 10), 3), { at: 5, voters: [1, 3], thrownOut: [2] })
   assert.deepEqual(agree(clocksOf(-3_600_000, 3_600_000, 10, 20, 30), 5), {
     at: 20,
@@ -35,24 +35,24 @@ test('a liar is thrown out and does not move the others', () => {
   })
 })
 
-test('without a majority within the tolerance there is no agreement; who did not answer counts against it', () => {
+test('agreement needs a majority within the tolerance, and servers that did not answer count against it', () => {
   assert.equal(agree(clocksOf(0, 20_000), 2), null)
   assert.equal(agree(clocksOf(0, 0, 20_000, 20_000), 4), null)
   assert.equal(agree(clocksOf(0, 1), 4), null)
   assert.notEqual(agree(clocksOf(0, 1, 2), 4), null)
 })
 
-test('what is still pending counts where it goes, so it is not corrected twice', () => {
+test('a pending correction counts as applied, so it is not applied twice', () => {
   const slewing = [clock(1, 0), clock(2, 2000, { wants: 0 }), clock(3, -3000, { wants: 0 })]
   assert.equal(agree(slewing, 3)?.at, 0)
 })
 
-test('a clock that goes far away is thrown out though it still shows the same, and the other way round', () => {
+test('a clock is excluded if either its current time or its target is far off', () => {
   assert.deepEqual(agree([clock(1, 0), clock(2, 0, { wants: 3_600_000 }), clock(3, 0)], 3)?.thrownOut, [2])
   assert.deepEqual(agree([clock(1, 0), clock(2, 3_600_000, { wants: 0 }), clock(3, 0)], 3)?.thrownOut, [2])
 })
 
-test('a newcomer is told the time by those who agreed before, unless they are no majority', () => {
+test('a new server gets the time of the servers that agreed before, if they are a majority', () => {
   const newcomer = clock(3, 3000, { fresh: true })
   assert.deepEqual(agree([clock(1, 0), clock(2, 2), newcomer], 3), { at: 1, voters: [1, 2], thrownOut: [] })
   assert.equal(agree([clock(1, 0), clock(2, 0, { fresh: true }), newcomer], 3)?.at, 1000)
@@ -81,7 +81,7 @@ function largest(list: readonly SeenClock[]): number {
   return most
 }
 
-test('whoever agrees is a majority within the tolerance, and there is one exactly when there can be', () => {
+test('the agreeing clocks are a majority within the tolerance, and are found whenever one exists', () => {
   fc.assert(
     fc.property(clocks, (list) => {
       const agreed = agree(list, list.length)
@@ -100,7 +100,7 @@ test('whoever agrees is a majority within the tolerance, and there is one exactl
   )
 })
 
-test('in the order of ranks or not, clocks agree on the same', () => {
+test('agreement does not depend on the order of the clocks', () => {
   fc.assert(
     fc.property(clocks, (list) => {
       const there = agree(list, list.length)
@@ -110,7 +110,7 @@ test('in the order of ranks or not, clocks agree on the same', () => {
   )
 })
 
-test('the true offset is within the bound, however long question and answer take and whatever the clocks drift', () => {
+test('the true offset is within the bound for any delays and any drift', () => {
   const ms = fc.double({ min: 0, max: 3000, noNaN: true })
   const ppm = fc.double({ min: -100, max: 100, noNaN: true })
   fc.assert(
@@ -128,7 +128,7 @@ test('the true offset is within the bound, however long question and answer take
   )
 })
 
-test('of two samples the one is believed whose bound is smaller now: a short round trip, until it is too old', () => {
+test('the sample with the smaller current bound wins: a short round trip, until it is too old', () => {
   const sample = (half: number, asked: number): Sample => ({ offset: 0, half, asked, raw: 0, ppm: 200 })
   const short = sample(0.2, 0)
   assert.equal(betterSample(null, short, 0), short)

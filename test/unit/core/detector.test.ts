@@ -1,4 +1,4 @@
-/** Whom `ref` leaves out because others say that it keeps them waiting. */
+/** Which server `ref` excludes when other servers report that they are waiting for it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Instance } from '../../../src/protocol/replica.ts'
@@ -20,7 +20,7 @@ function beatWhile(
   }
 }
 
-test('whom most of the others report as silent goes; who reports most of the others is itself the suspect', () => {
+test('a server reported silent by most others is excluded; one that reports most others is the suspect', () => {
   for (const who of ['reported', 'reporter']) {
     const { ref, servers } = settled()
     const [first, second, third] = servers as [Server, Server, Server]
@@ -37,7 +37,7 @@ test('whom most of the others report as silent goes; who reports most of the oth
   }
 })
 
-test('two of three do not hear each other: one is left out, after a while', () => {
+test('if two of three cannot reach each other, one is excluded after a delay', () => {
   const cluster = settled()
   beatWhile(cluster, 500, 3500, { 1: [2], 2: [1] })
   assert.deepEqual(members(cluster.ref.view), [1, 2, 3], 'it may pass')
@@ -45,7 +45,7 @@ test('two of three do not hear each other: one is left out, after a while', () =
   assert.deepEqual(members(cluster.ref.view), [1, 3], 'the one with the higher rank')
 })
 
-test('two of three do not hear each other: a report that does not last says nothing', () => {
+test('if two of three cannot reach each other only briefly, neither is excluded', () => {
   const cluster = settled()
   beatWhile(cluster, 500, 3000, { 1: [2], 2: [1] })
   beatWhile(cluster, 3000, 4000, {})
@@ -53,13 +53,13 @@ test('two of three do not hear each other: a report that does not last says noth
   assert.deepEqual(members(cluster.ref.view), [1, 2, 3])
 })
 
-test('one of three does not hear another: the one that is not heard is left out', () => {
+test('if one of three does not hear another, the unheard server is excluded', () => {
   const cluster = settled()
   beatWhile(cluster, 500, 4500, { 2: [1] })
   assert.deepEqual(members(cluster.ref.view), [2, 3])
 })
 
-test('what one says under an older view does not last into the next', () => {
+test('a report from an older view does not carry over to the next view', () => {
   const cluster = settled(5)
   beatWhile(cluster, 500, 3000, { 1: [2], 2: [1], 3: [5], 4: [5] })
   beatWhile(cluster, 3000, 3400, { 1: [2, 5], 2: [1], 3: [5], 4: [5] })
@@ -70,13 +70,13 @@ test('what one says under an older view does not last into the next', () => {
   assert.deepEqual(members(cluster.ref.view), [1, 3, 4])
 })
 
-test('who waits for two that wait for each other is not the one to leave out', () => {
+test('a server that waits for two servers that wait for each other is not excluded', () => {
   const cluster = settled()
   beatWhile(cluster, 500, 1500, { 1: [2], 2: [1], 3: [1, 2] })
   assert.deepEqual(members(cluster.ref.view), [1, 3])
 })
 
-test('two that do not hear each other and are no quorum without one stay', () => {
+test('two servers that cannot reach each other both stay if the quorum needs both', () => {
   const cluster = settled()
   beatWhile(cluster, 500, 1500, { 1: [3], 2: [3] })
   assert.deepEqual(members(cluster.ref.view), [1, 2])
@@ -84,7 +84,7 @@ test('two that do not hear each other and are no quorum without one stay', () =>
   assert.deepEqual(members(cluster.ref.view), [1, 2])
 })
 
-test('two that wait for each other to install a view make room for one who asks', () => {
+test('two servers that wait for each other to install a view make room for a joining server', () => {
   const { ref, servers } = settled()
   const again: Server = { ...fresh(3, 'b'), fresh: false, known: 1 }
   const beatAll = (now: number, silent: Record<number, number>): void => {
@@ -104,7 +104,7 @@ test('two that wait for each other to install a view make room for one who asks'
   assert.equal(ref.view?.members[1]?.instance, '3b')
 })
 
-test('one that was left out comes back when all hear it', () => {
+test('an excluded server rejoins when all members hear it', () => {
   const cluster = settled()
   const { ref, servers } = cluster
   beatWhile(cluster, 500, 4500, { 1: [2], 2: [1] })

@@ -1,4 +1,4 @@
-/** A server that has ordered something else than the others, as after a mistake of ours or of its memory. */
+/** A server whose order differs from that of the others, as after a bug or a memory error. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createWorld } from '../../scenario/run.ts'
@@ -20,14 +20,14 @@ function diverge(ranks: readonly number[]): string[] {
   return world.take().filter((line) => line.includes('stops'))
 }
 
-test('one whose digest differs from that of a majority stops, and says what to do', () => {
+test("a server whose digest differs from the majority's stops, and says what to do", () => {
   const stopped = diverge([3])
   assert.match(stopped[0]!, /^server 3 stops: this server has ordered different events .* move its data directory away/)
   assert.ok(stopped.every((line) => line.startsWith('server 3')))
 })
 
-test('where no majority agrees, nobody can tell who is right, and nobody stops', () => {
+test('no server stops if no majority agrees on a digest', () => {
   assert.deepEqual(diverge([2, 3]), [])
 })
 
-test('those who agree go on', () => assert.deepEqual(diverge([]), []))
+test('servers whose digests agree keep running', () => assert.deepEqual(diverge([]), []))

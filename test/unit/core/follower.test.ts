@@ -85,7 +85,7 @@ function storm(seed: number): { copies: number; answers: number } {
   return { copies: world.copies, answers: results.size }
 }
 
-test('appends are lost, doubled and late, servers restart and lose power, and every answer is true', () => {
+test('every answer is correct despite lost, doubled and late appends, restarts and power cuts', () => {
   const total = { copies: 0, answers: 0 }
   for (let seed = 1; seed <= SEEDS; seed++) {
     try {
@@ -115,7 +115,7 @@ function running(): { world: World; first: Server; before: number } {
 }
 
 for (const comeBack of ['disconnect', 'restart'] as const) {
-  test(`L5: after a ${comeBack}, servers stop however much the log has forgotten`, () => {
+  test(`L5: after a ${comeBack}, servers stop regardless of how much the log has lost`, () => {
     for (let length = running().before; length >= 0; length--) {
       const { world, first } = running()
       const files = new Map(first.files)
@@ -161,7 +161,7 @@ test('L7: a server of another cluster stops, and foreign or invalid entries have
   assert.equal(first.follower.position, 2)
 })
 
-test('L7: one server with other services stops; all of them together go on, and never fold the older events', () => {
+test('L7: one server with other services stops; if all change, they continue and never fold older events', () => {
   const { world, first } = running()
   const upgrade = (server: Server): void => {
     server.app = { ...APP, writes: [...APP.writes, 'vote'] }
@@ -203,7 +203,7 @@ test('without the log, the queue is bounded and every request is answered unavai
   assertWhole(world)
 })
 
-test('L7: a newer server that has not joined stops nobody', () => {
+test('L7: a newer server that has not joined does not stop the others', () => {
   const { world } = running()
   const probe = JSON.parse(String(world.entries[0]))
   for (const type of ['probe', 'unheard-of'])
@@ -212,7 +212,7 @@ test('L7: a newer server that has not joined stops nobody', () => {
   assertWhole(world)
 })
 
-test('L7: a server with other services does not take over while the log is away', () => {
+test('L7: a server with other services does not take over while the log is unreachable', () => {
   const { world, first } = running()
   const others = world.servers.slice(1)
   world.run(6000)

@@ -69,7 +69,7 @@ function restart(world: World, rank: number): void {
   step(createReplica(rank as Rank, 'again' as Instance, app, restored), 0, [{ type: 'tick' }])
 }
 
-test('messages and views with anything in them: nothing throws, and all can start again from what is on their disks', () => {
+test('arbitrary messages and views cause no exception, and all servers can restart from their disks', () => {
   const types = new Set<string>()
   fc.assert(
     fc.property(spoilt, spoilt, (messages, views) => {
@@ -113,30 +113,30 @@ function forge(line = LINE, log = 'logins', others: Partial<EventsMessage> = {})
 const withBody = (body: string): string => LINE.replace('"user":"eve"', body)
 const FORGED: [what: string, message: EventsMessage][] = [
   ['a public file elsewhere', forge(LINE, '../../x')],
-  ['a public file that there is not', forge(LINE, 'secrets')],
-  ['the file of what has no effect', forge(LINE, 'skipped')],
-  ['a line that is no JSON', forge('this is no JSON\n')],
-  ['a space behind a line', forge(LINE.replace('\n', ' \n'))],
+  ['an unknown public file', forge(LINE, 'secrets')],
+  ['the file of skipped events', forge(LINE, 'skipped')],
+  ['a line of invalid JSON', forge('this is no JSON\n')],
+  ['a space after a line', forge(LINE.replace('\n', ' \n'))],
   ['lines that end as on Windows', forge(LINE.replace('\n', '\r\n'))],
   ['a line that is cut off', forge(`${LINE.slice(0, -5)}\n`)],
   ['two lines for one event', forge(withBody('"user":\n"eve"'))],
   ['the line of another sequence number', forge(makeLine({ ...HEAD, seq: 3 }, BODY))],
   ['another id in its text than a parser finds', forge(withBody('"id":"other"'))],
-  ['fewer lines than they are said to be', forge(LINE, 'logins', { logs: [['logins', 2]] })],
+  ['fewer lines than declared', forge(LINE, 'logins', { logs: [['logins', 2]] })],
   [
-    'bytes that are no text',
+    'bytes that are not UTF-8',
     forge(withBody('"user":"eve"'), 'logins', { lines: Buffer.from(LINE.replace('eve', '\xff'), 'latin1') }),
   ],
   ['the line of another origin', forge(makeLine({ ...HEAD, origin: makeOrigin(3 as Rank, 1) }, BODY))],
-  ['a key that stands twice', forge(withBody('"seq":7'))],
+  ['a duplicate key', forge(withBody('"seq":7'))],
   ['a position of its own', forge(withBody('"n":7'))],
-  ['a time without end', forge(LINE.replace('"time":5', '"time":1e999'))],
-  ['more levels than anybody can send on', forge(withBody(`"user":${'['.repeat(5000)}${']'.repeat(5000)}`))],
+  ['an infinite time', forge(LINE.replace('"time":5', '"time":1e999'))],
+  ['nesting too deep to forward', forge(withBody(`"user":${'['.repeat(5000)}${']'.repeat(5000)}`))],
   ['a line that fits into no message', forge(withBody(`"user":"${'x'.repeat(600_000)}"`))],
   ['a clock that its sender has not reached', forge(LINE, 'logins', { clock: 999 })],
-  ['a clock that was there already', forge(makeLine({ ...HEAD, clock: 1 }, BODY))],
-  ['an id that nobody may give', forge(makeLine({ ...HEAD, id: '' }, BODY))],
-  ['a sender that is no member', forge(LINE, 'logins', { instance: 'nobody' as Instance })],
+  ['a repeated clock', forge(makeLine({ ...HEAD, clock: 1 }, BODY))],
+  ['a forbidden id', forge(makeLine({ ...HEAD, id: '' }, BODY))],
+  ['a non-member as sender', forge(LINE, 'logins', { instance: 'nobody' as Instance })],
   ["a member's name with another rank", forge(LINE, 'logins', { rank: 3 as Rank })],
 ]
 
@@ -166,13 +166,13 @@ for (const [what, message] of FORGED) {
   })
 }
 
-test('what is forged above would be taken if nothing were wrong with it', () => {
+test('the message that the cases above corrupt is accepted when it is intact', () => {
   const world = worldOfThree()
   world.tell(1, { type: 'message', message: receive(replicaEnvelope(forge(), 1))! })
   assert.equal(world.servers.get(1)!.replica!.origins.get(origin)!.held, 2)
 })
 
-test('events of a server that is gone are in no file of what has no effect', () => {
+test('events of a departed server cannot be put into the file of skipped events', () => {
   let isGone = false
   const world = createWorld((message) =>
     isGone && message.type === 'events' ? { ...message, logs: [['skipped', countOf(message.logs)]] } : null,
@@ -187,7 +187,7 @@ test('events of a server that is gone are in no file of what has no effect', () 
   restart(world, 1)
 })
 
-test('an ack of another process with the same rank and origin counts for nothing', () => {
+test('an ack from another process with the same rank and origin is ignored', () => {
   const acked = (instance: string): string[] => {
     const world = worldOfThree()
     world.run('down 2')
@@ -204,7 +204,7 @@ test('an ack of another process with the same rank and origin counts for nothing
   assert.deepEqual(acked('another'), [])
 })
 
-test('a view that is far ahead is not learnt from a server: nobody could issue the next one', () => {
+test('a view number too large to have a successor is not accepted from a server', () => {
   const world = worldOfThree()
   const replica = world.servers.get(1)!.replica!
   const tell = (number: number): number => {

@@ -35,7 +35,7 @@ function segmentOf(groups: number): { bytes: Buffer; ends: number[] } {
   return { bytes: Buffer.concat(parts), ends }
 }
 
-test('what was written is read', () => {
+test('written records are read back', () => {
   const { bytes } = segmentOf(3)
   const segment = readSegment(bytes, 7)
   assert.equal(segment.corrupt, null)
@@ -46,7 +46,7 @@ test('what was written is read', () => {
   )
 })
 
-test('cut at every byte: whole groups before the cut stay, the rest goes, and nothing is called corrupt', () => {
+test('a cut at any byte keeps the whole groups before it, and is not reported as corruption', () => {
   const { bytes, ends } = segmentOf(3)
   for (let cut = 0; cut <= bytes.length; cut++) {
     for (const behind of [Buffer.alloc(0), Buffer.alloc(100)]) {
@@ -57,7 +57,7 @@ test('cut at every byte: whole groups before the cut stay, the rest goes, and no
   }
 })
 
-test('a whole group with a record of a newer version is told from a torn one', () => {
+test('a whole group with a record of a newer version is distinguished from a torn group', () => {
   const { bytes } = segmentOf(2)
   const future = [Buffer.from('{"promised":7,"bytes":17}\n'), Buffer.from('{"commit":4,"a":1')]
   const whole = Buffer.concat([bytes, makeGroup([...knownRecord(VIEW), ...future, Buffer.from('\n')], 3, 7)])
@@ -69,7 +69,7 @@ test('a whole group with a record of a newer version is told from a torn one', (
     assert.equal(readSegment(Buffer.concat([whole.subarray(0, cut), Buffer.alloc(9)]), 7).unknown, null)
 })
 
-test('an old tail of a recycled segment is not taken for ours', () => {
+test('the stale tail of a recycled segment is ignored', () => {
   const fresh = segmentOf(1).bytes
   const old = makeGroup(knownRecord({ number: 9, nonce: 'old', cluster: 'c', quorum: 2, members: [] }), 2, 6)
   const segment = readSegment(Buffer.concat([fresh, old]), 7)
@@ -77,7 +77,7 @@ test('an old tail of a recycled segment is not taken for ours', () => {
   assert.equal(segment.corrupt, null)
 })
 
-test('a flipped bit before a later commit is corruption, and says where', () => {
+test('a flipped bit before a later commit is reported as corruption, with its offset', () => {
   const { bytes, ends } = segmentOf(4)
   fc.assert(
     fc.property(fc.nat(ends[1]! - 1), fc.nat(7), (at, bit) => {

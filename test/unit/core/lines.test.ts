@@ -55,7 +55,7 @@ test('a public line begins with its position, however large', () => {
   )
 })
 
-test('nothing in a line is obeyed by a terminal or turns its direction, and the text is the same', () => {
+test('a line escapes control and bidirectional characters, and keeps its text', () => {
   const message = 'a\u001b[31m\u007f\u0080\u009b\u009f\u061c\u200e\u200f\u2028\u2029\u202a\u202e\u2066\u2069b'
   const line = makeLine({ clock: 1, origin, seq: 1, id: 'a', time: 5 }, { message })
   assert.match(line, /^[ -~]+\n$/)
@@ -64,7 +64,7 @@ test('nothing in a line is obeyed by a terminal or turns its direction, and the 
   assert.ok(makeLine({ clock: 1, origin, seq: 1, id: 'a', time: 5 }, { message: ordinary }).includes(ordinary))
 })
 
-test('what another server sends is read as the line that it is after a restart, or not at all', () => {
+test('a line from another server is read as it would be after a restart, or is refused', () => {
   const head = { clock: 41, origin, seq: 7, id: 'a-1', time: 1763690000000 }
   const plain = fc.record({ user: fc.string(), text: fc.string() }, { noNullPrototype: true })
   const any = fc.dictionary(fc.constantFrom('user', 'n', 'log', 'id', '__proto__', 'é'), fc.jsonValue(), {
@@ -113,12 +113,12 @@ test('what another server sends is read as the line that it is after a restart, 
   assert.ok(read.plainly > 20 && read.changed > 20, JSON.stringify(read))
 })
 
-test('what is no line is null', () => {
+test('an invalid line parses as null', () => {
   for (const text of ['', '{', '[]', 'null', '{"n":1}', '{"n":1,"clock":1,"origin":"x","seq":1,"id":"a","time":1}'])
     assert.equal(parseLine(text, 'publications'), null)
 })
 
-test('the body keeps every key of its own, whatever its name', () => {
+test('the body keeps all of its keys, whatever their names', () => {
   const head = { clock: 7, origin: makeOrigin(1 as Rank, 2), seq: 3, id: 'a', time: 5 }
   const body = JSON.parse('{"b":1,"__proto__":{"c":2},"log":"own","skipped":"own","10":[]}')
   const parsed = parseLine(makeLine(head, body), 'votes')!

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Pace } from '../../../src/core/pace.ts'
 
-test('the longest of late, forgotten by half every second', () => {
+test('the pace is the longest recent delay, and halves every second', () => {
   const pace = new Pace()
   assert.equal(pace.ms(0), 0)
   pace.answered(800, 1000)

@@ -24,7 +24,7 @@ test('an idle server wakes up for its acks only', () => {
   assert.ok(pauses().every(isLong), `${pauses()}`)
 })
 
-test('a write has ticks wherever it waits', () => {
+test('a server keeps ticking at every stage of a pending write', () => {
   const { run, rest, pauses } = startThree()
   rest()
   run('stall 2')
@@ -37,7 +37,7 @@ test('a write has ticks wherever it waits', () => {
   assert.ok(pauses().every(isLong), `${pauses()}`)
 })
 
-test('a read has ticks while it waits for a member', () => {
+test('a server keeps ticking while a read waits for a member', () => {
   const { run, rest, pauses } = startThree()
   rest()
   run('hold 3>1')
@@ -46,7 +46,7 @@ test('a read has ticks while it waits for a member', () => {
   assert.equal(pauses()[0], TICK_MS)
 })
 
-test('a server that has nothing, but has heard of events that got lost, has ticks to ask for them', () => {
+test('an idle server that has heard of lost events keeps ticking to request them', () => {
   const { run, rest, pauses } = startThree()
   rest()
   run('hold 1>2')

@@ -20,14 +20,14 @@ const bound = { half: 0, ppm: 0, since: START }
 const to = (clock: PhysicalClock, mono: number, goal: number): boolean =>
   correct(clock, mono, { goal, epoch: clock.epoch, bound })
 
-test('a clock as wrong as it is made', () => {
+test('a clock has the error that it was configured with', () => {
   const clock = createPhysical(1000, START, { skewMs: 3000, driftPpm: 100 })
   assert.equal(rawAt(clock, 1000), START + 3000)
   assert.ok(Math.abs(rawAt(clock, 1_001_000) - (START + 1_003_100)) < 0.01)
   assert.equal(errorAt(clock, 1000), null)
 })
 
-test('3000 ms ahead and 2000 ms behind of the average are made good in about 5 and 3 s', () => {
+test('offsets of 3000 ms ahead and 2000 ms behind are corrected in about 5 and 3 s', () => {
   const ahead = createPhysical(0, START, right)
   const behind = createPhysical(0, START, right)
   to(ahead, 0, -2500)
@@ -40,7 +40,7 @@ test('3000 ms ahead and 2000 ms behind of the average are made good in about 5 a
   assert.ok(!isSlewing(ahead) && !isSlewing(behind))
 })
 
-test('less than 100 ms off it runs within 500 ppm; more than that off, quickly until a round finds it near', () => {
+test('a clock slews within 500 ppm below 100 ms of offset, and otherwise fast until a round finds it close', () => {
   const clock = createPhysical(0, START, right)
   to(clock, 0, 90)
   assert.ok(!isSlewing(clock))
@@ -56,7 +56,7 @@ test('less than 100 ms off it runs within 500 ppm; more than that off, quickly u
   assert.equal(readingAt(clock, 6100).adjust, 210.5)
 })
 
-test("the machine's clock is set: nothing steps, and the next round hears of it", () => {
+test("setting the machine's clock causes no step, and the next round sees the change", () => {
   const clock = createPhysical(0, START, right)
   to(clock, 0, 40)
   const before = syncedAt(clock, 1000)
@@ -73,7 +73,7 @@ test("the machine's clock is set: nothing steps, and the next round hears of it"
   assert.equal(readingAt(clock, 2000).wants, 40 - 3_600_000)
 })
 
-test('the error grows with what clocks may drift', () => {
+test('the error bound grows with the possible drift', () => {
   const clock = createPhysical(0, START, right)
   correct(clock, 1000, { goal: 1, epoch: 0, bound: { half: 0.5, ppm: 200, since: START + 900 } })
   assert.ok(Math.abs(errorAt(clock, 10_900)! - 2.5) < 1e-9)
@@ -89,7 +89,7 @@ const moves = fc.array(
   { maxLength: 60 },
 )
 
-test('whatever happens, the clock never goes back, and runs between half and double speed', () => {
+test('the clock never goes back, and runs between half and double speed', () => {
   const drift = fc.integer({ min: -400, max: 400 })
   fc.assert(
     fc.property(moves, drift, (list, ppm) => {
@@ -112,7 +112,7 @@ test('whatever happens, the clock never goes back, and runs between half and dou
   )
 })
 
-test('however often it is looked at, it shows the same', () => {
+test('the time does not depend on how often the clock is read', () => {
   fc.assert(
     fc.property(fc.double({ min: -3000, max: 3000, noNaN: true }), fc.integer({ min: 1, max: 50 }), (goal, looks) => {
       const often = createPhysical(0, START, right)
@@ -125,7 +125,7 @@ test('however often it is looked at, it shows the same', () => {
   )
 })
 
-test('drift is the slope of what rounds measured, once that is long enough', () => {
+test('drift is the slope of the measured offsets, once they span enough time', () => {
   const drift = createDrift()
   for (let at = 0; at <= 10_000; at += 5000) noteOffset(drift, at, at * 150e-6)
   assert.equal(driftPpm(drift), null)

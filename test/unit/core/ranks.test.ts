@@ -1,4 +1,4 @@
-/** Ranks belong to disks: whatever ref has forgotten, and whoever else asks. */
+/** Ranks belong to disks, even if ref has lost its state or another server asks first. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { FoundDisk } from '../../../src/core/ref/ranks.ts'
@@ -27,7 +27,7 @@ test('a ref that lost its state gives every server the rank of its own disk, in 
   assert.deepEqual(servers, [3, 1, 2])
 })
 
-test('nobody else has the rank of a server that is down', () => {
+test('the rank of a server that is down is not given to another', () => {
   const { ref, servers } = settled()
   const [first, , third] = servers as [Server, Server, Server]
   for (let now = 500; now < 10_000; now += 500) for (const server of [first, third]) beat(ref, now, server)
@@ -36,7 +36,7 @@ test('nobody else has the rank of a server that is down', () => {
   assert.equal(ask(ref, 10_000, 'server-2', { disks: [disk(2, 'server-2')] }), 2)
 })
 
-test('before there is a cluster, servers of another kind are numbered from 1, and give way to disks', () => {
+test('before a cluster exists, servers of another kind are numbered from 1, and yield their ranks to disks', () => {
   const ref = createRefState(null, 3, 0)
   assert.deepEqual([ask(ref, 5, 'ana', plain), ask(ref, 5, 'bia', plain), ask(ref, 5, 'ana', plain)], [1, 2, 1])
   assert.equal(ask(ref, 10, 'server-1'), 1)
@@ -50,7 +50,7 @@ test('containers with new names share the disks that lie in one folder', () => {
   assert.deepEqual(ranks, [1, 2, 3, 4])
 })
 
-test('a disk that is missing where the others are is lost, so its rank begins anew', () => {
+test('a server whose disk is missing from the shared folder gets the rank of the lost disk', () => {
   const { ref } = settled()
   const disks = [disk(1, 'a1'), disk(3, 'c1')]
   const ranks = ['a2', 'b2', 'c2'].map((name) => ask(ref, 9000, name, { disks }))
@@ -86,7 +86,7 @@ test('a ref that lost its state goes on with the cluster that most disks belong 
   assert.deepEqual([lost.cluster, members(lost.view), lost.view?.cluster], ['c', [1, 2], 'c'])
 })
 
-test('while the holder of a rank is heard, no other process has it', () => {
+test('a rank is not given to another process while its holder sends heartbeats', () => {
   const { ref, servers } = settled()
   for (let now = 100; now < 6000; now += 100) {
     if (now % 500 === 0) for (const server of servers) beat(ref, now, server)
@@ -98,14 +98,14 @@ test('while the holder of a rank is heard, no other process has it', () => {
   assert.ok(answer.type === 'reply' && answer.data.holder === 'server-2')
 })
 
-test('an empty disk gives way to the disk that was kept', () => {
+test('an empty disk yields its rank to the disk that has the data', () => {
   const lost = createRefState(null, 3, 0)
   beat(lost, 0, fresh(1, 'new'))
   beat(lost, 100, { ...fresh(1), fresh: false, known: 7 })
   assert.deepEqual([...lost.servers.keys()], ['1a'])
 })
 
-test('a server that has left and goes on to send heartbeats is there again', () => {
+test('a server that has left is listed again if it keeps sending heartbeats', () => {
   const { ref, servers } = settled()
   run(ref, 100, { type: 'leave', instance: '2a' as Instance })
   assert.deepEqual(members(ref.view), [1, 3])
@@ -118,7 +118,7 @@ test('a server that has left and goes on to send heartbeats is there again', () 
   assert.deepEqual(members(ref.view), [1, 2, 3])
 })
 
-test('ref stands still for a while: nobody is dead because it did not listen', () => {
+test('a pause of ref does not make it declare servers dead', () => {
   const { ref, servers } = settled()
   for (const server of servers) beat(ref, 500, server)
   // Its process was stopped: no ticks, and heartbeats that wait to be read.
@@ -129,7 +129,7 @@ test('ref stands still for a while: nobody is dead because it did not listen', (
   assert.deepEqual(members(ref.view), [1, 2, 3])
 })
 
-test('a server that knows a view which ref never issued, though of the same number, is taken back', () => {
+test('a server is readmitted if it knows a view that ref never issued, even with the same number', () => {
   const { ref, servers } = settled()
   const [first, second, third] = servers as [Server, Server, Server]
   // An earlier ref issued another view 1, which reached the third alone.
@@ -143,7 +143,7 @@ test('a server that knows a view which ref never issued, though of the same numb
   assert.deepEqual(members(ref.view), [1, 2, 3])
 })
 
-test('a view number from which nobody could count on is refused', () => {
+test('a view number too large to have a successor is refused', () => {
   const { ref, servers } = settled()
   const answer = beat(ref, 100, servers[0]!, { known: { number: Number.MAX_SAFE_INTEGER, nonce: 'n' } }).at(-1)!
   assert.ok(answer.type === 'refuse' && answer.refusal.code === 'bad_request')

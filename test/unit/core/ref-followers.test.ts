@@ -53,7 +53,7 @@ test('a ref without state learns cluster and ranks from the servers, and can for
   assert.deepEqual(ask(state, { type: 'forget', rank: 3 as Rank }).ranks, [1, 2])
 })
 
-test('a server with the other engine is turned away', () => {
+test('a server with the other engine is refused', () => {
   const [builtin, follower] = [{ joining: true }, { log: '' }]
   for (const [first, second, why] of [
     [builtin, follower, /has LOG_URL/],

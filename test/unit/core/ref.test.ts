@@ -18,7 +18,7 @@ test('the first view begins when all configured servers ask', () => {
   assert.ok(kinds.includes('push'))
 })
 
-test('the first view begins with a quorum after the grace', () => {
+test('the first view begins with a quorum after the grace period', () => {
   const ref = createRefState(null, 3, 0)
   beat(ref, 10, fresh(1))
   for (const now of [20, 1000, 2000, 2900]) for (const n of [1, 2]) beat(ref, now, fresh(n))
@@ -27,7 +27,7 @@ test('the first view begins with a quorum after the grace', () => {
   assert.deepEqual(members(ref.view), [1, 2])
 })
 
-test('a member without a heartbeat for 3 s is left out, and a quorum must remain', () => {
+test('a member without a heartbeat for 3 s is excluded, if a quorum remains', () => {
   const { ref, servers } = settled()
   const [first, second] = servers as [Server, Server, Server]
   for (const now of [1000, 2000, 3000]) for (const server of [first, second]) beat(ref, now, server)
@@ -57,7 +57,7 @@ test('a new process of a rank replaces the old one, as a new origin, once all me
 const told = (effects: readonly RefEffect[], text: RegExp) =>
   effects.flatMap((effect) => (effect.type === 'log' && text.test(effect.text) ? [effect] : []))
 
-test('the log says who is gone, who is back after how long, and how much it has copied', () => {
+test('the log reports a lost server, its return, its downtime and how much it copied', () => {
   const { ref, servers } = settled()
   const [first, second] = servers as [Server, Server, Server]
   const again: Server = { ...fresh(3, 'b'), fresh: false, known: 1 }
@@ -111,7 +111,7 @@ test('when a stopped cluster starts again, the log names all its servers', () =>
   )
 })
 
-test('nobody joins before the newest view is installed by all its members', () => {
+test('no server joins before all members have installed the newest view', () => {
   const { ref, servers } = settled()
   const [first, second] = servers as [Server, Server, Server]
   for (const server of [{ ...fresh(3, 'b'), fresh: false, known: 1 }, first, second]) beat(ref, 1300, server)
@@ -129,7 +129,7 @@ test('a fourth server makes N four, and its quorum three', () => {
   assert.deepEqual(ref.ranks, [1, 2, 3, 4])
 })
 
-test('all down: a view of all who ask, under new origins', () => {
+test('after all servers were down, the new view has all that ask, under new origins', () => {
   const { ref } = settled()
   const again = [1, 2, 3].map((n): Server => ({ ...fresh(n, 'c'), fresh: false, known: 1 }))
   for (const server of again) beat(ref, 4000, server)
@@ -146,7 +146,7 @@ test('empty disks make no quorum once a view was installed', () => {
   assert.equal(ref.view?.number, 1)
 })
 
-test('an empty disk makes no quorum, though ref has not heard from all that the first view is installed', () => {
+test('an empty disk makes no quorum, even if not all members have confirmed the first view', () => {
   const ref = createRefState(null, 3, 0)
   for (const n of [1, 2, 3]) beat(ref, 10, fresh(n))
   const third = { ...fresh(3), fresh: false, known: 1, installed: ref.view, joining: false }
@@ -155,7 +155,7 @@ test('an empty disk makes no quorum, though ref has not heard from all that the 
   assert.ok(!members(ref.view)?.includes(rank(2)), `view of ${members(ref.view)}`)
 })
 
-test('before any view is installed, those of the first go on without one that dies', () => {
+test('before any view is installed, the members of the first view continue without one that dies', () => {
   const ref = createRefState(null, 3, 0)
   for (const n of [1, 2, 3]) beat(ref, 10, fresh(n))
   for (let now = 1000; now < 5000; now += 500)
@@ -163,7 +163,7 @@ test('before any view is installed, those of the first go on without one that di
   assert.deepEqual(members(ref.view), [1, 2])
 })
 
-test('before any view is installed, all who start again make one', () => {
+test('before any view is installed, servers that all restart form a new view', () => {
   const ref = createRefState(null, 3, 0)
   for (const n of [1, 2, 3]) beat(ref, 10, fresh(n))
   for (let now = 5000; now < 12_000; now += 500) for (const n of [1, 2]) beat(ref, now, fresh(n, 'b'))
@@ -173,7 +173,7 @@ test('before any view is installed, all who start again make one', () => {
   assert.equal(ref.view?.number, 2)
 })
 
-test('with every rank there nothing more can come: they go on, though a disk is lost and one never had a view', () => {
+test('a view forms when every rank is present, even if one disk is lost and another never had a view', () => {
   const { ref, servers } = settled()
   const third: Server = { ...servers[2]!, instance: '3b', joining: true }
   for (let now = 9000; now < 15_000; now += 500) for (const server of [third, fresh(1, 'b')]) beat(ref, now, server)
@@ -186,7 +186,7 @@ test('with every rank there nothing more can come: they go on, though a disk is 
   assert.deepEqual(warnings, [{ view: 2, lost: [1, 2] }], 'and it is said what is lost')
 })
 
-test('whoever waits for one that died makes room only for enough others', () => {
+test('a server that waits for a dead one is replaced only if enough others are available', () => {
   const { ref, servers } = settled(5)
   for (let now = 500; now < 5000; now += 500) for (const server of servers.slice(1, 4)) beat(ref, now, server)
   assert.deepEqual(members(ref.view), [2, 3, 4])
@@ -201,7 +201,7 @@ test('whoever waits for one that died makes room only for enough others', () => 
   assert.deepEqual(members(ref.view), [1, 2, 3, 4, 5])
 })
 
-test('nothing is said to be lost where nothing was, or no more than may be', () => {
+test('ref reports no data loss for a new cluster, or for a tolerable number of lost disks', () => {
   const { ref, servers } = settled()
   const back = [1, 2, 3].map((n): Server => ({ ...servers[n - 1]!, instance: `${n}b`, joining: true }))
   const effects = [...back.slice(0, 2), fresh(3, 'b')].flatMap((server) => beat(ref, 4000, server))
@@ -239,7 +239,7 @@ test('a ref that lost its state makes no view with fewer than the quorum that it
   assert.deepEqual(members(ref.view), [1, 2, 5])
 })
 
-test('a disk that was set back to an older view counts for no quorum, also after a restart of ref', () => {
+test('a disk restored to an older view does not count toward a quorum, even after a restart of ref', () => {
   const { ref } = settled()
   const restarted = createRefState(readPersisted(JSON.parse(JSON.stringify(persistedOf(ref)))), 3, 0)
   const again = (n: number, recorded: number): void => {
@@ -269,14 +269,14 @@ test('a server that repairs its files is in no view, and its rank counts', () =>
   assert.deepEqual([ref.view?.number, ref.view?.quorum], [42, 2])
 })
 
-test('a restarted ref declares nobody dead for 3 s', () => {
+test('a restarted ref declares no server dead for 3 s', () => {
   const { ref } = settled()
   const restarted = createRefState(readPersisted(JSON.parse(JSON.stringify(persistedOf(ref)))), 3, 100_000)
   run(restarted, 102_900, { type: 'tick' })
   assert.equal(restarted.view?.number, 1)
 })
 
-test('a restarted ref makes no view of members that it has not heard', () => {
+test('a restarted ref forms no view of members that it has not heard from', () => {
   const { ref } = settled()
   const restarted = createRefState(readPersisted(JSON.parse(JSON.stringify(persistedOf(ref)))), 3, 100_000)
   const again = [1, 2, 3].map((n): Server => ({ ...fresh(n, 'c'), fresh: false, known: 1 }))
@@ -289,7 +289,7 @@ test('a restarted ref makes no view of members that it has not heard', () => {
   )
 })
 
-test('the same name has the same rank for ever, and no rank is given twice', () => {
+test('a name keeps its rank permanently, and no rank is given twice', () => {
   const ref = createRefState(null, 3, 0)
   const ask = (name: string, now = 5, exclude: number[] = []): number => {
     const reply = run(ref, now, { type: 'rank', name, exclude: exclude as Rank[], disks: [] }).find(
@@ -306,7 +306,7 @@ test('the same name has the same rank for ever, and no rank is given twice', () 
   assert.equal(ask('late', 50_000), 1, 'the lowest rank that nobody live holds')
 })
 
-test('what is no state is refused with a reason', () => {
+test('an invalid state is refused with a reason', () => {
   for (const wrong of [
     null,
     [],
@@ -317,7 +317,7 @@ test('what is no state is refused with a reason', () => {
     assert.throws(() => readPersisted(wrong), /must|not/)
 })
 
-test('four of whom none ever installed a view begin again, though ref has lost its state: there cannot be a fifth', () => {
+test('four servers that never installed a view start again after ref loses its state, as no fifth can exist', () => {
   for (const known of [1, 2]) {
     const lost = createRefState(null, 4, 0)
     for (const n of [1, 2, 3]) beat(lost, 10, { ...fresh(n), known }, { quorum: 3 })
@@ -328,7 +328,7 @@ test('four of whom none ever installed a view begin again, though ref has lost i
 })
 
 // A fifth is added only after all members of a view have installed it, and not all of those can have lost their disks.
-test('once a view was installed, a quorum of three may be one of five, except of the first view', () => {
+test('ref assumes that a quorum of three may belong to five servers, except in the first view', () => {
   const [first, later] = [1, 2].map((known) => {
     const lost = createRefState(null, 4, 0)
     for (let now = 0; now < 20_000; now += 500)
@@ -339,7 +339,7 @@ test('once a view was installed, a quorum of three may be one of five, except of
   assert.deepEqual([first, later], [[1, 2, 3, 4], undefined])
 })
 
-test('however rarely it looks while all is well, a dead server is left out after 3 s and a tick', () => {
+test('a dead server is excluded after 3 s and one tick, however rarely an idle ref ticks', () => {
   const pauses = new Set<number>()
   for (let phase = 0; phase < 250; phase += 10) {
     const { ref, servers } = settled()

@@ -66,7 +66,7 @@ function filesWith(has: (n: number) => boolean): Record<string, string> {
   return files
 }
 
-test('killed between any two of the files that a step writes to: what is missing before a line is written', () => {
+test('after a kill between the file writes of a step, missing lines before an existing line are written', () => {
   for (const order of [
     ['channels', 'publications', 'skipped'],
     ['publications', 'skipped', 'channels'],
@@ -82,32 +82,32 @@ test('killed between any two of the files that a step writes to: what is missing
   }
 })
 
-test('without a line behind it nothing is written: what comes next is for the cluster to decide', () => {
+test('a restart writes no lines beyond the last existing one, because the cluster decides their order', () => {
   for (let whole = 0; whole <= PUBLIC.length; whole++)
     assert.equal(restart(filesWith((n) => n <= whole)).position, whole)
 })
 
-test('a line that is not what the journal says is made anew, as are those behind it in its file', () => {
+test('a line that differs from the journal is rewritten, as are the later lines of its file', () => {
   const wrong = filesWith(() => true)
   wrong.publications = wrong.publications!.replace('"one"', '"eno"')
   wrong.channels = wrong.channels!.replace('samba', 'choro')
   assert.deepEqual(restart(wrong), { files: filesWith(() => true), position: 5 })
 })
 
-test('a line at a place that the order does not give it brings nothing into the files', () => {
+test('a line at a position that the order does not give it adds nothing to the files', () => {
   const none = { files: { channels: '', publications: '', skipped: '' }, position: 0 }
   const last = PUBLIC[4]![1]
   assert.deepEqual(restart({ publications: last.replace('"n":5', '"n":4') }), none)
   assert.deepEqual(restart({ publications: last.replace('"n":5', '"n":6') }), none)
 })
 
-test('with a line that states the place of another the right one is found', () => {
+test('a line that claims the position of another is replaced by the correct line', () => {
   const there = filesWith((n) => n <= 3)
   const moved = { ...there, publications: there.publications!.replace('"n":2', '"n":3') }
   assert.deepEqual(restart(moved), { files: { channels: '', publications: '', skipped: '', ...there }, position: 3 })
 })
 
-test('what was ordered here before lines were copied is written again when a power cut took it', () => {
+test('lines that were ordered locally before a copy are rewritten after a power cut', () => {
   const [file, line] = PUBLIC[1]!
   const pieces = [
     ...eventsRecord(first, 1, [['channels', 1]], Buffer.from(lineOf(0))),
@@ -124,7 +124,7 @@ test('a torn line is cut', () => {
   assert.equal(restart(torn).position, 1)
 })
 
-test('what a service that was taken away since refused stays refused, and what it took stays taken', () => {
+test('the events of a removed service keep their outcome, refused or accepted', () => {
   const app = createApplication()
   const without = { ...app, logs: app.logs.filter((log) => log !== 'channels'), folds: new Map(app.folds) }
   without.folds.delete('channels')

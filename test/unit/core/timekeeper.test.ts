@@ -91,7 +91,7 @@ function createServers(wrong: Record<number, Partial<Wrong>>) {
 const offsets = ({ status }: ReturnType<typeof createServers>, ranks: readonly number[]): number[] =>
   ranks.map((rank) => status(rank).offsetMs)
 
-test('3000 ms ahead, 2000 behind, 500 ahead: together within 6 s of the first view', () => {
+test('clocks 3000 ms ahead, 2000 ms behind and 500 ms ahead converge within 6 s of the first view', () => {
   const all = createServers({ 1: { skewMs: 3000 }, 2: { skewMs: -2000 }, 3: { skewMs: 500 } })
   all.view(1, [1, 2, 3])
   all.run(6000)
@@ -109,7 +109,7 @@ test('nothing is corrected and no bound is stated before the first round', () =>
   assert.deepEqual([errorMs, driftPpm, coordinator, term, round], [null, null, null, 0, 0])
 })
 
-test('rounds: every 5 s when there is nothing to do, after 10 messages at most twice a second', () => {
+test('rounds run every 5 s when idle, and after 10 messages at most twice a second', () => {
   const all = createServers({ 1: {}, 2: {}, 3: {} })
   all.view(1, [1, 2, 3])
   all.run(10_000)
@@ -128,7 +128,7 @@ test('rounds: every 5 s when there is nothing to do, after 10 messages at most t
   assert.ok(rounds() - before > 10 && rounds() - before <= 21, `${rounds() - before} rounds in 10 s`)
 })
 
-test('a liar is thrown out, told the right time, and nobody else moves', () => {
+test('an outlier is excluded and corrected, and no other clock moves', () => {
   const all = createServers({ 1: {}, 2: { skewMs: 3_600_000 }, 3: {} })
   all.view(1, [1, 2, 3])
   all.run(30_000)
@@ -140,7 +140,7 @@ test('a liar is thrown out, told the right time, and nobody else moves', () => {
   for (const { fields } of told) assert.deepEqual(fields.thrown_out, [2])
 })
 
-test('without a majority nobody is corrected, and the log warns', () => {
+test('without a majority no clock is corrected, and the log warns', () => {
   const all = createServers({ 1: {}, 2: { skewMs: 60_000 }, 3: { skewMs: -60_000 } })
   all.view(1, [1, 2, 3])
   all.run(5000)
@@ -152,7 +152,7 @@ test('without a majority nobody is corrected, and the log warns', () => {
   assert.equal(all.rounds()[0]!.level, 'warn')
 })
 
-test('who does not answer is told as silent; the others go on', () => {
+test('a server that does not answer is reported as silent, and the others continue', () => {
   const all = createServers({ 1: {}, 2: { skewMs: 50 }, 3: {} })
   all.view(1, [1, 2, 3])
   all.paused.add(3)
@@ -161,7 +161,7 @@ test('who does not answer is told as silent; the others go on', () => {
   assert.equal(Math.round(all.status(2).rawOffsetMs), 25)
 })
 
-test('a correction that is lost comes again in the next round, and does not count twice', () => {
+test('a lost correction is repeated in the next round, and is not applied twice', () => {
   const all = createServers({ 1: {}, 2: { skewMs: 3000 }, 3: {} })
   let lost = 0
   all.loses = ({ message, to }) => message.type === 'correct' && to === 'i2' && lost++ < 2
@@ -175,7 +175,7 @@ test('a correction that is lost comes again in the next round, and does not coun
   )
 })
 
-test('a correction of an older round, or of another than the coordinator, is ignored', () => {
+test('a correction from an older round, or from a server other than the coordinator, is ignored', () => {
   const all = createServers({ 1: {}, 2: {}, 3: {} })
   all.view(1, [1, 2, 3])
   all.run(5000)
@@ -194,7 +194,7 @@ test('a correction of an older round, or of another than the coordinator, is ign
   assert.equal(all.status(2).rawOffsetMs, -5000)
 })
 
-test('a newcomer, or one whose clock was set, is told the time; the others do not move', () => {
+test('a new server, or one whose clock was set, is corrected, and the others do not move', () => {
   const all = createServers({ 1: {}, 2: {}, 3: { skewMs: 3000 } })
   all.view(1, [1, 2])
   all.run(3000)
@@ -211,7 +211,7 @@ test('a newcomer, or one whose clock was set, is told the time; the others do no
   assert.equal(all.status(2).now, shown)
 })
 
-test('the lowest rank leads, alone as well', () => {
+test('the lowest rank is the coordinator, even when it is alone', () => {
   const all = createServers({ 7: {}, 10: {}, 9: {} })
   all.view(1, [10, 9, 7])
   assert.equal(all.status(10).coordinator, 7)
@@ -220,7 +220,7 @@ test('the lowest rank leads, alone as well', () => {
   assert.deepEqual([all.status(10).coordinator, all.status(10).errorMs], [10, 0])
 })
 
-test('a new view: a coordinator that is not in it steps down, and another leads under its number', () => {
+test("a coordinator that is not in a new view steps down, and another leads with that view's number", () => {
   const all = createServers({ 1: {}, 2: {}, 3: {} })
   all.view(1, [1, 2, 3])
   all.run(2000)
@@ -239,7 +239,7 @@ test('a new view: a coordinator that is not in it steps down, and another leads 
   assert.deepEqual([all.status(1).round, all.status(1).term], [round, 1])
 })
 
-test('what an older term says is ignored: question and correction', () => {
+test('questions and corrections of an older term are ignored', () => {
   const all = createServers({ 1: {}, 2: {}, 3: {} })
   all.view(1, [1, 2, 3])
   all.run(2000)
@@ -273,7 +273,7 @@ test('a coordinator that was paused and comes back into its old view changes not
   assert.ok(Math.abs(all.status(2).now - now - 3000) < 2)
 })
 
-test('an answer that a paused coordinator finds when it goes on says nothing of the time', () => {
+test('an answer that arrived while the coordinator was paused is not used', () => {
   const all = createServers({ 1: {}, 2: {}, 3: {} })
   const late: Post[] = []
   let loses = false
@@ -292,7 +292,7 @@ test('an answer that a paused coordinator finds when it goes on says nothing of 
   assert.ok(corrections.length > 3 && corrections.every((ms) => ms === 0), corrections.join(' '))
 })
 
-test('the log is short: a line every 10 s while nothing happens', () => {
+test('an idle coordinator logs one line every 10 s', () => {
   const all = createServers({ 1: {}, 2: {}, 3: {} })
   all.view(1, [1, 2, 3])
   all.run(60_000)
@@ -300,7 +300,7 @@ test('the log is short: a line every 10 s while nothing happens', () => {
   assert.ok(lines.length < 15, lines.map(({ text }) => text).join('\n'))
 })
 
-test('drift is told once it is known', () => {
+test('drift is reported once it is known', () => {
   const all = createServers({ 1: { driftPpm: 300 }, 2: {}, 3: {} })
   all.view(1, [1, 2, 3])
   all.run(120_000)
@@ -311,7 +311,7 @@ test('drift is told once it is known', () => {
   assert.ok(offsets(all, [1, 2, 3]).every((one) => Math.abs(one) < 5))
 })
 
-test('a correction of the last round that could be leaves rounds for the next coordinator', () => {
+test('a correction with the highest possible round number leaves rounds for the next coordinator', () => {
   const all = createServers({ 1: {}, 2: {}, 3: { skewMs: 50 } })
   all.view(1, [1, 2, 3])
   all.run(3000)
@@ -331,7 +331,7 @@ test('a correction of the last round that could be leaves rounds for the next co
   assert.ok(all.status(3).round > 3)
 })
 
-test('messages with anything in them: nobody throws, and the time stays a time', () => {
+test('arbitrary messages cause no exception, and the time stays valid', () => {
   fc.assert(
     fc.property(spoilt, (all) => {
       const servers = createServers({ 1: { skewMs: 300 }, 2: {}, 3: {} })

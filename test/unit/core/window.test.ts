@@ -12,7 +12,7 @@ import {
   SUCCESS,
 } from '../../../src/core/writes/window.ts'
 
-test('behaves like a list of the last positions (a slow, obviously right twin)', () => {
+test('the window behaves like a list of the last positions (a slow, obviously right twin)', () => {
   const position = fc.record({ id: fc.integer({ min: 0, max: 40 }).map(String), refused: fc.boolean() })
   fc.assert(
     fc.property(fc.array(position, { maxLength: 400 }), fc.integer({ min: 1, max: 30 }), (positions, capacity) => {
@@ -30,7 +30,7 @@ test('behaves like a list of the last positions (a slow, obviously right twin)',
   )
 })
 
-test('an event counts instead of a recorded refusal of its id, in whichever order they are read back', () => {
+test('an event overrides a recorded refusal of its id, in whichever order they are read back', () => {
   const REFUSED = recorded(refusalOutcome('unknown_channel'))
   const told = fc.record({ id: fc.integer({ min: 0, max: 9 }).map(String), isEvent: fc.boolean() })
   fc.assert(

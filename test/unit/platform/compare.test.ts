@@ -23,7 +23,7 @@ async function compare(data: string) {
   return Object.fromEntries(logs.map(({ file, servers }) => [file, servers]))
 }
 
-test('servers come by rank, nothing else is one, and a missing directory has none', async () => {
+test('servers are listed by rank, other entries are ignored, and a missing directory has none', async () => {
   const data = dataWith('ranks', {
     'server-10/a': '',
     'server-2/a': '',
@@ -35,7 +35,7 @@ test('servers come by rank, nothing else is one, and a missing directory has non
   assert.deepEqual(await serversIn(join(root, 'missing')), [])
 })
 
-test('identical, behind, missing and incomplete files', async () => {
+test('the comparison tells apart identical, behind, missing and incomplete files', async () => {
   const data = dataWith('prefixes', {
     'server-1/p.jsonl': 'one\ntwo\nthree\n',
     'server-2/p.jsonl': 'one\ntwo\nthree\n',
@@ -56,7 +56,7 @@ test('identical, behind, missing and incomplete files', async () => {
   assert.deepEqual([fourth!.result, fourth!.bytes, fourth!.linesBehind], ['prefix', null, 3])
 })
 
-test('the first byte that differs is where cmp says, also far behind the first piece read', async () => {
+test('the first differing byte matches cmp, even far beyond the first chunk', async () => {
   const lines = Array.from({ length: 100_000 }, (_, index) => `line ${index}\n`)
   const long = Buffer.from(lines.join(''))
   const other = Buffer.from(long.subarray(0, long.length - 100))

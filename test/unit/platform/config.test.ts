@@ -7,7 +7,7 @@ import { parse } from 'dotenv'
 import { ConfigError, loadConfig, VARIABLE_NAMES } from '../../../src/platform/config/config.ts'
 import { forRank } from '../../../src/platform/config/per-rank.ts'
 
-test('without any variable everything has a value that works', () => {
+test('every setting has a working default', () => {
   const config = loadConfig({})
   assert.equal(config.brokerPort, 5555)
   assert.equal(config.healthPort, 9100)
@@ -20,7 +20,7 @@ test('without any variable everything has a value that works', () => {
   assert.equal(config.brokerRoutes.size, 0)
 })
 
-test('an offset moves every port and the addresses that follow from it, but not "any port"', () => {
+test('an offset moves every port and the derived addresses, but not "any port"', () => {
   const config = loadConfig({
     PORT_OFFSET: '100',
     PEER_PORT: '0',
@@ -40,19 +40,19 @@ test('an offset moves every port and the addresses that follow from it, but not 
   )
 })
 
-test('several addresses are separated by commas, an empty variable is none', () => {
+test('addresses are separated by commas, and an empty variable counts as unset', () => {
   const config = loadConfig({ BROKER_URL: 'tcp://a:1, tcp://b:2', LOG_LEVEL: '', REF_URL: 'tcp://ref:5559' })
   assert.deepEqual(config.brokerUrls, ['tcp://a:1', 'tcp://b:2'])
   assert.equal(config.logLevel, 'info')
   assert.equal(config.refUrl, 'tcp://ref:5559')
 })
 
-test('who binds every interface is reached by its host name', () => {
+test('a process that binds every interface advertises its host name', () => {
   assert.equal(loadConfig({ BIND_HOST: '0.0.0.0' }).advertiseHost, hostname())
   assert.equal(loadConfig({ BIND_HOST: '0.0.0.0', ADVERTISE_HOST: 'here' }).advertiseHost, 'here')
 })
 
-test('clocks are wrong by one number, or by one for each rank', () => {
+test('a clock error is one number for all servers, or one for each rank', () => {
   const { clockSkewMs, clockDriftPpm } = loadConfig({ CLOCK_SKEW_MS: '1:+3000, 2:-2000', CLOCK_DRIFT_PPM: '-12.5' })
   assert.deepEqual(
     [1, 2, 3].map((rank) => forRank(clockSkewMs, rank)),
@@ -105,13 +105,13 @@ for (const [name, value, line] of wrong)
     )
   })
 
-test('a port beyond the last one is refused by name', () => {
+test('a port above the maximum is refused with the name of its variable', () => {
   assert.throws(() => loadConfig({ PORT_OFFSET: '1000', REF_PORT: '65000' }), {
     message: 'REF_PORT must be at most 65535 with PORT_OFFSET 1000 added, got 65000',
   })
 })
 
-test('.env.example lists every variable, and what it sets are the defaults', () => {
+test('.env.example lists every variable, and its values are the defaults', () => {
   // Compiled, this file is dist/test/unit/platform/config.test.js.
   const text = readFileSync(join(import.meta.dirname, '../../../../.env.example'), 'utf8')
   const listed = [...text.matchAll(/^#?([A-Z_]+)=/gm)].map((match) => match[1]!)

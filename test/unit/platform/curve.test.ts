@@ -49,7 +49,7 @@ test("ZeroMQ's library connects to our listener, with PINGs between the messages
   for (const message of messages) assert.deepEqual(await socket.receive(), message)
 })
 
-test("we connect to ZeroMQ's library", async (t) => {
+test("our client connects to ZeroMQ's library", async (t) => {
   const { socket, endpoint, close } = await bindGuarded('router', { url, gate, maxMessageSize: 2 << 20 })
   t.after(close)
   for (const body of SIZES.map((size) => randomBytes(size))) {
@@ -130,7 +130,7 @@ function meet(ofClient: Credentials = credentials) {
 }
 
 for (const size of [10, 20_000])
-  test(`on the wire, nobody can read, change, repeat, drop, reflect or transplant a message of ${size} bytes`, () => {
+  test(`a message of ${size} bytes cannot be read, changed, repeated, dropped, reflected or transplanted`, () => {
     const secret = 'a secret'.padEnd(size)
     const attacks: ((connection: ReturnType<typeof meet>, first: Buffer) => Buffer)[] = [
       ({ say }) => Buffer.from(say(secret).map((byte, at, all) => (at === all.length - 1 ? byte ^ 1 : byte))),
@@ -181,17 +181,17 @@ test('a large box is what docs/protocol.md describes, before and after a change 
   assert.ok(unseal(smaller, sending.nonce, key), 'a box with one byte less is standard CURVE')
 })
 
-test('a recorded handshake does not work again', () => {
+test('a replayed handshake fails', () => {
   const server = begin({ kind: 'ROUTER', gate })
   server.inlet.add(meet().recorded)
   assert.throws(() => server.steps.next(), /does not belong to this connection/)
 })
 
-test("every client knows the cluster's public key, but cannot enter with it", () => {
+test("the cluster's public key alone does not give a client access", () => {
   assert.throws(() => meet({ ...credentials, secretKey: makePair().secretKey }), /secret key does not fit/)
 })
 
-test('who has a key never talks to a port without one, or to another cluster', async (t) => {
+test('a client with a key never talks to a port without one, or to another cluster', async (t) => {
   const open = await listen(url, { kind: 'ROUTER', onMessage: () => assert.fail('a message in the clear') })
   const other = await echoServer()
   t.after(() => Promise.all([open.close(), other.close()]))
@@ -200,7 +200,7 @@ test('who has a key never talks to a port without one, or to another cluster', a
   await assert.rejects(ask(other.endpoint), /belongs to another cluster/)
 })
 
-test('a client with a key cannot choose its identity, and with it the replies of another', async (t) => {
+test('a client with a key cannot choose its identity to get the replies of another', async (t) => {
   const identities: string[] = []
   const onMessage = ([identity]: Buffer[]) => identities.push(String(identity))
   const front = await createFront({ url, gate: { ...gate, check: () => null }, onMessage, onDrop() {} })
@@ -212,7 +212,7 @@ test('a client with a key cannot choose its identity, and with it the replies of
   assert.notEqual(await waitFor(() => identities[0], 'the message'), 'ana')
 })
 
-test('a subscriber whose key was refused says so, and tries again', async (t) => {
+test('a subscriber whose key was refused reports it, and tries again', async (t) => {
   let checks = 0
   const late = { ...gate, check: () => (++checks > 2 ? null : 'unknown') }
   const { socket, endpoint, close } = await bindGuarded('xpub', { url, gate: late })
@@ -243,7 +243,7 @@ for (const [kind, caller] of [
   ['xsub', 'pub'],
 ] as const)
   for (const fate of ['dies', 'hangs'])
-    test(`if the ZAP handler of an ${kind} ${fate}, no key enters`, async (t) => {
+    test(`if the ZAP handler of an ${kind} ${fate}, no key is accepted`, async (t) => {
       const { endpoint, handler, close } = await bindGuarded(kind, { url, gate })
       t.after(close)
       assert.equal(await knock(caller, endpoint, credentials), 'open')

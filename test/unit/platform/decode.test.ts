@@ -71,7 +71,7 @@ for (const [what, bytes, message] of REFUSED)
     await assert.rejects(linesOf([...bytes].map((byte) => Buffer.of(byte))), { message })
   })
 
-test('a line without an end is not read far beyond the limit', async () => {
+test('an unterminated line is not read far beyond the limit', async () => {
   let pieces = 0
   function* endless(): Generator<Buffer> {
     for (; ; pieces++) yield Buffer.alloc(65_536, 'x')
@@ -80,7 +80,7 @@ test('a line without an end is not read far beyond the limit', async () => {
   assert.ok(pieces < 40, `${pieces}`)
 })
 
-test('a log may have wrong bytes in the lines of other programs, but not in a record', async () => {
+test('a log may have invalid bytes in the lines of other programs, but not in a record', async () => {
   const read = (text: string) => readLog(Readable.from([Buffer.from(text, 'latin1')]), '', createLamportChecker(0))
   assert.equal(await read('olá\n{"a":1}\n'), 1)
   await assert.rejects(read('\n{"a":"olá"}\n'), /standard input, line 2: it is not UTF-8/)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { everySecond } from '../../../src/platform/base/every-second.ts'
 
-test('all is done at the same time, each until it is ended', (t) => {
+test('all callbacks run on the same tick, each until it is cancelled', (t) => {
   t.mock.timers.enable({ apis: ['setInterval'] })
   const done: string[] = []
   const endFirst = everySecond(() => done.push('first'))

@@ -46,7 +46,7 @@ function write(name: string, lines: readonly Line[]): Readable {
   return sums.readable(name, descriptor)
 }
 
-test('the place of a position is found wherever it is', async () => {
+test('the offset of a position is found anywhere in a file', async () => {
   const lines = [...dealLines(600, ['a', 'b']).get('a')!]
   const file = write('places', lines)
   for (let n = 0; n <= 601; n++) {
@@ -55,7 +55,7 @@ test('the place of a position is found wherever it is', async () => {
   }
 })
 
-test('copied pieces are exactly the next positions, however they are dealt to files', async () => {
+test('copied pieces hold exactly the next positions, however they are spread over files', async () => {
   const logs = ['channels', 'logins', 'publications', 'skipped']
   const dealt = dealLines(3000, logs)
   const files = logs.map((log) => write(`copy-${log}`, dealt.get(log)!))
@@ -84,7 +84,7 @@ test('copied pieces are exactly the next positions, however they are dealt to fi
   assert.deepEqual([behindAll.to, behindAll.files], [3000, []])
 })
 
-test('history pages are what a filter over all lines gives', async () => {
+test('history pages equal a filter over all lines', async () => {
   const lines = dealLines(2500, ['a']).get('a')!
   const file = write('query', lines)
   const ask = (query: Partial<Query>, upTo = 2400) => queryLines(file, { ...BASE, ...query }, upTo)
@@ -128,7 +128,7 @@ test('history pages are what a filter over all lines gives', async () => {
 
 const BASE: Query = { log: 'query', anyOf: [{ channel: 'c1' }], limit: 50, before: null, after: null }
 
-test('a value is found in lines that have it escaped, and in those of earlier versions that have it as it is', async () => {
+test('a value is found both in lines that escape it and in unescaped lines of earlier versions', async () => {
   const line = (n: number, channel: string): Line => {
     const head = `{"n":${n},"clock":1,"origin":"server-1@1","seq":${n},"id":"i","time":1`
     return { n, channel, text: `${head},"channel":"${channel}"}\n` }
@@ -177,14 +177,14 @@ test('a public file knows its length and sums at any moment', async () => {
   assert.equal(readFileSync(join(folder, 'messages.jsonl'), 'utf8'), 'one\nthree\n')
 })
 
-test('a file is replaced as a whole', async () => {
+test('a file is replaced atomically', async () => {
   const path = join(directory, 'replaced.json')
   replaceFileSync(path, 'first')
   await replaceFile(path, 'second')
   assert.equal(readFileSync(path, 'utf8'), 'second')
 })
 
-test('a public file is in its directory, whatever its name', () => {
+test('a public file stays inside its directory, whatever its name', () => {
   assert.equal(publicPath('/data/server-1', 'messages'), '/data/server-1/messages.jsonl')
   for (const name of ['../messages', '/etc/x', 'journal-1', 'a.b', '', 'x'.repeat(65)])
     assert.throws(() => publicPath('/data/server-1', name), /not the name of a public file/, name)

@@ -185,7 +185,7 @@ for (const [what, putBack] of [
   ['cp', fs.copyFileSync],
   ['mv', fs.renameSync],
 ] as const)
-  test(`a server without a good copy says so once, and goes on after ${what} of a backup`, async (t) => {
+  test(`a server without a good copy reports it once, and continues after ${what} of a backup`, async (t) => {
     const one = await guarded(t, 40_000, (good) => Buffer.alloc(good.length, 'x'))
     fs.copyFileSync(one.path, `${one.path}.bak`)
     fs.truncateSync(one.path, 150)

@@ -1,4 +1,4 @@
-/** Who may ask the gateway: programs of this machine and its own pages, not whatever page a browser shows. */
+/** The gateway accepts requests from local programs and from its own pages, but not from other sites. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Asked, refusalOf } from '../../../src/platform/process/http-guard.ts'
@@ -7,7 +7,7 @@ const nothing: Asked = { host: 'localhost:8080', origin: undefined, site: undefi
 const options = { corsOrigin: 'https://app.example.org', ownNames: ['music.example.org'] }
 const ask = (more: Partial<Asked>) => refusalOf({ ...nothing, ...more }, options)
 
-test('addresses, local names and the own name are hosts; domains, which can be rebound, are not', () => {
+test('IP addresses, local names and the own name are accepted as hosts; domains, which can be rebound, are not', () => {
   for (const host of [
     ...[
       'localhost',
@@ -30,7 +30,7 @@ test('addresses, local names and the own name are hosts; domains, which can be r
   assert.equal(ask({ host: undefined }), null, 'HTTP/1.0, which no browser speaks')
 })
 
-test('pages of the gateway itself and of the one origin that is allowed may ask', () => {
+test("requests from the gateway's own pages and from the allowed origin are accepted", () => {
   assert.equal(ask({ origin: 'http://localhost:8080', site: 'same-origin' }), null)
   assert.equal(ask({ origin: 'https://localhost:8080' }), null, 'behind something that does TLS')
   assert.equal(ask({ origin: 'https://app.example.org', site: 'cross-site' }), null)
@@ -49,7 +49,7 @@ test('pages of the gateway itself and of the one origin that is allowed may ask'
   )
 })
 
-test('what a page elsewhere loads without saying where it is from is refused, a link is not', () => {
+test('a cross-site load without an Origin header is refused, but a link is not', () => {
   assert.match(ask({ site: 'cross-site', mode: 'no-cors' }) ?? 'let in', /other sites/)
   assert.match(ask({ site: 'same-site', mode: 'no-cors' }) ?? 'let in', /other sites/)
   assert.equal(ask({ site: 'cross-site', mode: 'navigate' }), null)

@@ -20,7 +20,7 @@ function layOut(t: TestContext, file: string, ...links: string[]): string {
   return home
 }
 
-test('a checkout advises its own link inside itself, and its path elsewhere', (t) => {
+test('hints in a checkout use its link inside the checkout, and its path elsewhere', (t) => {
   const home = layOut(t, 'my clone/bin/compasso.mjs', 'my clone/compasso')
   const root = join(home, 'my clone')
   const from = (cwd: string) => findInstallation({ root, cwd, path: '' })
@@ -30,7 +30,7 @@ test('a checkout advises its own link inside itself, and its path elsewhere', (t
   assert.deepEqual(from(join(home, 'other')), { command, start: `${command} start`, folder: root })
 })
 
-test('a dependency advises npx only inside its project, although npm has put it into PATH', (t) => {
+test('hints of a dependency use npx only inside its project, although npm has put it into PATH', (t) => {
   const home = layOut(t, 'app/node_modules/compasso-cluster/bin/compasso.mjs', 'app/node_modules/.bin/compasso')
   const links = join(home, 'app/node_modules/.bin')
   const from = (cwd: string) =>
@@ -41,7 +41,7 @@ test('a dependency advises npx only inside its project, although npm has put it 
   assert.equal(from('other').command, join(links, 'compasso'))
 })
 
-test('a global install advises its name if PATH leads to it, and otherwise its path', (t) => {
+test('hints of a global install use its name if it is in PATH, and otherwise its path', (t) => {
   const home = layOut(t, 'lib/node_modules/compasso-cluster/bin/compasso.mjs', 'bin/compasso')
   const other = layOut(t, 'compasso')
   const root = join(home, 'lib/node_modules/compasso-cluster')
@@ -50,7 +50,7 @@ test('a global install advises its name if PATH leads to it, and otherwise its p
   assert.equal(startWith(`${other}:${home}/bin`), `${home}/bin/compasso start`)
 })
 
-test("a container advises the host's commands, and help follows the installation", (t) => {
+test("hints in a container use the host's commands, and help follows the installation", (t) => {
   const root = layOut(t, 'scripts/container.mjs')
   const help = 'See docs/cli.md.\n  A=1 ./compasso top\n  BOTS=0 npm start\n  npm start -- --bots 3\n'
   assert.equal(
@@ -64,7 +64,7 @@ test("a container advises the host's commands, and help follows the installation
   assert.equal(adaptHelp(help, { command: './compasso', start: 'npm start', folder: '' }), help)
 })
 
-test('a container advises a reset that works while no container runs', (t) => {
+test('hints in a container give a reset that works while no container runs', (t) => {
   const root = layOut(t, 'scripts/container.mjs')
   const inDocker = findInstallation({ root, cwd: root, path: '' })
   assert.equal(resetCommand(inDocker), 'docker compose run --rm ref compasso reset')

@@ -1,4 +1,4 @@
-/** What disks do wrong, by devices that do it: /dev/full has no room, /dev/null cannot be fsynced, a closed file fails. */
+/** Disk errors from real devices: /dev/full has no room, /dev/null cannot be fsynced, and a closed file fails. */
 import assert from 'node:assert/strict'
 import { closeSync, openSync } from 'node:fs'
 import { test } from 'node:test'
@@ -17,7 +17,7 @@ function writerTo(path: string) {
 }
 
 for (const bytes of [100, 100_000]) {
-  test(`${bytes} bytes that find no room are tried again and never said to be durable`, async () => {
+  test(`a write of ${bytes} bytes to a full disk is retried and never reported as durable`, async () => {
     const { seen, put, close } = writerTo('/dev/full')
     assert.equal(put(bytes), false)
     await waitFor(() => seen.full >= 2, 'the journal')
@@ -25,7 +25,7 @@ for (const bytes of [100, 100_000]) {
     assert.deepEqual([seen.done, seen.failures], [0, []])
   })
 
-  test(`${bytes} bytes that cannot be fsynced end it`, async () => {
+  test(`a failed fsync of ${bytes} bytes ends the writer`, async () => {
     const { seen, put, close } = writerTo('/dev/null')
     assert.equal(put(bytes), false)
     await waitFor(() => seen.failures.length > 0, 'the journal')
@@ -33,7 +33,7 @@ for (const bytes of [100, 100_000]) {
     assert.deepEqual([seen.done, seen.full, seen.failures[0]], [0, 0, 'EINVAL'])
   })
 
-  test(`${bytes} bytes that cannot be written end it`, async () => {
+  test(`a failed write of ${bytes} bytes ends the writer`, async () => {
     const { seen, put, close } = writerTo('/dev/null')
     close()
     assert.equal(put(bytes), false)

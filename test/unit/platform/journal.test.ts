@@ -60,7 +60,7 @@ test('groups are read back in order, small ones written at once and large ones b
   )
 })
 
-test('a rotated journal begins with what is carried, and what came before can be forgotten', async () => {
+test('a rotated journal begins with the carried records, and older segments can be dropped', async () => {
   const directory = newDirectory()
   const journal = await openJournal(directory)
   await commit(journal, record(1, 100))
@@ -79,7 +79,7 @@ test('a rotated journal begins with what is carried, and what came before can be
   assert.deepEqual(numbersIn(directory, used), [100, 3, 4])
 })
 
-test('a file that is used again never brings back its old groups', async () => {
+test('a recycled file never returns its old groups', async () => {
   const directory = newDirectory()
   const journal = await openJournal(directory)
   for (let round = 1; round <= 12; round++) {
@@ -95,7 +95,7 @@ test('a file that is used again never brings back its old groups', async () => {
   assert.deepEqual(numbersIn(directory, used), [999])
 })
 
-test('the files are short at first, and reach their full length with use', async () => {
+test('journal files start short, and grow to their full length with use', async () => {
   const directory = newDirectory()
   const journal = await openJournal(directory)
   const lengths = (): number[] => readdirSync(directory).map((name) => statSync(join(directory, name)).size)
@@ -119,7 +119,7 @@ test('the files are short at first, and reach their full length with use', async
   assert.ok(lengths().filter((length) => length > 256 << 10).length <= 2, `${lengths()}`)
 })
 
-test('a restart begins a segment of its own and keeps the older ones until they are forgotten', async () => {
+test('a restart begins a new segment and keeps the older ones until they are dropped', async () => {
   const directory = newDirectory()
   for (let life = 1; life <= 4; life++) {
     const journal = await openJournal(directory)
@@ -130,7 +130,7 @@ test('a restart begins a segment of its own and keeps the older ones until they 
   assert.deepEqual(numbersIn(directory, used), [1, 2, 3, 4])
 })
 
-test('what was acknowledged has something valid behind it, soon and after a close, in another sector', async () => {
+test('an acknowledged group is followed by a valid one in another sector, soon and after a close', async () => {
   const directory = newDirectory()
   const journal = await openJournal(directory)
   await commit(journal, record(1, 1000))
@@ -176,7 +176,7 @@ function endOf(bytes: Buffer, number: number, group: number): number {
   return bytes.indexOf('\n', line) + 1
 }
 
-test('a last group that is protected is not protected again', async () => {
+test('a last group that is already protected is not protected again', async () => {
   const directory = newDirectory()
   const journal = await openJournal(directory)
   await commit(journal, record(1, 100))
@@ -190,7 +190,7 @@ test('a last group that is protected is not protected again', async () => {
   assert.equal(statSync(path, { bigint: true }).mtimeNs, mtimeNs)
 })
 
-test('a journal whose first segment had no blocks leaves it as soon as it can', async () => {
+test('a journal leaves a first segment without allocated blocks as soon as it can', async () => {
   const directory = newDirectory()
   const journal = await openJournal(directory)
   await commit(journal, record(1, 100))

@@ -24,7 +24,7 @@ const RACER = `
     }))
   })`
 
-test('two that make the key at once end with the same key', async (t) => {
+test('two concurrent attempts to create the key yield the same key', async (t) => {
   const folder = temporaryFolder(t)
   const module = new URL('../../../src/platform/keys/cluster-key.js', import.meta.url).href
   const workerData = { module, folder, arrived: new Int32Array(new SharedArrayBuffer(4 * ROUNDS)) }

@@ -218,7 +218,7 @@ test('a flat directory of the log engine is read, or refused unchanged', async (
   assert.deepEqual(contentsIn(damaged), before)
 })
 
-test('a marker that is missing or damaged is written again, and costs no data', async () => {
+test('a missing or damaged marker is rewritten without loss of data', async () => {
   const directory = newDirectory()
   const server = await start(directory)
   await fill(server, 5)
@@ -256,7 +256,7 @@ test('a directory with only registry.json is new, and a new one is small and has
   assert.equal(textOf(directory, 'registry.json'), '{}')
 })
 
-test('a lock that has moved into the private folder still keeps others out', async () => {
+test('a lock that has moved into the private folder still excludes other processes', async () => {
   const directory = newDirectory()
   const lock = await lockDirectory(directory)
   const locks = (): string[] =>

@@ -40,7 +40,7 @@ test('a directory has one holder, and is free again after its release', async ()
   await (await lockDirectory(directory)).release()
 })
 
-test('the lock of a process that was killed is taken over and its remains removed', async () => {
+test('the lock of a killed process is taken over, and its leftovers are removed', async () => {
   const directory = join(root, 'killed')
   const child = holder(directory)
   assert.match(String((await once(child.stdout, 'data'))[0]), /^locked/)
@@ -63,7 +63,7 @@ test('a process that is stopped keeps its lock', async () => {
   await once(child, 'exit')
 })
 
-test('of many that try at the same time exactly one gets it', async () => {
+test('exactly one of many concurrent attempts gets the lock', async () => {
   const directory = join(root, 'many')
   for (let round = 0; round < 10; round++) {
     const outcomes = await Promise.allSettled(Array.from({ length: 12 }, () => lockDirectory(directory)))
@@ -74,14 +74,14 @@ test('of many that try at the same time exactly one gets it', async () => {
   assert.deepEqual(locks(directory), [])
 })
 
-test('a path too long for a socket address works', { skip: process.platform !== 'linux' }, async () => {
+test('the lock works on a path too long for a socket address', { skip: process.platform !== 'linux' }, async () => {
   const directory = join(root, 'x'.repeat(120), 'y'.repeat(120))
   const lock = await lockDirectory(directory)
   await assert.rejects(lockDirectory(directory), /in use by another process/)
   await lock.release()
 })
 
-test('what cannot be a data directory is refused in one line', async () => {
+test('an unusable data directory is refused in one line', async () => {
   writeFileSync(join(root, 'file'), 'text')
   await assert.rejects(lockDirectory(join(root, 'file')), /file is a file, not a directory$/)
   await assert.rejects(lockDirectory(join(root, 'file', 'below')), /lies under a file$/)

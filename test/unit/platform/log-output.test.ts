@@ -12,7 +12,7 @@ const PROGRAM = `
   process.stderr.write('done')
   process.stdin.resume()`
 
-test('a process goes on while nobody reads its log, and later says how much it left out', {
+test('a process keeps running while its log is not read, and later reports how much it dropped', {
   timeout: 60_000,
 }, async (t) => {
   const module = new URL('../../../src/platform/logger/logger.js', import.meta.url).href

@@ -87,7 +87,7 @@ test('a lock whose socket cannot be seen holds, unless its process has certainly
   await (await lockDirectory(shared)).release()
 })
 
-test('if no folder can hold a socket, the line says what to set', async (t) => {
+test('if no folder can hold a socket, the error says what to set', async (t) => {
   const { shared, lock } = machine(t)
   assert.match(
     (await lock(['no sockets'], { TMPDIR: shared })).said,

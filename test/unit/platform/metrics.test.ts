@@ -31,7 +31,7 @@ test('docs/operating.md lists every metric, and names no other', () => {
   assert.deepEqual(new Set(section!.match(/(?<=compasso_)\w+/g)), new Set(Object.keys(METRICS)))
 })
 
-test('the recent log is bounded, keeps warnings through chatter, and has texts only of channels', () => {
+test('the recent log is bounded, keeps warnings during a flood, and has only the texts of channels', () => {
   const log = createRecentLog()
   let time = 0
   const add = (level: number, fields: object): void => log.add(JSON.stringify({ level, time: ++time, ...fields }))

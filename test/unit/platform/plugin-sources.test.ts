@@ -44,7 +44,7 @@ const REFUSED: [what: string, files: Files, message: RegExp][] = [
 for (const [what, files, message] of REFUSED)
   test(`${what} is refused with the file and the line`, () => assert.rejects(textsOf(files), { message }))
 
-test('a file that only looks like a plug-in is named', () => {
+test('a file that only looks like a plug-in is reported', () => {
   const names = ['H.MJS', 'h.cjs', 'h.mjs.txt', 'one.mjs', 'README.md', 'types.d.ts', '.hidden.cjs']
   const warnings = pluginWarnings(folderWith(Object.fromEntries(names.map((name) => [name, '']))))
   assert.deepEqual(warnings.map((line) => basename(line.split(' is not loaded')[0]!)).sort(), names.slice(0, 3))

@@ -23,11 +23,11 @@ const load = (folder: string | null) => loadServices(folder, (modules) => create
 const OWN = (name: string): string => `export const plugin = ({ z, statelessService }) => ({ services: [
   statelessService({ name: '${name}', summary: 'Is.', schema: z.object({}), answer: () => ({ data: { is: '${name}' } }) })] })`
 
-test('without a folder there are only the services of Compasso', async () => {
+test('without a folder only the built-in services exist', async () => {
   assert.equal((await load(null)).services.size, createApplication().services.size)
 })
 
-test('each module directly in the folder is a plug-in; helpers below it and other files are none', async () => {
+test('each module directly in the folder is a plug-in; subfolders and other files are ignored', async () => {
   const folder = folderWith({
     'one.mjs': `import { name } from './lib/helper.mjs'\n${OWN('one').replace("'one'", 'name')}`,
     'two.mjs': OWN('two'),
@@ -43,7 +43,7 @@ test('each module directly in the folder is a plug-in; helpers below it and othe
   )
 })
 
-test('TypeScript runs where Node runs it, and is one clear line where not', async () => {
+test('a TypeScript plug-in loads if Node supports it, and is otherwise refused in one line', async () => {
   const folder = folderWith({ 'own.ts': `${OWN('own')} as { services: unknown[] }` })
   const loaded = await load(folder).then(
     ({ services }) => services.has('own'),
@@ -69,14 +69,14 @@ const wrong: [what: string, files: Record<string, string>, words: RegExp][] = [
   ],
 ]
 for (const [what, files, words] of wrong)
-  test(`${what} is one line that names the file`, async () => {
+  test(`${what} is reported in one line that names the file`, async () => {
     await assert.rejects(load(folderWith(files)), (error) => {
       assert.ok(error instanceof StartError && !error.message.includes('\n'))
       return words.test(error.message)
     })
   })
 
-test('a folder that is not there is one line', async () => {
+test('a missing folder is reported in one line', async () => {
   await assert.rejects(load(join(root, 'nowhere')), (error) => {
     return error instanceof StartError && /^SERVICES_DIR: .*nowhere cannot be read \(ENOENT\)$/.test(error.message)
   })

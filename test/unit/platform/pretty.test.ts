@@ -22,14 +22,14 @@ test('a record is one line: local time, level, role, message, fields', () => {
   assert.equal(line.replace(TIME, ''), 'INFO  server: installed  view=3 who=ana odd="a b" list=[1]\n')
 })
 
-test('a name may stand in for the role', () => {
+test('a name can replace the role', () => {
   assert.equal(
     pretty({ level: 40, time: 0, role: 'server', msg: 'x' }, 'server-2').replace(TIME, ''),
     'WARN  server-2: x\n',
   )
 })
 
-test('no text of a user starts a line, moves the cursor or turns the direction', () => {
+test("a user's text cannot start a line, move the cursor or change the text direction", () => {
   const evil = 'a\n00:00:00.000 INFO  server: forged\r\u001b[2J\u0085\u2028\u202e\u2066\u200f\ud800'
   const line = pretty({ level: 30, time: 0, role: evil, msg: evil, field: evil, [evil]: 1, deep: { [evil]: [evil] } })
   assert.equal(line.split('\n').length, 2)
@@ -45,7 +45,7 @@ test('a stack takes several lines, none of which can pass for a record', () => {
   for (const line of lines.slice(1)) assert.match(line, /^ {4}/)
 })
 
-test('in JSON the value stays the same and nothing is left that a terminal obeys', () => {
+test('JSON output escapes control characters and keeps the value', () => {
   const value = { text: 'a\u0085b\u2028c\u202ed\n' }
   const line = escapeJson(JSON.stringify(value))
   assert.equal(line, '{"text":"a\\u0085b\\u2028c\\u202ed\\n"}')

@@ -33,7 +33,7 @@ function run(script: string, env: Record<string, string> = {}, ipc = false): Run
 const messages = (started: Run): unknown[] => started.records.map(({ msg }) => msg)
 
 for (const signal of ['SIGTERM', 'SIGINT'] as const)
-  test(`${signal} stops what was started, newest first, and ends with 0; a second one changes nothing`, async () => {
+  test(`${signal} stops all parts in reverse order and exits with 0; a second signal has no effect`, async () => {
     const started = run(`
       context.onStop(() => context.logger.info('first'))
       context.onStop(async () => { await new Promise((done) => setTimeout(done, 200)); context.logger.info('second') })
@@ -45,20 +45,20 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const)
     assert.deepEqual(messages(started), ['up', 'stopping', 'second', 'first'])
   })
 
-test('it stops when the process that started it is gone', async () => {
+test('a process stops when its parent is gone', async () => {
   const started = run(`context.logger.info('up')`, {}, true)
   await once(started.child.stdout!, 'data')
   started.child.disconnect()
   assert.equal(await started.closed, 0)
 })
 
-test('it stops if the process that started it was gone before it began', async () => {
+test('a process stops if its parent was gone before it started', async () => {
   const orphan = new URL('../../support/orphan.js', import.meta.url)
   const started = run('process.exit(7)', { NODE_OPTIONS: `--import=${orphan}` }, true)
   assert.equal(await started.closed, 0)
 })
 
-test('a stopper that fails is told and does not keep the others from stopping; exit 1', async () => {
+test('a failing stopper is logged, the others still run, and the exit code is 1', async () => {
   const started = run(`
     context.onStop(() => context.logger.info('first'))
     context.onStop(() => { throw new Error('no') })
@@ -69,7 +69,7 @@ test('a stopper that fails is told and does not keep the others from stopping; e
   assert.deepEqual(messages(started), ['up', 'stopping', 'an error while stopping', 'first'])
 })
 
-test('a wrong variable is one line and exit 1', async () => {
+test('an invalid variable is reported in one line with exit code 1', async () => {
   const started = run('', { REPLICAS: '0' })
   assert.equal(await started.closed, 1)
   assert.deepEqual(started.errors, ['REPLICAS must be a whole number from 1 to 99, got "0"'])
@@ -80,7 +80,7 @@ for (const [what, script] of [
   ['a StartError', `throw new StartError('the data is corrupt')`],
   ['fatal', `context.fatal('the data is corrupt')`],
 ] as const)
-  test(`${what} is one record without a stack and exit 1`, async () => {
+  test(`${what} logs one record without a stack and exits with 1`, async () => {
     const started = run(script)
     assert.equal(await started.closed, 1)
     assert.equal(started.records.length, 1)
@@ -94,7 +94,7 @@ for (const [what, script] of [
   ['a rejection', `Promise.reject(new Error('boom'))`],
   ['a failing start', `throw new Error('boom')`],
 ] as const)
-  test(`${what} is one fatal record with its stack and exit 1`, async () => {
+  test(`${what} logs one fatal record with its stack and exits with 1`, async () => {
     const started = run(script)
     assert.equal(await started.closed, 1)
     const [record] = started.records
@@ -103,7 +103,7 @@ for (const [what, script] of [
     assert.match((record!.err as { stack: string }).stack, /Error: boom\n/)
   })
 
-test('health: 503 until ready, 200 then, with the detail that was given and the clock; so has every record', async () => {
+test('health answers 503 until ready, then 200 with the detail and the clock; every record has the clock', async () => {
   const port = await freePort()
   const started = run(
     `context.logger.info('up')
@@ -136,7 +136,7 @@ test('health: 503 until ready, 200 then, with the detail that was given and the 
 
 const PLACES = { 'in a container': true, 'on a machine': false }
 for (const [place, inContainer] of Object.entries(PLACES))
-  test(`listening beyond loopback ${place}: ${inContainer ? 'nothing is said' : 'one warning'}`, async () => {
+  test(`listening beyond loopback ${place} logs ${inContainer ? 'no warning' : 'one warning'}`, async () => {
     const env = { ...seemingly(inContainer), ACCESS: 'open' }
     const warnings = async (host: string): Promise<unknown[]> => {
       const started = run(`context.fatal('enough')`, { ...env, BIND_HOST: host })
@@ -151,14 +151,14 @@ for (const [place, inContainer] of Object.entries(PLACES))
       assert.match(String(found[0]), /^ACCESS=open lets everybody who reaches 0\.0\.0\.0 read and write/)
   })
 
-test('listening beyond loopback without ACCESS is one line that explains both choices', async () => {
+test('listening beyond loopback without ACCESS is refused in one line that explains both choices', async () => {
   const started = run(`context.fatal('started')`, { BIND_HOST: '0.0.0.0' })
   assert.equal(await started.closed, 1)
   assert.deepEqual(started.records, [])
   assert.match(started.errors.join('\n'), /^BIND_HOST=0\.0\.0\.0 .* ACCESS=keys \(.*\) or ACCESS=open \(.*\)$/)
 })
 
-test('a port in use is one line that names it and says what helps', async () => {
+test('a port in use is reported in one line with its number and a hint', async () => {
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
   const { port } = server.address() as { port: number }

@@ -96,7 +96,7 @@ const PATHS: [lines: string, path: string][] = [
   ['NODE_NOTE="one\nDATA_DIR=no\n"', 'data'],
 ]
 for (const [lines, path] of PATHS)
-  test(`${JSON.stringify(lines)} means what it means to Compose`, () => {
+  test(`${JSON.stringify(lines)} is read as Compose reads it`, () => {
     assert.equal(configOf(lines).dataDir, resolve(path))
     assert.deepEqual(envWarnings(), [])
   })
@@ -111,7 +111,7 @@ const REFUSED: [line: string, message: RegExp][] = [
 ]
 for (const [line, message] of REFUSED) test(`${line} is refused`, () => assert.throws(() => configOf(line), message))
 
-test('data in a folder that is really named ~ or $HOME is not left behind in silence', () => {
+test('data in a folder that is literally named ~ or $HOME is not silently abandoned', () => {
   for (const path of ['~/x', '$HOME/x']) {
     enter(`DATA_DIR=${path}`)
     mkdirSync(path, { recursive: true })
@@ -119,7 +119,7 @@ test('data in a folder that is really named ~ or $HOME is not left behind in sil
   }
 })
 
-test('a path does not swallow another variable, a comment or the syntax of Windows in silence', () => {
+test('a path does not silently include another variable, a comment or Windows syntax', () => {
   assert.throws(() => configOf('DATA_DIR=./dados ACCESS=keys'), /DATA_DIR and ACCESS are on one line/)
   const warned = [
     ['./dados // minha pasta', /a comment begins with #/],

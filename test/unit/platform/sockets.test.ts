@@ -55,7 +55,7 @@ test(
 )
 
 test(
-  'messages arrive whole and in order, more than high-water marks hold',
+  'messages arrive whole and in order, even beyond the high-water marks',
   closing(async (open) => {
     const back = open(createSocket('dealer', { receiveHighWaterMark: 10 }))
     const front = open(createSocket('dealer', { sendHighWaterMark: 10 }))
@@ -82,7 +82,7 @@ test(
 )
 
 test(
-  'a full queue refuses, closing lets go of who waits',
+  'a full queue refuses a message, and closing releases waiting senders',
   closing(async (open) => {
     const lonely = open(createSocket('dealer'))
     await bindSocket(lonely, ANY)
@@ -99,7 +99,7 @@ test(
 )
 
 test(
-  'a router tells of peers that are gone or slow and serves the others',
+  'a router reports peers that are gone or slow, and serves the others',
   closing(async (open) => {
     const router = open(createSocket('router', { sendHighWaterMark: 5 }))
     const endpoint = await bindSocket(router, ANY)
@@ -134,7 +134,7 @@ test(
 )
 
 test(
-  'reading pauses and goes on',
+  'reading can be paused and resumed',
   closing(async (open) => {
     const back = open(createSocket('dealer'))
     const front = open(createSocket('dealer'))
@@ -157,7 +157,7 @@ test(
 )
 
 test(
-  'a reader hands over what is there in one turn, and lets timers run',
+  'a reader delivers the available messages in one turn, and lets timers run',
   closing(async (open) => {
     const back = open(createSocket('dealer'))
     const front = open(createSocket('dealer'))
@@ -183,7 +183,7 @@ test(
 )
 
 test(
-  'peers are counted, strangers are not',
+  'peers are counted, and other connections are not',
   closing(async (open) => {
     const back = open(createSocket('dealer'))
     const seen: number[] = []
@@ -208,7 +208,7 @@ test(
 )
 
 test(
-  'an address in use is named',
+  'the error names an address in use',
   closing(async (open) => {
     const endpoint = await bindSocket(open(createSocket('router')), ANY)
     await assert.rejects(bindSocket(open(createSocket('router')), endpoint), {

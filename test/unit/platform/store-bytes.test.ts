@@ -126,7 +126,7 @@ function acknowledged({ recovery, journal }: Loaded): Map<string, number> {
   return most
 }
 
-test('every byte of the journal', async (t) => {
+test('a change to any byte of the journal is reported or harmless', async (t) => {
   const { journal } = savedIn(directory)
   const good = await readJournal(directory, journal)
   assert.equal(good.damage, null)
@@ -159,7 +159,7 @@ test('every byte of the journal', async (t) => {
   assert.ok(harmless < cases)
 })
 
-test('a journal file that is missing', async () => {
+test('a missing journal file is reported as damage', async () => {
   for (const number of filesOf(directory).segments) {
     const copy = copyOf(directory)
     const path = join(copy, `private/journal-${number}.wal`)
@@ -169,7 +169,7 @@ test('a journal file that is missing', async () => {
   }
 })
 
-test('every byte of each public file', async (t) => {
+test('a change to any byte of a public file is reported or harmless', async (t) => {
   const { text, loaded } = await load(directory)
   const expected = acknowledged(loaded)
   const { files } = savedIn(directory)
@@ -205,7 +205,7 @@ function assertPrefix(now: Loaded, before: Loaded): void {
     assert.equal(now.recovery!.restored.checkpoint.digest, before.recovery!.restored.checkpoint.digest)
 }
 
-test('every byte of server.json', async () => {
+test('a change to any byte of server.json is reported or harmless', async () => {
   const path = join(directory, 'private/server.json')
   await each(path, all(readFileSync(path).length), async ({ what }) => {
     const { loaded } = await load(directory)
@@ -214,7 +214,7 @@ test('every byte of server.json', async () => {
   })
 })
 
-test('after a kill, what was written last may be torn and is cut to a whole group; all else is damage', async () => {
+test('after a kill, a torn last write is cut to a whole group, and any other change is damage', async () => {
   const { journal } = savedIn(killed)
   const number = filesOf(killed).segments.at(-1)!
   const path = join(killed, `private/journal-${number}.wal`)

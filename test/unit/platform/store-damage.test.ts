@@ -81,7 +81,7 @@ const DAMAGES: Record<string, { kind: Kind; place: RegExp; damage(directory: str
     place: /server\.json is missing/,
     damage: (directory) => rmSync(join(directory, 'private/server.json')),
   },
-  'server.json that is no JSON': {
+  'server.json with invalid JSON': {
     kind: 'all',
     place: /server\.json is damaged: it does not end with its checksum/,
     damage: (directory) => writeFileSync(join(directory, 'private/server.json'), '{"format":1,'),
@@ -123,7 +123,7 @@ const publicNames = (directory: string): string[] =>
 const errors = (): string[] => logged.filter(({ level }) => level === 50).map(({ msg }) => String(msg))
 
 for (const [what, { kind, place, damage }] of Object.entries(DAMAGES)) {
-  test(`${what}: alone it refuses to start and changes nothing`, async () => {
+  test(`${what}: a single server refuses to start and changes nothing`, async () => {
     const directory = await makeDirectory()
     damage(directory)
     const before = contentsIn(directory)
@@ -136,7 +136,7 @@ for (const [what, { kind, place, damage }] of Object.entries(DAMAGES)) {
     assert.deepEqual(contentsIn(directory), before)
   })
 
-  test(`${what}: with others it is ${kind === 'file' ? 'repaired' : 'set aside'}, loudly`, async () => {
+  test(`${what}: with other servers it is ${kind === 'file' ? 'repaired' : 'set aside'} and logged`, async () => {
     const directory = await makeDirectory()
     const donor = copyOf(directory)
     const whole = await start(copyOf(directory))
@@ -167,7 +167,7 @@ for (const [what, { kind, place, damage }] of Object.entries(DAMAGES)) {
   })
 }
 
-test('a journal that is damaged: the public files stay up to the checkpoint, and the rest can be copied', async () => {
+test('with a damaged journal, the public files are kept up to the checkpoint, and the rest can be copied', async () => {
   const directory = await makeDirectory()
   const donor = copyOf(directory)
   flip(directory, newestSegment(directory), 50)
@@ -189,7 +189,7 @@ test('a journal that is damaged: the public files stay up to the checkpoint, and
 })
 
 for (const distance of [64 << 10, 1 << 20])
-  test(`a public file that is damaged on every server, ${distance >> 10} KiB apart, is put together from what is good`, async () => {
+  test(`a public file damaged on every server, ${distance >> 10} KiB apart, is rebuilt from good parts`, async () => {
     const directory = newDirectory()
     const server = await start(directory)
     await fill(server, 1)
@@ -223,7 +223,7 @@ for (const distance of [64 << 10, 1 << 20])
     for (const one of servers) await one.close()
   })
 
-test('two public files that nobody has alone are repaired from two others', async () => {
+test('two public files are repaired from two servers if neither has both', async () => {
   const directory = await makeDirectory()
   const [one, two] = [copyOf(directory), copyOf(directory)]
   const texts = publicNames(directory).map((name) => textOf(directory, name))
@@ -246,7 +246,7 @@ test('two public files that nobody has alone are repaired from two others', asyn
   ])
 })
 
-test('until somebody can give a file it waits, tells how it stands, and gives what is whole', async () => {
+test('a repair waits for a server with the file, reports its status, and serves intact files meanwhile', async () => {
   const directory = await makeDirectory()
   const donor = copyOf(directory)
   flip(directory, 'publications.jsonl', 5)
@@ -273,7 +273,7 @@ test('until somebody can give a file it waits, tells how it stands, and gives wh
   await server.close()
 })
 
-test('a repair and a setting aside that were interrupted are done by the next start', async () => {
+test('the next start completes an interrupted repair or setting aside', async () => {
   const directory = await makeDirectory()
   const donor = copyOf(directory)
   // The file is gone already, the new one is half made; of the journal the first file is gone, not yet the others.
@@ -288,7 +288,7 @@ test('a repair and a setting aside that were interrupted are done by the next st
   assert.equal(existsSync(join(directory, 'private/publications.mended')), false)
 })
 
-test('a public file that changes under a running server is given to nobody from there on', async () => {
+test('a public file that changes under a running server is not served from the change onward', async () => {
   const directory = await makeDirectory()
   const server = await start(directory)
   const query = { log: 'publications', anyOf: [{}], limit: 1000, before: null, after: null }

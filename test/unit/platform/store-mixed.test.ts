@@ -49,7 +49,7 @@ async function live(): Promise<{ moments: string[]; stands: Map<number, Stand> }
   return { moments, stands }
 }
 
-test('files of different moments are taken for damaged, or are what the server had at one of them', async () => {
+test('a mix of files from different moments is reported as damaged, or matches one of those moments', async () => {
   const { moments, stands } = await live()
   const names = [...new Set(moments.flatMap((moment) => Object.keys(contentsIn(moment))))]
   const random = createRandom(3)

@@ -1,4 +1,4 @@
-/** What makes a start quick however long the history is: the window that a clean stop leaves, and old parts that are checked later. */
+/** A start is quick with any length of history: a clean stop stores the window, and old parts are checked later. */
 
 import assert from 'node:assert/strict'
 import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -52,7 +52,7 @@ async function load(of: string) {
 const idsOf = ({ hi, lo, outcome }: Window): string[] =>
   Array.from(outcome.subarray(0, 1000), (one, slot) => (one === 0 ? '' : `${hi[slot]} ${lo[slot]} ${one}`))
 
-test('after a clean stop there is no event to go through, and the window is as it would be from the lines', async () => {
+test('after a clean stop no event is replayed, and the window equals the one built from the lines', async () => {
   const kept = await load(directory)
   assert.notEqual(kept.saved.window, undefined)
   assert.ok(kept.journal.records.every(({ type }) => type === 'known' || type === 'installed'))
@@ -63,7 +63,7 @@ test('after a clean stop there is no event to go through, and the window is as i
   assert.deepEqual(kept.ids, made.ids)
 })
 
-test('a window that is damaged, cut, or of another checkpoint is not believed', async () => {
+test('a window that is damaged, truncated or from another checkpoint is not used', async () => {
   const { ids } = await load(directory)
   const later = copyOf(directory)
   const server = await start(later)
@@ -81,7 +81,7 @@ test('a window that is damaged, cut, or of another checkpoint is not believed', 
   }
 })
 
-test('a process that is killed after a quick start has its window, and what came since', async () => {
+test('a process killed after a quick start recovers its window and the later events', async () => {
   const copy = copyOf(directory)
   const server = await start(copy)
   await fill(server, 20)
@@ -90,7 +90,7 @@ test('a process that is killed after a quick start has its window, and what came
   await server.close()
 })
 
-test('a kept window means the same in every version, or WINDOW_FORMAT is another one', () => {
+test('a stored window has the same meaning in every version with the same WINDOW_FORMAT', () => {
   const window = createWindow(4)
   const codes = ['unknown_channel', 'already_exists', 'not_found'] as const
   const outcomes = [SUCCESS, SUCCESS, ...codes.map(refusalOutcome)]
@@ -101,7 +101,7 @@ test('a kept window means the same in every version, or WINDOW_FORMAT is another
   assert.deepEqual(idsOf(read), idsOf(window))
 })
 
-test('damage at the end, which is found at once, has old parts checked, too', async () => {
+test('damage found at the end of a file triggers a check of the older parts', async () => {
   const copy = copyOf(directory)
   const { length } = readFileSync(join(copy, 'publications.jsonl'))
   flip(copy, 'publications.jsonl', length - 10)
@@ -112,13 +112,13 @@ test('damage at the end, which is found at once, has old parts checked, too', as
   await server.close()
 })
 
-test('a server alone checks everything before it starts', async () => {
+test('a single server checks all files before it starts', async () => {
   const copy = copyOf(directory)
   flip(copy, 'publications.jsonl', 10)
   await assert.rejects(open(copy, { checkedAtOnce: 1000 }), (error) => error instanceof StartError)
 })
 
-test('a directory of format 2, which has a digest of each public file, is checked and repaired by that', async () => {
+test('a directory of format 2 is checked and repaired by its digest of each public file', async () => {
   const copy = copyOf(directory)
   const path = join(copy, 'private/server.json')
   const { window: _, ...saved } = readChecked(readFileSync(path, 'utf8')) as Saved

@@ -44,7 +44,7 @@ async function playMusic(server: Server): Promise<void> {
 const restart = async (directory: string, app?: Application): Promise<Server> =>
   start(directory, app === undefined ? {} : { app })
 
-test('a directory from before there was music is upgraded', async () => {
+test('a directory from before the music services is upgraded', async () => {
   const directory = newDirectory()
   const old = await restart(directory, beforeMusic())
   await fill(old, 50)
@@ -63,7 +63,7 @@ test('a directory from before there was music is upgraded', async () => {
   await again.close()
 })
 
-test('what a version without a service left alone is there when the service is back', async () => {
+test('the data of a service survives a version that lacks the service', async () => {
   const directory = newDirectory()
   const server = await restart(directory)
   await fill(server, 5)
@@ -79,7 +79,7 @@ test('what a version without a service left alone is there when the service is b
   await again.close()
 })
 
-test('the state is the same from the files in pieces of any size', async () => {
+test('the state does not depend on the size of the pieces in which the files are read', async () => {
   const directory = newDirectory()
   const server = await restart(directory)
   await fill(server, 3)
@@ -96,7 +96,7 @@ test('the state is the same from the files in pieces of any size', async () => {
   }
 })
 
-test('many names, before and behind the last checkpoint, are there after a restart in the order in which they came', async () => {
+test('many names from before and after the last checkpoint keep their order across a restart', async () => {
   const directory = newDirectory()
   const server = await restart(directory)
   const names = Array.from({ length: 3000 }, (_, i) => `user ${(i * 7919) % 3000} é`)
@@ -127,7 +127,7 @@ test('a directory of a version that kept the state in registry.json is taken ove
   await again.close()
 })
 
-test('a view change does not look at the state, however large it is', async () => {
+test('a view change does not read the state, however large it is', async () => {
   const fail = (): never => assert.fail('the state was looked at')
   // Whether it is a promise is looked at when it comes out of an asynchronous function.
   const get = (_: object, key: unknown): unknown => (key === 'then' ? undefined : fail())

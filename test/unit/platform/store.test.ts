@@ -30,7 +30,7 @@ import {
 
 after(removeDirectories)
 
-test('what was written is there after every restart, with checkpoints and without', async () => {
+test('written events survive every restart, with and without checkpoints', async () => {
   const directory = newDirectory()
   let position = 0
   for (const publications of [0, 3, 300, 2, 120]) {
@@ -54,7 +54,7 @@ test('what was written is there after every restart, with checkpoints and withou
   )
 })
 
-test('one that was asked for lines beyond its own gives them once it has them', async () => {
+test('a server that was asked for lines beyond its position serves them once it has them', async () => {
   const server = await start(newDirectory())
   await fill(server, 3)
   const { position } = server.replica
@@ -88,7 +88,7 @@ test('server.json has the CRC-32 of each 16 KiB of every public file', async () 
   }
 })
 
-test('a process that was killed shortens nothing; what only its journal holds comes back', async () => {
+test('a kill shortens no file, and events that only the journal holds are recovered', async () => {
   const running = newDirectory()
   const server = await start(running, { checkpointBytes: 1 << 20 })
   await fill(server, 50)
@@ -106,7 +106,7 @@ test('a process that was killed shortens nothing; what only its journal holds co
   await again.close()
 })
 
-test('lines that nobody journalled are cut', async () => {
+test('lines that are not in the journal are truncated', async () => {
   const directory = newDirectory()
   const server = await start(directory)
   await fill(server, 20)
@@ -132,7 +132,7 @@ test('a directory of a newer version is left alone', async () => {
   }
 })
 
-test('a journal that a newer version wrote is left alone, though others could give everything', async () => {
+test('a journal of a newer version is left unchanged, even if other servers could supply all data', async () => {
   const directory = await makeDirectory()
   const name = segmentsOf(directory).at(-1)!
   const number = Number(name.match(/\d+/))
@@ -163,7 +163,7 @@ const refusal = (text: RegExp) => (error: Error) => {
   return true
 }
 
-test('a directory in the place of a file is said in one line', async () => {
+test('a directory in the place of a file is reported in one line', async () => {
   for (const file of ['publications.jsonl', 'server.json', 'private/server.json', 'journal']) {
     const directory = await makeDirectory()
     const name = file === 'journal' ? segmentsOf(directory)[0]! : file
@@ -173,7 +173,7 @@ test('a directory in the place of a file is said in one line', async () => {
   }
 })
 
-test('files of somebody else are said in one line', async () => {
+test('files that this user cannot read are reported in one line', async () => {
   for (const file of ['publications.jsonl', 'server.json', 'private/server.json', 'journal']) {
     const directory = await makeDirectory()
     const name = file === 'journal' ? segmentsOf(directory)[0]! : file

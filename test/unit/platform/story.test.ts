@@ -33,7 +33,7 @@ test('a round in which too few servers answered does not blame their clocks', ()
   assert.match(tell([[0, 'server-1', failed]]).join(' '), /more than 10 s apart/)
 })
 
-test('a server that dies and returns is told in two lines, as docs/logs.md shows them', () => {
+test('a server that dies and returns takes two lines, as docs/logs.md shows them', () => {
   const lines = tell([
     [0, 'cluster', 'starting', { servers: 3, bots: 2 }],
     [0, 'cluster', 'started', { child: 'ref' }],
@@ -115,7 +115,7 @@ test('replicated events are one line for all servers every few seconds', () => {
   )
 })
 
-test('clocks that are off by little are not worth a line, and an unknown warning has the usual form', () => {
+test('small clock offsets are not logged, and an unknown warning has the usual form', () => {
   const lines = tell([
     [0, 'server-1', 'round', { correction_ms: { 1: -3, 2: 2100.5, 3: null } }],
     [1, 'server-1', 'disk trouble', { level: 40, free: 5 }],
@@ -133,7 +133,7 @@ test("a container's lines fit 100 columns after Docker's prefix, and do not repe
   assert.ok(`client_auto-1  | ${lines[1]}`.length <= 100, lines[1])
 })
 
-test('security events are told, whatever their level', () => {
+test('security events are shown at every level', () => {
   const [added, refused] = tell([
     [0, 'broker', 'key 0123abcd of ana was added', { audit: 'key_changed' }],
     [1, 'ref', 'refused a connection', { audit: 'key_refused', level: 40, suppressed: 7 }],
@@ -188,7 +188,7 @@ test('a bot shows what it sends and hears, but no text of a direct message', () 
   ])
 })
 
-test('a bot that tries again leaves out the advice to do so', () => {
+test('a bot that retries omits the advice to retry', () => {
   const refusal = { service: 'login', description: 'a server is slow; try again' }
   assert.deepEqual(tellOwn([[0, 'no answer yet, trying again', refusal]]), [
     'login has to wait: a server is slow; trying again',
@@ -219,7 +219,7 @@ test('the common log leaves out routine work, and says once that ref is down and
   )
 })
 
-test('a server that joins is no warning, and neither is a start that lacks a server yet', () => {
+test('neither a joining server nor a start that still lacks a server causes a warning', () => {
   const change = { level: 40, ...view([1, 2], { left_out: [3], joined: [1] }) }
   assert.deepEqual(
     tellOwn([
@@ -255,6 +255,6 @@ test('a flood of records of any kind is summed up', () => {
   assert.deepEqual(tellOwn([...flood, [1, 'published']]).slice(9), ['WARN refused', '… and 490 more lines like those'])
 })
 
-test('a request that is text is told to send MessagePack', () => {
+test('the log advises MessagePack for a request that is text', () => {
   assert.throws(() => decodeRequest(Buffer.from('{"service":"users"}')), /send MessagePack/)
 })

@@ -17,7 +17,7 @@ function start(t: TestContext) {
   return { world, ticker }
 }
 
-test('the pause is asked for after each tick', (t) => {
+test('the ticker asks for the next pause after each tick', (t) => {
   const { world } = start(t)
   world.pass(499)
   assert.equal(world.ticks, 0)
@@ -28,7 +28,7 @@ test('the pause is asked for after each tick', (t) => {
   assert.equal(world.ticks, 2)
 })
 
-test('what waits from now on does not wait for the end of a long pause', (t) => {
+test('new work shortens a long pause', (t) => {
   const { world, ticker } = start(t)
   world.pass(100)
   world.pause = 50
@@ -37,7 +37,7 @@ test('what waits from now on does not wait for the end of a long pause', (t) => 
   assert.equal(world.ticks, 1)
 })
 
-test('however often somebody looks, the next tick comes no later', (t) => {
+test('frequent checks do not delay the next tick', (t) => {
   const { world, ticker } = start(t)
   world.pause = 50
   for (let i = 0; i < 10; i++) {
@@ -51,7 +51,7 @@ test('however often somebody looks, the next tick comes no later', (t) => {
   assert.equal(world.ticks, 2)
 })
 
-test('once stopped it is silent', (t) => {
+test('a stopped ticker does not tick', (t) => {
   const { world, ticker } = start(t)
   ticker.stop()
   ticker.look()

@@ -1,4 +1,4 @@
-/** Signs of life, on a clock of the test's: who is there is never cut off, and who is not is noticed in time. */
+/** Heartbeats on a mock clock: a live peer is never disconnected, and a dead one is detected in time. */
 import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
@@ -53,7 +53,7 @@ function stopTime(t: TestContext): (ms: number) => void {
   }
 }
 
-test('one that says nothing by itself is asked every second, and stays', (t) => {
+test('an idle peer is pinged every second, and stays connected', (t) => {
   const pass = stopTime(t)
   const { other, close } = connectPeer()
   pass(60_000)
@@ -61,7 +61,7 @@ test('one that says nothing by itself is asked every second, and stays', (t) => 
   close()
 })
 
-test('one that speaks is not asked, until it falls silent', (t) => {
+test('a peer that sends is not pinged until it falls silent', (t) => {
   const pass = stopTime(t)
   const { other, speak, close } = connectPeer()
   for (let i = 0; i < 20; i++) {
@@ -75,7 +75,7 @@ test('one that speaks is not asked, until it falls silent', (t) => {
 })
 
 for (const silence of ['answered just now', 'spoke just now', 'spoke 500 ms ago', 'spoke 900 ms ago']) {
-  test(`one that ${silence} is cut off after 3 to 4 s without a word`, (t) => {
+  test(`a peer that ${silence} is disconnected after 3 to 4 s of silence`, (t) => {
     const pass = stopTime(t)
     const { other, speak } = connectPeer()
     const age = Number(/\d+/.exec(silence) ?? 0)

@@ -1,4 +1,4 @@
-/** Every peer that libzmq would serve is served, and every other one is told about in the log. */
+/** Every peer that libzmq would serve is served, and every other one is logged. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
@@ -96,7 +96,7 @@ for (const [port, gate] of [['an open port'], ['a port with guests', { hasGuests
   })
 }
 
-test('the old versions do not pass a gate', async (t) => {
+test('old ZMTP versions are refused at a port that requires keys', async (t) => {
   const { open, lines, identities } = await startEcho(t, {})
   await open(hex('01 00 01 01 03 00 68 69')).closed
   await open(hex(`${SIGNATURE} 01 03 00 00`), REQUEST).closed
@@ -127,7 +127,7 @@ test('each kind of failure is logged with its reason, once for many connections'
   }
 })
 
-test('a handshake that the other side gives up is logged, and a look at the port is not', async (t) => {
+test('a handshake that the peer abandons is logged, and a port probe is not', async (t) => {
   const { open, lines } = await startEcho(t)
   for (const bytes of [hex(''), hex(SIGNATURE)]) await once(open(bytes).socket.end(), 'close')
   await waitFor(() => lines.length > 0, 'the line')
@@ -151,7 +151,7 @@ test('a wrong socket type and a wrong version of CURVE get ERROR', async (t) => 
   assert.match((await open(greeting('CURVE'), hello).closed).toString('latin1'), /ERROR.its version of CURVE/s)
 })
 
-test('libzmq reports a refused key to its program, and our own client still hears the reason', async (t) => {
+test('libzmq reports a refused key to its program, and our own client still receives the reason', async (t) => {
   const { endpoint } = await startEcho(t, {})
   const unknown = { ...credentials, ...makePair() }
   for (const key of [unknown, new ClusterKey().credentials]) {
@@ -166,7 +166,7 @@ test('libzmq reports a refused key to its program, and our own client still hear
   await assert.rejects(exchange({ url: endpoint, credentials: unknown }, hex('01'), 30_000), /is not the cluster's/)
 })
 
-test('addresses lead where they lead with libzmq', async (t) => {
+test('addresses resolve as they do in libzmq', async (t) => {
   const { endpoint } = await startEcho(t)
   for (const url of [endpoint.replace('127.0.0.1', 'localhost'), endpoint.replace('//', '//127.0.0.1:0;')])
     assert.deepEqual(await exchange({ url }, hex('01'), 30_000), hex('01'))

@@ -53,7 +53,7 @@ test('REQ and DEALER sockets are answered, whatever the size', async (t) => {
   assert.deepEqual(await dealer.receive(), [Buffer.from('still there')])
 })
 
-test('REP and ROUTER sockets are talked to, and again after they were away', async (t) => {
+test('REP and ROUTER sockets are reached, also after they reconnect', async (t) => {
   const replies: string[] = []
   const listener = await serve(t, { kind: 'DEALER', onMessage: (frames) => replies.push(frames.map(String).join('|')) })
   const port = portOf(listener)
@@ -105,7 +105,7 @@ test('many messages arrive in order, and several of one turn together', async (t
   assert.ok(numbers.every((number, i) => number === i))
 })
 
-test('what is gathered leaves when the turn of the event loop is over, or when it is much', async (t) => {
+test("buffered messages are sent at the end of the event loop's turn, or when the buffer is large", async (t) => {
   const peers: Peer[] = []
   const listener = await serve(t, { gathers: true, onOpen: (peer) => peers.push(peer) })
   const lengths: number[] = []
@@ -128,7 +128,7 @@ test('what is gathered leaves when the turn of the event loop is over, or when i
   assert.deepEqual(lengths, [10, 20, 10, 20_000])
 })
 
-test('while it is closed nothing is read, and who sends feels it; then everybody has a turn', async (t) => {
+test('a paused listener reads nothing and applies back-pressure; afterwards every sender gets a turn', async (t) => {
   let open = false
   const seen: string[] = []
   const listener = await serve(t, { isOpen: () => open, onMessage: (frames) => seen.push(String(frames[0])) })
@@ -150,7 +150,7 @@ test('while it is closed nothing is read, and who sends feels it; then everybody
   assert.ok(seen.indexOf('quiet') < 10, `it was number ${seen.indexOf('quiet')}`)
 })
 
-test('what came before a connection ended is still received, but not kept while nothing is read', async (t) => {
+test('messages sent before a connection ended are received, but are not kept while reading is paused', async (t) => {
   let open = true
   let count = 0
   const listener = await serve(t, { isOpen: () => open, onMessage: () => count++ })
@@ -169,7 +169,7 @@ test('what came before a connection ended is still received, but not kept while 
   assert.equal(count, 1000)
 })
 
-test('strangers, sockets that do not fit, and frames that are too large are disconnected', async (t) => {
+test('other protocols, incompatible sockets and oversized frames are disconnected', async (t) => {
   const peers: Peer[] = []
   const listener = await serve(t, { onOpen: (peer) => peers.push(peer) })
   const port = portOf(listener)
@@ -196,7 +196,7 @@ test('strangers, sockets that do not fit, and frames that are too large are disc
   await waitFor(() => !peers[0]!.isOpen, 'the same here')
 })
 
-test('an address in use is named', async (t) => {
+test('the error names an address in use', async (t) => {
   const listener = await serve(t)
   await assert.rejects(listen(listener.endpoint, { kind: 'ROUTER', onMessage() {} }), {
     code: 'EADDRINUSE',

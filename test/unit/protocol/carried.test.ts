@@ -20,7 +20,7 @@ test('a wide clock at the end is read, replaced in place, and decodes as a numbe
   assert.deepEqual(decode(publication), [{ clock: 4 }, { clock: 5, message: 'olá', sent: 2 ** 40 }])
 })
 
-test('what ends otherwise is left alone', () => {
+test('a message that does not end with a wide clock is left unchanged', () => {
   const others = [
     bytes({ data: { clock: 7 } }),
     bytes({ data: { clock: WIDE, more: 1 } }),
@@ -63,14 +63,14 @@ test('the first clock is found wherever a client of any language puts it', () =>
   assert.equal(firstClock(bytes({ data: { clock: '1234567890123456' } })), 1234567890123456)
 })
 
-test('where there is none, or it is no clock, it is 0', () => {
+test('a missing or invalid clock is read as 0', () => {
   for (const value of [null, 5, 'clock', [], {}, [[]], { data: 5 }, { service: 'clock' }, { data: { clock: 'late' } }])
     assert.equal(firstClock(bytes(value)), 0)
   for (const clock of [-1, 1.5, null, true, [3], { clock: 3 }]) assert.equal(firstClock(bytes({ data: { clock } })), 0)
   assert.equal(firstClock(bytes({ data: { deep: Array.from({ length: 100 }, () => 1), clock: 3 } })), 0)
 })
 
-test('no bytes whatever make it throw, loop or read beyond the end', () => {
+test('no input makes the reader throw, loop or read beyond the end', () => {
   const prefixes = [bytes({ service: 's', data: { user: 'ana', clock: 2 ** 40 } }), bytes([{ data: { clock: 1 } }])]
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), fc.nat(40), fc.constantFrom(...prefixes), (noise, cut, prefix) => {

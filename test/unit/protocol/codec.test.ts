@@ -15,11 +15,11 @@ const document = fc.letrec((tie) => ({
   ),
 })).value
 
-test('the scan accepts whatever the encoder makes', () => {
+test('the scan accepts every output of the encoder', () => {
   fc.assert(fc.property(document, (value) => scan(encode(value)) === null))
 })
 
-test('the scan refuses every shortened document', () => {
+test('the scan refuses every truncated document', () => {
   fc.assert(
     fc.property(document, fc.nat(), (value, cut) => {
       const bytes = encode(value)
@@ -28,7 +28,7 @@ test('the scan refuses every shortened document', () => {
   )
 })
 
-test('random bytes are refused with a reason or decoded, never anything else', () => {
+test('random bytes are either decoded or refused with a reason', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
       try {

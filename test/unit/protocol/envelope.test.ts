@@ -30,7 +30,7 @@ test('timestamps are read in every form that clients send', () => {
     assert.equal(readTimestamp(none), null)
 })
 
-test('an envelope without id, clock and timestamp is fine', () => {
+test('an envelope without id, clock and timestamp is accepted', () => {
   assert.deepEqual(readEnvelope({ service: 'users', data: {} }), {
     service: 'users',
     id: null,
@@ -40,7 +40,7 @@ test('an envelope without id, clock and timestamp is fine', () => {
   })
 })
 
-test('a clock is a whole number, or its digits', () => {
+test('a clock is an integer or a string of digits', () => {
   for (const [form, clock] of [
     ...[[undefined, 0] as const, [null, 0] as const, [0, 0] as const, [7, 7] as const],
     ...[['7', 7] as const, ['0', 0] as const, [String(Number.MAX_SAFE_INTEGER), Number.MAX_SAFE_INTEGER] as const],
@@ -50,7 +50,7 @@ test('a clock is a whole number, or its digits', () => {
     assert.equal(readClock(none), null, String(none))
 })
 
-test('text that came as bytes is text; bytes that are none stay bytes', () => {
+test('bytes that are valid UTF-8 become text, and other bytes stay bytes', () => {
   const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
   const data = { user: bytes('João'), channel: Uint8Array.of(0xff), message: bytes('\ufeffoi'), clock: bytes('7') }
   const read = readEnvelope({ service: bytes('publish'), id: bytes('a'), data })
@@ -62,8 +62,8 @@ test('text that came as bytes is text; bytes that are none stay bytes', () => {
 
 for (const [name, value] of Object.entries({
   'not a map': 7,
-  'a service that is bytes but no text': { service: Uint8Array.of(0xff) },
-  'a clock that is no number': { service: 'users', data: { clock: 'soon' } },
+  'a service that is not UTF-8': { service: Uint8Array.of(0xff) },
+  'a non-numeric clock': { service: 'users', data: { clock: 'soon' } },
   'no service': { data: {} },
   'data of another type': { service: 'users', data: [1] },
   'a clock beyond the safe integers': { service: 'users', data: { clock: 2 ** 60 } },
@@ -82,7 +82,7 @@ test('a batch has 1 to 1,000 envelopes', () => {
   assert.equal(readBody(Array(1001).fill(one)).requests[0]?.wrong?.code, 'too_large')
 })
 
-test('names: what may be one', () => {
+test('valid names are accepted, and invalid ones are refused', () => {
   for (const good of ['ana', 'João', '../etc', 'a b', '🎶', 'x'.repeat(64), 'serve'])
     assert.equal(checkName(good, 'user'), null, good)
   for (const bad of ['', 'x'.repeat(65), 'a\nb', 'a\u0000', '\u202eana', '\ud800', 7, null, undefined, {}])
@@ -113,7 +113,7 @@ test('an error carries its text under both names', () => {
   })
 })
 
-test('a stamp goes there and back', () => {
+test('a stamp survives encoding and decoding', () => {
   const boot = Buffer.from('0011223344556677', 'hex')
   const stamp = writeStamp(boot, 2 ** 40 + 5, 2 ** 52)
   assert.ok(isStamp(stamp) && stampedBy(stamp, boot))

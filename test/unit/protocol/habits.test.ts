@@ -47,7 +47,7 @@ test('undefined, and a timestamp in any extension, are nil', () => {
     assert.deepEqual(decodeRequest(loginWith(field, hex)), { service: 'login', data: { user: 'ana', [field]: null } })
 })
 
-test('a refusal names the cause in our own words', () => {
+test("a refusal names the cause in Compasso's own words", () => {
   assert.throws(() => decodeRequest(loginWith('x', 'd40100')), /extension .* got type 1$/)
   assert.throws(() => decodeRequest(loginWith('timestamp', 'c7090dcb')), /extension/)
   assert.throws(() => decodeRequest(new Packr().pack({ service: 'users' })), /useRecords: false/)

@@ -25,7 +25,7 @@ const messages: TimekeepingMessage[] = [
 
 for (const message of messages) {
   const envelope = timekeepingEnvelope({ from, message }, 1.7e12)
-  test(`${message.type} is read as it was written, and not without any of its fields`, () => {
+  test(`${message.type} is read back unchanged, and is refused if any field is missing`, () => {
     const value = decode(encode(envelope))
     assert.deepEqual(readTimekeeping(value), { from, message })
     for (const name of [...Object.keys(message), ...Object.keys(from)]) {
@@ -38,7 +38,7 @@ for (const message of messages) {
   })
 }
 
-test("the answer says the time in the course's words, too", () => {
+test("the answer also has the time under the course's field names", () => {
   assert.equal(timekeepingEnvelope({ from, message: messages[1]! }, 5).data.time, 1.7e12 + 0.25)
 })
 

@@ -19,7 +19,7 @@ function start(): { forward: Forward; down: Uint8Array[][]; up: Uint8Array[][] }
 const subscribe = (topic: string): Buffer[] => [Buffer.from(`\x01${topic}`)]
 const unsubscribe = (topic: string): Buffer[] => [Buffer.from(`\x00${topic}`)]
 
-test('publications of two frames pass untouched, others do not', () => {
+test('publications of two frames pass unchanged, and others are dropped', () => {
   const { forward, down } = start()
   const frames = [Buffer.from('samba'), Buffer.from('body')]
   forward.publication(frames)
@@ -28,7 +28,7 @@ test('publications of two frames pass untouched, others do not', () => {
   assert.deepEqual(down, [frames])
 })
 
-test("a publication raises the proxy's clock and leaves with it, and another's passes as it is", () => {
+test("a publication advances the proxy's clock and carries it on, but a foreign one passes unchanged", () => {
   const { forward, down } = start()
   const body = Buffer.from(encode([{ clock: 3 }, { clock: 4, message: 'olá', sent: WIDE }]))
   setLastClock(body, 'sent', 40)
@@ -44,7 +44,7 @@ test("a publication raises the proxy's clock and leaves with it, and another's p
   assert.equal(forward.clock, 92, 'a stranger is not believed however far ahead it is')
 })
 
-test('subscriptions go up once and are taken back once', () => {
+test('a subscription is forwarded once and cancelled once', () => {
   const { forward, up } = start()
   forward.subscription(subscribe('samba'))
   forward.subscription(subscribe('samba'))
@@ -55,7 +55,7 @@ test('subscriptions go up once and are taken back once', () => {
   assert.equal(forward.topics, 1)
 })
 
-test('garbage from subscribers goes nowhere', () => {
+test('garbage from subscribers is dropped', () => {
   const { forward, up } = start()
   forward.subscription([Buffer.alloc(0)])
   forward.subscription([Buffer.from('\x02samba')])
@@ -65,7 +65,7 @@ test('garbage from subscribers goes nowhere', () => {
   assert.deepEqual(up, [subscribe('x'.repeat(TOPIC_BYTES))])
 })
 
-test('who asks for a welcome gets one, of two frames, and publishers hear nothing of it', () => {
+test('a subscriber that asks for a welcome gets one of two frames, and publishers do not see the request', () => {
   const { forward, up, down } = start()
   forward.subscription(subscribe('servers/welcome/me'))
   forward.subscription(unsubscribe('servers/welcome/me'))

@@ -73,14 +73,14 @@ const report = (rank: number, instance: string) => ({
   endpoint: { peer: 'tcp://127.0.0.1:1' },
 })
 
-test('a name has its rank for ever and no rank is given twice', () => {
+test('a name keeps its rank permanently, and no rank is given twice', () => {
   const { ask } = createTestRef()
   const ranks = ['a', 'b', 'c', 'a', 'b'].map((user) => ask('rank', { user }).data.rank)
   assert.deepEqual(ranks, [1, 2, 3, 1, 2])
   assert.equal(ask('rank', { user: 'a', exclude: [1, 2, 3] }).data.rank, 4)
 })
 
-test("a server's clock is taken however far ahead, a forged one leaves room to count", () => {
+test("a server's clock is accepted however far ahead, and a forged one cannot exhaust the range", () => {
   const { ref, ask } = createTestRef()
   ask('heartbeat', { ...report(1, 'server-1-a'), clock: 2 ** 40 })
   assert.ok(ref.clock > 2 ** 40)
@@ -88,7 +88,7 @@ test("a server's clock is taken however far ahead, a forged one leaves room to c
   assert.ok(ref.clock < 2 ** 41)
 })
 
-test('every reply has a timestamp and a clock that grows above what was received', () => {
+test('every reply has a timestamp and a clock above the received one', () => {
   const { ask } = createTestRef()
   const first = ask('list', { clock: 100 })
   assert.ok(Number.isSafeInteger(first.data.timestamp))
@@ -106,7 +106,7 @@ test('a course server sends its name and is listed while it is alive, without be
   assert.deepEqual(ask('list', {}, 14_000).data.list, [])
 })
 
-test('a view is on disk before anybody hears of it, and is pushed to its members', () => {
+test('a view is on disk before it is announced, and is pushed to its members', () => {
   const { ask, sent, events } = createTestRef()
   for (const rank of [1, 2]) assert.equal(ask('heartbeat', report(rank, `i${rank}`)).data.view, null)
   events.length = 0
@@ -144,7 +144,7 @@ test('garbage and unknown services get an error envelope', () => {
   assert.equal(sent.length, 0)
 })
 
-test('a batch gets a batch', () => {
+test('a batch is answered with a batch', () => {
   const { ref, sent } = createTestRef()
   ref.receive(
     [Buffer.from('c'), Buffer.alloc(0), Buffer.from(encode([{ service: 'list' }, { service: 'status', id: 'x' }]))],
@@ -174,7 +174,7 @@ test('a flood is answered with one write to the disk', () => {
   assert.equal(new Set(ranks).size, 500)
 })
 
-test('a server speaks for nobody else', () => {
+test('a server cannot send requests on behalf of another', () => {
   const { ref, sent } = createTestRef()
   const say = (service: string): unknown => {
     sent.length = 0
@@ -214,7 +214,7 @@ test('the state file is read as it was written, and a damaged one is left alone'
   }
 })
 
-test('requests with anything in them: ref answers, can read back what it keeps, and its servers stay', () => {
+test('arbitrary requests leave ref answering, its state readable and its servers listed', () => {
   fc.assert(
     fc.property(spoilt, (all) => {
       const { ask, ref } = createTestRef()
@@ -241,7 +241,7 @@ test('requests with anything in them: ref answers, can read back what it keeps, 
   )
 })
 
-test('a heartbeat is refused for a view that has no number, a rank that has no origin, and an endpoint that is none', () => {
+test('a heartbeat with an invalid view number, origin or endpoint is refused', () => {
   const { ask } = createTestRef()
   const good = report(1, 'server-1-a')
   const codeOf = (more: Record<string, unknown>): unknown => ask('heartbeat', { ...good, ...more }).data.code

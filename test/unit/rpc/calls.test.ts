@@ -31,7 +31,7 @@ function createGateway(most: number) {
 }
 const times = (count: number): string[] => Array.from({ length: count }, () => 'history')
 
-test('two of a request and so many of all at a time; other services at once', async () => {
+test('history calls are limited to two for each request and to a total; other services run at once', async () => {
   const { asked, request, turns } = createGateway(5)
   const [first] = request(times(10))
   request(times(10))
@@ -59,7 +59,7 @@ test('two of a request and so many of all at a time; other services at once', as
   assert.equal(turns.taken, 0)
 })
 
-test('once a result found no room, nothing more of history is asked for that request', async () => {
+test('once a result does not fit, the request makes no further history calls', async () => {
   const { asked, request, turns } = createGateway(5)
   let full: CallError | null = null
   const outcomes = Promise.all(request([...times(9), 'publish'], () => full))
@@ -78,7 +78,7 @@ test('once a result found no room, nothing more of history is asked for that req
   assert.equal(turns.taken, 0)
 })
 
-test('neither is what waits for its turn already, and whoever comes then does not wait to be refused', async () => {
+test('once a result does not fit, queued history calls are refused, and new ones are refused at once', async () => {
   const { asked, request, turns } = createGateway(1)
   let full: CallError | null = null
   const [first, second] = request(times(2), () => full)
@@ -93,7 +93,7 @@ test('neither is what waits for its turn already, and whoever comes then does no
   assert.equal(turns.taken, 0)
 })
 
-test('who has waited too long is told to ask again, and a late turn leaves a call what time is left', async (t) => {
+test('a call that waited too long is told to retry, and a late call gets only the remaining time', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] })
   const { asked, request, turns } = createGateway(1)
   const [first, second] = request(times(2))

@@ -22,13 +22,13 @@ for (const { what, send, receive } of EXAMPLES)
     assert.deepEqual(await ask(send), receive === null ? null : JSON.parse(receive))
   })
 
-test('notifications are done', async () => {
+test('notifications are executed', async () => {
   said.length = 0
   await ask('[{"jsonrpc":"2.0","method":"update","params":[1]},{"jsonrpc":"2.0","method":"notify_hello"}]')
   assert.deepEqual(said, ['update', 'notify_hello'])
 })
 
-test('the response waits for no notification', async () => {
+test('the response does not wait for notifications', async () => {
   let finish = (): void => {}
   const slow = new Promise<void>((resolve) => {
     finish = resolve
@@ -46,19 +46,19 @@ test('the response waits for no notification', async () => {
   await done
 })
 
-test('an id of every legal type comes back as it came', async () => {
+test('an id of every legal type is returned unchanged', async () => {
   for (const id of ['', 'x', '\u0000"\\', '"\ud800"', 0, -1, 1.5, 1e-9, 2 ** 53 - 1, null])
     assert.deepEqual(await ask(call({ params: { a: 1 }, id })), { jsonrpc: '2.0', result: { a: 1 }, id })
 })
 
-test('an id of another type, or that could not come back as it came, is an invalid request without id', async () => {
+test('an id of another type, or one that cannot be returned unchanged, is an invalid request without id', async () => {
   for (const id of ['{}', '[]', 'true', '9007199254740993', '1e400', '1e300']) {
     const reply = (await ask(`{"jsonrpc":"2.0","method":"echo","id":${id}}`)) as { error: object; id: unknown }
     assert.deepEqual([(reply.error as { code: number }).code, reply.id], [-32600, null], id)
   }
 })
 
-test('a request that is wrong in form but has an id is answered under it', async () => {
+test('a malformed request with an id is answered under that id', async () => {
   for (const wrong of [
     '{"jsonrpc":"1.0","method":"echo","id":7}',
     '{"method":"echo","id":7}',
@@ -72,7 +72,7 @@ test('a request that is wrong in form but has an id is answered under it', async
     assert.deepEqual(await ask(wrong), { jsonrpc: '2.0', error: error(-32600, 'Invalid Request'), id: 7 }, wrong)
 })
 
-test('what is no JSON at all is a parse error', async () => {
+test('invalid JSON is a parse error', async () => {
   const reply = { jsonrpc: '2.0', error: error(-32700, 'Parse error'), id: null }
   for (const body of ['', ' ', '{', ']', '{"a":1}{', 'undefined', "{'jsonrpc':'2.0'}", '\u0000', '[1,]', '"', '"\\'])
     assert.deepEqual(await ask(body), reply, JSON.stringify(body))
@@ -94,7 +94,7 @@ test('a batch has at most 1,000 requests', async () => {
   assert.match(refused.error.data.description, /at most 1000 requests, got 1001/)
 })
 
-test('depth is counted before anything is built, and brackets in texts do not count', async () => {
+test('depth is checked before parsing, and brackets in strings do not count', async () => {
   const nested = (depth: number) => `${'['.repeat(depth)}${']'.repeat(depth)}`
   const single = (depth: number) => `{"jsonrpc":"2.0","method":"echo","params":${nested(depth)},"id":1}`
   const codeOf = async (body: string) => ((await ask(body)) as { error?: { code: number } }).error?.code
@@ -110,7 +110,7 @@ test('depth is counted before anything is built, and brackets in texts do not co
   )
 })
 
-test('half a character in a parameter or a method is an invalid parameter, whole ones are text', async () => {
+test('a lone surrogate in a parameter or a method is an invalid parameter, and a pair is accepted', async () => {
   const half = (more: string) =>
     ask(`{"jsonrpc":"2.0",${more},"id":1}`) as Promise<{ error?: { code: number }; id: unknown }>
   for (const more of [
@@ -129,7 +129,7 @@ test('half a character in a parameter or a method is an invalid parameter, whole
   assert.equal(await ask('{"jsonrpc":"2.0","method":"echo","params":["\\ud800"]}'), null, 'a notification')
 })
 
-test('without room for its values a body is not read; texts with commas are one value', () => {
+test('a body with too many values is not parsed, and a string with commas is one value', () => {
   const asked: number[] = []
   const message = (body: string, room: number) =>
     readMessage(Buffer.from(body), (values) => {
@@ -141,13 +141,13 @@ test('without room for its values a body is not read; texts with commas are one 
   assert.deepEqual(asked, [6, 1])
 })
 
-test('what a call throws is an internal error, and says nothing about it', async () => {
+test('an exception in a call becomes an internal error without details', async () => {
   const by: Invoke = () => Promise.reject(new Error('secret'))
   assert.deepEqual(await ask(call({ id: 1 }), by), { jsonrpc: '2.0', error: error(-32603, 'Internal error'), id: 1 })
   assert.equal(await ask(call({}), by), null)
 })
 
-test('results that do not fit become an error each, errors always fit', async () => {
+test('each result that does not fit becomes an error, and errors always fit', async () => {
   const body = Buffer.from(`[${call({ params: ['x'.repeat(100)], id: 1 })},${call({ params: ['y'], id: 2 })}]`)
   const text = await answer(readMessage(body), invoke, (length) => (length < 100 ? null : error(-32005, 'Too large')))
     .response
@@ -156,7 +156,7 @@ test('results that do not fit become an error each, errors always fit', async ()
   assert.deepEqual(second, { jsonrpc: '2.0', result: ['y'], id: 2 })
 })
 
-test('nothing in a response is obeyed by the terminal of who reads it with curl', async () => {
+test('a response contains no terminal control characters', async () => {
   const evil = 'a\u009b2Jb\u202ec\u2028'
   const outcomes = [{ result: { [evil]: [evil] } }, { error: error(-32000, evil) }]
   for (const outcome of outcomes) {
@@ -166,7 +166,7 @@ test('nothing in a response is obeyed by the terminal of who reads it with curl'
   }
 })
 
-test('a result that is missing is null, bytes are base64, and __proto__ is a name like others', async () => {
+test('a missing result is null, bytes are base64, and __proto__ is an ordinary name', async () => {
   assert.deepEqual(await ask(call({ id: 1 })), { jsonrpc: '2.0', result: null, id: 1 })
   const bytes: Invoke = async () => ({ result: { deep: [{ bytes: Buffer.from('abc') }], nan: Number.NaN } })
   assert.deepEqual(await ask(call({ id: 1 }), bytes), {
@@ -182,7 +182,7 @@ test('a result that is missing is null, bytes are base64, and __proto__ is a nam
   assert.equal(({} as { a?: number }).a, undefined)
 })
 
-test('whatever comes, the answer is nothing, a response, or as many responses as were asked for', async () => {
+test('any input yields no response, one response, or one for each request of a batch', async () => {
   const value = fc.oneof(
     fc.json(),
     fc.string(),

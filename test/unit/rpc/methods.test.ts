@@ -20,7 +20,7 @@ const methods = createMethods(
   ]),
 )
 
-test('parameters by name are the data, by position they get the names of the schema, in its order', () => {
+test("named parameters become the data, and positional ones get the schema's names in order", () => {
   assert.deepEqual(dataOf(methods, 'divide', undefined), { data: {} })
   assert.deepEqual(dataOf(methods, 'divide', { b: 1, x: 2 }), { data: { b: 1, x: 2 } })
   assert.deepEqual(dataOf(methods, 'divide', [1, 2]), { data: { a: 1, b: 2 } })
@@ -30,7 +30,7 @@ test('parameters by name are the data, by position they get the names of the sch
   assert.deepEqual(dataOf(methods, 'late', ['x', 'y']), { data: { must: 'x', maybe: 'y' } })
 })
 
-test('more than a method takes, and any for a method without a schema, are wrong', () => {
+test('surplus parameters, and any for a method without a schema, are refused', () => {
   const wrong = (name: string, params: unknown[]) => (dataOf(methods, name, params) as { wrong: string }).wrong
   assert.equal(wrong('divide', [1, 2, 3, 4]), 'divide takes a, b, digits; got 4')
   assert.equal(wrong('renamed', ['ana', 'rui']), 'renamed takes name; got 2')
@@ -48,7 +48,7 @@ type Document = {
   methods: Record<string, unknown>[]
 }
 
-test('every service is in the OpenRPC document, which has what the meta-schema requires and nothing it forbids', () => {
+test('the OpenRPC document lists every service and conforms to the meta-schema', () => {
   const { services } = createApplication()
   const document = JSON.parse(JSON.stringify(openRpcOf(createMethods(services), '1.2.3'))) as Document
   assert.match(document.openrpc, /^1\.\d+\.\d+$/)
@@ -62,7 +62,7 @@ test('every service is in the OpenRPC document, which has what the meta-schema r
   for (const method of document.methods) assertMethod(method)
 })
 
-test('what is said of a parameter is what its schema takes', () => {
+test('the description of a parameter matches its schema', () => {
   const { services } = createApplication()
   const all = createMethods(services)
   assert.deepEqual(

@@ -1,4 +1,4 @@
-/** Turns: never more than so many at a time, first come, first served, and none lost, whoever fails or leaves. */
+/** Turns limit concurrency, are granted in order of arrival, and are not lost when a task fails or aborts. */
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
@@ -25,7 +25,7 @@ function createWork(turns: Turns, name: number, begun: number[]) {
   return { name, result, leave, end, fail }
 }
 
-test('so many at a time, the others in the order in which they came', async () => {
+test('a limited number of tasks run at once, and the others wait in order of arrival', async () => {
   const turns = createTurns(2)
   const begun: number[] = []
   const works = [0, 1, 2, 3, 4].map((name) => createWork(turns, name, begun))
@@ -45,7 +45,7 @@ test('so many at a time, the others in the order in which they came', async () =
   assert.equal(turns.taken, 0)
 })
 
-test('who leaves while waiting gets no turn, is told why, and leaves nothing on the signal', async () => {
+test('an aborted waiter gets no turn, rejects with the reason, and leaves no listener on the signal', async () => {
   const turns = createTurns(1)
   const begun: number[] = []
   const works = [0, 1, 2].map((name) => createWork(turns, name, begun))
@@ -66,7 +66,7 @@ test('who leaves while waiting gets no turn, is told why, and leaves nothing on 
   assert.equal(turns.taken, 0)
 })
 
-test('no turn is lost and none is made, whatever ends, fails or leaves when', async () => {
+test('the number of turns stays constant when tasks end, fail or abort', async () => {
   const act = fc.record({ act: fc.constantFrom('come', 'come', 'end', 'fail', 'leave', 'turn'), who: fc.nat(30) })
   await fc.assert(
     fc.asyncProperty(fc.integer({ min: 1, max: 4 }), fc.array(act, { maxLength: 80 }), async (most, acts) => {

@@ -15,7 +15,7 @@ import { createChat } from '../../../src/services/chat/state.ts'
 const clusterKey = new ClusterKey()
 const password = 'hush-hush one'
 
-test('account confirms only a token that is valid when the answer leaves', () => {
+test('account confirms a token only if it is valid when the answer is sent', () => {
   const state = createChat()
   const outcomes = createOutcomes({ clusterKey } as never, null as never, state, () => assert.fail())
   const confirm = (token: string, stale = false): string => {
@@ -33,7 +33,7 @@ test('account confirms only a token that is valid when the answer leaves', () =>
   assert.equal(confirm(valid), 'confirmed')
 })
 
-test('the last guess is enough to change a password', async (t) => {
+test('the last allowed attempt is enough to change a password', async (t) => {
   t.mock.method(performance, 'now', () => 0)
   const state = createChat()
   const onRequests = ([{ service, data, token }]: [ClientRequest]): void => {

@@ -42,17 +42,17 @@ const refusals: [service: string, data: Data, refusal: string][] = [
 for (const [service, data, refusal] of refusals)
   test(`${service} refuses ${JSON.stringify(data).slice(0, 60)}`, () => assert.equal(ask(service, data), refusal))
 
-test('sums', () => {
+test('sum adds its numbers', () => {
   assert.deepEqual(ask('sum', { a: 10, b: 5 }), { status: 'sucesso', result: 15, resultado: 15 })
   assert.deepEqual(ask('soma', { a: ' 2.5 ', b: '-1e1' }), { status: 'sucesso', result: -7.5, resultado: -7.5 })
 })
 
-test('means', () => {
+test('mean averages its numbers', () => {
   assert.deepEqual(ask('media', { valores: [1, '2', 6] }), { status: 'sucesso', result: 3, resultado: 3, count: 3 })
   assert.equal((ask('mean', { values: [1e308, 1e308] }) as Data).result, 1e308)
 })
 
-test('a mean is between the smallest and the largest', () => {
+test('a mean is between the smallest and the largest number', () => {
   const values = fc.array(fc.double({ noNaN: true, noDefaultInfinity: true, min: -1e300, max: 1e300 }), {
     minLength: 1,
     maxLength: 50,
@@ -66,7 +66,7 @@ test('a mean is between the smallest and the largest', () => {
   )
 })
 
-test('everybody in the table is found by the full name, without accents, in any case', () => {
+test('every person in the table is found by full name, without accents, in any case', () => {
   for (const { name, ...rest } of PEOPLE) {
     const plain = name.normalize('NFD').replace(/\p{M}/gu, '').toUpperCase()
     const found = ask('search', { name: plain }) as Data
@@ -77,12 +77,12 @@ test('everybody in the table is found by the full name, without accents, in any 
   assert.ok(PEOPLE.length >= 20)
 })
 
-test('a part of a name is enough, by any name of the service', () => {
+test('a partial name is enough, under every alias of the service', () => {
   assert.equal((ask('busca', { nome: 'joao' }) as Data).nome, 'João Carvalho')
   assert.equal((ask('search', { name: 'JOÃO' }) as Data).age, 49)
 })
 
-test('info says what it was given', () => {
+test('info returns the values that it was given', () => {
   const { uptimeSeconds: _, ...said } = host
   assert.deepEqual(ask('info', {}), { status: 'sucesso', ...said, uptime: 17 })
 })

@@ -33,7 +33,7 @@ test('a server that was paused, or sends many heartbeats at once, does not blame
   assert.deepEqual(told, ['heartbeat', 'heartbeat'])
 })
 
-test('a server that is connected to ref does not call it down', () => {
+test('a server that is connected to ref does not report it as down', () => {
   const { contact, told } = watch()
   for (let second = 0; second < 10; second++) contact.sent({}, true, second * 1000)
   assert.deepEqual(told, ['heartbeat', 'ref does not answer'])

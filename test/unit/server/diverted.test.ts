@@ -44,7 +44,7 @@ async function sendAfterForgery(t: TestContext, forged: Uint8Array, genuine: Fra
   return endpoint
 }
 
-test("a client's request does not pass for a message of another server", async (t) => {
+test("a client's request is not accepted as a message from another server", async (t) => {
   const from = { cluster: '0123456789abcdef', rank: 2, clock: 1, timestamp: 1 }
   const hello = (instance: string) => encode({ service: 'hello', data: { ...from, instance, writes: [] } })
   const peer = await sendAfterForgery(t, hello('forged'), [hello('genuine')])
@@ -62,7 +62,7 @@ test("a client's request does not pass for a message of another server", async (
   assert.equal(sender, 'genuine')
 })
 
-test("a client's request does not pass for a message of ref", async (t) => {
+test("a client's request is not accepted as a message from ref", async (t) => {
   const view = (sender: string) => encode({ service: 'view', data: { sender, clock: 1 } })
   const url = await sendAfterForgery(t, view('forged'), [EMPTY, view('genuine')])
   const sender = await new Promise((resolve) => {
@@ -72,7 +72,7 @@ test("a client's request does not pass for a message of ref", async (t) => {
   assert.equal(sender, 'genuine')
 })
 
-test("a client's request does not pass for the answer to a command or to the console", async (t) => {
+test("a client's request is not accepted as the answer to a command or to the console", async (t) => {
   const url = await sendAfterForgery(t, Buffer.from('forged'), [EMPTY, Buffer.from('genuine')])
   const answer = await exchange({ url, credentials: context.clusterKey.credentials }, EMPTY, 60_000)
   assert.equal(String(answer), 'genuine')

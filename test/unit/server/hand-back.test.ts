@@ -38,19 +38,19 @@ function split(share: number, ...bodies: ClientRequest[][]): { stays: string[]; 
   return { stays: [...new Set(stays)], goes: given }
 }
 
-test('what fits into the next step stays, whole bodies beyond it go', () => {
+test('bodies that fit into the next step stay, and whole bodies beyond it are handed back', () => {
   const singles = ['a', 'b', 'c', 'd'].map((name) => body(name, 1))
   assert.deepEqual(split(2, ...singles), { stays: ['a', 'b'], goes: ['c', 'd'] })
   assert.deepEqual(split(2, body('a', 1), body('b', 5), body('c', 1)), { stays: ['a', 'c'], goes: ['b'] })
 })
 
-test('a body that was begun goes when nothing of it was written', () => {
+test('a partly processed body is handed back only if it has written nothing', () => {
   assert.deepEqual(split(2, body('a', 9, { left: 5 })), { stays: [], goes: ['a'] })
   assert.deepEqual(split(2, body('a', 9, { left: 5, service: 'publish' })), { stays: ['a'], goes: [] })
   assert.deepEqual(split(2, body('a', 9, { service: 'publish' })), { stays: [], goes: ['a'] }, 'not begun')
 })
 
-test('answers of a body that is given back are let go, those that come later too', () => {
+test('the answers of a body that is handed back are released, including later ones', () => {
   const [first, second, third] = body('a', 3, { service: 'history' })
   let released = 0
   const found = { bytes: new Uint8Array(9), stale: false, release: () => void released++ }
@@ -62,11 +62,11 @@ test('answers of a body that is given back are let go, those that come later too
   assert.equal(released, 2)
 })
 
-test('what the broker wants answered stays', () => {
+test('a body that the broker forbids handing back stays', () => {
   assert.deepEqual(split(1, body('a', 3, { fixed: true }), body('b', 1)), { stays: ['a'], goes: ['b'] })
 })
 
-test('a step takes as many requests as can be done in time, and soon all of them again', () => {
+test('a step takes as many requests as it can finish in time, and soon takes all again', () => {
   assert.equal(nextShare(2000, 100, 500), 4, 'of 5 ms each, in 20 ms')
   assert.equal(nextShare(4, 1, 1000), 1, 'one at least')
   assert.equal(nextShare(4, 4, 5), 8)

@@ -20,7 +20,7 @@ import { waitFor } from '../../support/wait.ts'
 const HOST = { server: 'server-1', version: '0', node: '20', os: 'linux', uptimeSeconds: () => 1 }
 const EMPTY = Buffer.alloc(0)
 
-test('what needs no replica is answered where it arrives, unless it takes long; the clock rises as always', async (t) => {
+test('a quick request that needs no replica is answered on arrival, and still advances the clock', async (t) => {
   const app = createApplication(HOST, []) as Application
   const { schema } = app.services.get('info')!
   const slow = statelessService({

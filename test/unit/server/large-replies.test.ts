@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { checkRequest } from '../../../src/protocol/service.ts'
 import { createApplication } from '../../../src/services/index.ts'
 
-test('a service that answers with pages of a public file says that its replies are large', () => {
+test('a service that answers with pages of a public file declares large replies', () => {
   const app = createApplication()
   const state = app.create()
   const event = { clock: 1, time: 1 }

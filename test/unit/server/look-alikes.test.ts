@@ -56,14 +56,14 @@ function assertFinds(state: State, name: string, found: string): void {
     assert.equal(field(ask(state, `playlist.${verb}`, { ...ana, name, track }), 'name'), found)
 }
 
-test('a twin of a channel or a playlist is refused, whichever came first', () => {
+test('a look-alike of a channel or a playlist is refused, whichever came first', () => {
   for (const name of [...TWINS, '\u0441horo', 'ｃｈｏｒｏ']) {
     assert.deepEqual(create(stateWith('baião', 'choro'), name), TAKEN, name)
     assert.deepEqual(create(stateWith(name), name.startsWith('bai') ? 'baião' : 'choro'), TAKEN, name)
   }
 })
 
-test('a twin is refused in its place in the order if its server did not know the other name yet', () => {
+test('a look-alike is refused when it is ordered, if its server did not know the other name yet', () => {
   for (const [first, second] of [
     ['baião', nfd('baião')],
     ['choro', 'choro '],
@@ -89,7 +89,7 @@ test('another spelling finds a channel or a playlist', () => {
   assert.equal(ask(state, 'history', { channel: '\u0441horo' }), 'unknown_channel')
 })
 
-test('stored twins stay apart, and the closest one is found', () => {
+test('stored look-alikes stay separate, and the closest one is found', () => {
   const names = ['baião', 'choro', ...TWINS, 'forró ', 'forró']
   const state = stateWith(...names)
   create(state, 'manhã')
@@ -97,7 +97,7 @@ test('stored twins stay apart, and the closest one is found', () => {
   assertFinds(state, nfd('forró'), 'forró')
 })
 
-test('another spelling finds a user, and a twin cannot log in', () => {
+test('another spelling finds a user, and a look-alike cannot log in', () => {
   const state = app.create()
   for (const user of ['joão', 'inês', 'rui ']) apply(state, 'logins', { user })
   const user = nfd('joão')
@@ -157,7 +157,7 @@ test('a name that wrote without a login keeps working', () => {
   for (const blank of [' ', '\u200b', '\u3164']) assert.equal(refusal(blank, 'publications'), 'bad_request')
 })
 
-test('a user does not get the music of a twin that never logged in', () => {
+test('a user does not get the music of a look-alike that never logged in', () => {
   const state = app.create()
   const [user, twin] = ['joão', nfd('joão')]
   ask(state, 'playlist.create', { user: twin, name: 'a' })

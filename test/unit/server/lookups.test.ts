@@ -26,7 +26,7 @@ function setUp() {
   return { looking, at, results, ask, finish }
 }
 
-test('a few at a time, in order; beyond a thousand that wait the answer is to try again', async () => {
+test('a few lookups run at a time, in order; beyond a thousand waiting, callers are told to retry', async () => {
   const { looking, results, ask, finish } = setUp()
   ask(1010)
   await nextTurn()
@@ -41,7 +41,7 @@ test('a few at a time, in order; beyond a thousand that wait the answer is to tr
   )
 })
 
-test('who has waited too long is told to try again', async () => {
+test('a lookup that has waited too long is told to retry', async () => {
   const { at, looking, results, ask, finish } = setUp()
   ask(6)
   at.now = 2001
@@ -50,7 +50,7 @@ test('who has waited too long is told to try again', async () => {
   assert.deepEqual([results.length, results.filter((found) => found === null).length], [3, 2])
 })
 
-test('who has waited too long is told so even while nothing finishes', async (t) => {
+test('a lookup that has waited too long is refused even while no other finishes', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] })
   const { at, results, ask } = setUp()
   ask(6)
@@ -62,7 +62,7 @@ test('who has waited too long is told so even while nothing finishes', async (t)
   assert.deepEqual(results, [null, null])
 })
 
-test('nothing is looked up while answers of 16 MiB wait to leave', async () => {
+test('no lookup starts while 16 MiB of answers wait to be sent', async () => {
   const { looking, results, ask, finish } = setUp()
   const page = { items: ['x'.repeat(1 << 20)], next: null }
   ask(40)
@@ -75,7 +75,7 @@ test('nothing is looked up while answers of 16 MiB wait to leave', async () => {
   assert.ok(looking.length > 0)
 })
 
-test('one that fails makes room for the next', async () => {
+test('a failed lookup makes room for the next', async () => {
   let failed = 0
   const lookups = createLookups(() => Promise.reject(new Error('unreadable')))
   for (let i = 0; i < 10; i++) lookups.ask(QUERY, 1).catch(() => failed++)

@@ -33,7 +33,7 @@ const code = (said: Data | string): string => (typeof said === 'string' ? said.s
 const [first, second] = CATALOGUE.map(({ id }) => id) as [string, string]
 const ana = { user: 'ana', name: 'manhã' }
 
-test('the catalogue has its tracks, each under an id of its own', () => {
+test('every track of the catalogue has a unique id', () => {
   assert.ok(CATALOGUE.length >= 60)
   assert.equal(TRACKS.size, CATALOGUE.length)
   for (const { id, genre } of CATALOGUE) assert.match(`${id} ${GENRES.includes(genre)}`, /^[a-z0-9-]{2,64} true$/)
@@ -50,7 +50,7 @@ test('catalog finds by words, genre and limit', () => {
   assert.match(String(ask(state, 'catalog', { limit: 0 })), /^bad_request: limit: must be at least 1/)
 })
 
-test('playlists are made, filled, emptied and deleted, and what makes no sense is refused', () => {
+test('playlists are created, filled, emptied and deleted, and invalid changes are refused', () => {
   const state = app.create() as State
   const steps: [service: string, data: Data, code: string][] = [
     ['playlist.add', { ...ana, track: first }, 'not_found'],
@@ -84,7 +84,7 @@ test('playlists are made, filled, emptied and deleted, and what makes no sense i
   assert.equal(state.playlists.has('ana'), false)
 })
 
-test('what a user can keep is bounded, and the largest answers fit into a frame', () => {
+test("a user's data is limited, and the largest answers fit into a frame", () => {
   const state = app.create() as State
   for (let i = 0; i < LIMITS.playlistsOfUser; i++)
     assert.equal(code(ask(state, 'playlist.create', { user: 'ana', name: `list ${i}` })), 'ok')
@@ -97,7 +97,7 @@ test('what a user can keep is bounded, and the largest answers fit into a frame'
   )
 })
 
-test('a refusal in the order has the words that one before has', () => {
+test('a refusal has the same text before and after ordering', () => {
   const state = app.create() as State
   const before = ask(state, 'playlist.add', { ...ana, track: first })
   const service = app.services.get('playlist.add')
@@ -105,7 +105,7 @@ test('a refusal in the order has the words that one before has', () => {
   assert.equal(before, `not_found: ${service.describe!('not_found', { ...ana, track: first })}`)
 })
 
-test('profiles keep what is not set again', () => {
+test('a profile keeps the fields that an update omits', () => {
   const state = app.create() as State
   assert.equal(code(ask(state, 'profile.get', { user: 'ana' })), 'not_found')
   assert.equal(code(ask(state, 'profile.set', { user: 'ana', city: 'Olinda', genre: 'frevo' })), 'ok')
@@ -187,7 +187,7 @@ const operation = fc.record({
   track: some(...CATALOGUE.slice(0, 4).map(({ id }) => id)),
 })
 
-test('any operations leave what an obviously right twin has', () => {
+test('any sequence of operations gives the same state as a simple reference model', () => {
   fc.assert(
     fc.property(fc.array(operation, { maxLength: 60 }), (operations) => {
       const state = app.create() as State

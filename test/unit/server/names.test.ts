@@ -8,7 +8,7 @@ import { checkRequest } from '../../../src/protocol/service.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { Names, Texts } from '../../../src/services/names.ts'
 
-test('names are those of a Set, whatever they are', () => {
+test('the names behave like a Set for any input', () => {
   const name = fc.oneof(fc.string({ unit: 'grapheme', maxLength: 3 }), fc.constantFrom('__proto__', 'ana', 'ANA', ''))
   fc.assert(
     fc.property(fc.array(name, { maxLength: 300 }), name, (all, other) => {
@@ -26,7 +26,7 @@ test('names are those of a Set, whatever they are', () => {
   )
 })
 
-test('texts are those of an array, however often they change', () => {
+test('the texts behave like an array, however often they change', () => {
   const text = fc.string({ unit: 'grapheme', maxLength: 200 })
   fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(), text), { maxLength: 300 }), (changes) => {
@@ -60,7 +60,7 @@ for (const field of ['users', 'channels'] as const) {
     return state
   }
 
-  test(`${field}: all names, sorted, for whoever asks for nothing`, () => {
+  test(`${field}: a request without parameters returns all names, sorted`, () => {
     const state = fill(['rui', 'ana', 'eva'])
     for (let time = 0; time < 2; time++) {
       const { [field]: names, next } = read(field, state, {})
@@ -70,7 +70,7 @@ for (const field of ['users', 'channels'] as const) {
     assert.deepEqual(read(field, state, {})[field], ['ana', 'bia', 'eva', 'rui'])
   })
 
-  test(`${field}: pages, and what comes later is behind the last one`, () => {
+  test(`${field}: names come in pages, and new names follow the last page`, () => {
     const state = fill(['rui', 'ana', 'eva', 'bia', 'leo'])
     const page = (after: unknown): unknown[] => {
       const { [field]: names, next } = read(field, state, { limit: 2, after })
@@ -88,7 +88,7 @@ for (const field of ['users', 'channels'] as const) {
     assert.equal(read(field, state, { limit: 0 }).code, 'bad_request')
   })
 
-  test(`${field}: what does not fit into one reply is in the next ones, each name once`, () => {
+  test(`${field}: names that do not fit into one reply come in the next ones, each once`, () => {
     const wide = '語'.repeat(LIMITS.nameLength - 6)
     const names = Array.from({ length: 12_000 }, (_, i) => `${wide}${100_000 + i}`)
     const state = fill(names)

@@ -17,7 +17,7 @@ function onlineIn(files: Record<string, Data[]>): ReturnType<typeof findOnline> 
 
 const flood = (lines: number): Data[] => Array.from({ length: lines }, () => ({ time: NOW - 500, user: 'loud' }))
 
-test('a user is online who has logged in, published or sent a direct message in the last five minutes', async () => {
+test('a user is online after a login, a publication or a direct message in the last five minutes', async () => {
   const { users, since, complete } = await onlineIn({
     logins: [
       { time: NOW - ONLINE_MS - 1, user: 'gone' },

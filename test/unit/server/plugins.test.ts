@@ -70,7 +70,7 @@ const refused: [what: string, plugin: unknown, words: RegExp][] = [
 ]
 
 for (const [what, plugin, words] of refused)
-  test(`${what} is one line that names file and field`, () => {
+  test(`${what} is reported in one line that names the file and the field`, () => {
     assert.throws(
       () => createApplication(NO_HOST, [moduleOf(plugin)]),
       (error) => error instanceof PluginError && words.test(error.message) && !error.message.includes('\n'),
@@ -121,17 +121,17 @@ const mistakes: [what: string, plugin: Define, words: RegExp][] = [
   ['throws', stateless({ answer: () => assert.fail('broken') }), /^service own failed: broken$/],
   ['promises', stateless({ answer: async () => ({ data: {} }) }), /must return \{ data \}.*not a promise/],
   ['returns nothing', stateless({ answer: () => {} }), /must return \{ data \}/],
-  ['returns what cannot be sent', stateless({ answer: () => ({ data: { f: () => {} } }) }), /service own failed/],
+  ['returns an unencodable value', stateless({ answer: () => ({ data: { f: () => {} } }) }), /service own failed/],
   [
     'refuses with a code of its own',
     stateless({ answer: () => ({ refusal: { code: 'no', description: '' } }) }),
     /code of the protocol/,
   ],
   ['prepares no body', writing({ prepare: () => null }), /must return \{ body \}/],
-  ['prepares what cannot be stored', writing({ prepare: () => ({ body: { n: 1n } }) }), /service own failed/],
-  ['prepares a field of ours', writing({ prepare: () => ({ body: { origin: 'x' } }) }), /must not have a field origin/],
+  ['prepares an unstorable body', writing({ prepare: () => ({ body: { n: 1n } }) }), /service own failed/],
+  ['prepares a reserved key', writing({ prepare: () => ({ body: { origin: 'x' } }) }), /must not have a field origin/],
   [
-    'prepares too deep',
+    'prepares too deep a body',
     writing({ prepare: () => ({ body: JSON.parse(`{"x":${'['.repeat(17)}${']'.repeat(17)}}`) }) }),
     /levels deep/,
   ],
@@ -154,7 +154,7 @@ const badSchemas: [what: string, schema: (z: Kit['z']) => unknown, words: RegExp
   ['throws', (z) => z.object({ x: z.unknown().transform(() => assert.fail('broken')) }), /^the schema failed: broken$/],
   ['is asynchronous', (z) => z.object({ x: z.unknown().refine(async () => true) }), /^the schema failed: .*Promise/],
   [
-    'throws what is no text',
+    'throws a non-string',
     (z) =>
       z.object({
         x: z.unknown().transform(() => {
@@ -174,7 +174,7 @@ for (const [what, schema, words] of badSchemas)
     assert.match(refusal.description, words)
   })
 
-test('no promise that a plug-in makes and breaks is left to end the server', async () => {
+test('a rejected promise of a plug-in does not end the server', async () => {
   const later = async (): Promise<never> => assert.fail('later')
   const left: unknown[] = []
   const onLeft = (reason: unknown): void => void left.push(reason)
@@ -209,7 +209,7 @@ test('a plug-in may refuse, with a code of the protocol', () => {
   assert.deepEqual(run(stateless({ answer })).ask(), { refusal: { code: 'not_found', description: 'no' } })
 })
 
-test('apply changes the own part of the state', () => {
+test("apply changes the plug-in's own part of the state", () => {
   const apply = (_: unknown, state: { count: number }) => {
     state.count++
     return null
@@ -221,14 +221,14 @@ test('apply changes the own part of the state', () => {
   assert.deepEqual(app.create().plugins, { own: { count: 0 } })
 })
 
-test('an apply that fails, or says what is no code, makes an event without effect', () => {
+test('an apply that throws or returns an invalid code makes an event without effect', () => {
   assert.equal(run(writing({ apply: () => assert.fail('x') })).apply(), 'internal')
   assert.equal(run(writing({ apply: () => 'whatever' })).apply(), 'internal')
   assert.equal(run(writing({ apply: () => 'already_exists' })).apply(), 'already_exists')
   assert.equal(run(writing({ apply: () => undefined })).apply(), null)
 })
 
-test('writing services, and only those, make servers differ: by name, and by the text of the file', () => {
+test('servers are compared only by their writing services: by name, and by the text of the file', () => {
   const { writes } = createApplication()
   assert.deepEqual(createApplication(NO_HOST, [moduleOf(stateless())]).writes, writes)
   const one = createApplication(NO_HOST, [moduleOf(writing())]).writes
@@ -240,7 +240,7 @@ test('writing services, and only those, make servers differ: by name, and by the
   assert.notDeepEqual(createApplication(NO_HOST, [other]).writes, one)
 })
 
-test('a reading service may say that its replies are large', () => {
+test('a reading service can declare large replies', () => {
   const service = { name: 'own', summary: 'Is mine.', ack: 'read', read: () => ({ data: {} }), largeReplies: true }
   const define: Define = ({ z }) => ({ services: [{ ...service, schema: z.object({}) }] })
   const own = createApplication(NO_HOST, [moduleOf(define)]).services.get('own')!

@@ -15,7 +15,7 @@ function clock(): () => number {
   return () => ++now
 }
 
-test('few publications of a topic go out one by one, as old subscribers read them, each sent at a time of its own', () => {
+test('a few publications of a topic are sent one by one, as old subscribers expect, each with its own time', () => {
   for (const count of [1, 2, 7]) {
     const bodies = encodeMaps(maps(count), clock())
     assert.deepEqual(
@@ -29,7 +29,7 @@ test('few publications of a topic go out one by one, as old subscribers read the
   }
 })
 
-test('many go out as one array, and as several when they are large; the last map says when', () => {
+test('many publications are sent as one array, or several if large; the last map has the time', () => {
   const all = maps(8)
   assert.deepEqual(decoded(encodeMaps(all, clock())), [[...all.slice(0, -1), { ...all.at(-1), sent: 41 }]])
   const large = maps(40, 'x'.repeat(60_000))

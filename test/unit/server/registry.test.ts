@@ -29,7 +29,7 @@ test('the registry is ordinary JSON with one name on each line, in the order of 
   assert.equal(text(), `${JSON.stringify(state, null, 2)}\n`)
 })
 
-test('the registry escapes characters that a terminal obeys', async (t) => {
+test('the registry escapes terminal control characters', async (t) => {
   const { state, file, text, read } = setUp(t)
   state.users.add('a\u202eb\u009b\u001b')
   await file.tick()
@@ -37,7 +37,7 @@ test('the registry escapes characters that a terminal obeys', async (t) => {
   assert.deepEqual(read().users, ['a\u202eb\u009b\u001b'])
 })
 
-test('the registry is left alone while it is right, and written again if it is edited or removed', async (t) => {
+test('a correct registry is not rewritten, and an edited or removed one is', async (t) => {
   const { file, path, read } = setUp(t, 1)
   await file.tick()
   const { ino } = statSync(path)
@@ -71,7 +71,7 @@ test('a large registry is written in pieces, shows one position, and is written 
   assert.equal(read().channels.at(-1), 'last')
 })
 
-test('a registry that cannot be written is a warning, and is tried again', async (t) => {
+test('a failed write of the registry logs a warning, and is retried', async (t) => {
   const { directory, file, path, complaints, read } = setUp(t, 1)
   mkdirSync(path)
   await file.tick()

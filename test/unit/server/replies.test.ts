@@ -48,7 +48,7 @@ function found(data: Data, stale: boolean): Answer {
 const dataOf = (given: Exclude<Answer, { refusal: unknown }>): Data =>
   'found' in given ? (decode(given.found.bytes) as Data) : given.data
 
-test('a spliced reply is the envelope that the codec would have made', () => {
+test('a spliced reply equals the envelope that the codec produces', () => {
   const entry = fc.record({ service: text, id: fc.option(text, { nil: null }), given: answers })
   fc.assert(
     fc.property(fc.array(entry, { minLength: 1, maxLength: 40 }), fc.boolean(), (entries, isArray) => {
@@ -102,7 +102,7 @@ test('a batch is complete when each request has its first answer', () => {
   assert.deepEqual(batch.answers[0], { data: OK })
 })
 
-test('a batch holds no more of what was found than its reply has room for, and lets all of it go', () => {
+test('a batch keeps no more results than fit into its reply, and releases them all', () => {
   const requests = Array.from({ length: 4 }, () => ({ service: 'history', id: null }))
   const batch: Batch = { ...batchOf(requests, [null, null, null, null] as never, true), missing: 4 }
   let held = 0

@@ -31,7 +31,7 @@ const settle = async (): Promise<void> => {
   for (let i = 0; i < 5; i++) await nextTurn()
 }
 
-test('replies are made only when the connection takes them, and leave in order', async () => {
+test('replies are built only when the connection can take them, and are sent in order', async () => {
   const { out, state, open } = stubborn()
   const line = createReplyLine(out)
   let made = 0
@@ -58,7 +58,7 @@ test('replies are made only when the connection takes them, and leave in order',
   )
 })
 
-test('in one turn of the event loop about a megabyte is made, however much is answered at once', async () => {
+test('about a megabyte of replies is built in one turn of the event loop, however many are ready', async () => {
   const { out, state } = stubborn()
   const line = createReplyLine(out)
   for (let i = 0; i < 40; i++) line.add(() => [Buffer.alloc(200_000)])
@@ -67,7 +67,7 @@ test('in one turn of the event loop about a megabyte is made, however much is an
   assert.equal(state.sent.length, 40)
 })
 
-test('what cannot leave any more when it is closed is still made, so that it counts as answered', () => {
+test('replies that cannot be sent after a close are still built, so that they count as answered', () => {
   const { out, open } = stubborn()
   const line = createReplyLine(out)
   let made = 0

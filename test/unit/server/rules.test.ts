@@ -13,7 +13,7 @@ import { createApplication, RULES } from '../../../src/services/index.ts'
 
 const app = createApplication()
 
-test('the rules are those of their version', () => {
+test('the decisions of the services match the digests recorded for RULES', () => {
   const { idLength, pluginEventBytes } = LIMITS
   const rules = {
     version: RULES,

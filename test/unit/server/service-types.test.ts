@@ -1,4 +1,4 @@
-/** What the types of the services say to their callers. Compiling is the test: an expected error that is none fails. */
+/** The types that callers of the services see. Compiling is the test: it fails if an expected error is absent. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
@@ -44,7 +44,7 @@ test('wrong requests do not compile', () => {
   request('history', { channel: 'samba', limit: '10' })
 })
 
-test('every service says what it does, and its request has a JSON schema with descriptions', () => {
+test('every service has a description, and its request has a JSON schema with descriptions', () => {
   for (const [name, { summary, schema }] of createApplication().services) {
     assert.match(summary, /^[A-Z].*\.$/, name)
     const json = z.toJSONSchema(schema as z.ZodType, { io: 'input' })

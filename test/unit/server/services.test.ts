@@ -45,7 +45,7 @@ const cases: [string, Record<string, unknown>, unknown][] = [
 for (const [service, data, expected] of cases)
   test(`${service} ${JSON.stringify(data).slice(0, 80)}`, () => assert.deepEqual(ask(service, data), expected))
 
-test('events with any body, as a broken server may send them: nothing throws, and every server makes the same of them', () => {
+test('events with arbitrary bodies cause no exception, and have the same effect on every server', () => {
   const words = fc.constantFrom('ana', 'samba', 'create', 'add', 'remove', 'delete')
   const value = fc.oneof(words, fc.jsonValue())
   const keys = ['user', 'channel', 'name', 'track', 'operation', 'about', 'city', 'genre']
