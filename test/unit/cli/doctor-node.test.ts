@@ -1,0 +1,14 @@
+/** Doctor's check of the version of Node. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { checkNode } from '../../../src/cli/commands/doctor/machine.ts'
+
+test('doctor reports a Node that is too old, and says which to install', () => {
+  assert.equal(checkNode('20.15.0').state, 'ok')
+  assert.deepEqual(checkNode('20.14.9'), {
+    check: 'node',
+    state: 'wrong',
+    found: 'Node 20.14.9 is too old',
+    next: 'install Node 20.15 or newer',
+  })
+})
