@@ -287,7 +287,7 @@ describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () 
     assert.deepEqual(idsIn(await ask('usuarios_queue', historyOf('teo'))), upTo(40))
   })
 
-  test('answers every request and records each play once, despite kills of a server, itself and RabbitMQ', async (t) => {
+  test('answers all requests and records each play once, despite kills of a server, itself and RabbitMQ', async (t) => {
     const players = ['p1', 'p2', 'p3'].map((user) => ({ user, ask: startPika(t, rabbit.url), count: 0 }))
     /** Each player goes on for a limited number of plays, and the fault comes in the middle of them. */
     const playDuring = async (fault: () => Promise<void>): Promise<void> => {

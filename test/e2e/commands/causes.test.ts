@@ -67,8 +67,7 @@ test('the command "who" lists users who logged in or wrote, and the library sugg
   await assert.rejects(client.call('double', {}), /unknown_service: .*SERVICES_DIR/)
 })
 
-test('a route with no worker is reported', () =>
-  fails('call mean 1 2', /^compasso: unavailable: no worker for mean — /))
+test('an unserved route is reported', () => fails('call mean 1 2', /^compasso: unavailable: no worker for mean — /))
 
 test('the error names a missing ref, even if a server is missing too', async () => {
   await lose('ref', 'server-2')
