@@ -85,12 +85,12 @@ function assertNoCycle(edges: ReadonlyMap<string, readonly string[]>): void {
   for (const node of edges.keys()) walk(node, [])
 }
 
-test('there is something to check', () => {
+test('the check finds source files', () => {
   assert.ok(files.length > 30)
   assert.ok(files.flatMap(importsOf).length > 100)
 })
 
-test('nobody imports what is above or beside them', () => {
+test('no file imports from a higher or a sibling layer', () => {
   const wrong = files.flatMap((file) => {
     const unit = unitOf(file)
     assert.ok(MAY[unit], `${unit} is not in the table of allowed imports`)
@@ -131,7 +131,7 @@ test('a group of services imports no other group', () => {
 
 test('the folders of src form no cycle', () => assertNoCycle(new Map(Object.entries(MAY))))
 
-test('no file imports itself by way of others, not even its types', () => {
+test('no file is part of an import cycle, even through types', () => {
   assertNoCycle(new Map(files.map((file) => [file, targetsOf(file)])))
 })
 
@@ -176,7 +176,7 @@ test('sockets are made in one place', () => {
   )
 })
 
-test('the core has no clock, no chance, no promises and no environment', () => {
+test('the core uses no clock, randomness, promises or environment', () => {
   const wrong = files
     .filter((file) => isBelow(file, 'src/core'))
     .flatMap((file) => {
