@@ -92,7 +92,8 @@ function besidePeers(groups: readonly Row[][]): string {
 }
 
 function whereCpuGoes(groups: readonly Row[][]): string {
-  const lines = groups.flatMap(([row]) => {
+  const lines = groups.flatMap((group) => {
+    const [row] = group
     const loads = row!.rounds.flatMap(({ load }) => load ?? [])
     if (loads.length === 0) return []
     const coresOf = (cpu: Record<string, number>, process: RegExp): number =>
@@ -101,7 +102,7 @@ function whereCpuGoes(groups: readonly Row[][]): string {
       spreadOf(loads.map(({ cpu }) => coresOf(cpu, process))).median.toFixed(2),
     )
     const each = spreadOf(loads.map(({ cpu, perSecond }) => (coresOf(cpu, /./) / perSecond) * 1e6)).median
-    return [[titled(row!), shown(row!), figure(each, 'per second'), ...cores]]
+    return [[titled(row!), group.some(isPeer) ? 'above' : shown(row!), figure(each, 'per second'), ...cores]]
   })
   return table(
     ['work', 'median', 'µs of CPU per call', 'client', 'broker', 'all servers', 'proxy', 'subscribers'],
@@ -109,20 +110,26 @@ function whereCpuGoes(groups: readonly Row[][]): string {
   )
 }
 
+/** A figure as a multiple of that in the usual setting, so that the page has one absolute figure for each work. */
+function relative(row: Row, rows: readonly Row[]): string {
+  const ratio = row.value.median / (rows.find((one) => isUsual(one)) ?? rows[0]!).value.median
+  return `× ${ratio.toFixed(ratio < 0.1 ? 3 : 2)}`
+}
+
 function growth(name: Name): string {
   const grown = series(name)
   const values = [...new Set(grown.flat().map((row) => row[name]))].sort((a, b) => a - b)
   const cell = (rows: Row[], value: number): string => {
     const row = rows.find((one) => one[name] === value)
-    return row === undefined ? '' : shown(row)
+    return row === undefined ? '' : relative(row, rows)
   }
   const lines = grown.map((rows) => [titled(rows[0]!), ...values.map((value) => cell(rows, value))])
   return withRounds(table(['work', ...values.map(LABELS[name])], lines), grown.flat())
 }
 
-const panel = (rows: readonly Row[], bar: (row: Row) => Pick<Bar, 'label' | 'strong'>): Panel => ({
+const panel = (rows: readonly Row[], bar: (row: Row) => Pick<Bar, 'label' | 'strong' | 'text'>): Panel => ({
   title: titled(rows[0]!),
-  bars: rows.map((row) => ({ ...bar(row), value: row.value.median, text: shown(row) })),
+  bars: rows.map((row) => ({ ...bar(row), value: row.value.median })),
 })
 
 function draw(file: string, title: string, panels: readonly Panel[]): void {
@@ -145,7 +152,11 @@ for (const [name, text] of Object.entries(sections)) {
 }
 writeFileSync(path, page)
 
-const ofSystem = ({ system }: Row) => ({ label: system === 'this' ? 'Compasso' : system, strong: system === 'this' })
+const ofSystem = (row: Row) => ({
+  label: row.system === 'this' ? 'Compasso' : row.system,
+  strong: row.system === 'this',
+  text: shown(row),
+})
 draw(
   'performance-peers.svg',
   'Compasso compared with its peers',
@@ -157,6 +168,8 @@ draw(
   NAMES.flatMap((name) =>
     series(name)
       .filter((rows) => GROWING[name].includes(rows[0]!.work))
-      .map((rows) => panel(rows, (row) => ({ label: LABELS[name](row[name]), strong: true }))),
+      .map((rows) =>
+        panel(rows, (row) => ({ label: LABELS[name](row[name]), strong: true, text: relative(row, rows) })),
+      ),
   ),
 )
