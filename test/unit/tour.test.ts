@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 
@@ -19,17 +19,3 @@ test('every file that docs/tour.md names exists, and has the functions that it n
   }
   assert.ok(functions > 30)
 })
-
-test('every source file that a document or README names exists', () => {
-  const documents = ['README.md', 'CONTRIBUTING.md', ...filesBelow('docs'), ...filesBelow('src'), ...filesBelow('sim')]
-  // The one that docs/services.md lets its reader write.
-  for (const document of documents.filter((path) => path.endsWith('.md')))
-    for (const [, file] of readFileSync(join(root, document), 'utf8').matchAll(
-      /(?<![\w/.])((?:src|sim|test|bench|chaos)\/[\w/-]+(?:\.test)?\.(?:ts|mjs|json|txt|sh))\b/g,
-    ))
-      if (file !== 'src/services/compute/double.ts')
-        assert.ok(existsSync(join(root, file!)), `${document} names ${file}`)
-})
-
-const filesBelow = (folder: string): string[] =>
-  readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name))

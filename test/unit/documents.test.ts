@@ -1,0 +1,107 @@
+/** What the Markdown files name exists, and their prose is easy to read in an editor. */
+import assert from 'node:assert/strict'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { test } from 'node:test'
+
+const root = join(import.meta.dirname, '..', '..', '..')
+const FOLDERS = ['bench', 'chaos', 'deploy', 'docs', 'examples', 'fuzz', 'scripts', 'services', 'sim', 'src', 'test']
+const MAX_COLUMNS = 120
+/** The file that docs/services.md lets its reader write. */
+const EXAMPLE = 'src/services/compute/double.ts'
+
+const exists = (path: string): boolean => existsSync(join(root, path))
+const read = (path: string): string => readFileSync(join(root, path), 'utf8')
+const paths = FOLDERS.flatMap((folder) =>
+  readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name)),
+)
+const documents = [...readdirSync(root), ...paths].filter((path) => /(?<!node_modules.*)\.md$/.test(path))
+
+const withoutBlocks = (text: string): string => text.replace(/^ *```[\s\S]*?^ *```/gm, '')
+const found = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]!)
+
+/** Fails with all that `findWrong` returns for any document. */
+function checkAll(findWrong: (text: string, document: string) => string[]): void {
+  const wrong = documents.flatMap((path) => findWrong(read(path), path).map((what) => `${path}: ${what}`))
+  assert.deepEqual(wrong, [])
+}
+
+/** The anchors that GitHub gives to the headings of a document. */
+function anchorsOf(document: string): string[] {
+  const names = found(withoutBlocks(read(document)), /^#+ (.*)/gm).map((heading) =>
+    heading
+      .toLowerCase()
+      .replace(/[^\p{L}\p{N}_ -]/gu, '')
+      .replaceAll(' ', '-'),
+  )
+  return names.map((name, index) => {
+    const earlier = names.slice(0, index).filter((other) => other === name).length
+    return earlier === 0 ? name : `${name}-${earlier}`
+  })
+}
+
+test('the README links to every page in docs, in both languages', () => {
+  const pages = documents.filter((path) => dirname(path) === 'docs')
+  assert.ok(pages.length > 10)
+  for (const readme of ['README.md', 'README.pt-BR.md'])
+    for (const page of pages) assert.ok(read(readme).includes(`](${page})`), `${readme} lacks ${page}`)
+})
+
+test('every folder in src has a README, and src/README.md names it', () => {
+  for (const entry of readdirSync(join(root, 'src'), { withFileTypes: true }).filter((one) => one.isDirectory())) {
+    assert.ok(exists(`src/${entry.name}/README.md`), `src/${entry.name} has no README.md`)
+    assert.ok(read('src/README.md').includes(`\`${entry.name}/\``), `src/README.md lacks ${entry.name}`)
+  }
+})
+
+test('every link leads to a file, and to a heading in it', () => {
+  checkAll((text, document) =>
+    found(withoutBlocks(text), /(?:\]\(|\b(?:src|srcset)=")(?!\w+:)([^\s)"]+)/g).filter((link) => {
+      const [file, anchor] = link.split('#')
+      const target = file ? join(dirname(document), file) : document
+      return !exists(target) || (anchor !== undefined && !anchorsOf(target).includes(anchor))
+    }),
+  )
+})
+
+test('every source file or folder that a document names exists', () => {
+  const file = /(?<![\w/.-])((?:src|sim|test|bench|chaos|fuzz|scripts)\/[\w/.-]+\.(?:tsx?|mjs|json|txt|sh|md))\b/g
+  const folder = /`((?:src|test|bench|chaos|fuzz)\/[\w/-]+)`/g
+  checkAll((text) => [...found(text, file), ...found(text, folder)].filter((path) => path !== EXAMPLE && !exists(path)))
+})
+
+test('every file or folder that a README in the code names is in or below its folder', () => {
+  checkAll((text, document) => {
+    if (!/^(src|sim)\//.test(document)) return []
+    const below = paths.filter((path) => path.startsWith(`${dirname(document)}/`))
+    return found(text, /`([\w/.-]+(?:\.tsx?|\/))`/g).filter(
+      (name) =>
+        !exists(name) &&
+        !exists(join(dirname(document), name)) &&
+        !below.some((path) => path.endsWith(`/${name.replace(/\/$/, '')}`)),
+    )
+  })
+})
+
+test('every test that a document names exists', () => {
+  // A name that begins with sim/ may also mean a folder of the simulator.
+  checkAll((text) =>
+    found(text, /`((?:e2e|unit|sim|docker)\/[\w/-]+)`/g).filter(
+      (name) => ![`test/${name}.test.ts`, `test/${name}`, name].some(exists),
+    ),
+  )
+})
+
+test('prose stays within 120 columns', () => {
+  const isTableOrLink = /^\s*(\||(- )?!?\[[^\]]*\]\(\S+\)\W*$)/
+  checkAll((text) =>
+    withoutBlocks(text)
+      .split('\n')
+      .filter((line) => [...line].length > MAX_COLUMNS && !isTableOrLink.test(line)),
+  )
+})
+
+test('no document names a commit', () => {
+  // Git shows 7 or 40 digits. The checksums and ids in sample output have other lengths.
+  checkAll((text) => found(text, /(?<![\w.-])(?!ed25519)(?=\d*[a-f])(?=[a-f]*\d)([\da-f]{7}|[\da-f]{40})(?![\w…-])/g))
+})
