@@ -5,7 +5,9 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 
 const root = join(import.meta.dirname, '..', '..', '..')
-const FOLDERS = ['bench', 'chaos', 'deploy', 'docs', 'examples', 'fuzz', 'scripts', 'services', 'sim', 'src', 'test']
+const FOLDERS = readdirSync(root, { withFileTypes: true })
+  .filter((entry) => entry.isDirectory() && !/^(\.|node_modules$|dist$|data)/.test(entry.name))
+  .map((entry) => entry.name)
 const MAX_COLUMNS = 120
 /** The file that docs/services.md lets its reader write. */
 const EXAMPLE = 'src/services/compute/double.ts'
