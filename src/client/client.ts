@@ -23,7 +23,25 @@ import type { Client, ClientOptions, OfUser, SubscribeOptions } from './types.ts
 
 export type { Data } from '../protocol/envelope.ts'
 export { CallError } from './error.ts'
-export type * from './types.ts'
+export type {
+  CallOptions,
+  Client,
+  ClientLog,
+  ClientOptions,
+  DirectMessage,
+  EventFields,
+  LiveOptions,
+  OfUser,
+  OrderedOptions,
+  Positioned,
+  Publication,
+  ReplyOf,
+  RequestOf,
+  ServiceName,
+  SubscribeOptions,
+  Subscription,
+  TokenStore,
+} from './types.ts'
 
 const NO_BROKER = "connect needs at least one broker, as in connect({ broker: 'tcp://127.0.0.1:5555' })"
 
