@@ -1,0 +1,48 @@
+/** The report of the public surface: one file for each part, with one fact on each line. */
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
+
+/** The facts of each part. */
+export type Surface = Readonly<Record<string, readonly string[]>>
+
+/** Facts, each after the name of its file. `lost` ones are only in the report, `added` ones only in the build. */
+export type Difference = { lost: string[]; added: string[] }
+
+const fileOf = (folder: string, part: string): string => join(folder, `${part}.txt`)
+const sorted = (facts: readonly string[]): string[] => [...new Set(facts)].sort()
+
+export function compare(folder: string, surface: Surface): Difference {
+  const parts = readdirSync(folder).flatMap((name) => (name.endsWith('.txt') ? basename(name, '.txt') : []))
+  const difference: Difference = { lost: [], added: [] }
+  for (const part of sorted([...parts, ...Object.keys(surface)])) {
+    const file = fileOf(folder, part)
+    const promised = new Set(existsSync(file) ? readFileSync(file, 'utf8').match(/[^\r\n]+/g) : [])
+    const found = new Set(sorted(surface[part] ?? []))
+    for (const fact of promised) if (!found.has(fact)) difference.lost.push(`api/${part}.txt: ${fact}`)
+    for (const fact of found) if (!promised.has(fact)) difference.added.push(`api/${part}.txt: ${fact}`)
+  }
+  return difference
+}
+
+/**
+ * Adds the new facts to the report.
+ * @returns these facts
+ * @throws before it writes anything, if the report has a fact that the build lacks
+ */
+export function record(folder: string, surface: Surface): string[] {
+  const { lost, added } = compare(folder, surface)
+  if (lost.length > 0) throw new Error(explainLost(lost))
+  for (const [part, facts] of Object.entries(surface))
+    writeFileSync(fileOf(folder, part), `${sorted(facts).join('\n')}\n`)
+  return added
+}
+
+const listed = (facts: readonly string[]): string => facts.map((fact) => `  ${fact}\n`).join('')
+
+export const explainLost = (lost: readonly string[]): string =>
+  `A program written against a release must keep working, but this build breaks these promises:\n${listed(lost)}` +
+  'Bring them back, and add what is new beside them.'
+
+export const explainAdded = (added: readonly string[]): string =>
+  `This build offers more than its report promises:\n${listed(added)}` +
+  'If it is meant to stay, record it and commit api/: node scripts/run.mjs test/support/surface/main.js'
