@@ -1,6 +1,6 @@
 /**
- * Creates data directories with this build, on which `upgrade.test.ts` starts every later build. Before a format changes, run
- * `node scripts/run.mjs test/support/old-data-main.js format-1`, with a new name.
+ * Creates data directories with this build, on which `upgrade.test.ts` starts every later build. When a format changes,
+ * run `node scripts/run.mjs test/support/old-data-main.js format-5`, with a new name.
  *
  * `<name>-stopped` comes from a clean stop. For `<name>-killed`, all processes were killed while a client wrote and a server
  * copied from the others, so its journals are needed. Both have keys and passwords. In `<name>-etcd`, the servers followed a log.
