@@ -5,7 +5,6 @@
  *     await client.call('publish', { user: 'ana', channel: 'music', message: 'hello' })
  *     for await (const { n, message } of client.subscribe('music', { from: 0 })) console.log(n, message)
  */
-import { createClock } from '../core/lamport.ts'
 import { endedBy } from '../platform/base/waiting.ts'
 import { type KeyFile, readKeyFile } from '../platform/keys/key-file.ts'
 import { KEY_BYTES } from '../platform/keys/pair.ts'
@@ -16,6 +15,7 @@ import { quote } from '../protocol/errors.ts'
 import { HISTORY_DEADLINE_MS, subscribeOrdered } from './ordered.ts'
 import { isDirectMessage, topicOf } from './pages.ts'
 import { createRequests } from './requests.ts'
+import { clockFor } from './shared-clock.ts'
 import { findUsual } from './spelling.ts'
 import { createSubscriptions } from './subscriptions.ts'
 import { withTokens } from './tokens.ts'
@@ -37,7 +37,7 @@ export function connect(options: ClientOptions): Client {
   const brokers = endpoints(options.broker ?? broker, 'broker')
   const proxies = endpoints(options.proxy ?? proxy, 'proxy')
   if (brokers.length === 0) throw new TypeError(NO_BROKER)
-  const clock = createClock()
+  const clock = clockFor(options)
   const complain = createComplaints(options.log)
   const messages = createMessageLog(options.log)
   const requests = createRequests(brokers, credentials, clock, complain, messages)
