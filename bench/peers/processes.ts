@@ -2,10 +2,11 @@
 import { type SpawnOptions, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
-import { connect, createServer } from 'node:net'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isListening } from '../../src/platform/net/listening.ts'
 import { atEnd } from '../cleanup.ts'
 
 const START_LIMIT_MS = 120_000
@@ -53,22 +54,14 @@ export async function runServer(
   }
   atEnd(stop)
   await once(child, 'spawn')
-  for (const deadline = Date.now() + START_LIMIT_MS; !(await listens(port)); await sleep(100)) {
+  for (
+    const deadline = Date.now() + START_LIMIT_MS;
+    !(await isListening(`tcp://127.0.0.1:${port}`));
+    await sleep(100)
+  ) {
     if (!isOver() && Date.now() < deadline) continue
     await stop()
     throw new Error(`${command} did not start:\n${readFileSync(log, 'utf8').slice(-2000)}`)
   }
   return { pid: child.pid!, stop }
-}
-
-async function listens(port: number): Promise<boolean> {
-  const socket = connect(port, '127.0.0.1')
-  try {
-    await once(socket, 'connect')
-    return true
-  } catch {
-    return false
-  } finally {
-    socket.destroy()
-  }
 }

@@ -6,6 +6,7 @@ import { commandName } from '../platform/base/installation.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { ConfigError, envWarnings } from '../platform/config/config.ts'
 import { escapeControls } from '../platform/logger/pretty.ts'
+import { AskError } from '../platform/net/ask.ts'
 import { TextError } from '../platform/text/decode.ts'
 import { findGarbled, NOT_UTF8 } from '../platform/text/replaced.ts'
 import { runInDocker } from './cluster/docker.ts'
@@ -50,6 +51,8 @@ function explain(error: unknown, command: readonly string[]): { line: string; ex
   if (error instanceof StartError || error instanceof TextError)
     return { line: escapeControls(error.message), exitCode: EXIT.failed }
   if (error instanceof Failure) return { line: escapeControls(error.message), exitCode: error.exitCode }
+  if (error instanceof AskError)
+    return { line: escapeControls(error.message), exitCode: error.code === 'timeout' ? EXIT.unreachable : EXIT.failed }
   if (error instanceof CallError) return explainCall(error)
   const { code, message, stack } = error as NodeJS.ErrnoException
   // An error of the operating system needs no stack trace. Any other error is a bug, and the trace shows where it is.

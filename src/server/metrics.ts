@@ -3,15 +3,13 @@ import { SKIPPED } from '../core/records/lines.ts'
 import { fsyncTimes } from '../platform/journal/writer.ts'
 import { sumOf } from '../platform/metrics/histogram.ts'
 import type { Readings } from '../platform/metrics/measure.ts'
-import { readClockStatus } from '../protocol/clock-status.ts'
 import type { Tools } from './peers/tools.ts'
 
 export function serverReadings(tools: Tools, logs: readonly string[]): Readings {
-  const { state, position, time } = tools.status()
-  const clock = readClockStatus(time)
+  const { state, position, time: clock } = tools.status()
   return {
-    state: { [String(state)]: 1 },
-    position: state === 'loading' ? undefined : Number(position),
+    state: { [state]: 1 },
+    position: state === 'loading' ? undefined : position,
     files_bytes: sumOf([...logs, SKIPPED].map((log) => tools.readable(log)?.length ?? 0)),
     fsync_seconds: fsyncTimes,
     coordinator: clock?.coordinator ?? undefined,

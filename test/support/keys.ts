@@ -2,9 +2,9 @@
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { ask as askWith } from '../../src/cli/cluster/ask.ts'
 import type { Config } from '../../src/platform/config/config.ts'
 import { ClusterKey, clusterKeyFile } from '../../src/platform/keys/cluster-key.ts'
+import { ask as askWith } from '../../src/platform/net/ask.ts'
 import { curveOptions } from '../../src/platform/net/libzmq/sockets.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 

@@ -3,6 +3,7 @@
 import { commandName } from '../../platform/base/installation.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import type { Config } from '../../platform/config/config.ts'
+import { AskError } from '../../platform/net/ask.ts'
 import { lacksWorker } from '../../protocol/errors.ts'
 import { findContainers, isRunning } from './containers.ts'
 import { type Cause, describeAbsence, presenceOf, reviving, whyDown } from './down.ts'
@@ -46,7 +47,7 @@ async function askRef(config: Config, advice: string): Promise<Cause | null> {
     return lacksMajority(ref) ? { what: tooFew(running, ref.total), advice } : null
   } catch (error) {
     // The user may not have the cluster's key.
-    if (error instanceof Failure || error instanceof StartError) return null
+    if (error instanceof Failure || error instanceof StartError || error instanceof AskError) return null
     throw error
   }
 }

@@ -4,8 +4,7 @@ import type { Config } from '../../platform/config/config.ts'
 import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { readKeyFile } from '../../platform/keys/key-file.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
-import { AskError, ask } from './ask.ts'
-import { EXIT } from './failure.ts'
+import { AskError, ask } from '../../platform/net/ask.ts'
 import { isLocal } from './probe.ts'
 
 /** For the broker and the proxy. Undefined if they are expected to be open. */
@@ -24,7 +23,7 @@ async function findKeysDir({ refUrl, access, keysDir }: Config): Promise<string>
     const { directory } = await ask({ url: refUrl }, 'keys')
     return typeof directory === 'string' ? directory : keysDir
   } catch (error) {
-    if (error instanceof AskError && error.exitCode !== EXIT.unreachable) return keysDir
+    if (error instanceof AskError && error.code !== 'timeout') return keysDir
     throw error
   }
 }

@@ -1,7 +1,7 @@
 /** `compasso forget`: removes a server that is gone for good, so that it no longer counts for the quorum. */
 import { type Command, InvalidArgumentError } from 'commander'
 import { loadConfig } from '../../platform/config/config.ts'
-import { ask } from '../cluster/ask.ts'
+import { ask } from '../../platform/net/ask.ts'
 import { requireProcess } from '../cluster/down.ts'
 import { findClusterKey } from '../cluster/keys.ts'
 import { print, printJson } from '../terminal/output.ts'

@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { StartError } from '../../platform/base/start-error.ts'
 import { escapeControls } from '../../platform/logger/pretty.ts'
+import { AskError } from '../../platform/net/ask.ts'
 import { wrapAt } from '../../platform/text/wrap.ts'
 import { Failure } from '../cluster/failure.ts'
 import { print, printJsonLine } from './output.ts'
@@ -38,7 +39,7 @@ export async function watch<T>(
   for (;;) {
     const seen = await read().catch((error: unknown) => {
       if (error instanceof Failure) return error
-      if (error instanceof StartError) return new Failure(error.message)
+      if (error instanceof StartError || error instanceof AskError) return new Failure(error.message)
       throw error
     })
     const head = `${new Date().toLocaleTimeString('en-GB')}, every ${seconds} s, Ctrl-C ends`

@@ -7,7 +7,7 @@ import type { Copy, Line, Observation, Said } from '../../protocol/console/lab.t
 import { type FaultKind, MOST_FAULT_SECONDS } from '../../protocol/faults.ts'
 import { httpGet } from '../watch/processes.ts'
 import { followCopies } from './files.ts'
-import { readServers, type ServerStatus } from './servers.ts'
+import { type LabServer, readServers } from './servers.ts'
 import type { Surroundings } from './surroundings.ts'
 
 const CHANNEL = 'lab'
@@ -38,7 +38,7 @@ export async function beginExperiment(
   let requests = 0
   const follow = (file: string, among: readonly number[] = servers) => followCopies(files, among, file, name)
   const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal })
-  const look = (among: readonly number[] = servers): Promise<ServerStatus[]> =>
+  const look = (among: readonly number[] = servers): Promise<LabServer[]> =>
     until('the servers to answer', () => readServers(config.refUrl, among))
 
   /** Tries something until it gives a result. @param what completes "waiting for …" */

@@ -1,62 +1,35 @@
 /** Asks the servers how they are. */
-import { once } from 'node:events'
-import { connect } from 'node:net'
-import { z } from 'zod'
-import { readClockStatus } from '../../protocol/clock-status.ts'
+import { askServerStatus } from '../../platform/net/ask.ts'
+import { isListening } from '../../platform/net/listening.ts'
 import type { Symptoms } from '../../protocol/console/lab.ts'
-import { ask, readRoster } from '../watch/servers.ts'
+import { isStarting, type ServerReply } from '../../protocol/status.ts'
+import { at, readRoster } from '../watch/servers.ts'
 
-const STATUS = z.object({
-  state: z.string(),
-  view: z.object({ number: z.number() }).nullable(),
-  position: z.number(),
-  unordered: z.number(),
-  time: z.unknown().transform(readClockStatus),
-})
-
-type Status = z.infer<typeof STATUS>
 /** `isWorking`: the server takes part in the newest view. */
-export type ServerStatus = Status & { url: string; isWorking: boolean }
+export type LabServer = ServerReply & { url: string; isWorking: boolean }
 
 /** Undefined if the server does not answer, or is still loading. */
-export const readStatus = (url: string): Promise<Status | undefined> =>
-  ask(url, 'status')
-    .then(STATUS.parse)
-    .catch(() => undefined)
+export async function readStatus(url: string): Promise<ServerReply | undefined> {
+  const status = await askServerStatus(at(url))
+  return status === null || isStarting(status.state) ? undefined : status
+}
 
 /** Undefined unless ref and all of these servers answer. */
-export async function readServers(refUrl: string, ranks: readonly number[]): Promise<ServerStatus[] | undefined> {
+export async function readServers(refUrl: string, ranks: readonly number[]): Promise<LabServer[] | undefined> {
   const roster = await readRoster(refUrl).catch(() => undefined)
-  const statuses: ServerStatus[] = []
+  const statuses: LabServer[] = []
   for (const rank of ranks) {
     const url = roster?.servers.find((server) => server.rank === rank && server.alive)?.peer
     const status = url && (await isListening(url)) && (await readStatus(url))
     if (!status) return undefined
-    statuses.push({
-      ...status,
-      url,
-      isWorking: status.state === 'installed' && status.view?.number === roster.view?.number,
-    })
+    const isWorking = status.state === 'installed' && status.view?.number === roster.view?.number
+    statuses.push({ ...status, url, isWorking })
   }
   return statuses
 }
 
-/** The kernel accepts connections for a paused process, but not for a dead one. */
 export async function probe(url: string): Promise<Pick<Symptoms, 'process' | 'clockMs'>> {
   if (!(await isListening(url))) return { process: 'gone', clockMs: null }
   const status = await readStatus(url)
   return { process: status === undefined ? 'silent' : 'answers', clockMs: status?.time?.rawOffsetMs ?? null }
-}
-
-async function isListening(url: string): Promise<boolean> {
-  const { hostname, port } = new URL(url)
-  const socket = connect(Number(port), hostname)
-  try {
-    await once(socket, 'connect')
-    return true
-  } catch {
-    return false
-  } finally {
-    socket.destroy()
-  }
 }

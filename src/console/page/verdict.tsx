@@ -15,13 +15,15 @@ function filesThatAre(wanted: FileChange['state'], servers: readonly LiveServer[
   return [...files]
 }
 
+const UNABLE: readonly LiveServer['state'][] = ['cut-off', 'full', 'loading', 'repairing']
+
 function judge({ servers, view, comparison, processes }: LiveStatus): Judgement {
   if (filesThatAre('lost', servers).length > 0)
     return ['bad', t('A file has no good copy', 'Um arquivo não tem cópia boa')]
   if (comparison?.differences.length || filesThatAre('repairing', servers).length > 0)
     return ['bad', t('The files differ', 'Os arquivos diferem')]
   if (servers.length === 0) return ['warn', t('No server is known yet', 'Ainda não há servidores')]
-  const able = servers.filter((server) => isAnswering(server) && server.state !== 'cut-off' && server.state !== 'full')
+  const able = servers.filter((server) => isAnswering(server) && !UNABLE.includes(server.state))
   if (able.length < (view?.quorum ?? 1) || servers.some(isSurvivor))
     return ['bad', t('No majority: writes wait', 'Sem maioria: as escritas esperam')]
   const troubled = servers.find((server) => !isAnswering(server)) ?? servers.find((server) => !isServing(server))

@@ -1,4 +1,5 @@
 /** Texts and numbers in the chosen language. Call these while rendering, so that a change of language takes effect. */
+import type { LiveState } from '../../protocol/console/live.ts'
 import { language } from './settings.ts'
 
 /** Each text is written in both languages where it is used, so the compiler finds a missing translation. */
@@ -30,9 +31,9 @@ export const processNamed = (process: string): string => process.replace(/^serve
 
 export const capitalised = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1)
 
-/** A server's state for people. */
-export function stateNamed(state: string): string {
-  const names: Record<string, string> = {
+/** A server's state for people. A state that only a newer server knows is shown as it is. */
+export function stateNamed(state: LiveState): string {
+  const names: Record<LiveState, string> = {
     installed: t('running', 'ativo'),
     following: t('running', 'ativo'),
     frozen: t('waiting', 'esperando'),

@@ -5,10 +5,12 @@ import { SKIPPED } from '../../core/records/lines.ts'
 import { HttpError } from '../../gateway/http-error.ts'
 import { readQuery } from '../../gateway/query.ts'
 import type { Readable } from '../../platform/files/lines.ts'
+import { AskError, askServerStatus } from '../../platform/net/ask.ts'
 import type { Past } from '../../protocol/console/past.ts'
 import type { Application } from '../../protocol/service.ts'
+import { isStarting } from '../../protocol/status.ts'
 import type { State } from '../../services/index.ts'
-import { AskError, ask, type KeptRoster, openRemoteFile } from '../watch/servers.ts'
+import { at, type KeptRoster, openRemoteFile } from '../watch/servers.ts'
 import { createStateAt, type StateAt } from './fold.ts'
 import { lastLines } from './lines.ts'
 
@@ -83,8 +85,8 @@ async function findSources(roster: KeptRoster): Promise<Source[]> {
   const { servers } = await roster.refresh()
   const asked = servers.map(async ({ rank, alive, peer }): Promise<Source[]> => {
     if (!alive || peer === null) return []
-    const status = await ask(peer, 'status', {}, STATUS_MS).catch(() => null)
-    if (typeof status?.position !== 'number' || status.state === 'loading' || status.state === 'repairing') return []
+    const status = await askServerStatus(at(peer, STATUS_MS))
+    if (status === null || isStarting(status.state)) return []
     return [{ server: `server-${rank}`, peer, last: status.position, cluster: status.cluster }]
   })
   return (await Promise.all(asked)).flat().sort((a, b) => b.last - a.last)

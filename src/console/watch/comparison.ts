@@ -3,8 +3,9 @@
  * length that all servers have reached.
  */
 import { z } from 'zod'
+import { ask } from '../../platform/net/ask.ts'
 import type { Comparison, Difference } from '../../protocol/console/live.ts'
-import { ask } from './servers.ts'
+import { at } from './servers.ts'
 
 const CHECKSUMS = z.object({
   files: z.record(z.string(), z.object({ length: z.number(), checksum: z.number().nullable() })),
@@ -20,9 +21,8 @@ export async function compareChecksums(
 ): Promise<Comparison> {
   const askAll = (lengthOf: (log: string) => number): Promise<Answer[]> => {
     const bytes = Object.fromEntries(logs.map((log) => [log, lengthOf(log)]))
-    return Promise.all(
-      servers.map(async ({ rank, peer }) => ({ rank, ...CHECKSUMS.parse(await ask(peer, 'checksums', { bytes })) })),
-    )
+    const askOne = async (peer: string) => CHECKSUMS.parse(await ask(at(peer), 'checksums', { bytes }))
+    return Promise.all(servers.map(async ({ rank, peer }) => ({ rank, ...(await askOne(peer)) })))
   }
   const lengths = await askAll(() => 0)
   const shared: Lengths = {}

@@ -6,8 +6,9 @@ import { shareStreams } from '../../gateway/access/shares.ts'
 import { readPosition, startEventStream } from '../../gateway/events/events-route.ts'
 import { HttpError } from '../../gateway/http-error.ts'
 import { HTTP_LIMITS } from '../../gateway/limits.ts'
+import { AskError, ask } from '../../platform/net/ask.ts'
 import type { PublicLine } from '../../protocol/console/live.ts'
-import { AskError, ask } from './servers.ts'
+import { at } from './servers.ts'
 import { type Listener, type Watched, watch } from './watcher.ts'
 
 /** The cluster is watched only while a page is open, and once for all pages. */
@@ -62,7 +63,7 @@ export function addLineRoute(app: FastifyInstance, { roster, logs }: Watched): v
   const read = async (log: string, n: number): Promise<string> => {
     const peers = (await roster.refresh()).servers.flatMap(({ alive, peer }) => (alive && peer !== null ? peer : []))
     // Every server has the same line, and some may be paused or behind. So the first answer counts.
-    return String((await Promise.any(peers.map((peer) => ask(peer, 'line', { log, n })))).line)
+    return String((await Promise.any(peers.map((peer) => ask(at(peer), 'line', { log, n })))).line)
   }
   app.get('/line', async (request): Promise<PublicLine> => {
     const { log, n } = request.query as Record<string, unknown>

@@ -2,50 +2,22 @@
 import { z } from 'zod'
 import type { Readable } from '../../platform/files/lines.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
+import { AskError, type Asked, ask, askRefStatus } from '../../platform/net/ask.ts'
 import { createExchanges } from '../../platform/net/zmtp/exchange.ts'
-import { decode, encode } from '../../protocol/codec.ts'
-import { type Data, isMap } from '../../protocol/envelope.ts'
+import { everyServer } from '../../protocol/status.ts'
 
 const LIMIT_MS = 3000
 const ROSTER_MS = 1500
 
-/** A request to ref or to a server failed. `code` is that of the refusal, or `timeout`. */
-export class AskError extends Error {
-  readonly code: string
-
-  constructor(code: string, message: string) {
-    super(message)
-    this.code = code
-  }
-}
-
-let exchange = createExchanges(undefined)
+let connections = createExchanges(undefined)
 
 /** Sets the key for all requests of this process. */
 export function askWith(credentials: Credentials): void {
-  exchange = createExchanges(credentials)
+  connections = createExchanges(credentials)
 }
 
-/** Sends one request to ref, or to a server's peer port. @throws {AskError} */
-export async function ask(url: string, service: string, data: Data = {}, limitMs = LIMIT_MS): Promise<Data> {
-  const request = encode({ service, data: { ...data, timestamp: Date.now() } })
-  const body = await exchange(url, request, limitMs).catch(({ message }: Error) => {
-    throw new AskError('key_refused', `${url}: ${message}`)
-  })
-  if (body === null) throw new AskError('timeout', `no answer from ${url} within ${limitMs} ms`)
-  const reply = decode(body)
-  if (!isMap(reply) || !isMap(reply.data)) throw new AskError('internal', `${url} sent a reply that is not an envelope`)
-  if (reply.data.status === 'erro') throw new AskError(String(reply.data.code), String(reply.data.description))
-  return reply.data
-}
-
-const REF_STATUS = z.object({
-  view: z.object({ number: z.number(), quorum: z.number() }).nullish(),
-  ranks: z.array(z.number()).default([]),
-  servers: z.array(
-    z.object({ rank: z.number(), alive: z.boolean(), endpoint: z.object({ peer: z.string() }).nullish() }),
-  ),
-})
+/** Whom to ask: ref, or a server's peer port. The request has this process's key, and uses its connections. */
+export const at = (url: string, limitMs = LIMIT_MS): Asked => ({ url, limitMs, kept: connections })
 
 export type Roster = {
   view: { number: number; quorum: number } | null
@@ -55,13 +27,9 @@ export type Roster = {
 
 /** All servers that run or count for the quorum. @throws if ref does not answer with a status */
 export async function readRoster(refUrl: string, limitMs = LIMIT_MS): Promise<Roster> {
-  const { view, ranks, servers } = REF_STATUS.parse(await ask(refUrl, 'status', {}, limitMs))
-  const running = servers.filter(({ alive, endpoint }) => alive && endpoint != null).map(({ rank }) => rank)
-  const describe = (rank: number): Roster['servers'][number] => {
-    const listed = servers.find((server) => server.rank === rank)
-    return { rank, alive: listed?.alive ?? false, peer: listed?.endpoint?.peer ?? null }
-  }
-  return { view: view ?? null, servers: [...new Set([...ranks, ...running])].sort((a, b) => a - b).map(describe) }
+  const ref = await askRefStatus(at(refUrl, limitMs))
+  const servers = everyServer(ref).map(({ rank, alive, endpoint }) => ({ rank, alive, peer: endpoint?.peer ?? null }))
+  return { view: ref.view && { number: ref.view.number, quorum: ref.view.quorum }, servers }
 }
 
 /** The servers go on without ref. So while ref does not answer, the last roster stays in use. */
@@ -82,7 +50,7 @@ const PIECE = z.object({ length: z.number(), bytes: z.instanceof(Uint8Array) })
 
 /** A server's public file at its present length; null if it has no such file. @throws {AskError} */
 export async function openRemoteFile(peer: string, log: string): Promise<Readable | null> {
-  const piece = async (from: number, to: number) => PIECE.parse(await ask(peer, 'file', { log, from, to }))
+  const piece = async (from: number, to: number) => PIECE.parse(await ask(at(peer), 'file', { log, from, to }))
   let length: number
   try {
     length = (await piece(0, 0)).length
@@ -92,11 +60,11 @@ export async function openRemoteFile(peer: string, log: string): Promise<Readabl
   }
   const read = async (start: number, end: number): Promise<Buffer> => {
     const pieces: Uint8Array[] = []
-    for (let at = start; at < Math.min(end, length); ) {
-      const { bytes } = await piece(at, Math.min(end, length))
+    for (let from = start; from < Math.min(end, length); ) {
+      const { bytes } = await piece(from, Math.min(end, length))
       if (bytes.length === 0) throw new AskError('unavailable', `${log}.jsonl at ${peer} has become shorter`)
       pieces.push(bytes)
-      at += bytes.length
+      from += bytes.length
     }
     return Buffer.concat(pieces)
   }

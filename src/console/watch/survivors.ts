@@ -1,9 +1,9 @@
 /** Tells a server that is cut off from a healthy one that has lost the others. Neither of them hears a quorum. */
-import type { LiveServer } from '../../protocol/console/live.ts'
+import type { LiveServer, LiveState } from '../../protocol/console/live.ts'
 import type { Roster } from './servers.ts'
 
-const WORKING = ['installed', 'frozen', 'full']
-const SURVIVING = ['alone', 'minority']
+const WORKING: LiveState[] = ['installed', 'frozen', 'full']
+const SURVIVING: LiveState[] = ['alone', 'minority']
 
 /**
  * A server is a survivor if ref hears it, and no majority works without it.

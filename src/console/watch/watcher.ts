@@ -1,13 +1,12 @@
 /** Watches the cluster for all open pages together: it reads every process's trace, and asks for its status each second. */
 import { createInterface } from 'node:readline'
-import { z } from 'zod'
 import { createBell, endedBy, onAbort } from '../../platform/base/waiting.ts'
-import { readChanges } from '../../protocol/changes.ts'
-import { readClockStatus } from '../../protocol/clock-status.ts'
-import type { Comparison, LiveServer, LiveStatus } from '../../protocol/console/live.ts'
+import { askServerStatus } from '../../platform/net/ask.ts'
+import type { Comparison, LiveServer, LiveState, LiveStatus } from '../../protocol/console/live.ts'
+import { isStarting, type ServerStatus } from '../../protocol/status.ts'
 import { compareChecksums } from './comparison.ts'
 import { httpGet, type Process, type Processes } from './processes.ts'
-import { ask, type KeptRoster, type Roster } from './servers.ts'
+import { at, type KeptRoster, type Roster } from './servers.ts'
 import { nameSurvivors } from './survivors.ts'
 
 const ROUND_MS = 900
@@ -19,15 +18,6 @@ const BUSY_BYTES = 1 << 20
 const BUSY_COMPARE_MS = 8000
 /** A trace has several lines per second. After this much silence, its connection is made anew. */
 const SILENT_TRACE_MS = 70_000
-
-const STATUS = z.object({
-  state: z.string(),
-  position: z.number(),
-  digest: z.string().nullish(),
-  time: z.unknown(),
-  hearsQuorum: z.boolean().optional(),
-  diskFull: z.boolean().optional(),
-})
 
 /** What is needed to look at a cluster. `logs` has the names of all public files. */
 export type Watched = { processes: Processes; roster: KeptRoster; logs: readonly string[] }
@@ -63,7 +53,7 @@ export async function watch({ processes, roster, logs }: Watched, listener: List
   }
   const compare = async (listed: Roster['servers']): Promise<void> => {
     const answering = listed.flatMap(({ rank, peer }, index) =>
-      peer === null || ['down', 'unreachable'].includes(servers[index]!.state) ? [] : [{ rank, peer }],
+      peer === null || !hasFiles(servers[index]!.state) ? [] : [{ rank, peer }],
     )
     compareAt = Number.POSITIVE_INFINITY
     const before = comparison?.bytes ?? Number.POSITIVE_INFINITY
@@ -95,6 +85,8 @@ export async function watch({ processes, roster, logs }: Watched, listener: List
   }
 }
 
+const hasFiles = (state: LiveState): boolean => state !== 'down' && state !== 'unreachable' && !isStarting(state)
+
 /** @param state undefined if the process's health port is not known */
 const mayAnswer = (state: Process['state'] | undefined): boolean => state !== 'down' && state !== 'silent'
 
@@ -108,27 +100,20 @@ async function readServer(
   const isDown = health === undefined ? !alive : health === 'down'
   if (!isDown && mayAnswer(health) && peer !== null) {
     const givenUp = new Promise<null>((resolve) => onAbort(ended, () => resolve(null)))
-    const answer = await Promise.race([ask(peer, 'status', {}, ANSWER_MS).catch(() => null), givenUp])
+    const answer = await Promise.race([askServerStatus(at(peer, ANSWER_MS)), givenUp])
     // The next round begins at once, and finds out what has happened.
     if (answer === null && ended.aborted && before !== undefined) return before
-    const { data } = STATUS.safeParse(answer)
-    const changes = readChanges(answer?.changes)
-    if (data !== undefined)
-      return {
-        rank,
-        state: liveStateOf(data),
-        position: data.position,
-        digest: data.digest ?? null,
-        time: readClockStatus(data.time),
-        ...(changes.length > 0 && { changes }),
-      }
+    if (answer !== null) {
+      const { position, digest, time, changes } = answer
+      return { rank, state: liveStateOf(answer), position, digest, time, ...(changes.length > 0 && { changes }) }
+    }
   }
   const { changes: _, ...last } = before ?? {}
   return { position: null, digest: null, time: null, ...last, rank, state: isDown ? 'down' : 'unreachable' }
 }
 
 /** A server that is cut off never learns that the others have left it out, so it still calls itself `installed`. */
-function liveStateOf({ state, hearsQuorum, diskFull }: z.infer<typeof STATUS>): string {
+function liveStateOf({ state, hearsQuorum, diskFull }: ServerStatus): LiveState {
   if (diskFull === true) return 'full'
   return state === 'installed' && hearsQuorum === false ? 'cut-off' : state
 }

@@ -1,8 +1,10 @@
 /** The state of a follower, what goes into it, and what it asks for. */
+
 import type { Data } from '../../protocol/envelope.ts'
 import type { Refusal } from '../../protocol/errors.ts'
 import type { Cluster, Origin, Position, Rank } from '../../protocol/replica.ts'
 import type { Application, ReadService, WriteService } from '../../protocol/service.ts'
+import type { LogEngineState } from '../../protocol/status.ts'
 import type { Digest } from '../hash.ts'
 import type { LineWriter } from '../records/lines.ts'
 import type { Effect, Input, Notice } from '../types.ts'
@@ -153,7 +155,7 @@ export const stopForgotten = (f: Follower, evidence: string): void => end(f, 'st
 /** A server whose batch has been away for this long, and for longer than a request may wait, is cut off, ms. */
 const CUT_OFF_MS = 5000
 
-export function stateOf(f: Follower): 'catching-up' | 'following' | 'cut-off' {
+export function stateOf(f: Follower): LogEngineState {
   if (f.hasEnded) return 'catching-up'
   if (f.origin === null) return f.connection === null ? 'cut-off' : 'catching-up'
   const limit = Math.max(CUT_OFF_MS, f.options.requestTimeoutMs)

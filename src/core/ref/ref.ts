@@ -5,6 +5,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { Endpoint, Instance, Rank, Report, View } from '../../protocol/replica.ts'
+import type { RefStatus } from '../../protocol/status.ts'
 import { DEAD_MS, hear } from './detector.ts'
 import { followsLog, keepFollowers, wrongEngine } from './followers.ts'
 import { GRACE_MS, nextView, quorumOf } from './next-view.ts'
@@ -130,11 +131,10 @@ function answerWith(state: RefState, input: RefInput, data: Data): RefEffect {
   servers.sort((a, b) => a.rank - b.rank)
   if (input.type === 'list') return { type: 'reply', data: { list: servers } }
   const { cluster, view, ranks } = state
-  const engine = followsLog(state) && { engine: 'log', log: state.log }
+  const engine = followsLog(state) && { engine: 'log' as const, log: state.log }
   if (input.type === 'heartbeat') return { type: 'reply', data: { ...engine, cluster, view, servers, ...data } }
-  if (input.type === 'status')
-    return { type: 'reply', data: { ...engine, cluster, view, total: ranks.length, ranks, servers } }
-  return { type: 'reply', data }
+  const status: RefStatus = { ...engine, cluster, view, total: ranks.length, ranks, servers }
+  return { type: 'reply', data: input.type === 'status' ? status : data }
 }
 
 function takeHeartbeat(

@@ -1,6 +1,7 @@
 /** What the console tells its pages on the stream `GET /live`. This file has only types, and browsers use them too. */
 import type { FileChange } from '../changes.ts'
 import type { ClockStatus } from '../clock-status.ts'
+import type { ServerState } from '../status.ts'
 import type { TraceBatch } from '../trace.ts'
 
 export type LiveProcess = {
@@ -13,13 +14,15 @@ export type LiveProcess = {
   clock: number
 }
 
+/**
+ * As in `compasso status`; or `full` if its disk is. If it hears no quorum, it is `cut-off`, unless the fault is with
+ * the others: then it is `alone`, or in a `minority` with others like it.
+ */
+export type LiveState = ServerState | 'full' | 'alone' | 'minority' | 'unreachable' | 'down'
+
 export type LiveServer = {
   rank: number
-  /**
-   * As in `compasso status`; or `full` if its disk is. If it hears no quorum, it is `cut-off`, unless the fault is with
-   * the others: then it is `alone`, or in a `minority` with others like it.
-   */
-  state: string
+  state: LiveState
   /** These three are from its last answer; null if it has never answered. */
   position: number | null
   digest: string | null

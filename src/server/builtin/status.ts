@@ -5,18 +5,13 @@ import type { Replica } from '../../core/replica.ts'
 import { hearsQuorum } from '../../core/writes/requests.ts'
 import type { Readings } from '../../platform/metrics/measure.ts'
 import type { ClockStatus } from '../../protocol/clock-status.ts'
-import type { Data } from '../../protocol/envelope.ts'
+import type { BuiltinState, ServerStatus } from '../../protocol/status.ts'
 import type { Condition } from '../readiness.ts'
 
-export type ServerState = 'installed' | 'frozen' | 'learner'
-
-/**
- * `installed`: in a view, and answering. `frozen`: a newer view is known but not installed yet. `learner`: in no view.
- */
-export const stateOf = (replica: Replica): ServerState =>
+export const stateOf = (replica: Replica): BuiltinState =>
   replica.origin === null ? 'learner' : replica.active ? 'installed' : 'frozen'
 
-export function statusOf(replica: Replica, name: string, time: ClockStatus | null): Data {
+export function statusOf(replica: Replica, name: string, time: ClockStatus | null): ServerStatus {
   const view = replica.known
   let unordered = 0
   for (const events of replica.origins.values()) unordered += events.held - events.ordered
@@ -34,7 +29,6 @@ export function statusOf(replica: Replica, name: string, time: ClockStatus | nul
     waiting: replica.requests.writes.size,
     hearsQuorum: replica.origin !== null && hearsQuorum(replica),
     diskFull: replica.requests.diskFull,
-    clock: replica.clock,
     time,
     memory: process.memoryUsage().rss,
   }

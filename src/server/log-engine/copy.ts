@@ -16,6 +16,7 @@ import { FOLLOWER_FILE } from '../../platform/store/format.ts'
 import { type Giver, repairFiles } from '../../platform/store/mend.ts'
 import type { StoreOptions } from '../../platform/store/store.ts'
 import { describeWrites } from '../../protocol/service.ts'
+import { readServerStatus } from '../../protocol/status.ts'
 import type { ServerContext } from '../context.ts'
 import type { PeerLink } from '../ref/asking.ts'
 import { connectForFiles, createGiver, type Server } from '../ref/mending.ts'
@@ -37,11 +38,12 @@ export async function findCheckpoint(
   for (; ; await sleep(AGAIN_MS)) {
     for (const { endpoint } of others()) {
       const link = connectForFiles(context, endpoint)
-      const [status, saved] = await Promise.all([link.ask('status', {}, ANSWER_MS), askSaved(link)])
+      const [answer, saved] = await Promise.all([link.ask('status', {}, ANSWER_MS), askSaved(link)])
       link.close()
       if (saved === null) continue
       const { cluster, ledger } = saved.checkpoint
       if (cluster !== own.cluster || ledger.last.offset <= own.ledger.last.offset) continue
+      const status = answer && readServerStatus(answer)
       // With other services than a running member, this server would copy for ever.
       const isMember = Object.values(ledger.members).some(({ origin }) => origin === status?.origin)
       if (isMember && !areSame(app.writes, ledger.writes))

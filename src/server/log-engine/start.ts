@@ -9,6 +9,7 @@ import type { LogAddress } from '../../platform/config/log-url.ts'
 import type { CheckedFile } from '../../platform/files/check.ts'
 import { measure } from '../../platform/metrics/measure.ts'
 import { NO_CLUSTER } from '../../protocol/replica.ts'
+import type { ServerState } from '../../protocol/status.ts'
 import type { ChatState } from '../../services/chat/state.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
@@ -36,7 +37,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
   let lent: ReadonlyMap<string, CheckedFile> | null = null
   let isStopping = false
 
-  const state = (): string => {
+  const state = (): ServerState => {
     const own = session === null ? 'loading' : stateOf(session.follower)
     return own === 'following' && !registration.isConfirmed() ? 'catching-up' : own
   }

@@ -7,12 +7,13 @@ import type { FileChange } from '../../protocol/changes.ts'
 import { decodeRequest, encode } from '../../protocol/codec.ts'
 import { type Data, errorReply, type Request, readBody, replyEnvelope } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import type { ServerStatus } from '../../protocol/status.ts'
 import type { ServerContext } from '../context.ts'
 import type { ClusterTime } from '../time.ts'
 
 /** The part of a server that answers: the engine, or a stand-in while the server is still loading. */
 export type Tools = {
-  status(): Data
+  status(): ServerStatus
   /** The readable part of a public file; null if there is no such file. */
   readable(log: string): Readable | null
 }

@@ -6,6 +6,7 @@ import type { Giver } from '../../platform/store/mend.ts'
 import type { Others, Standing } from '../../platform/store/store.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type Endpoint, type Instance, isEndpoint, type Rank, type Report } from '../../protocol/replica.ts'
+import type { ServerStatus } from '../../protocol/status.ts'
 import type { ServerContext } from '../context.ts'
 import type { Tools } from '../peers/tools.ts'
 import { connectLink, type PeerLink } from './asking.ts'
@@ -83,7 +84,7 @@ export function createMending(context: ServerContext, ref: PeerLink): Mending {
   }
 }
 
-function statusOfPatient(instance: Instance, lent: { patient: Patient; standing: Standing } | null): Data {
+function statusOfPatient(instance: Instance, lent: { patient: Patient; standing: Standing } | null): ServerStatus {
   const { rank = null, name = null } = lent?.patient ?? {}
   const { position = 0, digest = null } = lent?.standing ?? {}
   return {

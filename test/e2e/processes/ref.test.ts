@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { AskError, ask } from '../../../src/cli/cluster/ask.ts'
+import { AskError, ask } from '../../../src/platform/net/ask.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { freePorts, LIMIT_MS, local, startRole, until, withCleanup } from './broker-harness.ts'
 

@@ -3,16 +3,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkServers } from '../../../src/cli/commands/doctor/cluster.ts'
 import { describeStatus } from '../../../src/cli/commands/status/status.ts'
+import type { Member, Rank } from '../../../src/protocol/replica.ts'
 
 /** A cluster of three servers whose last view has servers 1 and 2. */
 function withRunning(running: readonly number[]) {
-  const ranks = [1, 2, 3]
+  const ranks = [1, 2, 3] as Rank[]
   const rows = ranks.map((rank) => {
     const alive = running.includes(rank)
     return { name: `server-${rank}`, rank, alive, member: alive, status: null }
   })
-  const view = { number: 4, quorum: 2, members: [{ rank: 1 }, { rank: 2 }] }
-  return { ref: { view, total: 3, ranks, servers: rows.filter(({ alive }) => alive) }, rows, security: null }
+  const members = [{ rank: 1 }, { rank: 2 }] as Member[]
+  const view = { number: 4, nonce: 'n', cluster: 'c', quorum: 2, members }
+  const ref = { cluster: 'c', view, total: 3, ranks, servers: rows.filter(({ alive }) => alive) }
+  return { ref, rows, security: null }
 }
 
 test('doctor reports an error only if no majority is running', () => {

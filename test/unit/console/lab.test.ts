@@ -11,6 +11,7 @@ import { nameSurvivors } from '../../../src/console/watch/survivors.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 import { makeClusterKey, readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { openOrders } from '../../../src/platform/lab/orders.ts'
+import type { LiveState } from '../../../src/protocol/console/live.ts'
 import type { Fault } from '../../../src/protocol/faults.ts'
 
 const line = (user: string, id = `lab-${user}`): string =>
@@ -79,7 +80,9 @@ test("an order counts only with the cluster's key, and only for its time", async
 
 test('a server that has lost the others is not called cut off', () => {
   const serversIn = (states: string) =>
-    states.split(' ').map((state, index) => ({ rank: index + 1, state, position: 0, digest: null, time: null }))
+    states
+      .split(' ')
+      .map((state, index) => ({ rank: index + 1, state: state as LiveState, position: 0, digest: null, time: null }))
   const named = (states: string, heardByRef: number[], before = 'installed'): string => {
     const servers = serversIn(states)
     const roster = {

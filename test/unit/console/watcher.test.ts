@@ -5,6 +5,8 @@ import { type AddressInfo, createServer, type Server } from 'node:net'
 import { test } from 'node:test'
 import type { Process } from '../../../src/console/watch/processes.ts'
 import { watch } from '../../../src/console/watch/watcher.ts'
+import { listen as listenZmtp } from '../../../src/platform/net/zmtp/zmtp.ts'
+import { encode } from '../../../src/protocol/codec.ts'
 
 async function listen(server: Server): Promise<string> {
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -52,4 +54,29 @@ test('a server that dies while it is asked for its status is shown as down witho
   trace.end()
   await done
   assert.equal(states.at(-1), 'down')
+})
+
+test('a server that repairs its files is shown so, although its status has no time', { timeout: 30_000 }, async (t) => {
+  const reply = encode({ service: 'status', data: { state: 'repairing', view: null, position: 7, clock: 1 } })
+  const peer = await listenZmtp('tcp://127.0.0.1:*', {
+    kind: 'ROUTER',
+    onMessage: (frames, asker) => asker.send([frames[0]!, Buffer.from(reply)]),
+  })
+  t.after(() => peer.close())
+  const last = { view: null, servers: [{ rank: 1, alive: true, peer: peer.endpoint }] }
+  const processes = { token: '', unseen: () => [], list: async () => [] }
+  const watching = new AbortController()
+  let state: string | undefined
+  await watch(
+    { processes, roster: { last, refresh: async () => last }, logs: [] },
+    {
+      status({ servers }) {
+        state = servers[0]!.state
+        if (state !== 'unreachable') watching.abort()
+      },
+      trace() {},
+    },
+    AbortSignal.any([watching.signal, t.signal]),
+  )
+  assert.equal(state, 'repairing')
 })

@@ -6,9 +6,9 @@
 import { lookup } from 'node:dns/promises'
 import { type ProcessPlan, planCluster, reachable } from '../../../cluster/plan.ts'
 import type { Config } from '../../../platform/config/config.ts'
-import { type ClockStatus, readClockStatus } from '../../../protocol/clock-status.ts'
+import { ownClock } from '../../../platform/net/ask.ts'
+import type { ClockStatus } from '../../../protocol/clock-status.ts'
 import { readClock } from '../../../protocol/envelope.ts'
-import { ownClock } from '../../cluster/ask.ts'
 import { getJson } from '../../cluster/http.ts'
 import { isLocal } from '../../cluster/probe.ts'
 import { type Row, readStatus, stateOf } from '../status/read.ts'
@@ -45,8 +45,7 @@ export async function readClocks(config: Config): Promise<Clocks> {
 
 function serverClocks(row: Row): ProcessClocks {
   const { name, rank, status } = row
-  const time = readClockStatus(status?.time)
-  return { name, role: 'server', clock: status?.clock ?? null, rank, state: stateOf(row), time }
+  return { name, role: 'server', clock: status?.clock ?? null, rank, state: stateOf(row), time: status?.time ?? null }
 }
 
 /** Sums up the servers' clocks: coordinator, term and round as the server with the newest round knows them, and the differences. */

@@ -5,14 +5,15 @@ import { commandName, startCommand } from '../../../platform/base/installation.t
 import { StartError } from '../../../platform/base/start-error.ts'
 import { version } from '../../../platform/base/version.ts'
 import type { Config } from '../../../platform/config/config.ts'
-import { type ClockStatus, readClockStatus } from '../../../protocol/clock-status.ts'
+import type { ClockStatus } from '../../../protocol/clock-status.ts'
 import { isMap } from '../../../protocol/envelope.ts'
+import type { RefStatus } from '../../../protocol/status.ts'
 import { type Process, whyDown } from '../../cluster/down.ts'
 import { gatewayUrl, getJson } from '../../cluster/http.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
 import { describePresence, isLocal, type Presence, probe } from '../../cluster/probe.ts'
-import { lacksMajority, type RefStatus, type Row, readStatus, stateOf } from '../status/read.ts'
+import { lacksMajority, type Row, readStatus, stateOf } from '../status/read.ts'
 import { checkOwnClock, checkServerClock } from './clocks.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 
@@ -83,7 +84,7 @@ export async function checkCluster(config: Config, present: ReadonlySet<string>)
 async function askServers(config: Config): Promise<{ servers: Finding[]; clocks: ClockStatus[] }> {
   try {
     const status = await readStatus(config)
-    const clocks = status.rows.flatMap((row) => readClockStatus(row.status?.time) ?? [])
+    const clocks = status.rows.flatMap((row) => row.status?.time ?? [])
     return { servers: checkServers(status), clocks }
   } catch (error) {
     if (!(error instanceof StartError)) throw error
@@ -111,7 +112,7 @@ export function checkServers({ ref, rows }: { ref: RefStatus; rows: Row[] }): Fi
     findings.push(
       wrong('servers', 'no server reaches the log', 'check LOG_URL, and that most nodes of the log are running'),
     )
-  if (!followsLog && (ref.view === null || ref.view === undefined || lacksMajority(ref)))
+  if (!followsLog && (ref.view === null || lacksMajority(ref)))
     findings.push(
       wrong(
         'servers',
@@ -123,7 +124,7 @@ export function checkServers({ ref, rows }: { ref: RefStatus; rows: Row[] }): Fi
     const state = stateOf(row)
     if (state !== 'installed' && state !== 'following')
       findings.push(warning(`server ${row.rank}`, `is ${state}`, `${commandName()} status --help explains the states`))
-    findings.push(...checkServerClock(row.rank, readClockStatus(row.status?.time)))
+    findings.push(...checkServerClock(row.rank, row.status?.time ?? null))
   }
   return findings
 }

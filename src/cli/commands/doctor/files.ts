@@ -5,9 +5,8 @@ import type { Config } from '../../../platform/config/config.ts'
 import { serversIn } from '../../../platform/files/compare.ts'
 import { findChangedFiles } from '../../../platform/store/audit.ts'
 import { noGoodCopy, wayOut } from '../../../platform/store/changes.ts'
-import { type FileChange, readChanges } from '../../../protocol/changes.ts'
-import { ask } from '../../cluster/ask.ts'
-import { findClusterKey } from '../../cluster/keys.ts'
+import type { FileChange } from '../../../protocol/changes.ts'
+import { isStarting } from '../../../protocol/status.ts'
 import { readStatus } from '../status/read.ts'
 import { type Finding, warning, wrong } from './finding.ts'
 
@@ -33,16 +32,12 @@ export async function checkFiles(config: Config, present: ReadonlySet<string>): 
 }
 
 async function askServers(config: Config): Promise<Answer[]> {
-  const { rows } = await readStatus(config)
-  const { credentials } = await findClusterKey(config)
-  const answers = rows.map(async ({ rank, endpoint, status }): Promise<Answer[]> => {
-    if (status === null || endpoint == null) return []
-    const answer = await ask({ url: endpoint.peer, credentials }, 'status', { look: true }).catch(() => status)
-    const changes = readChanges(answer.changes)
-    const isStarting = answer.state === 'loading' || answer.state === 'repairing'
-    return isStarting && !changes.some(({ state }) => state === 'lost') ? [] : [{ rank, changes }]
+  const { rows } = await readStatus(config, { look: true })
+  return rows.flatMap(({ rank, status }) => {
+    if (status === null) return []
+    const { changes } = status
+    return isStarting(status.state) && !changes.some(({ state }) => state === 'lost') ? [] : [{ rank, changes }]
   })
-  return (await Promise.all(answers)).flat()
 }
 
 function findingsOf(answers: readonly Answer[]): Finding[] {

@@ -1,11 +1,12 @@
 /** `compasso status`: shows all servers with their state and position. */
 import type { Command } from 'commander'
 import { type Config, loadConfig } from '../../../platform/config/config.ts'
+import type { RefStatus } from '../../../protocol/status.ts'
 import { readInterval } from '../../cluster/numbers.ts'
 import { print, printJson, tableOf } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
 import { type AuditCounts, describeAudit, readAudit } from './audit.ts'
-import { furthest, lacksMajority, type RefStatus, type Row, readStatus, stateOf } from './read.ts'
+import { furthest, lacksMajority, type Row, readStatus, stateOf } from './read.ts'
 
 type Options = { watch?: number | true; json?: true }
 
@@ -69,11 +70,11 @@ function asJson(refUrl: string, { ref, rows, security }: Seen): Record<string, u
   const most = furthest(rows)
   const servers = rows.map(({ status, ...listed }) => ({
     ...listed,
-    ...status,
+    ...(status !== null && { ...status, view: status.view?.number ?? null }),
     state: stateOf({ ...listed, status }),
     behind: status === null ? null : most - status.position,
   }))
-  return { ref: refUrl, view: ref.view ?? null, total: ref.total, servers, security }
+  return { ref: refUrl, view: ref.view, total: ref.total, servers, security }
 }
 
 /** Enough digits to see whether two digests differ. --json has all. */
@@ -87,8 +88,8 @@ export function describeStatus(refUrl: string, { ref, rows, security }: Seen): s
     const { status } = row
     const known = [status?.position ?? '-', status === null ? '-' : most - status.position]
     const marks = [status?.clock ?? '-', status?.digest?.slice(0, DIGEST_SHOWN) ?? '-']
-    const about = [row.rank, row.name, status?.origin ?? '-', String(status?.view ?? '-'), inPlainWords(stateOf(row))]
-    return [...about, ...known, ...marks]
+    const view = String(status?.view?.number ?? '-')
+    return [row.rank, row.name, status?.origin ?? '-', view, inPlainWords(stateOf(row)), ...known, ...marks]
   })
   const stalled = lacksMajority(ref)
     ? [`no majority: writes wait until ${ref.view?.quorum} of ${ref.total} servers are there`]
@@ -99,7 +100,7 @@ export function describeStatus(refUrl: string, { ref, rows, security }: Seen): s
 function summary(refUrl: string, { view, total, engine, servers }: RefStatus): string {
   const of = `of ${total} servers`
   if (engine === 'log') return `ref ${refUrl}: ${servers.filter(({ member }) => member).length} ${of} follow the log`
-  if (view === null || view === undefined) return `ref ${refUrl}: no view yet, a majority ${of} must be running first`
+  if (view === null) return `ref ${refUrl}: no view yet, a majority ${of} must be running first`
   const members = view.members.map(({ rank }) => rank).sort((a, b) => a - b)
   return `ref ${refUrl}: view ${view.number}, members ${members.join(', ')} ${of}, quorum ${view.quorum}`
 }

@@ -1,5 +1,5 @@
 /** The last half minute in real time: when each server was there, and a bar for each position that it wrote. */
-import type { LiveServer, LiveStatus } from '../../../protocol/console/live.ts'
+import type { LiveServer, LiveState, LiveStatus } from '../../../protocol/console/live.ts'
 import { BreakButton } from '../lab/faults.tsx'
 import { bars, isAnswering, isServing, isSurvivor, now, STRIP_MS, status, statuses } from '../live.ts'
 import type { Choice } from '../score/story.tsx'
@@ -51,7 +51,7 @@ export function Strip(props: StripProps) {
   )
 }
 
-type Absence = { from: number; to: number | null; state: string }
+type Absence = { from: number; to: number | null; state: LiveState }
 
 /** The times from when a server stopped answering or was cut off until it served again. */
 function absencesOf(history: readonly LiveStatus[], rank: number): Absence[] {

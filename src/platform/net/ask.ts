@@ -1,0 +1,54 @@
+/** Sends a single request to ref or to a server's peer port. The command line and the console ask in this way. */
+import { createClock } from '../../core/lamport.ts'
+import { type Data, isMap } from '../../protocol/envelope.ts'
+import { type RefStatus, readRefStatus, readServerStatus, type ServerReply } from '../../protocol/status.ts'
+import type { createExchanges, Destination } from './zmtp/exchange.ts'
+
+/** The Lamport clock of a process that asks: it sends and receives messages, so it keeps one like every other. */
+export const ownClock = createClock()
+
+/** With `kept`, the request uses those connections and their key; otherwise it makes a connection of its own. */
+export type Asked = Destination & { limitMs?: number; kept?: ReturnType<typeof createExchanges> }
+
+/** A request failed. `code` is that of the refusal, `timeout` if no answer came in time, or else `internal`. */
+export class AskError extends Error {
+  readonly code: string
+
+  constructor(code: string, message: string) {
+    super(message)
+    this.code = code
+  }
+}
+
+/** Sends `{service, data}`, and waits for the reply's data. @throws {AskError} */
+export async function ask(to: Asked, service: string, data: Data = {}): Promise<Data> {
+  const { url, limitMs = 2000, kept } = to
+  // Every command loads this file, but few of them ask.
+  const { exchange } = await import('./zmtp/exchange.ts')
+  const { decode, encode } = await import('../../protocol/codec.ts')
+  const request = encode({ service, data: { ...data, timestamp: Date.now(), clock: ownClock.tick() } })
+  try {
+    const body = await (kept?.(url, request, limitMs) ?? exchange(to, request, limitMs))
+    if (body === null) throw new AskError('timeout', `no answer from ${url} within ${limitMs / 1000} s`)
+    const reply = decode(body)
+    if (!isMap(reply) || !isMap(reply.data))
+      throw new AskError('internal', `${url} sent a reply that is not an envelope`)
+    const { clock, status, code, description } = reply.data
+    ownClock.merge(clock)
+    if (status === 'erro') throw new AskError(String(code), `${url} refused: ${String(description)}`)
+    return reply.data
+  } catch (error) {
+    throw error instanceof AskError ? error : new AskError('internal', `${url}: ${(error as Error).message}`)
+  }
+}
+
+/** Null if the server does not answer with a status. */
+export const askServerStatus = (to: Asked, data?: Data): Promise<ServerReply | null> =>
+  ask(to, 'status', data).then(readServerStatus, () => null)
+
+/** @throws {AskError} */
+export async function askRefStatus(to: Asked): Promise<RefStatus & Data> {
+  const status = readRefStatus(await ask(to, 'status'))
+  if (status === null) throw new AskError('internal', `${to.url} sent a reply that is not a status`)
+  return status
+}

@@ -1,0 +1,73 @@
+/** What a server and ref answer to `status`, and the readers of both answers. */
+import { type FileChange, readChanges } from './changes.ts'
+import { type ClockStatus, readClockStatus } from './clock-status.ts'
+import { type Data, isMap, readClock } from './envelope.ts'
+import type { Cluster, Endpoint, Instance, Origin, Rank, View } from './replica.ts'
+
+/** `installed`: in a view, and answering. `frozen`: a newer view is known but not installed. `learner`: in no view. */
+export type BuiltinState = 'installed' | 'frozen' | 'learner'
+export type LogEngineState = 'following' | 'catching-up' | 'cut-off'
+/** `loading`: it reads its files. `repairing`: it replaces damaged files before its engine starts. */
+export type ServerState = BuiltinState | LogEngineState | 'loading' | 'repairing'
+
+/** A server that has no engine yet lacks the optional fields, and may not know its rank and name. */
+export type ServerStatus = {
+  rank: Rank | null
+  name: string | null
+  origin: Origin | null
+  instance: Instance
+  state: ServerState
+  cluster?: Cluster
+  view: (Omit<View, 'members'> & { members: Rank[] }) | null
+  position: number
+  digest: string | null
+  unordered: number
+  waiting: number
+  time?: ClockStatus | null
+  memory: number
+  /** Only the log engine has `log`, and only the built-in engine has the two fields after it. */
+  log?: { url: string; offset: number }
+  hearsQuorum?: boolean
+  diskFull?: boolean
+}
+
+/** A status with what the peer port adds to it. */
+export type ServerReply = ServerStatus & { time: ClockStatus | null; changes: FileChange[]; clock: number }
+
+export type ListedServer = { name: string; rank: Rank; endpoint?: Endpoint; alive: boolean; member: boolean }
+
+export type RefStatus = {
+  /** `log` if the servers follow a log. Then there are no views. */
+  engine?: 'log'
+  log?: string | null
+  cluster: Cluster
+  view: View | null
+  total: number
+  /** The ranks of all servers that count for the quorum, whether they are running or not. */
+  ranks: Rank[]
+  servers: ListedServer[]
+}
+
+/** The servers that run, and those that count for the quorum but do not run, sorted by rank. */
+export function everyServer({ servers, ranks }: RefStatus): ListedServer[] {
+  const absent = ranks.filter((rank) => !servers.some((server) => server.rank === rank))
+  const added = absent.map((rank) => ({ name: `server-${rank}`, rank, alive: false, member: false }))
+  return [...servers, ...added].sort((a, b) => a.rank - b.rank)
+}
+
+/** Whether a server has yet to open its files. */
+export const isStarting = (state: string): boolean => state === 'loading' || state === 'repairing'
+
+/** Both readers fill in what older versions leave out, and keep what newer ones add. Null if this is no status. */
+export function readServerStatus(data: Data): ServerReply | null {
+  if (typeof data.state !== 'string' || typeof data.position !== 'number') return null
+  const { origin = null, view = null, digest = null, unordered = 0, ...rest } = data as ServerReply
+  const added = { time: readClockStatus(data.time), changes: readChanges(data.changes) }
+  return { ...rest, origin, view, digest, unordered, ...added, clock: readClock(data.clock) ?? 0 }
+}
+
+export function readRefStatus(data: Data): (RefStatus & Data) | null {
+  if (typeof data.total !== 'number' || !Array.isArray(data.servers) || !data.servers.every(isMap)) return null
+  const { view = null, ranks = [], ...rest } = data as RefStatus
+  return { ...rest, view, ranks }
+}
