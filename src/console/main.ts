@@ -2,6 +2,7 @@
 
 import { connect } from '../client/client.ts'
 import { watchCluster } from '../client/readiness.ts'
+import { SHARED_CLOCK } from '../client/shared-clock.ts'
 import { SKIPPED } from '../core/records/lines.ts'
 import { createAccess } from '../gateway/access/access.ts'
 import { createGateway, type Gateway } from '../gateway/gateway.ts'
@@ -14,6 +15,7 @@ import { readCompose } from '../platform/config/compose.ts'
 import { monitoringToken } from '../platform/keys/tokens.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { measure } from '../platform/metrics/measure.ts'
+import { ownClock } from '../platform/net/ask.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import { runRole } from '../platform/process/role.ts'
 import { createInvoke } from '../rpc/calls.ts'
@@ -36,7 +38,8 @@ const LEAVE_MS = 200
 
 runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop, setHealth, setClock }) => {
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
-  const client = connect({ broker: config.brokerUrls, proxy: config.proxyOutUrls, key: clientKey, log: logger })
+  const options = { broker: config.brokerUrls, proxy: config.proxyOutUrls, key: clientKey, [SHARED_CLOCK]: ownClock }
+  const client = connect({ ...options, log: logger })
   setClock(() => client.clock)
   const methods = createMethods(app.services)
   const openRpc = openRpcOf(methods, version())
