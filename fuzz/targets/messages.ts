@@ -5,6 +5,7 @@ import { requestsIn, serviceOf, unavailableReply } from '../../src/broker/bodies
 import { readClient, readWorker } from '../../src/broker/frames.ts'
 import { errorIn } from '../../src/client/error.ts'
 import { createClock } from '../../src/core/lamport.ts'
+import { withTell } from '../../src/platform/logger/logger.ts'
 import { firstClock, lastClock, WIDE } from '../../src/protocol/carried.ts'
 import { decode, encode, MalformedError } from '../../src/protocol/codec.ts'
 import { type Data, isMap, readBody } from '../../src/protocol/envelope.ts'
@@ -59,7 +60,11 @@ export const MESSAGES: Targets = {
   proxy() {
     let passed = 0
     const pass = (): void => void passed++
-    const forward = new Forward({ logger: pino({ level: 'silent' }), toSubscribers: pass, toPublishers: pass })
+    const forward = new Forward({
+      logger: withTell(pino({ level: 'silent' })),
+      toSubscribers: pass,
+      toPublishers: pass,
+    })
     const bodies = [...recorded('published'), encode({ clock: 1, sent: WIDE })]
     return {
       format: BYTES,

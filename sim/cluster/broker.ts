@@ -5,6 +5,7 @@
 import pino from 'pino'
 import { type Outlet, Traffic } from '../../src/broker/traffic.ts'
 import type { Outcome } from '../../src/core/types.ts'
+import { withTell } from '../../src/platform/logger/logger.ts'
 import { decode, encode } from '../../src/protocol/codec.ts'
 import { errorReply, type Request, readBody } from '../../src/protocol/envelope.ts'
 import { restamp, stampClock } from '../../src/protocol/stamp.ts'
@@ -65,7 +66,7 @@ export function createBroker(
     const started = new Traffic({
       boot,
       limits: LIMITS,
-      logger: pino({ level: 'silent' }),
+      logger: withTell(pino({ level: 'silent' })),
       toClient: ([identity, , body]) => toClient(Buffer.from(identity!).toString(), body!),
     })
     const reply = (frames: Buffer[]): void => {

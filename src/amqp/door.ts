@@ -62,7 +62,7 @@ export function runDoor(options: DoorOptions): Promise<void> {
   const part = `RabbitMQ at ${url}`
   return keepRunning(options, part, stopping, async (onReady) => {
     const connection = await connect(withHeartbeat(options.url), CONNECTION)
-    logger.info({ url, version: connection.connection.serverProperties.version }, 'connected to RabbitMQ')
+    logger.tell('info', 'connected to RabbitMQ', { url, version: connection.connection.serverProperties.version })
     connection.on('blocked', (reason) => {
       const problem = `RabbitMQ takes no messages, so replies wait: ${reason}`
       logger.warn(problem)
@@ -93,7 +93,7 @@ async function keepRunning(
   let pauseMs = SHORT_PAUSE_MS
   let logged: string | null = null
   const onReady = (): void => {
-    if (logged !== null) logger.info(`${part} works again`)
+    if (logged !== null) logger.tell('info', `${part} works again`, {})
     logged = null
     pauseMs = SHORT_PAUSE_MS
     setProblem(part, null)

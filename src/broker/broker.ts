@@ -60,7 +60,7 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
     },
     onDrop: () => traffic.counts.undeliverable++,
   })
-  logger.info({ endpoint: front.endpoint, routes: [...traffic.routes.keys()] }, 'taking requests')
+  logger.tell('info', 'taking requests', { endpoint: front.endpoint, routes: [...traffic.routes.keys()] })
   const summary = setInterval(() => traffic.summarise(), SUMMARY_MS)
   measure(() => ({
     ...traffic.readings(),
@@ -108,11 +108,11 @@ async function startBackEnds(
       toFrames: (request) => traffic.toFrames(request, performance.now()),
       onReply: (frames) => traffic.reply(frames, performance.now(), index),
       onWorkers(workers, before) {
-        logger.info({ backEnd: name, workers }, workers > before ? 'a worker connected' : 'a worker disconnected')
+        logger.tell('info', `a worker ${workers > before ? 'connected' : 'disconnected'}`, { backEnd: name, workers })
         onWorkers?.(workers)
       },
     })
-    logger.info({ backEnd: name, endpoint: url }, 'taking workers')
+    logger.tell('info', 'taking workers', { backEnd: name, endpoint: url })
     traffic.outlets.push(backEnd)
     backEnds.push(backEnd)
   }

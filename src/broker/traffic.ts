@@ -14,6 +14,7 @@ import type { Readings } from '../platform/metrics/measure.ts'
 import { endsWithWideClock, firstClock, withLastClock } from '../protocol/carried.ts'
 import { noWorkerFor, type Refusal, refuse } from '../protocol/errors.ts'
 import { fromJson, isJson, toJson } from '../protocol/json.ts'
+import type { BrokerCounts, LogFields, LogMessage } from '../protocol/log-messages.ts'
 import { mayHandBack, stampClock, stampedBy, stampNumber, writeStamp } from '../protocol/stamp.ts'
 import { refusalReply, requestsIn, serviceOf, unavailableReply } from './bodies.ts'
 import { Dispatch, type DispatchLimits, type Request } from './dispatch.ts'
@@ -54,7 +55,9 @@ const NOTHING = {
   late: 0,
   undeliverable: 0,
   malformed: 0,
-}
+} satisfies BrokerCounts & Record<string, number>
+
+const noWorker = (backEnd: string): [LogMessage, LogFields['no worker']] => ['no worker', { backEnd }]
 
 /** Why a request for the back end of a single service is refused at once, or null. */
 function whyNotQueued({ name, workers, waiting }: Outlet, route: readonly Buffer[]): string | null {
@@ -139,7 +142,7 @@ export class Traffic {
     const request = this.#dispatch.add(index, route, body, requestsIn(body), now, wantsJson)
     const reason = index === MAIN ? null : whyNotQueued(outlet, route)
     if (reason === null) return outlet.send(request)
-    if (outlet.workers === 0) this.#complain('no worker', { backEnd: outlet.name })
+    if (outlet.workers === 0) this.#complain(...noWorker(outlet.name))
     this.#dispatch.remove(request)
     this.#refuse(request, reason, now)
   }
@@ -236,7 +239,7 @@ export class Traffic {
     }
     for (const request of givenUp) {
       const { name, workers } = this.outlets[request.backEnd]!
-      if (workers === 0) this.#complain('no worker', { backEnd: name })
+      if (workers === 0) this.#complain(...noWorker(name))
       const absent = request.backEnd === MAIN ? 'no server is connected to the broker' : noWorkerFor(name)
       this.#refuse(request, workers === 0 ? absent : `back end "${name}" has not replied`, now)
     }
@@ -248,7 +251,7 @@ export class Traffic {
       .map(([kind, count]) => [kind, count - this.#summarised[kind as keyof typeof NOTHING]] as const)
       .filter(([, count]) => count > 0)
     if (happened.length === 0) return
-    this.#logger.info({ ...Object.fromEntries(happened), waiting: this.#dispatch.size }, 'requests')
+    this.#logger.tell('info', 'requests', { ...Object.fromEntries(happened), waiting: this.#dispatch.size })
     this.#summarised = { ...this.counts }
   }
 

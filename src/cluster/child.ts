@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Logger } from '../platform/logger/logger.ts'
 import type { Readiness } from '../platform/process/role.ts'
 import type { LabNotice, LabRequest, ServerFaults } from '../protocol/faults.ts'
+import type { LogFields } from '../protocol/log-messages.ts'
 import { type Output, parseRecord, readLines } from './output.ts'
 import type { ProcessPlan } from './plan.ts'
 
@@ -79,8 +80,8 @@ export function createChild(plan: ProcessPlan, events: ChildEvents): Child {
       const reason = startFailure()
       if (code === 1 && reason !== null && !events.onStartFailure(plan.name, reason)) return
       if (Date.now() - startedAt > SETTLED_MS) delayMs = FIRST_DELAY_MS
-      const how = signal === null ? { code } : { signal }
-      events.logger.warn({ child: plan.name, ...how, again_in_ms: delayMs }, 'ended unexpectedly')
+      const how: Pick<LogFields['ended unexpectedly'], 'code' | 'signal'> = signal === null ? { code } : { signal }
+      events.logger.tell('warn', 'ended unexpectedly', { child: plan.name, ...how, again_in_ms: delayMs })
       timer = setTimeout(start, delayMs)
       delayMs = Math.min(delayMs * 2, LONGEST_DELAY_MS)
     })

@@ -7,7 +7,6 @@ import { type Clock, createClock } from '../core/lamport.ts'
 import type { Config, Environment } from '../platform/config/config.ts'
 import type { DirectoryLock } from '../platform/disk/lock.ts'
 import { createLogger, type Logger } from '../platform/logger/logger.ts'
-import { STOPPING } from '../platform/logger/story.ts'
 import { requireAccess, warnIfOpen } from '../platform/process/open-ports.ts'
 import { onParentGone } from '../platform/process/parent.ts'
 import type { Readiness } from '../platform/process/role.ts'
@@ -93,7 +92,7 @@ export async function runCluster(config: Config, env: Environment): Promise<stri
   onParentGone(() => running.stopping.abort())
   if (running.stopping.signal.aborted) return bringDown(running, lock)
 
-  logger.info({ servers: config.replicas, bots: config.bots }, 'starting')
+  logger.tell('info', 'starting', { servers: config.replicas, bots: config.bots })
   for (const child of running.children) child.start()
   await aborted(running.stopping.signal)
   faults.stop()
@@ -103,7 +102,7 @@ export async function runCluster(config: Config, env: Environment): Promise<stri
 function announce(config: Config, running: Running, plans: readonly ProcessPlan[]): void {
   const { logger } = running
   running.ready = true
-  logger.info(config.logFormat === 'json' ? addresses(config, plans) : {}, 'cluster ready')
+  logger.tell('info', 'cluster ready', config.logFormat === 'json' ? addresses(config, plans) : {})
   warnIfOpen(logger, config)
   if (config.logFormat !== 'pretty') return
   const hasEnter = onEnter(() => process.stdout.write(banner(config, true)))
@@ -112,7 +111,7 @@ function announce(config: Config, running: Running, plans: readonly ProcessPlan[
 
 async function bringDown(running: Running, lock: DirectoryLock): Promise<string | null> {
   const { children, logger } = running
-  if (running.failure === null) logger.info(STOPPING)
+  if (running.failure === null) logger.tell('info', 'stopping: bots and console, servers, broker and proxy, ref', {})
   let clean = true
   for (const roles of STOP_ORDER) {
     const group = children.filter(({ plan }) => roles.includes(plan.role))
@@ -122,7 +121,7 @@ async function bringDown(running: Running, lock: DirectoryLock): Promise<string 
   await lock.release()
   if (running.failure !== null) return running.failure
   if (!clean) return 'some processes did not stop in time and were killed'
-  logger.info('stopped')
+  logger.tell('info', 'stopped', {})
   return null
 }
 

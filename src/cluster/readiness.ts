@@ -20,7 +20,7 @@ export function awaitReadiness(
   let said = ''
   const remind = (): void => {
     const missing = names.filter((name) => !ready.has(name)).join(' ')
-    if (missing !== said) logger.warn({ missing }, 'waiting for processes that are not ready')
+    if (missing !== said) logger.tell('warn', 'waiting for processes that are not ready', { missing })
     said = missing
   }
   const reminder = setInterval(remind, REMIND_MS)

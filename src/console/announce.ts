@@ -42,6 +42,6 @@ export async function announceCluster(
 ): Promise<void> {
   const servers = await awaitCluster(look, config.replicas, signal)
   if (servers === null) return
-  if (config.logFormat === 'json') logger.info({ ...hostAddresses(compose), servers }, 'cluster ready')
+  if (config.logFormat === 'json') logger.tell('info', 'cluster ready', { ...hostAddresses(compose), servers })
   else process.stdout.write(composeBanner(config, compose, servers))
 }

@@ -7,7 +7,7 @@ import { type From, type Instance, type Rank, type ReplicaMessage, readOrigin } 
 import type { Application } from '../protocol/service.ts'
 import { readDigest } from './hash.ts'
 import { merge, mergeClient } from './lamport.ts'
-import { DEFAULT_OPTIONS, type Options, type Peer, type Replica, type Restored, say, stamp } from './state.ts'
+import { DEFAULT_OPTIONS, type Options, type Peer, type Replica, type Restored, stamp, tell } from './state.ts'
 import type { Effect, Input } from './types.ts'
 import { answerCopy, progressCopy, sayHello, takeCopied } from './views/copy.ts'
 import { isSame } from './views/sameness.ts'
@@ -256,7 +256,7 @@ function onTick(r: Replica): void {
     from[rank] = (from[rank] ?? 0) + count
   }
   const events = [...r.told.ordered.values()].reduce((sum, count) => sum + count, 0)
-  say(r, 'info', 'replicated', { events, from, origins: Object.fromEntries(r.told.ordered), position: r.position })
+  tell(r, 'info', 'replicated', { events, from, origins: Object.fromEntries(r.told.ordered), position: r.position })
   r.told.ordered.clear()
 }
 

@@ -1,6 +1,7 @@
 /** The replica's state and the types of its parts, with the few functions that all chapters use. */
 import type { Data } from '../protocol/envelope.ts'
 import type { Refusal } from '../protocol/errors.ts'
+import type { Level, LogFields, LogMessage } from '../protocol/log-messages.ts'
 import type {
   Cluster,
   CopiedMessage,
@@ -291,9 +292,11 @@ export function promisingView({ active, installed }: Replica): ViewId | null {
 /** The sender of this server's messages, with its current clock. */
 export const senderOf = ({ cluster, rank, instance, clock }: Replica): From => ({ cluster, rank, instance, clock })
 
-export function say(r: Replica, level: 'debug' | 'info' | 'warn' | 'error', text: string, fields: Data = {}): void {
+export function say(r: Replica, level: Level, text: string, fields: Data = {}): void {
   r.effects.push({ type: 'log', level, text, fields: { ...fields, clock: r.clock } })
 }
+/** The same for a message that is read elsewhere. */
+export const tell: <M extends LogMessage>(r: Replica, level: Level, text: M, fields: LogFields[M]) => void = say
 
 /** Makes a request or a refusal wait until the state is recent enough. `answerWaiting` continues with it. */
 export function waitForState(r: Replica, item: WaitingRequest | { refused: Waiter }): void {

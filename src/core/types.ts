@@ -12,6 +12,7 @@
  */
 import type { Data } from '../protocol/envelope.ts'
 import type { Refusal } from '../protocol/errors.ts'
+import type { LogEffect } from '../protocol/log-messages.ts'
 import type { Cluster, Instance, Origin, Position, ReplicaMessage, Seqs, View } from '../protocol/replica.ts'
 import type { Query, WriteService } from '../protocol/service.ts'
 
@@ -60,4 +61,4 @@ export type Effect =
   | { type: 'stop'; why: string }
   /** A message of another server was dropped. The log output warns of this, but not for every message. */
   | { type: 'complain'; text: string; fields: Data }
-  | { type: 'log'; level: 'debug' | 'info' | 'warn' | 'error'; text: string; fields: Data }
+  | LogEffect

@@ -120,7 +120,7 @@ export class Forward {
   /** Logs the counts since the last summary, unless all are zero. */
   summarise(): void {
     if (Object.values(this.#counts).every((count) => count === 0)) return
-    this.#options.logger.info({ ...this.#counts, topics: this.#topics.count }, 'publications')
+    this.#options.logger.tell('info', 'publications', { ...this.#counts, topics: this.#topics.count })
     this.#counts = { ...NOTHING }
   }
 

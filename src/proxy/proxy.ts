@@ -72,7 +72,7 @@ export async function startProxy(context: RoleContext): Promise<Proxy> {
   onPublishers(connections.publishers)
   forward.rollCall.hold(SERVERS_CONNECT_MS)
   measure(() => ({ connections, publications_total: forward.forwarded, topics: forward.topics }))
-  logger.info({ publishers: publishers.endpoint, subscribers: subscribers.endpoint }, 'forwarding')
+  logger.tell('info', 'forwarding', { publishers: publishers.endpoint, subscribers: subscribers.endpoint })
 
   // If the output is busy, reading pauses. That never takes long, because XPUB drops messages for slow subscribers
   // instead of blocking.

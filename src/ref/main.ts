@@ -76,7 +76,7 @@ runRole('ref', async ({ config, logger, clusterKey, audit, onStop, setHealth, se
     // A dropped answer needs no action: the servers ask again every second.
     onDrop() {},
   })
-  logger.info({ endpoint: front.endpoint, state: path, view: state.view?.number ?? 0 }, 'taking heartbeats')
+  logger.tell('info', 'taking heartbeats', { endpoint: front.endpoint, state: path, view: state.view?.number ?? 0 })
   ticker.look()
   setHealth(true)
   onStop(() => {

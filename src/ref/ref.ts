@@ -206,7 +206,7 @@ export class Ref {
     this.#heartbeatsToldAt = now
     const { state, logger } = this.#options
     const heard = [...state.servers.values()].map((server) => server.heard.report.rank).sort((a, b) => a - b)
-    logger.info({ heard, silent: state.ranks.filter((rank) => !heard.includes(rank)) }, 'heartbeats')
+    logger.tell('info', 'heartbeats', { heard, silent: state.ranks.filter((rank) => !heard.includes(rank)) })
   }
 
   /** Logs which servers have appeared and disappeared since the last call. */

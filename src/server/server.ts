@@ -100,7 +100,7 @@ export async function startServer({
     directory,
     (full, freeBytes) => {
       if (full) logger.error({ directory, freeBytes }, 'the disk is full: writes are refused until there is room')
-      else logger.info({ directory, freeBytes }, 'the disk has room again')
+      else logger.tell('info', 'the disk has room again', { directory, freeBytes })
       engine?.onDisk(full)
     },
     (error) => fatal(`${directory} cannot be used: ${error.message}`),

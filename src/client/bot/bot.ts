@@ -7,6 +7,7 @@ import { createFew } from '../../platform/base/few.ts'
 import { pause } from '../../platform/base/waiting.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import { readTimestamp } from '../../protocol/envelope.ts'
+import type { LogFields } from '../../protocol/log-messages.ts'
 import { CallError, type Client, type Data } from '../client.ts'
 import { createListener } from './music.ts'
 import { BOT_CHANNELS, isBotName, pick, type Random, randomText, sample } from './names.ts'
@@ -35,10 +36,10 @@ const RETRY_MS = 1000
 export async function runBot(options: BotOptions): Promise<void> {
   const { logger, name, signal } = options
   if ((await insist(options, 'login', { user: name })) === null) return pause(RETRY_MS, signal)
-  logger.info({ user: name }, 'logged in')
+  logger.tell('info', 'logged in', { user: name })
   options.onReady()
   const show = createDisplay(logger)
-  const isShown = createFew((messages) => logger.info({ messages }, 'sent further messages in that second'))
+  const isShown = createFew((messages) => logger.tell('info', 'sent further messages in that second', { messages }))
   void listen(options, name, show)
   const subscribed = new Set<string>()
   const ask = (service: string, data: Data): Promise<Data | null> => insist(options, service, data)
@@ -69,7 +70,7 @@ async function chat(options: BotOptions, channel: string, isShown: (time: number
       return
     }
     logger.debug({ channel, message }, 'published')
-    if (isShown(Date.now())) logger.info({ user: name, channel, text: message }, 'sent a message')
+    if (isShown(Date.now())) logger.tell('info', 'sent a message', { user: name, channel, text: message })
     await pause(1000 / rate, signal)
   }
   logger.info({ channel, messages: sent }, 'published')
@@ -84,7 +85,7 @@ async function someChannels(options: BotOptions): Promise<string[]> {
   const reply = await insist(options, 'channel', { channel, user: options.name })
   if (reply === null) return channels
   if (reply.existed === true) return [...channels, channel]
-  options.logger.info({ channel }, 'created a channel')
+  options.logger.tell('info', 'created a channel', { channel })
   return [...channels, channel]
 }
 
@@ -94,7 +95,7 @@ async function writeToSomebody(options: BotOptions): Promise<void> {
   if (others.length === 0) return
   const dst = pick(others, random)
   const reply = await insist(options, 'message', { src: name, dst, message: randomText(random) })
-  if (reply !== null) logger.info({ to: dst }, 'sent a direct message')
+  if (reply !== null) logger.tell('info', 'sent a direct message', { to: dst })
 }
 
 /**
@@ -112,8 +113,11 @@ async function insist(options: BotOptions, service: string, data: Data): Promise
       if (signal.aborted) break
       if (error.code === 'already_exists' && service !== 'login') return { existed: true }
       const { code, description } = error
-      logger.warn({ service, code, description }, error.retriable ? 'no answer yet, trying again' : 'refused')
-      if (!error.retriable) return null
+      if (!error.retriable) {
+        logger.warn({ service, code, description }, 'refused')
+        break
+      }
+      logger.tell('warn', 'no answer yet, trying again', { service, code, description })
       await pause(RETRY_MS, signal)
     }
   }
@@ -122,13 +126,13 @@ async function insist(options: BotOptions, service: string, data: Data): Promise
 
 async function listen(options: BotOptions, topic: string, show: (map: Data) => void): Promise<void> {
   const subscription = options.client.subscribe(topic, { signal: options.signal })
-  options.logger.info({ topic }, 'subscribed')
+  options.logger.tell('info', 'subscribed', { topic })
   for await (const map of subscription) show(map)
 }
 
 /** Logs received messages with the times at which they were sent and received, a few per second. */
 function createDisplay(logger: Logger): (map: Data) => void {
-  const isShown = createFew((messages) => logger.info({ messages }, 'received further messages in that second'))
+  const isShown = createFew((messages) => logger.tell('info', 'received further messages in that second', { messages }))
   return (map) => {
     const now = Date.now()
     const sentAt = readTimestamp(map.timestamp)
@@ -136,9 +140,10 @@ function createDisplay(logger: Logger): (map: Data) => void {
     const received = new Date(now).toISOString()
     const direct = map.type === 'message'
     const user = direct ? (map.src ?? map.from) : map.user
-    const fields = { user, ...(direct ? {} : { channel: map.channel }), text: map.message, sent, received }
+    const channel = direct ? undefined : map.channel
+    const fields: LogFields['received'] = { user, channel, text: map.message, sent, received }
     if (!isShown(now)) logger.debug(fields, 'received')
-    else logger.info(fields, direct ? 'received a direct message' : 'received')
+    else logger.tell('info', direct ? 'received a direct message' : 'received', fields)
   }
 }
 

@@ -25,7 +25,7 @@ export function createListener(user: string, ask: Ask, random: Random, logger: L
     if (tracks.length === 0) return
     const { id, title, artist } = pick(tracks, random)
     if ((await ask('play', { user, track: id })) === null) return
-    logger.info({ title, artist }, 'played')
+    logger.tell('info', 'played', { title, artist })
     if (kept.size >= ENOUGH || kept.has(String(id))) return
     if (kept.size === 0 && (await ask('playlist.create', { user, name: PLAYLIST })) === null) return
     const added = await ask('playlist.add', { user, name: PLAYLIST, track: id })

@@ -3,8 +3,8 @@
 import type { Config } from '../../platform/config/config.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
-import type { Cause } from '../../platform/logger/story.ts'
 import { dial } from '../../platform/net/zmtp/zmtp.ts'
+import type { Cause } from '../../protocol/log-messages.ts'
 import { readRoster } from './servers.ts'
 
 /** Long enough for a process on a busy machine, which must not be called down. */
@@ -26,7 +26,7 @@ export function createOutageLog(
   let told: Cause | null = null
   return (why) => {
     if (why === undefined) {
-      if (!isAnswering) logger.info('the cluster answers')
+      if (!isAnswering) logger.tell('info', 'the cluster answers', {})
       isAnswering = true
       quietUntil = 0
       told = null
@@ -40,7 +40,7 @@ export function createOutageLog(
       // When a missing process is back, the servers need a moment. That is no new cause.
       if (isAnswering || cause === told || (cause === 'slow' && told !== null)) return
       told = cause
-      logger.warn({ why, cause }, 'the cluster does not answer')
+      logger.tell('warn', 'the cluster does not answer', { why, cause })
     })
   }
 }

@@ -4,6 +4,7 @@
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { type LogEffect, type LogFields, logEffect, told } from '../../protocol/log-messages.ts'
 import type { Endpoint, Instance, Rank, Report, View } from '../../protocol/replica.ts'
 import { DEAD_MS, hear } from './detector.ts'
 import { followsLog, keepFollowers, wrongEngine } from './followers.ts'
@@ -52,7 +53,7 @@ export type RefEffect =
   | { type: 'reply'; data: Data }
   | { type: 'refuse'; refusal: Refusal }
   | { type: 'push'; view: View; to: Instance[] }
-  | { type: 'log'; level: 'info' | 'warn'; text: string; fields: Data }
+  | LogEffect
 
 /**
  * How long until the next tick, ms. The longer pause is enough while every server is a member, is heard and reports
@@ -146,7 +147,7 @@ function takeHeartbeat(
   const { cluster, known: newest, instance } = report
   if (!mayBeSame(cluster, state.cluster)) {
     const fields = { name, theirs: cluster, ours: state.cluster }
-    effects.push({ type: 'log', level: 'warn', text: 'refused a server of another cluster', fields })
+    effects.push(logEffect('warn', 'refused a server of another cluster', fields))
     return {}
   }
   const unfit = wrongEngine(state, report)
@@ -196,7 +197,7 @@ function register(state: RefState, server: Registered, effects: RefEffect[]): vo
     state.stalledSince = null
     const fields = { known: report.known!.number }
     const text = 'servers know a view that this ref does not know; waiting for their reports'
-    effects.push({ type: 'log', level: 'warn', text, fields })
+    effects.push(logEffect('warn', text, fields))
   }
   noteInstalled(state, server)
 }
@@ -244,6 +245,7 @@ function decide(state: RefState, now: number, nonce: string, effects: RefEffect[
 
 /** What changed with a view, in terms of servers. */
 function tellView(state: RefState, before: View | null, view: View, now: number): RefEffect {
+  const { number, quorum } = view
   const members = view.members.map(({ rank }) => rank)
   const missing = (before?.members ?? []).filter(({ rank }) => !members.includes(rank))
   const left_out = missing.map(({ rank }) => rank)
@@ -262,9 +264,10 @@ function tellView(state: RefState, before: View | null, view: View, now: number)
   for (const rank of members) state.away.delete(rank)
   for (const { rank } of missing) state.away.set(rank, { since: now, position: null })
   // All members are new processes, but not all of the last view have started yet.
-  const restarted = !hasSurvivor && back.length === 0 && missing.length > 0 && { restarted: true }
-  const fields = { view: view.number, members, quorum: view.quorum, left_out, stopped, back, joined, ...restarted }
-  return { type: 'log', level: left_out.length > stopped.length ? 'warn' : 'info', text: 'new view', fields }
+  const restarted = !hasSurvivor && back.length === 0 && missing.length > 0
+  const fields: LogFields['new view'] = { view: number, members, quorum, left_out, stopped, back, joined }
+  if (restarted) fields.restarted = true
+  return told(left_out.length > stopped.length ? 'warn' : 'info', 'new view', fields)
 }
 
 /** Says once when there are too few servers for a view, and when there are enough again. */
@@ -275,23 +278,16 @@ function tellMajority(state: RefState, now: number, effects: RefEffect[]): void 
   if (state.isStallTold === isMissing || (state.stalledSince !== null && !isMissing)) return
   state.isStallTold = isMissing
   const total = state.ranks.length
-  effects.push(
-    isMissing
-      ? { type: 'log', level: 'warn', text: 'no majority', fields: { quorum: quorumOf(total), total } }
-      : { type: 'log', level: 'info', text: 'a majority again', fields: {} },
-  )
+  if (isMissing) effects.push(told('warn', 'no majority', { quorum: quorumOf(total), total }))
+  else effects.push(told('info', 'a majority again', {}))
 }
 
 /** If every rank is present, a view is issued even if too many disks were lost. Then the log output must say so. */
 function warnOfLoss(state: RefState, { number, quorum, members }: View, effects: RefEffect[]): void {
   const lost = members.filter(({ rank, instance }) => state.installed.has(rank) && !countsAt(state, instance))
   if (members.length - lost.length >= quorum) return
-  effects.push({
-    type: 'log',
-    level: 'warn',
-    text: 'too many disks are lost; acknowledged writes that were only on them are gone',
-    fields: { view: number, lost: lost.map(({ rank }) => rank) },
-  })
+  const text = 'too many disks are lost; acknowledged writes that were only on them are gone'
+  effects.push(logEffect('warn', text, { view: number, lost: lost.map(({ rank }) => rank) }))
 }
 
 function noteFailure(state: RefState, rank: Rank, now: number): void {

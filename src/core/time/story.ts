@@ -2,8 +2,7 @@
  * How rounds are logged: as `info` or `warn` if something happened, and otherwise as `debug`, with an `info` line from
  * time to time.
  */
-import type { Data } from '../../protocol/envelope.ts'
-import type { Rank } from '../../protocol/replica.ts'
+import { type LogEffect, type LogFields, type LogMessage, told } from '../../protocol/log-messages.ts'
 import type { Conclusion } from './rounds.ts'
 
 /** If no round has been logged above `debug` for this long, the next one is, ms. */
@@ -13,12 +12,10 @@ const NOTABLE_MS = 5
 
 export type Story = { toldAt: number; told: string }
 
-export type RoundLog = { type: 'log'; level: 'debug' | 'info' | 'warn'; text: string; fields: Data }
-
 export const createStory = (): Story => ({ toldAt: Number.NEGATIVE_INFINITY, told: '' })
 
 /** @param now monotonic, ms */
-export function tellRound(story: Story, conclusion: Conclusion, term: number, now: number): RoundLog[] {
+export function tellRound(story: Story, conclusion: Conclusion, term: number, now: number): LogEffect[] {
   const { agreement, findings, silent } = conclusion
   const thrownOut = agreement?.thrownOut ?? []
   // The parts of a round's result that do not change all the time.
@@ -27,20 +24,19 @@ export function tellRound(story: Story, conclusion: Conclusion, term: number, no
   const worries = agreement === null || thrownOut.length > 0
   const level = !isNotable && now - story.toldAt < QUIET_MS ? 'debug' : worries ? 'warn' : 'info'
   if (level !== 'debug') Object.assign(story, { toldAt: now, told: situation })
-  return [{ type: 'log', level, text: textOf(conclusion), fields: fieldsOf(conclusion, term) }]
+  return [told(level, textOf(conclusion), fieldsOf(conclusion, term))]
 }
 
-function textOf({ agreement }: Conclusion): string {
+function textOf({ agreement }: Conclusion): Extract<LogMessage, `round${string}`> {
   if (agreement === null) return 'round: no majority of clocks within 10 s of each other, so no correction'
   return agreement.thrownOut.length > 0 ? 'round: clocks that are more than 10 s away are thrown out' : 'round'
 }
 
-function fieldsOf({ round, agreement, findings, silent }: Conclusion, term: number): Data {
-  const by = (value: (finding: Conclusion['findings'][number]) => number | null): Data => {
+function fieldsOf({ round, agreement, findings, silent }: Conclusion, term: number): LogFields['round'] {
+  const by = (value: (finding: Conclusion['findings'][number]) => number | null): Record<string, number | null> => {
     const sorted = [...findings].sort((a, b) => a.rank - b.rank)
     return Object.fromEntries(sorted.map((finding) => [finding.rank, thousandths(value(finding))]))
   }
-  const list = (name: string, ranks: readonly Rank[]): Data => (ranks.length === 0 ? {} : { [name]: ranks })
   return {
     round,
     term,
@@ -48,8 +44,8 @@ function fieldsOf({ round, agreement, findings, silent }: Conclusion, term: numb
     error_ms: by(({ error }) => error),
     round_trip_ms: by(({ roundTrip }) => roundTrip),
     correction_ms: by(({ correction }) => correction),
-    ...list('thrown_out', agreement?.thrownOut ?? []),
-    ...list('silent', silent),
+    ...(agreement !== null && agreement.thrownOut.length > 0 && { thrown_out: agreement.thrownOut }),
+    ...(silent.length > 0 && ({ silent } satisfies Partial<LogFields['round']>)),
   }
 }
 

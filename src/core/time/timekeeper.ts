@@ -9,7 +9,7 @@
  * are ignored, because their sender is behind or ahead.
  */
 import type { ClockStatus } from '../../protocol/clock-status.ts'
-import type { Data } from '../../protocol/envelope.ts'
+import { type LogEffect, logEffect, told } from '../../protocol/log-messages.ts'
 import { type From, type Instance, type Rank, sameView, type View, type ViewId } from '../../protocol/replica.ts'
 import type { CorrectMessage, TimekeepingMessage } from '../../protocol/timekeeping.ts'
 import type { Replica } from '../state.ts'
@@ -43,7 +43,7 @@ export type TimekeepingEffect =
   | { type: 'send'; to: Instance; message: TimekeepingMessage }
   /** This server is the coordinator. */
   | { type: 'announce'; term: number }
-  | { type: 'log'; level: 'debug' | 'info' | 'warn'; text: string; fields: Data }
+  | LogEffect
 
 export type Timekeeper = {
   readonly rank: Rank
@@ -113,7 +113,7 @@ function learnView(k: Timekeeper, view: View | null): TimekeepingEffect[] {
   if (view === null) return []
   k.term = view.number
   const coordinator = coordinatorOf(view)
-  const story = say('info', 'new coordinator', { coordinator, term: k.term })
+  const story = told('info', 'new coordinator', { coordinator, term: k.term })
   if (coordinator !== k.rank) return [story]
   const others = view.members.map(({ rank }) => rank).filter((rank) => rank !== k.rank)
   k.rounds = createRounds(k.rank, others, k.corrected.round)
@@ -122,7 +122,7 @@ function learnView(k: Timekeeper, view: View | null): TimekeepingEffect[] {
 
 function tick(k: Timekeeper, now: number, wall: number): TimekeepingEffect[] {
   const jump = noticeWall(k.clock, now, wall)
-  const effects = jump === 0 ? [] : [say('warn', "the system's clock was set", { by_ms: Math.round(jump) })]
+  const effects = jump === 0 ? [] : [told('warn', "the system's clock was set", { by_ms: Math.round(jump) })]
   if (k.rounds === null) return effects
   const before = courseOf(k.clock, now)
   return [...effects, ...carryOut(k, tickRounds(k.rounds, k.clock, now), now), ...tellCourse(k, before)]
@@ -167,12 +167,14 @@ const courseOf = (clock: PhysicalClock, now: number): Course => ({
 function tellCourse(k: Timekeeper, before: Course): TimekeepingEffect[] {
   const step = k.clock.adjust - before.adjust
   if (step > STEP_MS)
-    return [say('info', 'more than 10 s behind: the clock steps forward', { by_ms: Math.round(step) })]
+    return [logEffect('info', 'more than 10 s behind: the clock steps forward', { by_ms: Math.round(step) })]
   if (before.slewing || !isSlewing(k.clock)) return []
   const pending = k.clock.goal - k.clock.adjust
   const rate = pending > 0 ? 'fast' : 'slow'
   return [
-    say('info', `more than 100 ms off: the clock runs ${rate} until it is close`, { correction_ms: micro(pending) }),
+    logEffect('info', `more than 100 ms off: the clock runs ${rate} until it is close`, {
+      correction_ms: micro(pending),
+    }),
   ]
 }
 
@@ -189,10 +191,3 @@ function carryOut(k: Timekeeper, effects: readonly RoundEffect[], now: number): 
     return tellRound(k.story, conclusion, term, now)
   })
 }
-
-const say = (level: 'debug' | 'info' | 'warn', text: string, fields: Data): TimekeepingEffect => ({
-  type: 'log',
-  level,
-  text,
-  fields,
-})

@@ -20,7 +20,7 @@ import {
 } from '../../protocol/replica.ts'
 import { merge, tick } from '../lamport.ts'
 import { installedRecord, knownRecord } from '../records/journal.ts'
-import { eventsOf, journal, orderedSeqs, type Peer, type Replica, say, stamp } from '../state.ts'
+import { eventsOf, journal, orderedSeqs, type Peer, type Replica, say, stamp, tell } from '../state.ts'
 import { failWaiters } from '../writes/answers.ts'
 import { startCheckpoint } from '../writes/checkpoint.ts'
 import { releaseEvents, updateStable } from '../writes/ordering.ts'
@@ -64,11 +64,9 @@ export function learnView(r: Replica, view: View): void {
   }
   setPeers(r, view)
   const members = view.members.map((member) => member.rank)
-  say(r, 'info', r.origin === null ? 'view without this server' : 'view', {
-    view: view.number,
-    members,
-    quorum: view.quorum,
-  })
+  const fields = { view: view.number, members, quorum: view.quorum }
+  if (r.origin === null) tell(r, 'info', 'view without this server', fields)
+  else say(r, 'info', 'view', fields)
   r.effects.push({ type: 'report' })
   if (r.origin === null) {
     r.level = false
@@ -264,5 +262,5 @@ function install(r: Replica): void {
   r.acks.due = true
   r.effects.push({ type: 'report' })
   const members = view.members.map((member) => member.rank)
-  say(r, 'info', 'installed view', { view: view.number, members, position: r.position, origin: r.origin })
+  tell(r, 'info', 'installed view', { view: view.number, members, position: r.position, origin: r.origin })
 }

@@ -23,7 +23,7 @@ export function createFaultList(logger: Logger, apply: (fault: Fault) => void, o
   }
   const end = (fault: Fault): void => {
     forget(fault)
-    logger.info({ fault: fault.kind, server: fault.server }, 'fault healed')
+    logger.tell('info', 'fault healed', { fault: fault.kind, server: fault.server })
     apply(fault)
   }
   const begin = ({ kind, servers, seconds, ms }: FaultOrder): void => {
@@ -36,7 +36,7 @@ export function createFaultList(logger: Logger, apply: (fault: Fault) => void, o
         onExpiry()
       }
       timers.set(fault, setTimeout(expire, seconds * 1000))
-      logger.info({ fault: kind, server, seconds, ms }, 'fault begins')
+      logger.tell('info', 'fault begins', { fault: kind, server, seconds, ms })
       apply(fault)
     }
   }

@@ -2,13 +2,18 @@
 
 import pino from 'pino'
 import { escapeJson } from '../../protocol/escape.ts'
+import type { Level, Tell } from '../../protocol/log-messages.ts'
 import type { Config } from '../config/config.ts'
 import { createLogOutput } from './log-output.ts'
+import type { LogRecord } from './phrases.ts'
 import { createPretty, createTeller } from './pretty.ts'
 import { recentLog } from './recent-log.ts'
-import type { LogRecord } from './story.ts'
 
-export type Logger = pino.Logger
+/** `tell` logs the messages that are read elsewhere (protocol/log-messages.ts), and pino's methods log all others. */
+export type Logger = pino.Logger & { tell: Tell }
+
+export const withTell = (logger: pino.Logger): Logger =>
+  Object.assign(logger, { tell: (level: Level, text: string, fields: object) => logger[level](fields, text) })
 
 /**
  * Creates a logger.
@@ -30,7 +35,7 @@ export function createLogger(
     },
   }
   const options = { level: config.logLevel, base: { pid: process.pid, role } }
-  return pino(clock === undefined ? options : { ...options, ...withClock(clock) }, lines)
+  return withTell(pino(clock === undefined ? options : { ...options, ...withClock(clock) }, lines))
 }
 
 /**

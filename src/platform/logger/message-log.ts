@@ -7,13 +7,14 @@
  * receiver's clock afterwards.
  */
 import { createHash } from 'node:crypto'
+import type { Passages } from '../../protocol/log-messages.ts'
 import type { MessageLink } from '../../protocol/trace.ts'
 import { trace } from './trace.ts'
 
 /** The part of a logger that is used here. A logger without levels gets no records. */
 type DebugLog = {
   isLevelEnabled?(level: string): boolean
-  debug?(fields: Record<string, unknown>, text: string): void
+  debug?<M extends keyof Passages>(fields: Passages[M], text: M): void
 }
 
 type Message = Uint8Array | string

@@ -2,7 +2,7 @@
  * The sentences about the routine work of one process. They are shown if the process has a log of its own, as in a
  * container. The common log of `npm start` leaves them out.
  */
-import { count, cut, isList, type LogRecord, listed, servers } from './phrases.ts'
+import { byMessage, count, cut, listed, more, servers, type Told } from './phrases.ts'
 
 /** Counts are summed up for this long, ms. */
 const SUM_MS = 15_000
@@ -18,122 +18,90 @@ export class OwnStory {
   readonly #counts: Counts = new Map()
   #countedAt = Number.NEGATIVE_INFINITY
   #isStopping = false
-  #coordinator: unknown
+  #coordinator: number | undefined
   #user: unknown
   /** The channel on which a bot has last heard itself. */
   #echoedOn: unknown
 
-  /** @param room the columns for a line @returns null if the record is not about routine work */
-  tell(record: LogRecord, room: number): string[] | null {
-    switch (record.msg) {
-      case 'stopping':
-        this.#isStopping = true
-        return [`stopping (${record.reason})`]
-      case 'taking heartbeats':
-        return [`listening for heartbeats at ${record.endpoint}`]
-      case 'taking requests':
-        return [`listening for clients at ${record.endpoint}`]
-      case 'taking workers':
-        return [`listening for ${workersOf(record.backEnd)} at ${record.endpoint}`]
-      case 'a worker connected':
-      case 'a worker disconnected':
-        return this.#isStopping ? [] : [tellWorkers(record)]
-      case 'requests':
-        return this.#isDue(record, record, REQUESTS) ? [tellRequests(this.#take())] : []
-      case 'forwarding':
-        return [`listening for servers at ${record.publishers}`, `listening for subscribers at ${record.subscribers}`]
-      case 'publications':
-        return this.#isDue(record, record, PUBLICATIONS) ? tellPublications(this.#take(), record.topics) : []
-      case 'listening; waiting for a server to answer':
-        return [`listening for HTTP at ${record.host}:${record.port}`]
-      case 'took calls':
-        return this.#isDue(record, record, ['calls']) ? [`took ${count(this.#take().get('calls'), 'call')}`] : []
-      default:
-        return this.#tellServer(record) ?? this.#tellBot(record, room)
-    }
-  }
+  /** @returns null if the record is not about routine work */
+  readonly tell = byMessage<string>({
+    stopping: ({ reason }) => {
+      this.#isStopping = true
+      return `stopping (${reason})`
+    },
+    'taking heartbeats': ({ endpoint }) => listening('heartbeats', endpoint),
+    'taking requests': ({ endpoint }) => listening('clients', endpoint),
+    'taking workers': ({ backEnd, endpoint }) => listening(workersOf(backEnd), endpoint),
+    'a worker connected': (record) => (this.#isStopping ? [] : tellWorkers(record, 'has connected')),
+    'a worker disconnected': (record) => (this.#isStopping ? [] : tellWorkers(record, 'has disconnected')),
+    requests: (record) => (this.#isDue(record, REQUESTS) ? tellRequests(this.#take()) : []),
+    forwarding: (at) => [listening('servers', at.publishers), listening('subscribers', at.subscribers)],
+    publications: (record) => (this.#isDue(record, PUBLICATIONS) ? tellPublications(this.#take(), record.topics) : []),
+    'listening; waiting for a server to answer': ({ host, port }) => listening('HTTP', `${host}:${port}`),
+    'took calls': (record) =>
+      this.#isDue(record, ['calls']) ? `took ${count(this.#take().get('calls'), 'call')}` : [],
 
-  #tellServer(record: LogRecord): string[] | null {
-    const { msg, rank, position } = record
-    switch (msg) {
-      case 'waiting for ref':
-        return [`waiting for an answer from ref at ${record.ref}`]
-      case 'installed view':
-        return isList(record.members) ? [`view ${record.view} has ${servers(record.members)}${as(record.origin)}`] : []
-      case 'view without this server':
-        return [`view ${record.view} does not have this server, which catches up to join`]
-      case 'new coordinator':
-        if (record.coordinator === this.#coordinator) return []
-        this.#coordinator = record.coordinator
-        return [`server ${record.coordinator} coordinates the clocks`]
-      case 'replicated': {
-        // A busy server tells these with its next heartbeat.
-        const origins = (record.origins ?? {}) as LogRecord
-        const isAfterPause = Number(record.time) - this.#countedAt > PAUSE_MS
-        this.#add(record, origins, Object.keys(origins))
-        return isAfterPause || this.#isStopping ? tellOrigins(this.#take()) : []
-      }
-      case 'heartbeat': {
-        const fate = record.answered === false ? '; ref does not answer' : ''
-        const line = `heartbeat to ref: rank ${rank}, clock ${record.clock}, position ${position}${fate}`
-        return [...tellOrigins(this.#take()), line]
-      }
-      case 'stopped':
-        return [...tellOrigins(this.#take()), `stopped at position ${position}`]
-      default:
-        return String(msg).endsWith(' is loaded') ? [`server ${rank}: ${msg}, up to position ${position}`] : null
-    }
-  }
+    '… is loaded': ({ rank, msg, position }) => `server ${rank}: ${msg}, up to position ${position}`,
+    'waiting for ref': ({ ref }) => `waiting for an answer from ref at ${ref}`,
+    'installed view': ({ view, members, origin }) => `view ${view} has ${servers(members)}${as(origin)}`,
+    'view without this server': ({ view }) => `view ${view} does not have this server, which catches up to join`,
+    'new coordinator': ({ coordinator }) => {
+      if (coordinator === this.#coordinator) return []
+      this.#coordinator = coordinator
+      return `server ${coordinator} coordinates the clocks`
+    },
+    replicated: ({ time, origins = {} }) => {
+      // A busy server tells these with its next heartbeat.
+      const isAfterPause = time - this.#countedAt > PAUSE_MS
+      this.#add(time, origins, Object.keys(origins))
+      return isAfterPause || this.#isStopping ? tellOrigins(this.#take()) : []
+    },
+    heartbeat: ({ rank, clock, position, answered }) => {
+      const fate = answered === false ? '; ref does not answer' : ''
+      return [
+        ...tellOrigins(this.#take()),
+        `heartbeat to ref: rank ${rank}, clock ${clock}, position ${position}${fate}`,
+      ]
+    },
+    stopped: ({ position }) => [...tellOrigins(this.#take()), `stopped at position ${position}`],
 
-  #tellBot(record: LogRecord, room: number): string[] | null {
-    const { user, channel, text } = record
-    switch (record.msg) {
-      case 'logged in':
-        this.#user = user
-        return [`logged in as ${user}`]
-      case 'subscribed':
-        return [record.topic === this.#user ? 'subscribed to its direct messages' : `subscribed to #${record.topic}`]
-      case 'created a channel':
-        return [`created #${channel}`]
-      case 'sent a message':
-        this.#user = user
-        return [cut(`sent to #${channel}: ${text}`, room)]
-      case 'sent further messages in that second':
-        return [`… and sent ${count(record.messages, 'more message')} in that second`]
-      case 'sent a direct message':
-        return [cut(`sent a direct message to ${record.to}`, room)]
-      case 'received':
-        // A bot hears what it has just sent. The first such message on a channel shows that it comes back.
-        if (user === this.#user) {
-          if (channel === this.#echoedOn) return []
-          this.#echoedOn = channel
-        }
-        return [cut(`heard ${user} on #${channel}: ${text}`, room)]
-      case 'received a direct message':
-        return [cut(`heard a direct message from ${user}`, room)]
-      case 'received further messages in that second':
-        return [`… and heard ${count(record.messages, 'more message')} in that second`]
-      case 'played':
-        return [cut(`played ${record.title} by ${record.artist}`, room)]
-      case 'no answer yet, trying again':
-        return [
-          `${record.service} has to wait: ${String(record.description).replace(/[;,] try again$/, '')}; trying again`,
-        ]
-      default:
-        return null
-    }
-  }
+    'logged in': ({ user }) => {
+      this.#user = user
+      return `logged in as ${user}`
+    },
+    subscribed: ({ topic }) => `subscribed to ${topic === this.#user ? 'its direct messages' : `#${topic}`}`,
+    'created a channel': ({ channel }) => `created #${channel}`,
+    'sent a message': ({ user, channel, text }, room) => {
+      this.#user = user
+      return cut(`sent to #${channel}: ${text}`, room)
+    },
+    'sent further messages in that second': ({ messages }) => `… and sent ${more(messages)}`,
+    'sent a direct message': ({ to }, room) => cut(`sent a direct message to ${to}`, room),
+    received: ({ user, channel, text }, room) => {
+      // A bot hears what it has just sent. The first such message on a channel shows that it comes back.
+      if (user === this.#user) {
+        if (channel === this.#echoedOn) return []
+        this.#echoedOn = channel
+      }
+      return cut(`heard ${user} on #${channel}: ${text}`, room)
+    },
+    'received a direct message': ({ user }, room) => cut(`heard a direct message from ${user}`, room),
+    'received further messages in that second': ({ messages }) => `… and heard ${more(messages)}`,
+    played: ({ title, artist }, room) => cut(`played ${title} by ${artist}`, room),
+    'no answer yet, trying again': ({ service, description }) =>
+      `${service} has to wait: ${description.replace(/[;,] try again$/, '')}; trying again`,
+  })
 
   /** Adds counts. The periods follow the clock, so that the console finds the same sums in every reading. */
-  #isDue(record: LogRecord, counts: LogRecord, names: readonly string[]): boolean {
-    const [before, now] = [this.#countedAt, Number(record.time)]
-    this.#add(record, counts, names)
+  #isDue<R extends { time: number }>(record: R, names: readonly (keyof R & string)[]): boolean {
+    const [before, now] = [this.#countedAt, record.time]
+    this.#add(now, record, names)
     return this.#isStopping || now - before > PAUSE_MS || Math.floor(now / SUM_MS) !== Math.floor(before / SUM_MS)
   }
 
-  #add({ time }: LogRecord, counts: LogRecord, names: readonly string[]): void {
+  #add<R>(time: number, counts: R, names: readonly (keyof R & string)[]): void {
     for (const name of names) this.#counts.set(name, (this.#counts.get(name) ?? 0) + Number(counts[name] ?? 0))
-    this.#countedAt = Number(time)
+    this.#countedAt = time
   }
 
   #take(): Counts {
@@ -143,16 +111,16 @@ export class OwnStory {
   }
 }
 
-const REQUESTS = ['requests', 'replies', 'redispatched', 'refused']
-const PUBLICATIONS = ['publications', 'subscriptions']
+const REQUESTS = ['requests', 'replies', 'redispatched', 'refused'] as const
+const PUBLICATIONS = ['publications', 'subscriptions'] as const
 
-const as = (origin: unknown): string => (typeof origin === 'string' ? `; this one writes as ${origin}` : '')
-const workersOf = (backEnd: unknown): string => (backEnd === 'servers' ? 'servers' : `workers for ${backEnd}`)
+const listening = (whom: string, endpoint: string): string => `listening for ${whom} at ${endpoint}`
+const as = (origin: string | null): string => (typeof origin === 'string' ? `; this one writes as ${origin}` : '')
+const workersOf = (backEnd: string): string => (backEnd === 'servers' ? 'servers' : `workers for ${backEnd}`)
 
-function tellWorkers({ msg, backEnd, workers }: LogRecord): string {
+function tellWorkers({ backEnd, workers }: Told<'a worker connected'>, verb: string): string {
   const who = backEnd === 'servers' ? 'a server' : `a worker for ${backEnd}`
-  const verb = msg === 'a worker connected' ? 'has connected' : 'has disconnected'
-  return `${who} ${verb}; ${workers === 0 ? 'none' : workers} ${Number(workers) > 1 ? 'take' : 'takes'} requests`
+  return `${who} ${verb}; ${workers === 0 ? 'none' : workers} ${workers > 1 ? 'take' : 'takes'} requests`
 }
 
 function tellRequests(counts: Counts): string {
@@ -161,7 +129,7 @@ function tellRequests(counts: Counts): string {
   return `${line}${again ? `; sent ${again} again` : ''}${refused ? `; gave up on ${refused}` : ''}`
 }
 
-function tellPublications(counts: Counts, topics: unknown): string[] {
+function tellPublications(counts: Counts, topics: number): string[] {
   const parts = PUBLICATIONS.filter((name) => counts.get(name)).map((name) =>
     count(counts.get(name), name.slice(0, -1)),
   )

@@ -1,7 +1,29 @@
 /** The parts from which the sentences of the log are made, and the sentence for a record that has none of its own. */
 import { escapeJson, escapeUnit } from '../../protocol/escape.ts'
+import type { LogFields, LogMessage } from '../../protocol/log-messages.ts'
 
 export type LogRecord = Record<string, unknown>
+/** The record of a message of the table. */
+export type Told<M extends LogMessage> = LogFields[M] & { time: number; role: string; clock: number; msg: string }
+type Teller<Record, Line> = (record: Record, columns: number, who: string | null) => Line | Line[]
+
+/**
+ * @param tellers what to say for each message. `… is loaded` stands for every message with that ending
+ * @returns a function that gives null for other messages, and for a record of another version that cannot be told
+ */
+export function byMessage<Line>(tellers: { [M in LogMessage]?: Teller<Told<M>, Line> }) {
+  const all = new Map(Object.entries(tellers)) as Map<unknown, Teller<LogRecord, Line>>
+  const endings = Object.keys(tellers).flatMap((text) => (text.startsWith('…') ? [text.slice(1)] : []))
+  return (record: LogRecord, columns: number, who: string | null): Line[] | null => {
+    const ending = endings.find((one) => String(record.msg).endsWith(one))
+    try {
+      const lines = all.get(ending === undefined ? record.msg : `…${ending}`)?.(record, columns, who) ?? null
+      return lines === null || Array.isArray(lines) ? lines : [lines]
+    } catch {
+      return null
+    }
+  }
+}
 
 const SHORT: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' }
 
@@ -16,6 +38,8 @@ export const seconds = (ms: number): string => `${(Math.abs(ms) / 1000).toFixed(
 
 export const count = (number: unknown, what: string, plural = `${what}s`): string =>
   `${Number(number).toLocaleString('en')} ${number === 1 ? what : plural}`
+
+export const more = (messages: number): string => `${count(messages, 'more message')} in that second`
 
 /** `a`, or `a, b and c`. */
 export const listed = (items: readonly unknown[]): string =>

@@ -8,8 +8,8 @@ import { stripVTControlCharacters } from 'node:util'
 import type { PrettyOptions } from 'pino-pretty'
 import { isColorSupported } from '../text/colours.ts'
 import { terminalWidth, wrapAt } from '../text/wrap.ts'
-import { escapeControls } from './phrases.ts'
-import { type LogRecord, Story } from './story.ts'
+import { escapeControls, type LogRecord } from './phrases.ts'
+import { Story } from './story.ts'
 
 export { escapeControls }
 

@@ -145,7 +145,7 @@ function stopOnRequest(stoppers: (() => Promise<void> | void)[], logger: Logger)
   const stop = (reason: string): void => {
     if (stopping) return
     stopping = true
-    logger.info({ reason }, 'stopping')
+    logger.tell('info', 'stopping', { reason })
     setTimeout(() => {
       logger.error({ seconds: STOP_LIMIT_MS / 1000 }, 'did not stop in time')
       process.exit(1)

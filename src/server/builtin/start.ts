@@ -33,7 +33,7 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
   const replica = createReplica(rank, instance, app, restored, { requestTimeoutMs: config.requestTimeoutMs })
   parts.keepClockIn(replica)
   const { position } = replica
-  logger.info({ rank, instance, position, ms: Math.round(performance.now() - from) }, `${directory} is loaded`)
+  logger.tell('info', `${directory} is loaded`, { rank, instance, position, ms: Math.round(performance.now() - from) })
 
   // Create everything that surrounds the replica.
   const post = (input: Input): void => steps.post(input)

@@ -48,5 +48,5 @@ export async function stopServer(stopping: Stopping): Promise<void> {
   const left = await ref.ask('leave', { user: name, instance }, LEAVE_LIMIT_MS)
   steps.stop()
   await store.close(lastCheckpoint(replica))
-  logger.info({ position, quiet, left: left !== null, ms: Math.round(performance.now() - from) }, 'stopped')
+  logger.tell('info', 'stopped', { position, quiet, left: left !== null, ms: Math.round(performance.now() - from) })
 }

@@ -6,19 +6,20 @@ import type { Notice } from '../../core/types.ts'
 import { createFew } from '../../platform/base/few.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import type { Data } from '../../protocol/envelope.ts'
+import type { Chat } from '../../protocol/log-messages.ts'
 
-export function createChat(logger: Logger): { tell(event: Notice): void } {
-  const isShown = createFew((messages) => logger.info({ messages }, 'said more'))
+export function createChat(logger: Pick<Logger, 'tell'>): { tell(event: Notice): void } {
+  const isShown = createFew((messages) => logger.tell('info', 'said more', { messages }))
   return {
     tell({ service, body, time, id, clock }) {
       const fields = chatFields(service.name, body)
-      if (fields !== null && isShown(time)) logger.info({ id, ...fields, event_clock: clock }, 'said')
+      if (fields !== null && isShown(time)) logger.tell('info', 'said', { id, ...fields, event_clock: clock })
     },
   }
 }
 
 /** What the log says of a message: the text of a direct message concerns only its recipient. */
-function chatFields(service: string, { user, channel, message, src, dst }: Data): Data | null {
+function chatFields(service: string, { user, channel, message, src, dst }: Data): Chat | null {
   if (service === 'publish') return { user, channel, text: message }
   return service === 'message' ? { user: src, to: dst } : null
 }

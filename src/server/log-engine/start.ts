@@ -62,7 +62,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     if (isFollowing() !== wasFollowing && !isStopping) {
       wasFollowing = !wasFollowing
       registration.report()
-      if (wasFollowing) logger.info({ rank, log: address.shown, position: position() }, 'following the log')
+      if (wasFollowing) logger.tell('info', 'following the log', { rank, log: address.shown, position: position() })
       else logger.warn('this server has lost the log, and takes no requests until it follows it again')
     }
     readiness.look(performance.now())
@@ -75,7 +75,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     toldPosition = position()
     const origins = Object.fromEntries(session?.follower.untold ?? [])
     session?.follower.untold.clear()
-    if (events > 0) logger.info({ events, origins, position: toldPosition }, 'replicated')
+    if (events > 0) logger.tell('info', 'replicated', { events, origins, position: toldPosition })
   })
 
   // If one of the next three functions fails, its error ends the process.
@@ -94,7 +94,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     if (isStopping) return
     const { position, ledger } = saved.checkpoint
     toldPosition = position
-    logger.info({ rank, instance, position, offset: ledger.last.offset }, `${disk.directory} is loaded`)
+    logger.tell('info', `${disk.directory} is loaded`, { rank, instance, position, offset: ledger.last.offset })
     session = startSession(context, parts, {
       address,
       directory,
@@ -160,7 +160,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
       await intake.disconnect()
       await registration.leave()
       await session?.close()
-      logger.info({ position: position() }, 'stopped')
+      logger.tell('info', 'stopped', { position: position() })
     },
   }
 }

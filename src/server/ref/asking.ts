@@ -91,7 +91,10 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
     },
     async ask(service, data, limitMs = Number.POSITIVE_INFINITY) {
       const id = `${identity}-${++lastId}`
-      const remind = (): void => logger.info({ [peer]: url, service }, `waiting for ${peer}`)
+      const remind = (): void => {
+        if (peer === 'ref') logger.tell('info', 'waiting for ref', { ref: url, service })
+        else logger.info({ server: url, service }, 'waiting for server')
+      }
       const again = (): void => {
         send(service, id, data)
         contact?.asked(line.isOpen, performance.now())

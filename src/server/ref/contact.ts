@@ -12,6 +12,7 @@ const UNHEARD_AFTER = 8
 /** The same for the requests of a server that starts. ref may be starting too. */
 const ABSENT_AFTER = 10
 
+type Warning = 'ref is down' | 'ref does not answer'
 export type Contact = {
   /** Call this for each heartbeat. @param now monotonic, ms */
   sent(report: Data, isConnected: boolean, now: number): void
@@ -21,17 +22,17 @@ export type Contact = {
   heard(now: number): void
 }
 
-export function createContact(logger: Pick<Logger, 'info' | 'warn'>, url: string): Contact {
+export function createContact(logger: Pick<Logger, 'tell'>, url: string): Contact {
   let toldAt = Number.NEGATIVE_INFINITY
   // Heartbeats are counted, not seconds, so that a server that was paused itself does not blame ref.
   let missed = 0
   let missedAt = Number.NEGATIVE_INFINITY
   let heardAt: number | null = null
   /** The last warning, while ref does not answer. */
-  let warned: string | null = null
-  const warn = (text: string, silent?: unknown): void => {
-    if (warned !== `${text} ${silent}`) logger.warn({ ref: url, silent }, text)
-    warned = `${text} ${silent}`
+  let warned: { text: Warning; silent: string } | null = null
+  const warn = (text: Warning, silent?: unknown): void => {
+    if (warned?.text !== text || warned.silent !== `${silent}`) logger.tell('warn', text, { ref: url, silent })
+    warned = { text, silent: `${silent}` }
   }
   return {
     sent({ rank, position, silent = [] }, isConnected, now) {
@@ -44,7 +45,7 @@ export function createContact(logger: Pick<Logger, 'info' | 'warn'>, url: string
       }
       if (now - toldAt < TELL_MS) return
       toldAt = now
-      logger.info({ rank, position, answered: warned === null }, 'heartbeat')
+      logger.tell('info', 'heartbeat', { rank, position, answered: warned === null })
     },
     asked(isConnected, now) {
       heardAt ??= now
@@ -52,8 +53,8 @@ export function createContact(logger: Pick<Logger, 'info' | 'warn'>, url: string
     },
     heard(now) {
       if (warned !== null) {
-        const text = warned.startsWith('ref is down') ? 'ref is back' : 'ref answers again'
-        logger.info({ away_ms: Math.round(now - (heardAt ?? now)) }, text)
+        const text = warned.text === 'ref is down' ? 'ref is back' : 'ref answers again'
+        logger.tell('info', text, { away_ms: Math.round(now - (heardAt ?? now)) })
       }
       warned = null
       missed = 0

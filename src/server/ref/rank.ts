@@ -139,7 +139,7 @@ async function lockPatiently(directory: string, logger: Logger): Promise<Directo
     } catch (error) {
       if (!(error instanceof StartError) || !error.message.includes('in use')) throw error
       if (performance.now() >= until) return null
-      if (!told) logger.info(`${error.message}; waiting for it to end`)
+      if (!told) logger.tell('info', `${error.message}; waiting for it to end`, {})
       told = true
     }
   }

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import pino from 'pino'
 import { MOST_RETURNS, type Request } from '../../../src/broker/dispatch.ts'
 import { MAX_WAITING, type Outlet, Traffic } from '../../../src/broker/traffic.ts'
+import { withTell } from '../../../src/platform/logger/logger.ts'
 import { lastClock, setLastClock, WIDE } from '../../../src/protocol/carried.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import { mayHandBack, restamp, stampClock, stampNumber, writeStamp } from '../../../src/protocol/stamp.ts'
@@ -21,7 +22,7 @@ function start(): {
   const traffic = new Traffic({
     boot: BOOT,
     limits: { redispatchMs: 500, maxRequests: 10, maxBytes: 10_000 },
-    logger: pino({ level: 'silent' }),
+    logger: withTell(pino({ level: 'silent' })),
     toClient: (frames) => replies.push(frames),
   })
   const outlet = (state: Partial<Outlet>): void => {

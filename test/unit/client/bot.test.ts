@@ -4,6 +4,7 @@ import pino from 'pino'
 import { runBot } from '../../../src/client/bot/bot.ts'
 import { CallError, type Client, type Data, type Subscription } from '../../../src/client/client.ts'
 import { createStream, type Stream } from '../../../src/client/stream.ts'
+import { withTell } from '../../../src/platform/logger/logger.ts'
 
 type Line = Record<string, unknown> & { msg: string }
 
@@ -52,7 +53,7 @@ function fakeCluster(fail: (service: string, count: number) => CallError | null)
 async function run(fail: (service: string, count: number) => CallError | null, enough: (calls: string[]) => boolean) {
   const cluster = fakeCluster(fail)
   const lines: Line[] = []
-  const logger = pino({ level: 'info' }, { write: (line) => void lines.push(JSON.parse(line) as Line) })
+  const logger = withTell(pino({ level: 'info' }, { write: (line) => void lines.push(JSON.parse(line) as Line) }))
   const abort = new AbortController()
   let ready = 0
   const timer = setInterval(() => {

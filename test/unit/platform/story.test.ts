@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import type { LogRecord } from '../../../src/platform/logger/phrases.ts'
 import { createTeller } from '../../../src/platform/logger/pretty.ts'
-import { type LogRecord, STOPPING } from '../../../src/platform/logger/story.ts'
 import { decodeRequest } from '../../../src/protocol/codec.ts'
 
 const at = (seconds: number): number => Date.parse('2026-12-22T19:54:50') + seconds * 1000
@@ -80,7 +80,7 @@ test('without a majority there is one warning, and one line when it is back', ()
 
 test('while the whole cluster stops, the log does not say that some servers go on', () => {
   const lines = tell([
-    [0, 'cluster', STOPPING],
+    [0, 'cluster', 'stopping: bots and console, servers, broker and proxy, ref'],
     [0, 'ref', 'new view', view([1, 2], { left_out: [3], stopped: [3] })],
     [1, 'ref', 'no majority', { level: 40, quorum: 2, total: 3 }],
     [2, 'cluster', 'stopped', { role: 'cluster' }],

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import pino from 'pino'
+import { withTell } from '../../../src/platform/logger/logger.ts'
 import { lastClock, setLastClock, WIDE } from '../../../src/protocol/carried.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import { TOPIC_BYTES } from '../../../src/protocol/topics.ts'
@@ -10,7 +11,7 @@ function start(): { forward: Forward; down: Uint8Array[][]; up: Uint8Array[][] }
   const down: Uint8Array[][] = []
   const up: Uint8Array[][] = []
   const forward = new Forward({
-    logger: pino({ level: 'silent' }),
+    logger: withTell(pino({ level: 'silent' })),
     toSubscribers: (frames) => down.push(frames),
     toPublishers: (frames) => up.push(frames),
   })

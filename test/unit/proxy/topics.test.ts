@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import pino from 'pino'
+import { withTell } from '../../../src/platform/logger/logger.ts'
 import { encode } from '../../../src/protocol/codec.ts'
 import { Forward } from '../../../src/proxy/forward.ts'
 import { ROLL_CALL_MS } from '../../../src/proxy/roll-call.ts'
@@ -15,7 +16,7 @@ function start() {
   const rollCalls: string[] = []
   const server = createSubscriptions((topic) => rollCalls.push(topic))
   const forward = new Forward({
-    logger: pino({ level: 'silent' }),
+    logger: withTell(pino({ level: 'silent' })),
     toSubscribers: ([topic]) => down.push(String(topic)),
     toPublishers: ([one]) => server.take(Buffer.from(one!)),
   })

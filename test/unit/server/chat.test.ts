@@ -1,13 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Notice } from '../../../src/core/types.ts'
-import type { Logger } from '../../../src/platform/logger/logger.ts'
 import { createChat } from '../../../src/server/clients/chat-log.ts'
 
 test('a few messages per second are logged, direct ones without their text, and the others are counted', () => {
   const logged: unknown[] = []
-  const info = (fields: object, msg: string): void => void logged.push({ msg, ...fields })
-  const chat = createChat({ info } as unknown as Logger)
+  const chat = createChat({ tell: (_, msg, fields) => void logged.push({ msg, ...fields }) })
   const tell = (name: string, body: object, time: number): void =>
     chat.tell({ service: { name }, body, time, id: 'a', clock: 7 } as unknown as Notice)
   tell('message', { src: 'ana', dst: 'rui', message: 'secret' }, 1000)
@@ -23,8 +21,7 @@ test('a few messages per second are logged, direct ones without their text, and 
 test('the last second of a burst is summed up without a further message', (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] })
   const logged: unknown[] = []
-  const info = (fields: object, msg: string): void => void logged.push({ msg, ...fields })
-  const chat = createChat({ info } as unknown as Logger)
+  const chat = createChat({ tell: (_, msg, fields) => void logged.push({ msg, ...fields }) })
   for (let i = 0; i < 9; i++) chat.tell({ service: { name: 'publish' }, body: {}, time: 0 } as unknown as Notice)
   t.mock.timers.tick(1000)
   assert.deepEqual(logged.slice(5), [{ msg: 'said more', messages: 4 }])

@@ -9,6 +9,7 @@ import { tryPort } from '../../../cluster/checks.ts'
 import { readLines } from '../../../cluster/output.ts'
 import { planCluster, portsOf } from '../../../cluster/plan.ts'
 import { type Environment, loadConfig, VARIABLE_NAMES } from '../../../platform/config/config.ts'
+import type { LogMessage } from '../../../protocol/log-messages.ts'
 import { Failure } from '../../cluster/failure.ts'
 import { beforeLeaving } from '../../terminal/signals.ts'
 
@@ -37,7 +38,7 @@ export async function withScratchCluster<T>(use: (endpoints: Endpoints) => Promi
   beforeLeaving(remove)
   const ready = new Promise<Endpoints>((resolve, reject) => {
     readLines(launcher.stdout!, (line) => {
-      if (!line.includes('"msg":"cluster ready"')) return
+      if (!line.includes(`"msg":"${'cluster ready' satisfies LogMessage}"`)) return
       const { broker, proxy } = JSON.parse(line) as Endpoints
       resolve({ broker, proxy })
     })

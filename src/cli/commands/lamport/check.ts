@@ -14,6 +14,7 @@
  * was sent but never received counts as lost, which violates nothing.
  */
 import { LIMITS } from '../../../protocol/limits.ts'
+import type { Passages } from '../../../protocol/log-messages.ts'
 
 export type LogRecord = Record<string, unknown>
 
@@ -75,15 +76,16 @@ export function createLamportChecker(least: number): LamportChecker {
 
 function take(state: State, source: string, record: LogRecord): void {
   const process = processOf(state, source, record)
-  const { level, pid, msg, link, message, carried, clock } = record
+  const { level, pid, msg } = record
+  const { link, message, carried, clock }: { [Name in keyof Passages['received']]?: unknown } = record
   if (!isClock(clock)) {
     // Only records with a process id come from a logger. Other lines of JSON need no clock.
     if (Number(level) >= INFO && typeof pid === 'number') process.unstamped++
     return
   }
   if (typeof link !== 'string' || typeof message !== 'string') return
-  if (msg === 'sent') takeSent(state, process, link, message, clock)
-  else if (msg === 'received' && isClock(carried))
+  if (msg === ('sent' satisfies keyof Passages)) takeSent(state, process, link, message, clock)
+  else if (msg === ('received' satisfies keyof Passages) && isClock(carried))
     takeReceived(state, process, { by: process.name, link, message, carried, clock })
 }
 
