@@ -83,7 +83,8 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
     if (!(await isDoneWithin(closed, LEAVE_MS))) gateway.cut()
     await closed
   })
-  logger.info({ host: config.bindHost, port, brokers: config.brokerUrls }, 'listening; waiting for a server to answer')
+  const where = { host: config.bindHost, port, brokers: config.brokerUrls }
+  logger.tell('info', 'listening; waiting for a server to answer', where)
   const logOutage = createOutageLog(logger, config, clientKey)
   void watchCluster(client, stopping.signal, (nowReady, reason) => {
     if (nowReady !== ready) {
@@ -107,7 +108,7 @@ function report(logger: Logger, gateway: Gateway): () => void {
   let reported = 0
   return everySecond(() => {
     const { calls, streams } = gateway.counts()
-    if (calls > reported) logger.info({ calls: calls - reported, streams }, 'took calls')
+    if (calls > reported) logger.tell('info', 'took calls', { calls: calls - reported, streams })
     reported = calls
   })
 }
