@@ -27,7 +27,7 @@ async function fill(server: Server): Promise<void> {
     for (let from = 0; from < names; from += AT_ONCE) {
       const requests = Array.from({ length: Math.min(AT_ONCE, names - from) }, (_, i) => {
         const id = `${service}-${from + i}`
-        return { token: null, service, id, data: data(from + i), clock: 0, stamp: 0 }
+        return { replyTo: null, service, id, data: data(from + i), clock: 0, stamp: 0 }
       })
       await server.feed({ type: 'requests', requests, time: Date.now() })
       await server.feed({ type: 'tick' })

@@ -1,4 +1,4 @@
-/** What clients send, through each of the three doors: ZeroMQ, JSON-RPC and RabbitMQ. */
+/** What clients send, in each of the three ways: ZeroMQ, JSON-RPC and RabbitMQ. */
 import assert from 'node:assert/strict'
 import { createDialectHandlers } from '../../src/amqp/dialects/handlers.ts'
 import { CallError, type Client } from '../../src/client/client.ts'

@@ -18,7 +18,9 @@ export function overgrown(r: Replica): string | null {
   if (pending > most * (r.peers.size + 1)) return `${pending} bytes that wait for the journal`
   const unordered = r.own === null ? 0 : r.own.held - r.own.ordered
   // A refused request may wait even after its refusal is ordered: until no accepted copy can turn up (R10).
-  const refused = [...r.requests.writes.values()].filter(({ refusal, tokens }) => refusal !== null && tokens.length > 0)
+  const refused = [...r.requests.writes.values()].filter(
+    ({ refusal, replyTos }) => refusal !== null && replyTos.length > 0,
+  )
   if (r.requests.writes.size > unordered + r.batch.lines.length + refused.length)
     return `${r.requests.writes.size} waiting requests for ${unordered} unordered events and ${refused.length} refusals`
   const waiting = r.requests.refusals.length + r.requests.reads.filter((item) => 'refused' in item).length

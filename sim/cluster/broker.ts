@@ -111,14 +111,14 @@ function serve(cluster: Cluster, server: SimServer, frames: Buffer[], toBroker: 
     const stamp = frames.at(-3)!
     const { requests } = readBody(decode(frames.at(-1)!))
     const { service, id, data, clock } = requests[0]!
-    const token = (outcome: Outcome, now: number): void => {
+    const replyTo = (outcome: Outcome, now: number): void => {
       const body = encode(replyOf(requests[0]!, outcome, cluster.times.now(server), now))
       const route = frames.slice(0, -3)
       carry(world, server.name, 'broker', 'request', () =>
         toBroker([...route, restamp(stamp, now), EMPTY, Buffer.from(body)]),
       )
     }
-    const request = { token, service, id: id!, data, clock, stamp: stampClock(stamp) }
+    const request = { replyTo, service, id: id!, data, clock, stamp: stampClock(stamp) }
     cluster.times.exchanged(server)
     feed(cluster, server, { type: 'requests', requests: [request], time: cluster.times.now(server) })
   })

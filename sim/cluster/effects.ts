@@ -56,7 +56,7 @@ export function carryOut(cluster: Cluster, server: SimServer, effect: Effect): v
     case 'checkpoint':
       return checkpoint(cluster, server, effect)
     case 'reply':
-      return (effect.token as Answer)(effect.outcome, server.replica!.clock)
+      return (effect.replyTo as Answer)(effect.outcome, server.replica!.clock)
     case 'stop':
       return cluster.check.fail(`${server.name} wants to stop: ${effect.why}`)
     case 'report':
@@ -122,13 +122,13 @@ function afterFsync(cluster: Cluster, server: SimServer, action: () => void): vo
   })
 }
 
-function commit(cluster: Cluster, server: SimServer, { token, records }: Extract<Effect, { type: 'commit' }>): void {
+function commit(cluster: Cluster, server: SimServer, { commitId, records }: Extract<Effect, { type: 'commit' }>): void {
   const written = writeGroup(server.disk, records)
   afterFsync(cluster, server, () => {
     syncGroup(server.disk, written)
     cluster.world.recorder?.stored(server.name)
     sealLater(cluster, server, written)
-    feed(cluster, server, { type: 'committed', token })
+    feed(cluster, server, { type: 'committed', commitId })
   })
 }
 
@@ -184,7 +184,7 @@ function checkpoint(cluster: Cluster, server: SimServer, effect: CheckpointEffec
   const steps = beginCheckpoint(cluster, server, effect)
   const go = (index: number): void => {
     const next = CHECKPOINT_STEPS[index]
-    if (next === undefined) return feed(cluster, server, { type: 'checkpointed', token: effect.token })
+    if (next === undefined) return feed(cluster, server, { type: 'checkpointed', commitId: effect.commitId })
     const act = (): void => {
       steps[next]()
       go(index + 1)

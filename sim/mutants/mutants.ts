@@ -147,7 +147,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'installed before the record is durable',
     file: 'core/views/view-change.js',
-    find: "if (change.phase === 'record' && r.journal.committed >= change.token)",
+    find: "if (change.phase === 'record' && r.journal.committed >= change.commitId)",
     replace: "if (change.phase === 'record')",
     profile: 'blackouts',
     seeds: 300,
@@ -283,7 +283,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'reads without a barrier',
     file: 'core/writes/reads.js',
-    find: 'if (item.c <= level)',
+    find: 'if (item.clock <= level)',
     replace: 'if (true)',
     profile: 'slow links',
     seeds: 50,

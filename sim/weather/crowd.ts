@@ -24,8 +24,8 @@ export function crowd(cluster: Cluster): void {
       const named =
         come % 2 === 0 ? { service: 'login', data: { user: id } } : { service: 'channel', data: { channel: id } }
       // The answer is ignored.
-      const token: Answer = () => {}
-      return { token, id, ...named, clock: 0, stamp: 0 }
+      const replyTo: Answer = () => {}
+      return { replyTo, id, ...named, clock: 0, stamp: 0 }
     })
     countFault(world, 'hundreds of names at once')
     feed(cluster, server, { type: 'requests', requests, time: times.now(server) })

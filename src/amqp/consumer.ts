@@ -17,7 +17,7 @@ export type ConsumerOptions = {
   onReady(): void
 }
 
-/** The requests of one queue that a door holds at a time. The rest stays in RabbitMQ, where other doors can take it. */
+/** The requests of one queue that an AMQP gateway holds at a time. The rest stays in RabbitMQ, for the others. */
 const PREFETCH = 32
 
 /** Consumes until `stopping`. @throws if the channel is closed or the queue is deleted */

@@ -1,6 +1,6 @@
 /**
- * Copies the publications of all channels to a topic exchange, in order and at least once. One door does it, and the others
- * stand by. The position that it has reached is kept in RabbitMQ, so that any door can continue from there.
+ * Copies the publications of all channels to a topic exchange, in order and at least once. One AMQP gateway does it,
+ * and the others stand by. The position that it has reached is kept in RabbitMQ, so that any of them can continue.
  * A queue that refuses an event misses it.
  */
 import type { ChannelModel, ConfirmChannel } from 'amqplib'
@@ -14,7 +14,7 @@ import { publish, withChannel } from './channels.ts'
 import { JSON_TYPE } from './request.ts'
 
 export const EVENTS_EXCHANGE = 'compasso.events'
-/** An empty queue. Its exclusive consumer is the door that copies. */
+/** An empty queue. Its exclusive consumer is the AMQP gateway that copies. */
 const LOCK_QUEUE = 'compasso.events.lock'
 /** A queue that keeps only its newest message: the position up to which everything is copied. */
 const POSITION_QUEUE = 'compasso.events.position'

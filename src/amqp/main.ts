@@ -1,4 +1,4 @@
-/** The process of the door, which answers queues of a RabbitMQ server. */
+/** The process of the AMQP gateway, which answers queues of a RabbitMQ server. */
 import { connect } from '../client/client.ts'
 import { watchCluster } from '../client/readiness.ts'
 import { isDoneWithin } from '../platform/base/done-within.ts'
@@ -6,7 +6,7 @@ import { loadServices } from '../platform/process/plugins.ts'
 import { runRole } from '../platform/process/role.ts'
 import { createMethods } from '../rpc/methods.ts'
 import { createApplication, NO_HOST } from '../services/index.ts'
-import { runDoor } from './door.ts'
+import { runAmqpGateway } from './gateway.ts'
 
 /** When the process stops, requests in progress get this long. RabbitMQ delivers the unfinished ones again. */
 const GRACE_MS = 1000
@@ -26,7 +26,7 @@ runRole('amqp', async ({ config, logger, clientKey, clusterKey, onStop, setHealt
   const stopping = new AbortController()
   const methods = createMethods(app.services)
   const idSecret = clusterKey.secretFor('amqp ids')
-  const door = runDoor({ url, idSecret, client, methods, logger, stopping: stopping.signal, setProblem })
+  const gateway = runAmqpGateway({ url, idSecret, client, methods, logger, stopping: stopping.signal, setProblem })
   setProblem('cluster', 'the cluster has not been asked yet')
   void watchCluster(client, stopping.signal, (_, why) => setProblem('cluster', why ?? null))
 
@@ -34,6 +34,6 @@ runRole('amqp', async ({ config, logger, clientKey, clusterKey, onStop, setHealt
   onStop(async () => {
     stopping.abort()
     setProblem('process', 'stopping')
-    await isDoneWithin(door, GRACE_MS)
+    await isDoneWithin(gateway, GRACE_MS)
   })
 })

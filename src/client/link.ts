@@ -31,11 +31,11 @@ export function connectBroker(url: string, { credentials, onHandshake, isWanted,
   /** At this queue length, batches that nobody waits for are removed: their calls were aborted or sent again. */
   let lookAt = FIRST_LOOK
 
-  const isOpen = (): boolean => line.isOpen && line.unsent < MOST_UNSENT
+  const isOpen = (): boolean => connection.isOpen && connection.unsent < MOST_UNSENT
   const write = ({ batch, body }: Waiting): void => {
     const number = Buffer.allocUnsafe(NUMBER_BYTES)
     number.writeUIntBE(batch, 0, NUMBER_BYTES)
-    line.send([number, EMPTY, body])
+    connection.send([number, EMPTY, body])
   }
   const dropUnwanted = (): void => {
     waiting = waiting.filter(({ batch }) => isWanted(batch))
@@ -61,7 +61,7 @@ export function connectBroker(url: string, { credentials, onHandshake, isWanted,
     waiting.push(one)
     bytes += one.body.length
   }
-  const line = dial(url, {
+  const connection = dial(url, {
     credentials,
     heartbeats: true,
     onOpen: () => onHandshake?.(null),
@@ -77,10 +77,10 @@ export function connectBroker(url: string, { credentials, onHandshake, isWanted,
       if (waiting.length === 0 && isOpen()) write({ batch, body })
       else wait({ batch, body })
     },
-    isConnected: () => line.isOpen,
+    isConnected: () => connection.isOpen,
     close() {
       waiting = []
-      line.close()
+      connection.close()
     },
   }
 }

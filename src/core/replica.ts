@@ -7,7 +7,7 @@ import { type From, type Instance, type Rank, type ReplicaMessage, readOrigin } 
 import type { Application } from '../protocol/service.ts'
 import { readDigest } from './hash.ts'
 import { merge, mergeClient } from './lamport.ts'
-import { DEFAULT_OPTIONS, type Options, type Peer, type Replica, type Restored, say, stamp } from './state.ts'
+import { DEFAULT_OPTIONS, type Options, type OtherMember, type Replica, type Restored, say, stamp } from './state.ts'
 import type { Effect, Input } from './types.ts'
 import { answerCopy, progressCopy, sayHello, takeCopied } from './views/copy.ts'
 import { isSame } from './views/sameness.ts'
@@ -95,7 +95,7 @@ export function createReplica(
       marks: new Map(),
       commit: null,
       committed: 0,
-      token: 0,
+      lastCommitId: 0,
       bytes: 0,
       checkpoint: null,
     },
@@ -142,11 +142,11 @@ function take(r: Replica, input: Input): void {
     case 'message':
       return takeMessage(r, input.message)
     case 'committed':
-      return takeCommitted(r, input.token)
+      return takeCommitted(r, input.commitId)
     case 'checkpointed':
-      if (input.token !== r.journal.checkpoint) return
+      if (input.commitId !== r.journal.checkpoint) return
       r.journal.checkpoint = null
-      if (r.change?.phase === 'checkpoint' && r.change.token === input.token) recordInstall(r)
+      if (r.change?.phase === 'checkpoint' && r.change.commitId === input.commitId) recordInstall(r)
       return
     case 'view':
       // Events that this step has made so far belong to the old view.
@@ -173,7 +173,7 @@ export function hear(r: Replica, from: From): void {
 }
 
 /** The member of the newest known view that sent a message, or null. */
-function peerOf(r: Replica, { rank, instance }: From): Peer | null {
+function peerOf(r: Replica, { rank, instance }: From): OtherMember | null {
   const peer = r.peers.get(rank)
   return peer?.member.instance === instance ? peer : null
 }
@@ -225,8 +225,8 @@ function takeMessage(r: Replica, message: ReplicaMessage): void {
   }
 }
 
-function takeCommitted(r: Replica, token: number): void {
-  if (r.journal.commit?.token !== token) return
+function takeCommitted(r: Replica, commitId: number): void {
+  if (r.journal.commit?.commitId !== commitId) return
   for (const [events, seq] of r.journal.commit.marks) {
     const committed = Math.min(seq, events.held)
     if (committed <= events.committed) continue
@@ -235,7 +235,7 @@ function takeCommitted(r: Replica, token: number): void {
     r.acks.due = true
   }
   r.journal.commit = null
-  r.journal.committed = token
+  r.journal.committed = commitId
 }
 
 function onTick(r: Replica): void {
@@ -263,8 +263,8 @@ function onTick(r: Replica): void {
 /** Starts the next group commit, with all records that were added during the last one. */
 function startCommit(r: Replica): void {
   if (r.journal.commit !== null || r.journal.records.length === 0) return
-  r.journal.commit = { token: ++r.journal.token, marks: r.journal.marks }
-  r.effects.push({ type: 'commit', token: r.journal.commit.token, records: r.journal.records })
+  r.journal.commit = { commitId: ++r.journal.lastCommitId, marks: r.journal.marks }
+  r.effects.push({ type: 'commit', commitId: r.journal.commit.commitId, records: r.journal.records })
   r.journal.records = []
   r.journal.marks = new Map()
 }

@@ -53,7 +53,7 @@ export const DEFAULT_OPTIONS: Options = {
 }
 
 /** Another member of the newest known view. */
-export type Peer = {
+export type OtherMember = {
   member: Member
   /**
    * Its confirmed promise in the installed view: this server holds all events that it made up to this clock, and no
@@ -86,8 +86,8 @@ export type Waiter = {
   body: Data
   /** R10: the answer if no accepted copy of the request turns up; null if this request was accepted. */
   refusal: Refusal | null
-  tokens: unknown[]
-  /** The first of the tokens that were answered when the event was ordered. Its publication may still be due. */
+  replyTos: unknown[]
+  /** The first of `replyTos` that was answered when the event was ordered. Its publication may still be due. */
   settled: unknown
   seq: number
   time: number
@@ -95,10 +95,10 @@ export type Waiter = {
   deadline: number
 }
 
-/** A request, or a refusal that every member holds. It waits until the state holds everything up to clock `c`. */
-export type Waiting = { c: number; since: number } & (WaitingRequest | { refused: Waiter })
+/** A request, or a refusal that every member holds. It waits until the state holds everything up to `clock`. */
+export type Waiting = { clock: number; since: number } & (WaitingRequest | { refused: Waiter })
 export type WaitingRequest = {
-  token: unknown
+  replyTo: unknown
   id: string
   request: Data
   service: ReadService<unknown> | WriteService<unknown>
@@ -108,7 +108,7 @@ export type Change = {
   /** `different`: a member has other write services, so this view will not be installed. */
   phase: 'freeze' | 'collect' | 'different' | 'copy' | 'fetch' | 'checkpoint' | 'record'
   /** The commit or checkpoint that this phase waits for. */
-  token: number
+  commitId: number
   startedAt: number
   /** This field and the following ones are what the flushes of all members decided. */
   target: Position
@@ -123,7 +123,7 @@ export type Copying = {
   /** When the next piece was requested; 0 if it may be requested at once. */
   askedAt: number
   /** Lines that were received and checked, until their commit is on disk. */
-  received: { files: CopiedMessage['files']; lines: ParsedLine[]; token: number } | null
+  received: { files: CopiedMessage['files']; lines: ParsedLine[]; commitId: number } | null
 }
 
 export type Replica = {
@@ -147,7 +147,7 @@ export type Replica = {
   fresh: boolean
   origin: Origin | null
   own: OriginEvents | null
-  peers: Map<Rank, Peer>
+  peers: Map<Rank, OtherMember>
   origins: Map<Origin, OriginEvents>
   /** How far each origin without events in memory has been ordered. */
   past: Map<Origin, number>
@@ -199,14 +199,14 @@ export type JournalState = {
   /** Up to which seq the collected records hold each origin's events. */
   marks: Map<OriginEvents, number>
   /** The group that is being written. */
-  commit: { token: number; marks: Map<OriginEvents, number> } | null
+  commit: { commitId: number; marks: Map<OriginEvents, number> } | null
   /** The last group that is on disk. */
   committed: number
-  /** The last token given, for a group or a checkpoint. */
-  token: number
+  /** The last id given, for a group or a checkpoint. */
+  lastCommitId: number
   /** Bytes added since the last checkpoint. */
   bytes: number
-  /** The token of the checkpoint that is being made. */
+  /** The id of the checkpoint that is being made. */
   checkpoint: number | null
 }
 
@@ -261,14 +261,14 @@ export function orderedSeqs(r: Pick<Replica, 'origins' | 'past'>): Seqs {
 
 /**
  * Appends a record to the journal's next group.
- * @returns a token: the record is on disk once `committed` has reached it
+ * @returns a commit id: the record is on disk once `committed` has reached it
  */
 export function journal(r: Replica, pieces: readonly Uint8Array[]): number {
   for (const piece of pieces) {
     r.journal.records.push(piece)
     r.journal.bytes += piece.length
   }
-  return r.journal.token + 1
+  return r.journal.lastCommitId + 1
 }
 
 type WithoutFrom<M> = M extends ReplicaMessage ? Omit<M, keyof From> : never
@@ -297,7 +297,7 @@ export function say(r: Replica, level: 'debug' | 'info' | 'warn' | 'error', text
 
 /** Makes a request or a refusal wait until the state is recent enough. `answerWaiting` continues with it. */
 export function waitForState(r: Replica, item: WaitingRequest | { refused: Waiter }): void {
-  r.requests.reads.push({ c: r.clock, since: r.now, ...item })
+  r.requests.reads.push({ clock: r.clock, since: r.now, ...item })
 }
 
-export type WriteItem = { token: unknown; id: string; request: Data; service: WriteService<unknown> }
+export type WriteItem = { replyTo: unknown; id: string; request: Data; service: WriteService<unknown> }

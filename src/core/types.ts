@@ -16,16 +16,16 @@ import type { Cluster, Instance, Origin, Position, ReplicaMessage, Seqs, View } 
 import type { Query, WriteService } from '../protocol/service.ts'
 
 /**
- * A request as the replica takes it. `token` comes back with the reply. `clock` is the client's Lamport clock, and
+ * A request as the replica takes it. `replyTo` comes back with the reply. `clock` is the client's Lamport clock, and
  * `stamp` the broker's. The broker is one of our processes, so its clock is merged even if it is far ahead.
  */
-export type ClientRequest = { token: unknown; service: string; id: string; data: Data; clock: number; stamp: number }
+export type ClientRequest = { replyTo: unknown; service: string; id: string; data: Data; clock: number; stamp: number }
 
 export type Input =
   | { type: 'requests'; requests: ClientRequest[]; time: number }
   | { type: 'message'; message: ReplicaMessage }
-  | { type: 'committed'; token: number }
-  | { type: 'checkpointed'; token: number }
+  | { type: 'committed'; commitId: number }
+  | { type: 'checkpointed'; commitId: number }
   | { type: 'view'; view: View }
   | { type: 'disk'; full: boolean }
   | { type: 'drain' }
@@ -50,12 +50,12 @@ export type Effect =
   | { type: 'broadcast'; message: ReplicaMessage }
   | { type: 'send'; to: Instance; message: ReplicaMessage }
   | { type: 'copy'; to: Instance; from: Position; upTo: Position; view: number }
-  | { type: 'commit'; token: number; records: Uint8Array[] }
+  | { type: 'commit'; commitId: number; records: Uint8Array[] }
   | { type: 'write'; log: string; lines: Uint8Array; first: Position; last: Position }
-  | { type: 'checkpoint'; token: number; checkpoint: Checkpoint; carry: Uint8Array[] }
-  | { type: 'reply'; token: unknown; outcome: Outcome }
-  /** `token` is that of the request, if its client still waits. */
-  | { type: 'notify'; event: Notice; origin: Origin; token: unknown }
+  | { type: 'checkpoint'; commitId: number; checkpoint: Checkpoint; carry: Uint8Array[] }
+  | { type: 'reply'; replyTo: unknown; outcome: Outcome }
+  /** `replyTo` is that of the request, if its client still waits. */
+  | { type: 'notify'; event: Notice; origin: Origin; replyTo: unknown }
   | { type: 'report' }
   | { type: 'stop'; why: string }
   /** A message of another server was dropped. The log output warns of this, but not for every message. */

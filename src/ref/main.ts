@@ -54,7 +54,7 @@ runRole('ref', async ({ config, logger, clusterKey, audit, onStop, setHealth, se
     () => {
       ref.tick(performance.now())
       setHealth(true, { view: state.view?.number ?? null, servers: state.servers.size })
-      ticker.look()
+      ticker.update()
     },
   )
   let isAnswering = false
@@ -70,14 +70,14 @@ runRole('ref', async ({ config, logger, clusterKey, audit, onStop, setHealth, se
       setImmediate(() => {
         isAnswering = false
         ref.flush()
-        ticker.look()
+        ticker.update()
       })
     },
     // A dropped answer needs no action: the servers ask again every second.
     onDrop() {},
   })
   logger.info({ endpoint: front.endpoint, state: path, view: state.view?.number ?? 0 }, 'taking heartbeats')
-  ticker.look()
+  ticker.update()
   setHealth(true)
   onStop(() => {
     ticker.stop()

@@ -38,7 +38,7 @@ export type Engine = Tools &
     /** Whether a request that arrives now may be checked against `state`, without a read before. */
     isCurrent(): boolean
     /** @returns a function that says whether every current server that can write has the state that this one has now */
-    watchSpread(): () => boolean
+    trackReplication(): () => boolean
     onRequests(requests: readonly ClientRequest[]): void
     /** Receives the data of an answer from ref. */
     onRef(data: Data): void

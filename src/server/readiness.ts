@@ -18,14 +18,14 @@ export type Condition = {
 
 export type Readiness = {
   /** Call this after every step. @param now monotonic, ms */
-  look(now: number): void
+  update(now: number): void
 }
 
 export function createReadiness({ intake, setHealth }: ServerParts, condition: Condition): Readiness {
   let told = ''
   let toldAt = Number.NEGATIVE_INFINITY
   return {
-    look(now) {
+    update(now) {
       const takesRequests = condition.takesRequests()
       if (takesRequests && !intake.connected) intake.connect()
       if (!takesRequests && intake.connected) void intake.disconnect()

@@ -37,7 +37,7 @@ import { createInspection } from './peers/inspection.ts'
 import { createPeers } from './peers/peers.ts'
 import { answerTool, type Tools } from './peers/tools.ts'
 import { connectLink } from './ref/asking.ts'
-import { createGiver, createMending } from './ref/mending.ts'
+import { createMending, createRepairSource } from './ref/mending.ts'
 import { findPlace } from './ref/rank.ts'
 import { keepRegistry } from './registry.ts'
 import { createTime } from './time.ts'
@@ -150,7 +150,7 @@ export async function startServer({
     onFull: () => space.full(),
     changes,
     guard(opened) {
-      guard = guardFiles(disk, opened, createGiver(context, mending.servers))
+      guard = guardFiles(disk, opened, createRepairSource(context, mending.servers))
       return guard
     },
   }

@@ -95,18 +95,18 @@ export function createWorld(overtake: (message: ReplicaMessage) => ReplicaMessag
     }
     if (effect.type === 'commit') {
       server.journal.push(effect.records)
-      const committed: Input = { type: 'committed', token: effect.token }
+      const committed: Input = { type: 'committed', commitId: effect.commitId }
       if (stalled.has(rank)) stalled.get(rank)!.push(committed)
       else feed(server, committed)
     }
     if (effect.type === 'checkpoint') {
-      const checkpointed: Input = { type: 'checkpointed', token: effect.token }
+      const checkpointed: Input = { type: 'checkpointed', commitId: effect.commitId }
       if (stalledCheckpoints.has(rank)) stalledCheckpoints.get(rank)!.push(checkpointed)
       else feed(server, checkpointed)
     }
     if (effect.type === 'write')
       server.files.set(effect.log, (server.files.get(effect.log) ?? '') + Buffer.from(effect.lines))
-    if (effect.type === 'reply') happened.push(`server ${rank} answers ${effect.token}: ${show(effect.outcome)}`)
+    if (effect.type === 'reply') happened.push(`server ${rank} answers ${effect.replyTo}: ${show(effect.outcome)}`)
     if (effect.type === 'log' && /view/.test(effect.text)) {
       const { view: number, members } = effect.fields
       happened.push(`server ${rank}: ${effect.text} ${number}, members ${(members as number[]).join(' ')}`)
@@ -181,7 +181,7 @@ export function createWorld(overtake: (message: ReplicaMessage) => ReplicaMessag
     [
       /^request (\d+) ([\w]+) (\{.*\}) as (\S+)$/,
       (rank, service, json, id) => {
-        const request = { token: id, service: service!, id: id!, data: JSON.parse(json!), clock: 0, stamp: 0 }
+        const request = { replyTo: id, service: service!, id: id!, data: JSON.parse(json!), clock: 0, stamp: 0 }
         feed(servers.get(Number(rank))!, { type: 'requests', requests: [request], time: now })
       },
     ],

@@ -63,10 +63,10 @@ function isUp(url: string, credentials: Credentials | undefined): Promise<boolea
     const end = (hasAnswered: boolean): void => {
       clearTimeout(timer)
       resolve(hasAnswered)
-      setImmediate(() => line.close())
+      setImmediate(() => connection.close())
     }
     const timer = setTimeout(end, LIMIT_MS, false)
-    const line = dial(url, {
+    const connection = dial(url, {
       credentials,
       heartbeats: false,
       onMessage() {},

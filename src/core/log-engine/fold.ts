@@ -102,10 +102,10 @@ function foldBatch(f: Follower, batch: Batch): void {
   member.heard = f.ledger.last.offset + 1
   for (let index = 0; index < events.length; index++) {
     const own = isOwn ? f.batch?.events[index] : undefined
-    const token = own && f.waiters.get(own.id)?.tokens[0]
+    const replyTo = own && f.waiters.get(own.id)?.replyTos[0]
     const hasEffect = foldEvent(f, batch, events[index]!)
     if (hasEffect && own?.service.publication !== undefined)
-      f.effects.push({ type: 'notify', event: own, origin: member.origin, token })
+      f.effects.push({ type: 'notify', event: own, origin: member.origin, replyTo })
   }
   writeLines(f)
   if (!isOwn) return

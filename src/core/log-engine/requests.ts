@@ -11,22 +11,22 @@ import { type Deferred, type Follower, stateOf, type Write } from './state.ts'
 
 const NO_LOG = UNAVAILABLE('the log does not answer in time; its cluster may have no quorum')
 
-function reply(f: Follower, token: unknown, outcome: Outcome): void {
-  f.effects.push({ type: 'reply', token, outcome, position: f.position })
+function reply(f: Follower, replyTo: unknown, outcome: Outcome): void {
+  f.effects.push({ type: 'reply', replyTo, outcome, position: f.position })
 }
 
-export function takeRequest(f: Follower, { token, id, data, service: name, stamp, clock }: ClientRequest): void {
+export function takeRequest(f: Follower, { replyTo, id, data, service: name, stamp, clock }: ClientRequest): void {
   f.clock = mergeClient(mergeTrusted(f.clock, stamp), clock)
   const service = f.app.services.get(name)
-  if (service === undefined) return reply(f, token, { refusal: unknownService(f.app, name) })
+  if (service === undefined) return reply(f, replyTo, { refusal: unknownService(f.app, name) })
   const checked = checkRequest(service.schema, data)
-  if ('refusal' in checked) return reply(f, token, checked)
+  if ('refusal' in checked) return reply(f, replyTo, checked)
   const { request } = checked
-  if (service.ack === 'stateless') return reply(f, token, service.answer(request, f.app.host))
-  if (stateOf(f) !== 'following') return reply(f, token, NO_LOG)
+  if (service.ack === 'stateless') return reply(f, replyTo, service.answer(request, f.app.host))
+  if (stateOf(f) !== 'following') return reply(f, replyTo, NO_LOG)
   const deadline = f.now + f.options.requestTimeoutMs
-  if (service.ack === 'read') defer(f, { token, id, service, request, deadline })
-  else takeWrite(f, { token, id, service, request, deadline }, false)
+  if (service.ack === 'read') defer(f, { replyTo, id, service, request, deadline })
+  else takeWrite(f, { replyTo, id, service, request, deadline }, false)
 }
 
 /** L4. The batch that is on its way does not count: it may be in the log already. */
@@ -36,17 +36,17 @@ function defer(f: Follower, asked: Omit<Deferred, 'batch'>): void {
 
 /** @param isFresh whether the state has everything that was acknowledged before the request arrived */
 function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
-  const { token, id, service, request } = write
+  const { replyTo, id, service, request } = write
   const waiter = f.waiters.get(id)
-  if (waiter !== undefined) return void waiter.tokens.push(token)
+  if (waiter !== undefined) return void waiter.replyTos.push(replyTo)
   const known = findId(f.window, id)
-  if (known !== NO_OUTCOME) return reply(f, token, outcomeOf(known, service, request))
-  if (f.queuedBytes >= f.options.queueBytes) return reply(f, token, UNAVAILABLE('too many events wait for the log'))
+  if (known !== NO_OUTCOME) return reply(f, replyTo, outcomeOf(known, service, request))
+  if (f.queuedBytes >= f.options.queueBytes) return reply(f, replyTo, UNAVAILABLE('too many events wait for the log'))
   const prepared = service.prepare(request, f.state)
   if ('body' in prepared) return addEvent(f, write, service.log, prepared.body, null)
   if (!isFresh) return defer(f, write)
   const { refusal } = prepared
-  if (isRetriable(refusal.code)) return reply(f, token, prepared)
+  if (isRetriable(refusal.code)) return reply(f, replyTo, prepared)
   addEvent(f, write, REFUSALS, { service: service.name, code: refusal.code }, refusal)
 }
 
@@ -59,7 +59,7 @@ function addEvent(f: Follower, write: Write, log: string, body: Data, refusal: R
   const bytes = Buffer.byteLength(line)
   f.queue.push({ service, body, id, seq, time, clock, log, line, bytes })
   f.queuedBytes += bytes
-  f.waiters.set(id, { write, tokens: [write.token], refusal })
+  f.waiters.set(id, { write, replyTos: [write.replyTo], refusal })
 }
 
 /** L3. Answers the clients that wait for an id, whichever server's event has decided it. */
@@ -67,19 +67,19 @@ export function settle(f: Follower, id: string, outcome: number): void {
   const waiter = f.waiters.get(id)
   if (waiter === undefined) return
   f.waiters.delete(id)
-  const { write, tokens, refusal } = waiter
+  const { write, replyTos, refusal } = waiter
   const isOwnRefusal = refusal !== null && refusal.code === codeOf(outcome)
   const answer = isOwnRefusal ? { refusal } : outcomeOf(outcome, write.service, write.request)
-  for (const token of tokens) reply(f, token, answer)
+  for (const replyTo of replyTos) reply(f, replyTo, answer)
 }
 
 /** Goes on with the requests that waited for the batch that has just come back. */
 export function resumeDeferred(f: Follower): void {
   for (const asked of takeDeferred(f, ({ batch }) => batch <= f.batches)) {
-    const { service, token, request } = asked
+    const { service, replyTo, request } = asked
     if (service.ack === 'read') {
       const result = service.read(request, f.state)
-      reply(f, token, 'query' in result ? { query: result.query, stale: false } : result)
+      reply(f, replyTo, 'query' in result ? { query: result.query, stale: false } : result)
     } else takeWrite(f, { ...asked, service }, true)
   }
 }
@@ -87,11 +87,11 @@ export function resumeDeferred(f: Follower): void {
 /** Answers requests that cannot wait any longer. Their events may still take effect; a retry with the same id tells. */
 export function expireRequests(f: Follower): void {
   const limit = stateOf(f) === 'following' ? f.now : Number.POSITIVE_INFINITY
-  for (const { token } of takeDeferred(f, ({ deadline }) => deadline <= limit)) reply(f, token, NO_LOG)
-  for (const [id, { write, tokens }] of f.waiters) {
+  for (const { replyTo } of takeDeferred(f, ({ deadline }) => deadline <= limit)) reply(f, replyTo, NO_LOG)
+  for (const [id, { write, replyTos }] of f.waiters) {
     if (write.deadline > limit) break
     f.waiters.delete(id)
-    for (const token of tokens) reply(f, token, NO_LOG)
+    for (const replyTo of replyTos) reply(f, replyTo, NO_LOG)
   }
 }
 

@@ -69,12 +69,12 @@ export type FollowerOptions = {
   queueBytes: number
 }
 
-type Asked<Service> = { token: unknown; id: string; service: Service; request: Data; deadline: number }
+type Asked<Service> = { replyTo: unknown; id: string; service: Service; request: Data; deadline: number }
 export type Write = Asked<WriteService<unknown>>
 /** A request that is answered when the batch with this number is back (L4). */
 export type Deferred = Asked<ReadService<unknown> | WriteService<unknown>> & { batch: number }
 /** The clients that wait for the outcome of an id. */
-export type Waiter = { write: Write; tokens: unknown[]; refusal: Refusal | null }
+export type Waiter = { write: Write; replyTos: unknown[]; refusal: Refusal | null }
 export type OwnEvent = Notice & { log: string; line: string; bytes: number }
 
 export type Follower = {

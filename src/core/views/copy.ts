@@ -83,7 +83,7 @@ export function takeCopied(r: Replica, message: CopiedMessage): void {
   r.copying.received = {
     files: message.files,
     lines,
-    token: journal(r, copiedRecord(message.from, message.to, message.files)),
+    commitId: journal(r, copiedRecord(message.from, message.to, message.files)),
   }
 }
 
@@ -124,7 +124,7 @@ function continues(r: Replica, lines: readonly ParsedLine[], clock: number): boo
 
 function absorbReceived(r: Replica): void {
   const received = r.copying.received
-  if (received === null || r.journal.committed < received.token) return
+  if (received === null || r.journal.committed < received.commitId) return
   for (const line of received.lines) absorbLine(r, line)
   for (const [log, lines] of received.files) {
     const of = received.lines.filter((line) => (line.skipped === null ? line.log : 'skipped') === log)

@@ -4,7 +4,7 @@
  * that too many events must be kept for it. `ref` decides what follows.
  */
 import type { Rank } from '../../protocol/replica.ts'
-import type { Peer, Replica } from '../state.ts'
+import type { OtherMember, Replica } from '../state.ts'
 import { nextOrigin } from '../writes/ordering.ts'
 import { eventAt, oldest, roughBytes } from '../writes/origin-events.ts'
 
@@ -41,7 +41,7 @@ export function silentPeers(r: Replica): Rank[] {
   return silent.map((peer) => peer.member.rank).sort((a, b) => a - b)
 }
 
-function keepsWaiting(r: Replica, peer: Peer, wanted: number): boolean {
+function keepsWaiting(r: Replica, peer: OtherMember, wanted: number): boolean {
   if (r.change !== null) return r.change.phase === 'collect' && peer.flush === null
   return !r.active || !peer.ackedView || peer.promise < wanted
 }
@@ -50,18 +50,18 @@ function keepsWaiting(r: Replica, peer: Peer, wanted: number): boolean {
 function wantedPromise(r: Replica): number {
   const events = nextOrigin(r)
   const event = events === null ? 0 : eventAt(events, events.ordered + 1).clock
-  const read = r.requests.reads[0]?.c ?? 0
+  const read = r.requests.reads[0]?.clock ?? 0
   return event === 0 ? read : read === 0 ? event : Math.min(event, read)
 }
 
 /** The member that has received least, if the events kept for other members take too much memory; otherwise null. */
-function lagger(r: Replica): Peer | null {
+function lagger(r: Replica): OtherMember | null {
   let kept = 0
   for (const events of r.origins.values()) kept += roughBytes(events, oldest(events), events.ordered)
   if (kept <= r.options.lagBytes) return null
-  let worst: Peer | null = null
+  let worst: OtherMember | null = null
   for (const peer of r.peers.values()) if (worst === null || sumHave(peer) < sumHave(worst)) worst = peer
   return worst
 }
 
-const sumHave = (peer: Peer): number => [...peer.have.values()].reduce((sum, seq) => sum + seq, 0)
+const sumHave = (peer: OtherMember): number => [...peer.have.values()].reduce((sum, seq) => sum + seq, 0)

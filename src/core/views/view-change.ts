@@ -20,7 +20,7 @@ import {
 } from '../../protocol/replica.ts'
 import { merge, tick } from '../lamport.ts'
 import { installedRecord, knownRecord } from '../records/journal.ts'
-import { eventsOf, journal, orderedSeqs, type Peer, type Replica, say, stamp } from '../state.ts'
+import { eventsOf, journal, type OtherMember, orderedSeqs, type Replica, say, stamp } from '../state.ts'
 import { failWaiters } from '../writes/answers.ts'
 import { startCheckpoint } from '../writes/checkpoint.ts'
 import { releaseEvents, updateStable } from '../writes/ordering.ts'
@@ -56,7 +56,7 @@ export function learnView(r: Replica, view: View): void {
   r.change = null
   r.flush = null
   r.acks.asked = 0
-  const token = journal(r, knownRecord(view))
+  const commitId = journal(r, knownRecord(view))
   r.origin = view.members.find((member) => member.instance === r.instance)?.origin ?? null
   if (before !== null && r.origin !== before) {
     r.own = null
@@ -77,7 +77,7 @@ export function learnView(r: Replica, view: View): void {
   }
   // Seals from a view change that was never completed do not count.
   for (const events of r.origins.values()) events.seal = r.installed?.seals[events.origin] ?? Number.POSITIVE_INFINITY
-  r.change = { phase: 'freeze', token, startedAt: r.now, target: 0, givers: [], seals: {}, targets: new Map() }
+  r.change = { phase: 'freeze', commitId, startedAt: r.now, target: 0, givers: [], seals: {}, targets: new Map() }
 }
 
 /** Starts anew with the other members of a view. These are the servers to hear and to copy from. */
@@ -89,7 +89,7 @@ export function setPeers(r: Replica, view: View): void {
   }
 }
 
-function createPeer(r: Replica, member: View['members'][number]): Peer {
+function createPeer(r: Replica, member: View['members'][number]): OtherMember {
   return {
     member,
     promise: 0,
@@ -120,7 +120,7 @@ export function takeFlush(r: Replica, flush: FlushMessage): void {
 export function progressChange(r: Replica): void {
   const change = r.change
   if (change === null) return
-  if (change.phase === 'freeze' && r.journal.committed >= change.token) {
+  if (change.phase === 'freeze' && r.journal.committed >= change.commitId) {
     r.flush = makeFlush(r)
     r.flushedAt = 0
     change.phase = 'collect'
@@ -134,10 +134,10 @@ export function progressChange(r: Replica): void {
     change.phase = 'fetch'
   }
   if (change.phase === 'fetch' && r.journal.checkpoint === null && hasAll(r)) {
-    change.token = startCheckpoint(r)
+    change.commitId = startCheckpoint(r)
     change.phase = 'checkpoint'
   }
-  if (change.phase === 'record' && r.journal.committed >= change.token) install(r)
+  if (change.phase === 'record' && r.journal.committed >= change.commitId) install(r)
 }
 
 /** Called when the checkpoint of a view change is done. Journals the record that the view is installed. */
@@ -145,7 +145,7 @@ export function recordInstall(r: Replica): void {
   const change = r.change
   if (change === null || r.known === null) return
   const installed: Installed = { view: r.known, position: r.position, seals: openSeals(r) }
-  change.token = journal(r, installedRecord(installed))
+  change.commitId = journal(r, installedRecord(installed))
   change.phase = 'record'
 }
 

@@ -5,7 +5,7 @@
 import { type AckMessage, type Origin, type Seqs, sameView } from '../../protocol/replica.ts'
 import { showDigest } from '../hash.ts'
 import { merge } from '../lamport.ts'
-import { type Peer, promisingView, type Replica, say, stamp } from '../state.ts'
+import { type OtherMember, promisingView, type Replica, say, stamp } from '../state.ts'
 import { hearOfView } from '../views/view-change.ts'
 import { nextOrigin, updateStable } from './ordering.ts'
 import { lacksEvents, noteGaps } from './repair.ts'
@@ -91,7 +91,7 @@ function isOfOurView(r: Replica, ack: AckMessage): boolean {
 }
 
 /** Notes which events the sender of an ack holds. */
-function takeHoldings(r: Replica, peer: Peer, ack: AckMessage): void {
+function takeHoldings(r: Replica, peer: OtherMember, ack: AckMessage): void {
   for (const key in ack.have) {
     const origin = key as Origin
     const seq = ack.have[origin]!
@@ -104,7 +104,7 @@ function takeHoldings(r: Replica, peer: Peer, ack: AckMessage): void {
 }
 
 /** A promise counts once this server holds all events that its sender had made by then. */
-export function confirmPromise(r: Replica, peer: Peer): void {
+export function confirmPromise(r: Replica, peer: OtherMember): void {
   if (peer.pending === null) return
   const events = r.origins.get(peer.member.origin)
   if ((events?.held ?? 0) < peer.pending.made) return

@@ -23,8 +23,8 @@ export function answerDurable(r: Replica): void {
     done++
     if (waiter.service.ack !== 'durable') continue
     notify(r, waiter)
-    for (const token of waiter.tokens) reply(r, token, { data: waiter.service.success })
-    waiter.tokens.length = 0
+    for (const replyTo of waiter.replyTos) reply(r, replyTo, { data: waiter.service.success })
+    waiter.replyTos.length = 0
   }
   if (done > 0) r.requests.undurable.splice(0, done)
 }
@@ -37,9 +37,9 @@ export function settle(r: Replica, id: string, outcome: number): void {
   const waiter = isRecorded(outcome) ? undefined : r.requests.writes.get(id)
   if (waiter === undefined) return
   r.requests.writes.delete(id)
-  waiter.settled = waiter.tokens[0]
-  for (const token of waiter.tokens) reply(r, token, outcomeOf(outcome, waiter.service, waiter.request))
-  waiter.tokens.length = 0
+  waiter.settled = waiter.replyTos[0]
+  for (const replyTo of waiter.replyTos) reply(r, replyTo, outcomeOf(outcome, waiter.service, waiter.request))
+  waiter.replyTos.length = 0
   if (waiter.refusal !== null) forgetDropped(r)
   else if (waiter.service.ack === 'ordered' && outcome === SUCCESS) notify(r, waiter)
 }
@@ -48,12 +48,12 @@ export function settle(r: Replica, id: string, outcome: number): void {
 export function failWaiters(r: Replica, code: ErrorCode, description: string): void {
   const refusal = refuse(code, description)
   for (const waiter of r.requests.writes.values()) {
-    for (const token of waiter.tokens) reply(r, token, { refusal })
+    for (const replyTo of waiter.replyTos) reply(r, replyTo, { refusal })
   }
   r.requests.writes.clear()
   r.requests.undurable = []
   r.requests.refusals = []
-  for (const waiting of r.requests.reads) if ('token' in waiting) reply(r, waiting.token, { refusal })
+  for (const waiting of r.requests.reads) if ('replyTo' in waiting) reply(r, waiting.replyTo, { refusal })
   r.requests.reads = []
 }
 
@@ -65,8 +65,8 @@ export function expireWaiters(r: Replica): void {
   let dropped = 0
   for (const waiter of r.requests.writes.values()) {
     if (waiter.deadline > r.now) break
-    for (const token of waiter.tokens) reply(r, token, LATE)
-    waiter.tokens.length = 0
+    for (const replyTo of waiter.replyTos) reply(r, replyTo, LATE)
+    waiter.replyTos.length = 0
     // A retry makes a new refusal. This one is dropped, because with its request it may be large.
     if (waiter.refusal === null) continue
     r.requests.writes.delete(waiter.id)
@@ -75,13 +75,13 @@ export function expireWaiters(r: Replica): void {
   if (dropped > 0) forgetDropped(r)
 }
 
-export const reply = (r: Replica, token: unknown, outcome: Outcome): void => {
-  r.effects.push({ type: 'reply', token, outcome })
+export const reply = (r: Replica, replyTo: unknown, outcome: Outcome): void => {
+  r.effects.push({ type: 'reply', replyTo, outcome })
 }
 
 function notify(r: Replica, waiter: Waiter): void {
   if (waiter.service.publication === undefined || r.own === null) return
-  r.effects.push({ type: 'notify', event: waiter, origin: r.own.origin, token: waiter.tokens[0] ?? waiter.settled })
+  r.effects.push({ type: 'notify', event: waiter, origin: r.own.origin, replyTo: waiter.replyTos[0] ?? waiter.settled })
 }
 
 /** The answer for an id's outcome. */

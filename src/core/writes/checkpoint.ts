@@ -20,16 +20,16 @@ export type CheckpointEffect = Extract<Effect, { type: 'checkpoint' }>
 
 /**
  * Asks for a checkpoint at the current position.
- * @returns its token
+ * @returns its commit id
  */
 export function startCheckpoint(r: Replica): number {
-  const token = ++r.journal.token
-  r.journal.checkpoint = token
+  const commitId = ++r.journal.lastCommitId
+  r.journal.checkpoint = commitId
   r.journal.bytes = 0
   const { cluster, position, clock } = r
   const checkpoint = { cluster, position, ordered: orderedSeqs(r), digest: showDigest(r.digest), clock }
-  r.effects.push({ type: 'checkpoint', token, checkpoint, carry: carry(r) })
-  return token
+  r.effects.push({ type: 'checkpoint', commitId, checkpoint, carry: carry(r) })
+  return commitId
 }
 
 /** Starts a checkpoint if the journal has grown enough. */

@@ -55,7 +55,7 @@ export function addEvent(r: Replica, item: WriteItem, log: string, body: Data, r
     request: item.request,
     body,
     refusal,
-    tokens: [item.token],
+    replyTos: [item.replyTo],
     settled: undefined,
     seq,
     time: r.time,

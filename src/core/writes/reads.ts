@@ -25,15 +25,15 @@ export function answerWaiting(r: Replica): void {
   const all = r.requests.reads
   r.requests.reads = []
   for (const item of all) {
-    if (item.c <= level) answer(r, item, false)
+    if (item.clock <= level) answer(r, item, false)
     else if (!('refused' in item) && r.now - item.since >= READ_PATIENCE_MS) answer(r, item, true)
     else rest.push(item)
   }
   // Answering may have put a write back into the queue. It stays behind the older ones.
   r.requests.reads = rest.concat(r.requests.reads)
   const last = rest[rest.length - 1]
-  if (last !== undefined && r.active && (last.c > r.acks.asked || r.now - r.acks.askedAt >= ASK_AGAIN_MS)) {
-    r.acks.asked = last.c
+  if (last !== undefined && r.active && (last.clock > r.acks.asked || r.now - r.acks.askedAt >= ASK_AGAIN_MS)) {
+    r.acks.asked = last.clock
     r.acks.askedAt = r.now
     r.acks.asks = true
     r.acks.due = true
@@ -56,15 +56,15 @@ function answer(r: Replica, item: Waiting, stale: boolean): void {
   if (item.service.ack !== 'read') {
     if (!stale) return takeWrite(r, item as WriteItem, true)
     const why = 'a server does not answer, so it is not certain whether what this request needs exists; try again'
-    return reply(r, item.token, { refusal: refuse('unavailable', why) })
+    return reply(r, item.replyTo, { refusal: refuse('unavailable', why) })
   }
   const result = item.service.read(item.request, r.state)
   if ('refusal' in result) {
-    if (!stale) return reply(r, item.token, result)
-    return reply(r, item.token, {
+    if (!stale) return reply(r, item.replyTo, result)
+    return reply(r, item.replyTo, {
       refusal: refuse('unavailable', `${result.refusal.description} (not certain); try again`),
     })
   }
-  if ('query' in result) return reply(r, item.token, { query: result.query, stale })
-  reply(r, item.token, stale ? { data: result.data, stale } : result)
+  if ('query' in result) return reply(r, item.replyTo, { query: result.query, stale })
+  reply(r, item.replyTo, stale ? { data: result.data, stale } : result)
 }

@@ -24,7 +24,7 @@ import { codeOf, findId } from './window.ts'
 
 /** Refuses a write. The state must be recent enough for a final refusal, or an earlier copy must have been refused. */
 export function refuseWrite(r: Replica, item: WriteItem, refusal: Refusal): void {
-  if (isRetriable(refusal.code)) return reply(r, item.token, { refusal })
+  if (isRetriable(refusal.code)) return reply(r, item.replyTo, { refusal })
   r.requests.refusals.push(addEvent(r, item, REFUSALS, { service: item.service.name, code: refusal.code }, refusal))
 }
 
@@ -64,6 +64,6 @@ export function answerRefused(r: Replica, waiter: Waiter): void {
   r.requests.writes.delete(waiter.id)
   const code = codeOf(findId(r.window, waiter.id)) ?? waiter.refusal!.code
   const refusal = code === waiter.refusal!.code ? waiter.refusal! : refusalOf(code, waiter.service, waiter.request)
-  for (const token of waiter.tokens) reply(r, token, { refusal })
-  waiter.tokens.length = 0
+  for (const replyTo of waiter.replyTos) reply(r, replyTo, { refusal })
+  waiter.replyTos.length = 0
 }

@@ -13,7 +13,7 @@ import {
 } from '../../protocol/replica.ts'
 import { eventsRecord } from '../records/journal.ts'
 import { REFUSALS, readHead, SKIPPED } from '../records/lines.ts'
-import { eventsOf, journal, type Peer, promisingView, type Replica, stamp } from '../state.ts'
+import { eventsOf, journal, type OtherMember, promisingView, type Replica, stamp } from '../state.ts'
 import { appendEvent, type HeldEvent, type OriginEvents, oldest, takeBatch } from './origin-events.ts'
 
 /**
@@ -121,7 +121,7 @@ function accepts(r: Replica, message: EventsMessage): boolean {
 }
 
 /** Notes which events exist, according to an ack. */
-export function noteGaps(r: Replica, peer: Peer, ack: AckMessage): void {
+export function noteGaps(r: Replica, peer: OtherMember, ack: AckMessage): void {
   for (const held of r.origins.values()) {
     const have = Math.min(peer.have.get(held.origin) ?? 0, held.seal)
     if (have > held.wanted) held.wanted = have

@@ -17,13 +17,13 @@ const QUORUM_SILENCE_MS = 1000
 export function takeRequest(r: Replica, request: ClientRequest): void {
   r.clock = mergeClient(mergeTrusted(r.clock, request.stamp), request.clock)
   const service = r.app.services.get(request.service)
-  if (service === undefined) return reply(r, request.token, { refusal: unknownService(r.app, request.service) })
+  if (service === undefined) return reply(r, request.replyTo, { refusal: unknownService(r.app, request.service) })
   const checked = checkRequest(service.schema, request.data)
-  if ('refusal' in checked) return reply(r, request.token, checked)
-  if (service.ack === 'stateless') return reply(r, request.token, service.answer(checked.request, r.app.host))
-  const { token, id } = request
-  if (service.ack === 'read') return waitForState(r, { token, id, request: checked.request, service })
-  takeWrite(r, { token, id, request: checked.request, service }, false)
+  if ('refusal' in checked) return reply(r, request.replyTo, checked)
+  if (service.ack === 'stateless') return reply(r, request.replyTo, service.answer(checked.request, r.app.host))
+  const { replyTo, id } = request
+  if (service.ack === 'read') return waitForState(r, { replyTo, id, request: checked.request, service })
+  takeWrite(r, { replyTo, id, request: checked.request, service }, false)
 }
 
 /**
@@ -31,19 +31,19 @@ export function takeRequest(r: Replica, request: ClientRequest): void {
  * @param settled whether the state is known to hold everything up to the request's clock, so that a refusal is final
  */
 export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
-  const { token, id, request, service } = item
+  const { replyTo, id, request, service } = item
   const waiter = r.requests.writes.get(id)
   if (waiter !== undefined) {
     // The event is durable but not ordered yet, which is enough for a `durable` service.
     if (waiter.refusal === null && waiter.service.ack === 'durable' && waiter.seq <= (r.own?.stable ?? 0))
-      reply(r, token, { data: service.success })
-    else attach(r, waiter, token)
+      reply(r, replyTo, { data: service.success })
+    else attach(r, waiter, replyTo)
     return
   }
   const known = findId(r.window, id)
-  if (known !== NO_OUTCOME && !isRecorded(known)) return reply(r, token, outcomeOf(known, service, request))
+  if (known !== NO_OUTCOME && !isRecorded(known)) return reply(r, replyTo, outcomeOf(known, service, request))
   const hindrance = cannotWrite(r)
-  if (hindrance !== null) return reply(r, token, hindrance)
+  if (hindrance !== null) return reply(r, replyTo, hindrance)
   const before = codeOf(known) ?? recordedRefusal(r, id)
   if (before !== null) return refuseWrite(r, item, refusalOf(before, service, request))
   const prepared = service.prepare(request, r.state)
@@ -56,8 +56,8 @@ export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
  * Another copy of the request waits for the same id. If others are still waiting, the deadline stays. Otherwise it
  * begins anew, and the waiter moves to the end of the queue.
  */
-function attach(r: Replica, waiter: Waiter, token: unknown): void {
-  if (waiter.tokens.push(token) > 1) return
+function attach(r: Replica, waiter: Waiter, replyTo: unknown): void {
+  if (waiter.replyTos.push(replyTo) > 1) return
   waiter.deadline = r.now + r.options.requestTimeoutMs
   r.requests.writes.delete(waiter.id)
   r.requests.writes.set(waiter.id, waiter)

@@ -2,11 +2,11 @@
 
 export type Ticker = {
   /** Call this after each tick, and whenever the next tick may have become due sooner. */
-  look(): void
+  update(): void
   stop(): void
 }
 
-/** Creates a ticker; it starts with the first `look`. @param pauseOf the time until the next tick, ms */
+/** Creates a ticker; it starts with the first `update`. @param pauseOf the time until the next tick, ms */
 export function createTicker(pauseOf: () => number, onTick: () => void): Ticker {
   let timer: NodeJS.Timeout | undefined
   let pause = Number.POSITIVE_INFINITY
@@ -15,7 +15,7 @@ export function createTicker(pauseOf: () => number, onTick: () => void): Ticker 
     onTick()
   }
   return {
-    look() {
+    update() {
       const next = pauseOf()
       if (next >= pause) return
       pause = next

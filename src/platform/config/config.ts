@@ -47,7 +47,7 @@ export type Config = {
   httpTrustedProxy: string
   /** Requests and calls per second for each address of another machine; 0 for no limit. */
   httpRate: number
-  /** The RabbitMQ server whose queues the door answers; null if there is no door. */
+  /** The RabbitMQ server whose queues the AMQP gateway answers; null if there is none. */
   amqpUrl: string | null
   brokerUrls: string[]
   brokerBackUrls: string[]

@@ -41,5 +41,5 @@ export function isSameSecret(given: string, secret: string): boolean {
   return a.length === b.length && timingSafeEqual(a, b)
 }
 
-/** The bearer token for metrics, logs and traces. It is no user's, and lasts as long as the cluster's key. */
+/** The bearer token for metrics, logs and traces. It belongs to no user, and lasts as long as the cluster's key. */
 export const monitoringToken = (key: ClusterKey): string => key.secretFor('monitoring').toString('hex')

@@ -17,7 +17,7 @@ import { type PublicFiles, publicPath } from '../files/files.ts'
 import { watchForeignWrites } from '../files/foreign-writes.ts'
 import { readAt } from '../files/lines.ts'
 import { BLOCK_BYTES } from '../files/sums.ts'
-import { type Giver, type MendOptions, mendedPath } from './mend.ts'
+import { type MendOptions, mendedPath, type RepairSource } from './mend.ts'
 import { Rebuild } from './rebuild.ts'
 
 /** A file up to this size is read whenever its times have changed, which takes about a millisecond. */
@@ -57,8 +57,8 @@ type Watch = {
   work: Promise<void> | null
 }
 
-/** @param giver is closed whenever no repair needs it */
-export function guardFiles(options: MendOptions, files: PublicFiles, giver: Giver & { close(): void }): Guard {
+/** @param source is closed whenever no repair needs it */
+export function guardFiles(options: MendOptions, files: PublicFiles, source: RepairSource & { close(): void }): Guard {
   const { directory, logger, changes } = options
   const watches = new Map<string, Watch>()
   const stopping = new AbortController()
@@ -199,7 +199,7 @@ export function guardFiles(options: MendOptions, files: PublicFiles, giver: Give
       for (let failure = ''; !signal.aborted; await sleep(AGAIN_MS, null, { signal }).catch(() => {})) {
         try {
           if (!isOwnFolder()) continue
-          if ((await rebuild.fill(giver, signal)) && isOwnFolder())
+          if ((await rebuild.fill(source, signal)) && isOwnFolder())
             return finished(watch, text, rebuild, await rebuild.finish(text !== null))
           if (!signal.aborted) changes.stuck(log)
         } catch (error) {
@@ -210,7 +210,7 @@ export function guardFiles(options: MendOptions, files: PublicFiles, giver: Give
         }
       }
     } finally {
-      if (--repairs === 0) giver.close()
+      if (--repairs === 0) source.close()
       await rebuild.close()
     }
   }

@@ -32,7 +32,7 @@ export const CHUNK_BYTES = 512 * 1024
 const AGAIN_MS = 500
 
 /** Supplies bytes of other servers' public files. */
-export type Giver = {
+export type RepairSource = {
   /**
    * Gets bytes [from, to) of a public file.
    * @returns fewer bytes if the other server has no more; null if no server can supply any now
@@ -75,7 +75,11 @@ export async function setAside(options: MendOptions, loaded: Loaded): Promise<bo
  * Repairs at least one public file, as soon as another server can supply its bytes. Then the directory must be loaded
  * again.
  */
-export async function repairFiles(options: MendOptions, loaded: Pick<Loaded, 'damages'>, giver: Giver): Promise<void> {
+export async function repairFiles(
+  options: MendOptions,
+  loaded: Pick<Loaded, 'damages'>,
+  source: RepairSource,
+): Promise<void> {
   const { directory, logger, changes } = options
   const files = loaded.damages.filter((damage) => damage.of === 'file')
   for (const { log, text } of files) {
@@ -85,7 +89,7 @@ export async function repairFiles(options: MendOptions, loaded: Pick<Loaded, 'da
   const repairs = files.map((damaged): Repair => ({ damaged, ...begin(damaged) }))
   for (; ; await sleep(AGAIN_MS))
     for (const one of repairs) {
-      if (await repair(options, one, giver)) return changes.repaired(one.damaged.log)
+      if (await repair(options, one, source)) return changes.repaired(one.damaged.log)
       changes.stuck(one.damaged.log)
     }
 }
@@ -96,7 +100,7 @@ export async function repairFiles(options: MendOptions, loaded: Pick<Loaded, 'da
  * @returns whether a file was repaired. Then the directory must be loaded again.
  */
 export async function resumeRepair(options: MendOptions, loaded: Pick<Loaded, 'damages'>): Promise<boolean> {
-  const nobody: Giver = { name: '', give: async () => null, next() {} }
+  const nobody: RepairSource = { name: '', give: async () => null, next() {} }
   for (const damaged of loaded.damages) {
     if (damaged.of !== 'file' || !existsSync(mendedPath(options.directory, damaged.log))) continue
     if (await repair(options, { damaged, ...begin(damaged) }, nobody)) return true
@@ -131,7 +135,7 @@ const begin = ({ state }: DamagedFile): Progress => ({
  * Rebuilds a file, or continues where an earlier call stopped.
  * @returns false if no server can supply the next bytes now
  */
-async function repair(options: MendOptions, repair: Repair, giver: Giver): Promise<boolean> {
+async function repair(options: MendOptions, repair: Repair, source: RepairSource): Promise<boolean> {
   const { directory, logger } = options
   const { damaged } = repair
   const path = publicPath(directory, damaged.log)
@@ -142,7 +146,7 @@ async function repair(options: MendOptions, repair: Repair, giver: Giver): Promi
   })
   const file = await open(mended, constants.O_RDWR | constants.O_CREAT)
   try {
-    const difference = await fill(options, file, old, repair, giver)
+    const difference = await fill(options, file, old, repair, source)
     if (difference === null) return false
     await file.truncate(damaged.state.bytes)
     if (old !== null) await copyTail(options, old, file, damaged.state.bytes)
@@ -154,7 +158,7 @@ async function repair(options: MendOptions, repair: Repair, giver: Giver): Promi
     await syncPath(directory)
     logger.warn(
       { aside },
-      `${damaged.log}.jsonl was repaired with bytes from ${giver.name || 'this server'}: ${difference}`,
+      `${damaged.log}.jsonl was repaired with bytes from ${source.name || 'this server'}: ${difference}`,
     )
     return true
   } finally {
@@ -172,7 +176,7 @@ async function fill(
   file: FileHandle,
   old: FileHandle | null,
   repair: Repair,
-  giver: Giver,
+  source: RepairSource,
 ): Promise<string | null> {
   const { check, range, damaged } = repair
   const { log, state } = damaged
@@ -193,7 +197,7 @@ async function fill(
       // Undamaged blocks are taken from the old file. Perhaps no other server has them.
       const good = (await own?.read(at, to).catch(() => null)) ?? null
       if (good !== null) return { bytes: good, isOwn: true }
-      const given = await giver.give(log, at, to)
+      const given = await source.give(log, at, to)
       return given === null || given.length === 0 ? null : { bytes: given, isOwn: false }
     }
     // A damaged block keeps back what surrounds it, here and on the other servers, so then the blocks are taken one by one.
@@ -208,9 +212,9 @@ async function fill(
   }
   if (!check.isRight()) {
     options.logger.error(
-      `the bytes of ${log}.jsonl from ${giver.name} do not match the checkpoint; asking another server`,
+      `the bytes of ${log}.jsonl from ${source.name} do not match the checkpoint; asking another server`,
     )
-    giver.next(log)
+    source.next(log)
     Object.assign(repair, begin(damaged))
     return null
   }

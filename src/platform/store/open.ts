@@ -16,7 +16,7 @@ import { wayOut } from './changes.ts'
 import { SAVED_FILE, type Saved, savedPath, suspectPath } from './format.ts'
 import { arrange, isFlat } from './layout.ts'
 import { type Damage, type Loaded, loadDirectory } from './load.ts'
-import { type Giver, repairFiles, resumeRepair, setAside } from './mend.ts'
+import { type RepairSource, repairFiles, resumeRepair, setAside } from './mend.ts'
 import { type Standing, Store, type StoreOptions } from './store.ts'
 
 /**
@@ -61,7 +61,7 @@ async function loadWhole(options: StoreOptions): Promise<Loaded & { recovery: No
       await closeFiles(loaded.files)
       continue
     }
-    const repairing = (giver: Giver): Promise<void> => repairFiles(options, loaded, giver)
+    const repairing = (source: RepairSource): Promise<void> => repairFiles(options, loaded, source)
     try {
       if (await resumeRepair(options, loaded)) continue
       if (!(await others.areThere())) throw await refusal(directory, damages)

@@ -10,7 +10,7 @@ import { type PublicFiles, publicPath, type Recent } from '../files/files.ts'
 import { readAt, readRange } from '../files/lines.ts'
 import { BLOCK_BYTES, type Sums, takeBlocks, wrongBlocks } from '../files/sums.ts'
 import { asideName, makeAside } from './aside.ts'
-import { CHUNK_BYTES, type Giver, type MendOptions, mendedPath } from './mend.ts'
+import { CHUNK_BYTES, type MendOptions, mendedPath, type RepairSource } from './mend.ts'
 
 export class Rebuild {
   readonly #options: MendOptions
@@ -42,13 +42,13 @@ export class Rebuild {
    * Goes on with the copy. It may be called again after an error.
    * @returns whether the copy is complete; false if nobody has the next bytes now, or the signal is aborted
    */
-  async fill(giver: Giver, signal: AbortSignal): Promise<boolean> {
+  async fill(source: RepairSource, signal: AbortSignal): Promise<boolean> {
     this.#copy ??= await open(mendedPath(this.#options.directory, this.#log), 'w+')
     const copy = this.#copy
     for (this.#addRecent(); !signal.aborted; this.#addRecent()) {
       if (this.#copied < this.#sums.length) await this.#copyOwn(copy)
       else if (this.#wrong.length === 0) return true
-      else if (await this.#correct(copy, this.#wrong[0]!, giver, signal)) this.#wrong.shift()
+      else if (await this.#correct(copy, this.#wrong[0]!, source, signal)) this.#wrong.shift()
       else break
     }
     return false
@@ -102,7 +102,7 @@ export class Rebuild {
   }
 
   /** @returns whether the chunk is right now */
-  async #correct(copy: FileHandle, at: number, giver: Giver, signal: AbortSignal): Promise<boolean> {
+  async #correct(copy: FileHandle, at: number, source: RepairSource, signal: AbortSignal): Promise<boolean> {
     const end = Math.min(at + CHUNK_BYTES, this.#sums.length)
     const chunk = await readRange(copy.fd, at, end)
     const take = async (from: number, bytes: Uint8Array): Promise<boolean> => {
@@ -112,11 +112,11 @@ export class Rebuild {
       return true
     }
     const ask = async (from: number, to: number): Promise<boolean> => {
-      const given = signal.aborted ? null : await unlessAborted(giver.give(this.#log, from, to), signal)
+      const given = signal.aborted ? null : await unlessAborted(source.give(this.#log, from, to), signal)
       if (given === null) return false
       const isGood = await take(from, given)
-      if (isGood) this.donor = giver.name
-      else giver.next(this.#log)
+      if (isGood) this.donor = source.name
+      else source.next(this.#log)
       return isGood
     }
     // A person may have put a good copy in the file's place.

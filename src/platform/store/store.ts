@@ -21,7 +21,7 @@ import type { Logger } from '../logger/logger.ts'
 import type { Changes } from './changes.ts'
 import { FORMAT, type Saved, savedPath } from './format.ts'
 import type { Guard } from './guard.ts'
-import type { Giver } from './mend.ts'
+import type { RepairSource } from './mend.ts'
 import { keepWindow } from './window.ts'
 
 /** How many places in the files are remembered, so that several servers can go on copying without a search. */
@@ -182,7 +182,7 @@ export type Others = {
    * Runs `work`, which can ask the other servers for public files. In the meantime, the others can read this server's
    * undamaged blocks.
    */
-  lend(standing: Standing, work: (giver: Giver) => Promise<void>): Promise<void>
+  lend(standing: Standing, work: (source: RepairSource) => Promise<void>): Promise<void>
 }
 
 /** The state of a server that cannot start yet. */

@@ -37,7 +37,7 @@ export async function ask(
       handBack: null,
       isGivenBack: false,
     }
-    engine.onRequests([{ ...cause, token: { batch, index: 0 }, service, id, data }])
+    engine.onRequests([{ ...cause, replyTo: { batch, index: 0 }, service, id, data }])
   })
   if ('refusal' in answered) throw new Refused(answered.refusal)
   if (answered.stale === true) throw new Refused(UNCERTAIN)

@@ -8,7 +8,7 @@ import { type Application, unknownService } from '../../protocol/service.ts'
 import { checkActor, findUser } from '../../services/actors.ts'
 import type { ChatState } from '../../services/chat/state.ts'
 import type { State } from '../../services/index.ts'
-import { answer, type Token } from '../clients/replies.ts'
+import { answer, type ReplyTo } from '../clients/replies.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine } from '../engine.ts'
 import { catchUp, Refused, UNCERTAIN } from './ask.ts'
@@ -58,13 +58,13 @@ export function createAuthoriser(
 
   /** Decides again when the state is up to date, because a refusal is final (A5). */
   const decideLater = async (request: ClientRequest, caughtUp: Promise<void>): Promise<void> => {
-    const token = request.token as Token
+    const replyTo = request.replyTo as ReplyTo
     // The engine cannot give back a message of which it has only a part.
-    token.batch.handBack = null
+    replyTo.batch.handBack = null
     let refusal: Refusal | null
     try {
       await caughtUp
-      if (hasPassword(request)) return answer(token, { data: await logIn(request) })
+      if (hasPassword(request)) return answer(replyTo, { data: await logIn(request) })
       refusal = check(request.service, request.data, engine.state())
     } catch (error) {
       if (!(error instanceof Refused)) throw error
@@ -79,7 +79,7 @@ export function createAuthoriser(
         hasPassword(request) ? 'login_failed' : 'token_refused',
         `refused ${request.service}: ${refusal.description}`,
       )
-    answer(token, { refusal })
+    answer(replyTo, { refusal })
   }
 
   return (requests) => {

@@ -46,8 +46,8 @@ export function createLogin(
   /** Waits until no server can accept a write without knowing the current hashes (A4). */
   const spread = async (request: ClientRequest): Promise<void> => {
     const changes = state().passwordChanges
-    const hasSpread = engine.watchSpread()
-    for (let polls = 0; spreadChanges < changes && !hasSpread(); polls++) {
+    const isReplicated = engine.trackReplication()
+    for (let polls = 0; spreadChanges < changes && !isReplicated(); polls++) {
       if (polls === SPREAD_POLLS) throw new Refused(UNCERTAIN)
       await sleep(SPREAD_POLL_MS)
       // A read makes the other servers say how far they are.

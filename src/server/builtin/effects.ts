@@ -39,7 +39,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
   const { time, logger, complain } = context
   const { replica, store, peers, publisher, post } = options
   const topic = replicaTopic(replica.rank)
-  const give = createGiver(context, options)
+  const give = createCopySender(context, options)
   const outcomes = createOutcomes(context, publisher, replica.state as ChatState, (query, upTo) =>
     store.query(query, upTo),
   )
@@ -64,7 +64,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
         publisher.flush()
         const committed = (): Input => {
           if (trace.isRead) traceStored(replica)
-          return { type: 'committed', token: effect.token }
+          return { type: 'committed', commitId: effect.commitId }
         }
         return store.commit(effect.records, () => post(committed())) ? committed() : null
       }
@@ -73,7 +73,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
         trace.ordered(replica.clock, effect)
         return null
       case 'checkpoint':
-        store.checkpoint(effect, () => post({ type: 'checkpointed', token: effect.token }))
+        store.checkpoint(effect, () => post({ type: 'checkpointed', commitId: effect.commitId }))
         return null
       case 'reply':
         outcomes.reply(effect, replica.position)
@@ -135,7 +135,7 @@ function createAnnouncer({ messages }: ServerContext): Effects<Input, Effect>['a
 }
 
 /** Sends public lines to servers that copy them, a few pieces at a time. */
-function createGiver({ messages, complain }: ServerContext, { replica, store, peers }: EffectsOptions) {
+function createCopySender({ messages, complain }: ServerContext, { replica, store, peers }: EffectsOptions) {
   let giving = 0
   return async ({ to, from, upTo, view }: Extract<Effect, { type: 'copy' }>): Promise<void> => {
     if (giving >= MOST_COPIES) return

@@ -60,9 +60,9 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
     stop: fatal,
     stepDone() {
       mark(replica.cluster)
-      clocks.look()
-      readiness.look(replica.now)
-      ticker.look()
+      clocks.update()
+      readiness.update(replica.now)
+      ticker.update()
     },
   })
   const steps = createSteps<Input, Effect>((now, inputs) => step(replica, now, inputs), app, time, effects)
@@ -76,7 +76,7 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
     readable: (log) => store.readable(log),
     state: () => replica.state as ChatState,
     isCurrent: () => replica.own !== null,
-    watchSpread() {
+    trackReplication() {
       const { position } = replica
       return () => replica.active && [...replica.peers.values()].every(({ ordered }) => ordered >= position)
     },

@@ -30,7 +30,7 @@ export type Timekeeping = {
   tick(): void
   readonly isAsking: boolean
   /** Call this when the replica may be in another view. */
-  look(): void
+  update(): void
   take(envelope: TimekeepingEnvelope): void
   /** Counts messages exchanged with clients. */
   exchanged(messages: number): void
@@ -65,7 +65,7 @@ export function createTimekeeping(context: ServerContext, options: TimekeepingOp
       run({ type: 'tick', wall: wallClock() })
       announce()
     },
-    look() {
+    update() {
       const view = viewOf(replica)
       if (view !== keeper.view) run({ type: 'view', view })
     },

@@ -3,7 +3,7 @@
  * time for them. The broker passes them to the next server, and limits how often a request may be handed back.
  */
 import type { ClientRequest } from '../../core/types.ts'
-import { type Batch, giveBack, type Token } from './replies.ts'
+import { type Batch, giveBack, type ReplyTo } from './replies.ts'
 
 /**
  * Gives back the requests that do not fit into the next step. A message is given back whole or not at all. If it
@@ -19,7 +19,7 @@ export function handBack(
   isWrite: (service: string) => boolean,
 ): ClientRequest[] {
   const waiting = new Map<Batch, number>()
-  for (const { token } of requests) waiting.set(batchOf(token), (waiting.get(batchOf(token)) ?? 0) + 1)
+  for (const { replyTo } of requests) waiting.set(batchOf(replyTo), (waiting.get(batchOf(replyTo)) ?? 0) + 1)
   const given = new Set<Batch>()
   let room = share
   for (const [batch, count] of waiting) {
@@ -29,7 +29,7 @@ export function handBack(
     else given.add(batch)
   }
   for (const batch of given) giveBack(batch)
-  return requests.filter(({ token }) => !given.has(batchOf(token)))
+  return requests.filter(({ replyTo }) => !given.has(batchOf(replyTo)))
 }
 
-const batchOf = (token: unknown): Batch => (token as Token).batch
+const batchOf = (replyTo: unknown): Batch => (replyTo as ReplyTo).batch

@@ -10,14 +10,14 @@ import type { ClientRequest } from '../../core/types.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import { trace } from '../../platform/logger/trace.ts'
 import { measure } from '../../platform/metrics/measure.ts'
-import { dial, type Frames, type Line } from '../../platform/net/zmtp/zmtp.ts'
+import { type Connection, dial, type Frames } from '../../platform/net/zmtp/zmtp.ts'
 import { decodeRequest } from '../../protocol/codec.ts'
 import { type Request, readBody } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { type Application, checkRequest } from '../../protocol/service.ts'
 import { isStamp, isStampId, mayHandBack, restamp, stampClock, stampId } from '../../protocol/stamp.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
-import { type Answer, answer, type Batch, encodeReply, type Token } from './replies.ts'
+import { type Answer, answer, type Batch, encodeReply, type ReplyTo } from './replies.ts'
 import { createReplyLine, type ReplyLine } from './reply-line.ts'
 import { createTally } from './tally.ts'
 
@@ -26,7 +26,7 @@ const MOST_UNANSWERED = 20_000
 /** With this many bytes in the bodies of unanswered requests, no more are read. */
 const MOST_BYTES = 8 << 20
 /** The time per turn of the event loop for requests that are answered on arrival. All others go to the replica. */
-const HERE_MS = 5
+const EARLY_ANSWERS_MS = 5
 /** When a connection is closed: the time allowed for making the last replies. */
 const DRAIN_MS = 1000
 /** After that: the time allowed for sending them. */
@@ -58,7 +58,7 @@ export type Intake = {
   drain(): void
 }
 
-type Link = { url: string; line: Line; replies: ReplyLine }
+type Link = { url: string; connection: Connection; replies: ReplyLine }
 
 export function createIntake(context: ServerContext, options: IntakeOptions): Intake {
   const { time, complain, clock, messages } = context
@@ -69,7 +69,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   let bytes = 0
   /** Whether reading has stopped. */
   let stopped = false
-  const here = createHere(options.app, clock)
+  const answerEarly = createEarlyAnswer(options.app, clock)
   const tally = createTally(options.app)
   measure(() => ({
     queue_length: { requests: unanswered, request_bytes: bytes },
@@ -81,7 +81,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     return !stopped
   }
   const resume = (): void => {
-    for (const { line } of links) line.resume()
+    for (const { connection } of links) connection.resume()
   }
   const receive = (replies: ReplyLine, frames: Buffer[]): void => {
     const message = readMessage(frames)
@@ -114,13 +114,13 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     unanswered += batch.requests.length
     bytes += size
     options.onExchange(2 * batch.requests.length)
-    const requests = toRequests(batch, message.stamp, here)
+    const requests = toRequests(batch, message.stamp, answerEarly)
     tracedIds = trace.idsOf(requests)
     trace.tag(tracedIds)
     if (requests.length > 0) options.onRequests(requests)
   }
   const openLink = (url: string): Link => {
-    const line: Line = dial(url, {
+    const connection: Connection = dial(url, {
       ...withClusterKey(context, url),
       // A server that is full stops reading for a while. Heartbeats would then cut it off.
       heartbeats: false,
@@ -128,8 +128,8 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
       onMessage: (frames) => receive(replies, frames),
       onRoom: () => replies.goOn(),
     })
-    const replies = createReplyLine(line)
-    return { url, line, replies }
+    const replies = createReplyLine(connection)
+    return { url, connection, replies }
   }
   return {
     get connected() {
@@ -162,22 +162,22 @@ function toFrames({ route, stamp }: Message, body: Uint8Array, clock: number): F
   return stamp === null ? [...route, EMPTY, body] : [...route, restamp(stamp, clock), EMPTY, body]
 }
 
-async function closeLink({ line, replies }: Link): Promise<void> {
+async function closeLink({ connection, replies }: Link): Promise<void> {
   const until = performance.now() + DRAIN_MS
   while (replies.length > 0 && performance.now() < until) await sleep(LOOK_MS)
   replies.close()
-  line.close(LINGER_MS)
+  connection.close(LINGER_MS)
 }
 
 /** Answers a request on arrival. @returns null if the request must go to the replica */
-type Here = (request: Request) => Answer | null
+type EarlyAnswer = (request: Request) => Answer | null
 
 /**
- * Answers requests on arrival if they need no state. After HERE_MS in one turn of the event loop, further ones are
+ * Answers requests on arrival if they need no state. After EARLY_ANSWERS_MS in one turn of the event loop, further ones are
  * queued like all other requests. This leaves time for the other servers' messages, and allows requests to be handed
  * back.
  */
-function createHere({ services, host }: Application, clock: Clock): Here {
+function createEarlyAnswer({ services, host }: Application, clock: Clock): EarlyAnswer {
   let until = 0
   return ({ service: name, data, clock: carried }) => {
     const service = services.get(name)
@@ -186,7 +186,7 @@ function createHere({ services, host }: Application, clock: Clock): Here {
     if (service?.ack !== 'stateless' || carried > clock.now) return null
     const now = performance.now()
     if (until === 0) {
-      until = now + HERE_MS
+      until = now + EARLY_ANSWERS_MS
       setImmediate(() => {
         until = 0
       })
@@ -233,18 +233,18 @@ function takeBody(bytes: Buffer, complain: Complain, complete: (batch: Batch) =>
 }
 
 /** Turns a batch into requests for the core. Malformed requests, and those that need no replica, are answered here. */
-function toRequests(batch: Batch, stamp: Buffer | null, here: Here): ClientRequest[] {
+function toRequests(batch: Batch, stamp: Buffer | null, answerEarly: EarlyAnswer): ClientRequest[] {
   const broker = stamp === null ? 0 : stampClock(stamp)
   const requests: ClientRequest[] = []
   for (let index = 0; index < batch.requests.length; index++) {
     const request = batch.requests[index]!
-    const token: Token = { batch, index }
+    const replyTo: ReplyTo = { batch, index }
     const wrong = request.id !== null && isStampId(request.id) ? RESERVED_ID : request.wrong
-    const answered = wrong === null ? here(request) : { refusal: wrong }
-    if (answered !== null) answer(token, answered)
+    const answered = wrong === null ? answerEarly(request) : { refusal: wrong }
+    if (answered !== null) answer(replyTo, answered)
     else {
       const { service, data, clock } = request
-      requests.push({ token, service, id: request.id ?? idOf(request, stamp, index), data, clock, stamp: broker })
+      requests.push({ replyTo, service, id: request.id ?? idOf(request, stamp, index), data, clock, stamp: broker })
     }
   }
   return requests

@@ -17,7 +17,7 @@ import { complainOfDamage } from '../peers/file-service.ts'
 import { createChat } from './chat-log.ts'
 import { createLookups, type Lookups } from './lookups.ts'
 import type { Publisher } from './publisher.ts'
-import { answer, answerFound, hasRoom, type Token } from './replies.ts'
+import { answer, answerFound, hasRoom, type ReplyTo } from './replies.ts'
 
 export type Outcomes = {
   /** @param position the last position that the answer to a query may contain */
@@ -46,7 +46,7 @@ export function createOutcomes(
     return { ...page, items: (page.items as Data[]).map((item) => withoutPrivateText(item, state)) }
   }
   /** Checks who reads an account or direct messages again, because the password may have changed while the read waited. */
-  const checkReader = ({ batch, index }: Token, outcome: Outcome): Outcome => {
+  const checkReader = ({ batch, index }: ReplyTo, outcome: Outcome): Outcome => {
     const { service, data } = batch.requests[index]!
     if (service === account.name && 'data' in outcome) {
       const user = data.user as string
@@ -64,8 +64,8 @@ export function createOutcomes(
     return outcome
   }
   return {
-    reply: ({ token, outcome }, position) =>
-      reply(context, position, lookups, token as Token, checkReader(token as Token, outcome)),
+    reply: ({ replyTo, outcome }, position) =>
+      reply(context, position, lookups, replyTo as ReplyTo, checkReader(replyTo as ReplyTo, outcome)),
     notify(effect) {
       chat.tell(effect.event)
       notify(publisher, state, effect)
@@ -76,15 +76,22 @@ export function createOutcomes(
 const BUSY = refuse('unavailable', 'too many history queries are waiting; try again')
 
 /** Answers a request. A query is looked up in the public files first. */
-function reply({ complain }: ServerContext, position: number, lookups: Lookups, token: Token, outcome: Outcome): void {
-  if (!('query' in outcome)) return answer(token, outcome)
+function reply(
+  { complain }: ServerContext,
+  position: number,
+  lookups: Lookups,
+  replyTo: ReplyTo,
+  outcome: Outcome,
+): void {
+  if (!('query' in outcome)) return answer(replyTo, outcome)
   const { query, stale } = outcome
-  if (!hasRoom(token)) return answerFound(token, null, stale)
+  if (!hasRoom(replyTo)) return answerFound(replyTo, null, stale)
   lookups.ask(query, position).then(
-    (found) => (found === null ? answer(token, { refusal: BUSY }) : answerFound(token, found, stale || found.stale)),
+    (found) =>
+      found === null ? answer(replyTo, { refusal: BUSY }) : answerFound(replyTo, found, stale || found.stale),
     (error: Error) => {
       complainOfDamage(complain, error)
-      answer(token, { refusal: refuse('unavailable', 'this server cannot read the history; try again') })
+      answer(replyTo, { refusal: refuse('unavailable', 'this server cannot read the history; try again') })
     },
   )
 }
@@ -93,7 +100,7 @@ function reply({ complain }: ServerContext, position: number, lookups: Lookups, 
 function notify(
   publisher: Publisher,
   state: ChatState,
-  { event, origin, token }: Extract<Effect, { type: 'notify' }>,
+  { event, origin, replyTo }: Extract<Effect, { type: 'notify' }>,
 ): void {
   const { service, body, time, clock, seq, id } = event
   const { publication } = service
@@ -102,5 +109,5 @@ function notify(
   if (!publisher.wanted(topic)) return
   const map = extend(publication.map(body), { timestamp: time, clock, origin, seq, id })
   const shown = service.log === MESSAGES_LOG ? withoutPrivateText(map, state) : map
-  publisher.gather(topic, service.name, shown, (token as Token | undefined)?.batch)
+  publisher.gather(topic, service.name, shown, (replyTo as ReplyTo | undefined)?.batch)
 }

@@ -34,7 +34,7 @@ export type Batch = {
 }
 
 /** Identifies a request. The core returns it together with the outcome. */
-export type Token = { batch: Batch; index: number }
+export type ReplyTo = { batch: Batch; index: number }
 
 /** Gives a message back to the broker, and lets go of the answers that it has already. */
 export function giveBack(batch: Batch): void {
@@ -44,7 +44,7 @@ export function giveBack(batch: Batch): void {
 }
 
 /** Records an answer. Only the first one for a request counts. */
-export function answer({ batch, index }: Token, answered: Answer): void {
+export function answer({ batch, index }: ReplyTo, answered: Answer): void {
   if (batch.isGivenBack) {
     if ('found' in answered) answered.found.release()
     return
@@ -58,19 +58,19 @@ export function answer({ batch, index }: Token, answered: Answer): void {
  * Records the result of a query, or a refusal if the reply has no room for it.
  * @param found null if the query was not run, because `hasRoom` was false
  */
-export function answerFound(token: Token, found: Found | null, stale: boolean): void {
-  const { batch } = token
+export function answerFound(replyTo: ReplyTo, found: Found | null, stale: boolean): void {
+  const { batch } = replyTo
   if (found !== null && batch.found + found.bytes.length <= LIMITS.frameBytes) {
     batch.found += found.bytes.length
-    return answer(token, { found, stale })
+    return answer(replyTo, { found, stale })
   }
   found?.release()
   batch.found = LIMITS.frameBytes
-  answer(token, { refusal: TOO_LARGE })
+  answer(replyTo, { refusal: TOO_LARGE })
 }
 
 /** Whether the reply has room for further query results. */
-export const hasRoom = ({ batch }: Token): boolean => batch.found < LIMITS.frameBytes
+export const hasRoom = ({ batch }: ReplyTo): boolean => batch.found < LIMITS.frameBytes
 
 /** The space reserved for each answer, enough for an error in place of an answer that is too large. */
 const ERROR_BYTES = 512

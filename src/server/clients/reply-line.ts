@@ -3,7 +3,7 @@
  * answers are in memory, and many replies share the same answer. So if one event answers thousands of large requests,
  * their replies neither fill the memory nor block the event loop.
  */
-import type { Frames, Line } from '../../platform/net/zmtp/zmtp.ts'
+import type { Connection, Frames } from '../../platform/net/zmtp/zmtp.ts'
 
 export type ReplyLine = {
   /** The number of replies that are not encoded yet. */
@@ -24,7 +24,7 @@ const BYTES_PER_TURN = 1 << 20
 /** While the connection has this many unsent bytes, no reply is encoded. */
 const MOST_UNSENT = 1 << 20
 
-export function createReplyLine(out: Pick<Line, 'send' | 'unsent'>): ReplyLine {
+export function createReplyLine(out: Pick<Connection, 'send' | 'unsent'>): ReplyLine {
   let line: (() => Frames)[] = []
   let made = 0
   let isClosed = false

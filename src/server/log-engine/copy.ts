@@ -13,12 +13,12 @@ import { type CheckedFile, checkFiles, closeFiles, type DamagedFile, openDamaged
 import { publicPath } from '../../platform/files/files.ts'
 import { type Readable, readRange } from '../../platform/files/lines.ts'
 import { FOLLOWER_FILE } from '../../platform/store/format.ts'
-import { type Giver, repairFiles } from '../../platform/store/mend.ts'
+import { type RepairSource, repairFiles } from '../../platform/store/mend.ts'
 import type { StoreOptions } from '../../platform/store/store.ts'
 import { describeWrites } from '../../protocol/service.ts'
 import type { ServerContext } from '../context.ts'
 import type { PeerLink } from '../ref/asking.ts'
-import { connectForFiles, createGiver, type Server } from '../ref/mending.ts'
+import { connectForFiles, createRepairSource, type Server } from '../ref/mending.ts'
 import { readSaved, type Saved } from './directory.ts'
 
 const AGAIN_MS = 1000
@@ -107,7 +107,7 @@ export async function completeFiles(
   { files }: Saved,
   lend: (files: ReadonlyMap<string, CheckedFile> | null) => void,
 ): Promise<Map<string, CheckedFile>> {
-  const giver = createGiver(context, others)
+  const source = createRepairSource(context, others)
   try {
     for (let isExtended = false; ; isExtended = true) {
       const { whole, damaged } = await checkFiles(disk.directory, files, Number.POSITIVE_INFINITY)
@@ -115,19 +115,19 @@ export async function completeFiles(
       if (damaged.length === 0) return whole
       const all = new Map([...whole, ...(await openDamaged(disk.directory, damaged))])
       lend(all)
-      if (isExtended) await repairFiles(disk, { damages: damaged.map((damage) => ({ of: 'file', ...damage })) }, giver)
-      else for (const file of damaged) await retryWhenFull(() => extend(disk, giver, file), disk.onFull)
+      if (isExtended) await repairFiles(disk, { damages: damaged.map((damage) => ({ of: 'file', ...damage })) }, source)
+      else for (const file of damaged) await retryWhenFull(() => extend(disk, source, file), disk.onFull)
       lend(null)
       await closeFiles(all)
     }
   } finally {
-    giver.close()
+    source.close()
   }
 }
 
 async function extend(
   { directory, changes }: StoreOptions,
-  giver: Giver,
+  source: RepairSource,
   { log, state, text }: DamagedFile,
 ): Promise<void> {
   const path = publicPath(directory, log)
@@ -137,7 +137,7 @@ async function extend(
     return (await stat(path)).size
   }
   for (let size = await sizeNow(); size < state.bytes; size = await sizeNow()) {
-    const bytes = await giver.give(log, size, state.bytes)
+    const bytes = await source.give(log, size, state.bytes)
     if (bytes === null) {
       changes.found(log, text)
       changes.stuck(log)

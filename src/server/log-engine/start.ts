@@ -33,7 +33,8 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
   const before = await loadSaved(disk)
   /** Null while the directory is being loaded or copied. */
   let session: Session | null = null
-  let lent: ReadonlyMap<string, CheckedFile> | null = null
+  /** The blocks that other servers may read while this one completes its files. */
+  let undamaged: ReadonlyMap<string, CheckedFile> | null = null
   let isStopping = false
 
   const state = (): string => {
@@ -51,21 +52,22 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     clock: clock.now,
   })
   const readiness = createReadiness(parts, { takesRequests: isFollowing, isActive: isFollowing, state, detail })
+  const logIdentity = (): string => session?.follower.ledger.identity ?? before?.checkpoint.ledger.identity ?? ''
   const registration = register(context, parts, before?.checkpoint.cluster ?? NO_CLUSTER, () => ({
     position: position(),
     level: isFollowing(),
-    log: session?.follower.ledger.identity ?? before?.checkpoint.ledger.identity ?? '',
+    log: logIdentity(),
   }))
 
   let wasFollowing = false
-  const look = (): void => {
+  const update = (): void => {
     if (isFollowing() !== wasFollowing && !isStopping) {
       wasFollowing = !wasFollowing
       registration.report()
       if (wasFollowing) logger.info({ rank, log: address.shown, position: position() }, 'following the log')
       else logger.warn('this server has lost the log, and takes no requests until it follows it again')
     }
-    readiness.look(performance.now())
+    readiness.update(performance.now())
   }
   // No rounds correct this server's clock, so it has to notice by itself that the machine has slept.
   everySecond(() => followWall(context.time.clock, performance.now(), Date.now()))
@@ -88,7 +90,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
   }
   const follow = async (saved: Saved): Promise<void> => {
     const checked = await completeFiles(context, disk, registration.others, saved, (files) => {
-      lent = files
+      undamaged = files
     })
     const { directory, found } = await openDirectory(disk, saved, checked)
     if (isStopping) return
@@ -99,7 +101,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
       address,
       directory,
       found,
-      stepDone: look,
+      stepDone: update,
       onBehind: (why) => void copy(session!, directory, why),
     })
   }
@@ -120,7 +122,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
       queue_limit: { log_bytes: follower.options.queueBytes },
     }
   })
-  look()
+  update()
   void begin()
 
   return {
@@ -139,13 +141,13 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
         memory: process.memoryUsage().rss,
       }
     },
-    readable(log) {
-      const file = lent?.get(log)
-      return file?.sums.readable(log, file.handle.fd) ?? session?.readable(log) ?? null
+    readable(fileName) {
+      const file = undamaged?.get(fileName)
+      return file?.sums.readable(fileName, file.handle.fd) ?? session?.readable(fileName) ?? null
     },
     state: () => (session?.follower.state ?? null) as ChatState | null,
     isCurrent: () => session !== null && performance.now() - session.follower.currentAt < LEASE_MS,
-    watchSpread() {
+    trackReplication() {
       const until = performance.now() + LEASE_MS + LEASE_MARGIN_MS
       return () => performance.now() > until
     },

@@ -7,7 +7,7 @@
 
 import { clusterGate } from '../../platform/net/gates.ts'
 import { createPortLog } from '../../platform/net/zmtp/port-log.ts'
-import { dial, type Frames, type Line, listen, type Peer } from '../../platform/net/zmtp/zmtp.ts'
+import { type Connection, dial, type Frames, listen, type Peer } from '../../platform/net/zmtp/zmtp.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type Endpoint, type Instance, type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
@@ -48,7 +48,7 @@ export type Peers = {
 /** A server's first message to another: an empty frame, which asks for the other's broadcasts. */
 const LISTENING = [Buffer.alloc(0)]
 
-type Channel = { url: string; line: Line }
+type Channel = { url: string; connection: Connection }
 
 export async function createPeers(context: ServerContext, options: PeersOptions): Promise<Peers> {
   const { instance, time, complain } = context
@@ -79,17 +79,17 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
   })
   const channels = new Map<Instance, Channel>()
   const open = (url: string): Channel => {
-    const line: Line = dial(url, {
+    const connection: Connection = dial(url, {
       ...withClusterKey(context, url),
       identity: instance,
       heartbeats: true,
       frameBytes: MESSAGE_BYTES,
-      onOpen: () => line.send(LISTENING),
+      onOpen: () => connection.send(LISTENING),
       onMessage: receive,
     })
-    return { url, line }
+    return { url, connection }
   }
-  const sendTo = overNetwork((body, to: Instance) => put(channels.get(to)?.line ?? callers.get(to), [body]))
+  const sendTo = overNetwork((body, to: Instance) => put(channels.get(to)?.connection ?? callers.get(to), [body]))
   const sendBody = (to: Instance, body: Uint8Array): void => sendTo(body, to)
 
   return {
@@ -103,20 +103,20 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
       for (const peer of listeners) peer.flush()
     },
     update(endpoints) {
-      for (const [to, { url, line }] of channels) {
+      for (const [to, { url, connection }] of channels) {
         if (endpoints.get(to)?.peer === url) continue
         channels.delete(to)
-        line.close()
+        connection.close()
       }
       for (const [to, { peer }] of endpoints) if (!channels.has(to)) channels.set(to, open(peer))
     },
     close() {
-      for (const { line } of channels.values()) line.close(LINGER_MS)
+      for (const { connection } of channels.values()) connection.close(LINGER_MS)
       return listener.close(LINGER_MS)
     },
   }
 }
 
-function put(to: Line | Peer | undefined, frames: Frames): void {
+function put(to: Connection | Peer | undefined, frames: Frames): void {
   if (to !== undefined && to.unsent < MOST_UNSENT) to.send(frames)
 }

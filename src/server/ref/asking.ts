@@ -61,7 +61,7 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
     else if (service === 'heartbeat' || service === 'view') onAnswer?.(data)
   })
   let waiting: Frames[] = []
-  const line = dial(url, {
+  const connection = dial(url, {
     ...withClusterKey(context, url),
     identity,
     heartbeats: true,
@@ -69,14 +69,14 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
     onMessage: (frames) =>
       frames.length === 2 ? receive(frames[1]!) : complain(`dropped a message that does not come from ${peer}`),
     onOpen() {
-      for (const frames of waiting) line.send(frames)
+      for (const frames of waiting) connection.send(frames)
       waiting = []
     },
   })
   const transmit = overNetwork((body) => {
     const frames = [EMPTY, body]
-    if (!line.isOpen) waiting = [...waiting, frames].slice(-MOST_WAITING)
-    else if (line.unsent < MOST_UNSENT) line.send(frames)
+    if (!connection.isOpen) waiting = [...waiting, frames].slice(-MOST_WAITING)
+    else if (connection.unsent < MOST_UNSENT) connection.send(frames)
   })
   const send = (service: string, id: string | undefined, data: Data): void => {
     const body = encode({ service, id, data: { ...data, timestamp: time.now(), clock: clock.tick() } })
@@ -87,14 +87,14 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
   return {
     tell(service, data) {
       send(service, undefined, data)
-      if (service === 'heartbeat') contact?.sent(data, line.isOpen, performance.now())
+      if (service === 'heartbeat') contact?.sent(data, connection.isOpen, performance.now())
     },
     async ask(service, data, limitMs = Number.POSITIVE_INFINITY) {
       const id = `${identity}-${++lastId}`
       const remind = (): void => logger.info({ [peer]: url, service }, `waiting for ${peer}`)
       const again = (): void => {
         send(service, id, data)
-        contact?.asked(line.isOpen, performance.now())
+        contact?.asked(connection.isOpen, performance.now())
       }
       const answered = new Promise<Data>((resolve) => {
         asked.set(id, (answer) => {
@@ -107,7 +107,7 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
         asked.delete(id)
       }
     },
-    close: () => line.close(LINGER_MS),
+    close: () => connection.close(LINGER_MS),
   }
 }
 

@@ -2,7 +2,7 @@
  * Helps a server whose directory is damaged, and which therefore has no replica yet. It sends heartbeats to ref, reads
  * the other servers' public files, and gives them the undamaged blocks of its own.
  */
-import type { Giver } from '../../platform/store/mend.ts'
+import type { RepairSource } from '../../platform/store/mend.ts'
 import type { Others, Standing } from '../../platform/store/store.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type Endpoint, type Instance, isEndpoint, type Rank, type Report } from '../../protocol/replica.ts'
@@ -14,27 +14,27 @@ const HEARTBEAT_MS = 1000
 const ANSWER_MS = 900
 
 /** The server whose directory is being repaired. `onBeat` receives its state once a second. */
-type Patient = { rank: Rank; name: string; endpoint: Endpoint; onBeat(detail: Data): void }
+type DamagedServer = { rank: Rank; name: string; endpoint: Endpoint; onBeat(detail: Data): void }
 
 export type Mending = {
   /** Answers tools and other servers while there is no replica. */
   readonly tools: Tools
   /** Handles the data of an answer from ref. */
   take(data: Data): void
-  of(patient: Patient): Others
+  of(damaged: DamagedServer): Others
   /** The other servers, as ref has listed them last. */
   servers(): Server[]
 }
 
 export function createMending(context: ServerContext, ref: PeerLink): Mending {
   const { instance } = context
-  let lent: { patient: Patient; standing: Standing } | null = null
+  let repair: { damaged: DamagedServer; standing: Standing } | null = null
   let servers: Server[] = []
-  const giver = createGiver(context, () => servers)
-  const beat = (patient: Patient, standing: Standing): void => {
-    const { rank, name, endpoint } = patient
+  const source = createRepairSource(context, () => servers)
+  const beat = (damaged: DamagedServer, standing: Standing): void => {
+    const { rank, name, endpoint } = damaged
     const { cluster, position, known, recorded, quorum, fresh } = standing
-    patient.onBeat({ rank, state: 'repairing', position })
+    damaged.onBeat({ rank, state: 'repairing', position })
     const report: Report = {
       cluster,
       rank,
@@ -55,43 +55,43 @@ export function createMending(context: ServerContext, ref: PeerLink): Mending {
   }
   return {
     tools: {
-      status: () => statusOfPatient(instance, lent),
-      readable: (log) => lent?.standing.readable(log) ?? null,
+      status: () => statusOfDamaged(instance, repair),
+      readable: (log) => repair?.standing.readable(log) ?? null,
     },
     take(data) {
       if (Array.isArray(data.servers)) servers = readServers(data.servers, instance)
     },
     servers: () => servers,
-    of: (patient) => ({
+    of: (damaged) => ({
       async areThere() {
         const status = await ref.ask('status', { instance })
-        return !Array.isArray(status?.ranks) || status.ranks.some((other) => other !== patient.rank)
+        return !Array.isArray(status?.ranks) || status.ranks.some((other) => other !== damaged.rank)
       },
       async lend(standing, work) {
-        lent = { patient, standing }
-        beat(patient, standing)
-        const timer = setInterval(() => beat(patient, standing), HEARTBEAT_MS)
+        repair = { damaged, standing }
+        beat(damaged, standing)
+        const timer = setInterval(() => beat(damaged, standing), HEARTBEAT_MS)
         try {
-          await work(giver)
+          await work(source)
         } finally {
           clearInterval(timer)
-          giver.close()
-          lent = null
+          source.close()
+          repair = null
         }
       },
     }),
   }
 }
 
-function statusOfPatient(instance: Instance, lent: { patient: Patient; standing: Standing } | null): Data {
-  const { rank = null, name = null } = lent?.patient ?? {}
-  const { position = 0, digest = null } = lent?.standing ?? {}
+function statusOfDamaged(instance: Instance, repair: { damaged: DamagedServer; standing: Standing } | null): Data {
+  const { rank = null, name = null } = repair?.damaged ?? {}
+  const { position = 0, digest = null } = repair?.standing ?? {}
   return {
     rank,
     name,
     origin: null,
     instance,
-    state: lent === null ? 'loading' : 'repairing',
+    state: repair === null ? 'loading' : 'repairing',
     view: null,
     position,
     digest,
@@ -118,7 +118,7 @@ export const connectForFiles = (context: ServerContext, { peer }: Endpoint): Pee
 /**
  * Gets bytes of public files from the other servers. It asks one after the other, and stays with the one that answers.
  */
-export function createGiver(context: ServerContext, servers: () => Server[]): Giver & { close(): void } {
+export function createRepairSource(context: ServerContext, servers: () => Server[]): RepairSource & { close(): void } {
   const links = new Map<Instance, PeerLink>()
   const turns = new Map<string, number>()
   let name = ''

@@ -1,4 +1,4 @@
-/** Two clients of the door: one with pika that behaves like the old ones, and one that can send anything. */
+/** Two clients of the AMQP gateway: one with pika that behaves like the old ones, and one that can send anything. */
 import { spawn, spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'

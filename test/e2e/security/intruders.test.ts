@@ -8,7 +8,7 @@ import { type Client, connect } from '../../../src/client/client.ts'
 import { makeLine } from '../../../src/core/records/lines.ts'
 import { makePair } from '../../../src/platform/keys/pair.ts'
 import { connectSocket, createSocket } from '../../../src/platform/net/libzmq/sockets.ts'
-import { type DialOptions, dial, type Frames, type Line } from '../../../src/platform/net/zmtp/zmtp.ts'
+import { type Connection, type DialOptions, dial, type Frames } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 import type { Member, View } from '../../../src/protocol/replica.ts'
@@ -58,7 +58,7 @@ after(async () => {
 })
 
 /** Connects until the test ends. Resolves when the connection is open or refused. */
-function intrude(t: TestContext, url: string, options: Omit<DialOptions, 'heartbeats'>): Promise<Line> {
+function intrude(t: TestContext, url: string, options: Omit<DialOptions, 'heartbeats'>): Promise<Connection> {
   return new Promise((resolve) => {
     const decided = (): void => resolve(line)
     const line = dial(url, { ...options, heartbeats: false, onOpen: decided, onRefused: decided })

@@ -125,9 +125,9 @@ export class Server {
     this.#step([{ type: 'disconnected' }])
   }
 
-  ask(service: string, id: string, data: Data, token: OnReply = () => {}): void {
+  ask(service: string, id: string, data: Data, replyTo: OnReply = () => {}): void {
     this.#step([
-      { type: 'requests', time: this.#world.now, requests: [{ token, service, id, data, clock: 0, stamp: 0 }] },
+      { type: 'requests', time: this.#world.now, requests: [{ replyTo, service, id, data, clock: 0, stamp: 0 }] },
     ])
   }
 
@@ -199,7 +199,7 @@ export class Server {
       case 'reply':
         if ('query' in effect.outcome)
           assert.equal(effect.position, linesIn(this.#folded).length, 'a query ends with the files')
-        return (effect.token as OnReply)(effect.outcome)
+        return (effect.replyTo as OnReply)(effect.outcome)
       case 'notify':
         world.published.push(effect.event.id)
         return

@@ -170,14 +170,14 @@ function createHands(store: Store, replies: unknown[]): (effect: Effect) => Prom
   return (effect) => {
     switch (effect.type) {
       case 'commit': {
-        const committed: Input = { type: 'committed', token: effect.token }
+        const committed: Input = { type: 'committed', commitId: effect.commitId }
         return new Promise((resolve) => {
           if (store.commit(effect.records, () => resolve(committed))) resolve(committed)
         })
       }
       case 'checkpoint':
         return new Promise((resolve) => {
-          store.checkpoint(effect, () => resolve({ type: 'checkpointed', token: effect.token }))
+          store.checkpoint(effect, () => resolve({ type: 'checkpointed', commitId: effect.commitId }))
         })
       case 'write':
         store.write(effect.log, effect.lines)
@@ -194,7 +194,7 @@ function createHands(store: Store, replies: unknown[]): (effect: Effect) => Prom
 let ids = 0
 
 export const request = (service: string, data: Record<string, unknown>): Input => {
-  const one = { token: null, service, id: `id-${++ids}`, data, clock: 0, stamp: 0 }
+  const one = { replyTo: null, service, id: `id-${++ids}`, data, clock: 0, stamp: 0 }
   return { type: 'requests', requests: [one], time: 1_700_000_000_000 + ids }
 }
 

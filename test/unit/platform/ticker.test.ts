@@ -10,10 +10,10 @@ function start(t: TestContext) {
     () => world.pause,
     () => {
       world.ticks++
-      ticker.look()
+      ticker.update()
     },
   )
-  ticker.look()
+  ticker.update()
   return { world, ticker }
 }
 
@@ -32,7 +32,7 @@ test('what waits from now on does not wait for the end of a long pause', (t) => 
   const { world, ticker } = start(t)
   world.pass(100)
   world.pause = 50
-  ticker.look()
+  ticker.update()
   world.pass(50)
   assert.equal(world.ticks, 1)
 })
@@ -41,12 +41,12 @@ test('however often somebody looks, the next tick comes no later', (t) => {
   const { world, ticker } = start(t)
   world.pause = 50
   for (let i = 0; i < 10; i++) {
-    ticker.look()
+    ticker.update()
     world.pass(5)
   }
   assert.equal(world.ticks, 1)
   world.pause = 500
-  ticker.look()
+  ticker.update()
   world.pass(50)
   assert.equal(world.ticks, 2)
 })
@@ -54,7 +54,7 @@ test('however often somebody looks, the next tick comes no later', (t) => {
 test('once stopped it is silent', (t) => {
   const { world, ticker } = start(t)
   ticker.stop()
-  ticker.look()
+  ticker.update()
   world.pass(10_000)
   assert.equal(world.ticks, 0)
 })

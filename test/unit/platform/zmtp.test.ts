@@ -5,8 +5,8 @@ import { connect } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { Dealer, Reply, Request, Router } from 'zeromq'
 import {
+  type Connection,
   dial,
-  type Line,
   type Listener,
   type ListenOptions,
   listen,
@@ -26,7 +26,7 @@ async function serve(t: TestContext, options: Partial<ListenOptions> = {}): Prom
   return listener
 }
 
-function dialTo(t: TestContext, url: string, onMessage: (frames: Buffer[]) => void): Line {
+function dialTo(t: TestContext, url: string, onMessage: (frames: Buffer[]) => void): Connection {
   const line = dial(url, { heartbeats: true, onMessage, onRoom() {} })
   t.after(() => line.close())
   return line

@@ -9,7 +9,7 @@ import { STORE_HASH } from '../../../src/protocol/names.ts'
 import { createHashing } from '../../../src/server/accounts/hashing.ts'
 import { createLogin } from '../../../src/server/accounts/login.ts'
 import { createOutcomes } from '../../../src/server/clients/outcomes.ts'
-import { type Answer, answer, type Token } from '../../../src/server/clients/replies.ts'
+import { type Answer, answer, type ReplyTo } from '../../../src/server/clients/replies.ts'
 import { createChat } from '../../../src/services/chat/state.ts'
 
 const clusterKey = new ClusterKey()
@@ -21,7 +21,7 @@ test('account confirms only a token that is valid when the answer leaves', () =>
   const confirm = (token: string, stale = false): string => {
     const answers: (Answer | null)[] = [null]
     const batch = { requests: [{ service: 'account', data: { user: 'ana', token } }], answers }
-    outcomes.reply({ type: 'reply', token: { batch, index: 0 }, outcome: { data: { protected: true }, stale } }, 0)
+    outcomes.reply({ type: 'reply', replyTo: { batch, index: 0 }, outcome: { data: { protected: true }, stale } }, 0)
     const answered = answers[0]!
     return 'refusal' in answered ? answered.refusal.code : 'confirmed'
   }
@@ -36,12 +36,12 @@ test('account confirms only a token that is valid when the answer leaves', () =>
 test('the last guess is enough to change a password', async (t) => {
   t.mock.method(performance, 'now', () => 0)
   const state = createChat()
-  const onRequests = ([{ service, data, token }]: [ClientRequest]): void => {
+  const onRequests = ([{ service, data, replyTo }]: [ClientRequest]): void => {
     if (service === STORE_HASH) state.passwords.set('ana', data.hash as string)
-    answer(token as Token, { data: {} })
+    answer(replyTo as ReplyTo, { data: {} })
   }
   const logIn = createLogin(
-    { state: () => state, watchSpread: () => () => true, onRequests } as never,
+    { state: () => state, trackReplication: () => () => true, onRequests } as never,
     clusterKey,
     () => {},
   )

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ClientRequest } from '../../../src/core/types.ts'
 import { handBack } from '../../../src/server/clients/hand-back.ts'
-import { answerFound, type Batch, type Token } from '../../../src/server/clients/replies.ts'
+import { answerFound, type Batch, type ReplyTo } from '../../../src/server/clients/replies.ts'
 import { nextShare } from '../../../src/server/steps.ts'
 
 const isWrite = (service: string): boolean => service === 'publish'
@@ -28,7 +28,7 @@ function body(
     isGivenBack: false,
   }
   return requests
-    .map((_, index) => ({ token: { batch, index }, service, id: `${name}-${index}`, data: {}, clock: 0, stamp: 0 }))
+    .map((_, index) => ({ replyTo: { batch, index }, service, id: `${name}-${index}`, data: {}, clock: 0, stamp: 0 }))
     .slice(count - left)
 }
 
@@ -54,11 +54,11 @@ test('answers of a body that is given back are let go, those that come later too
   const [first, second, third] = body('a', 3, { service: 'history' })
   let released = 0
   const found = { bytes: new Uint8Array(9), stale: false, release: () => void released++ }
-  answerFound(first!.token as Token, found, false)
+  answerFound(first!.replyTo as ReplyTo, found, false)
   assert.equal(released, 0)
   assert.deepEqual(handBack([second!, third!], 1, isWrite), [])
   assert.equal(released, 1)
-  answerFound(second!.token as Token, found, false)
+  answerFound(second!.replyTo as ReplyTo, found, false)
   assert.equal(released, 2)
 })
 

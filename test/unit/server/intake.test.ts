@@ -11,7 +11,7 @@ import type { Instance } from '../../../src/protocol/replica.ts'
 import { type Application, statelessService } from '../../../src/protocol/service.ts'
 import { stampClock, writeStamp } from '../../../src/protocol/stamp.ts'
 import { createIntake } from '../../../src/server/clients/intake.ts'
-import { answer, type Token } from '../../../src/server/clients/replies.ts'
+import { answer, type ReplyTo } from '../../../src/server/clients/replies.ts'
 import type { ServerContext } from '../../../src/server/context.ts'
 import { createTime } from '../../../src/server/time.ts'
 import { createApplication } from '../../../src/services/index.ts'
@@ -89,7 +89,7 @@ test('what needs no replica is answered where it arrives, unless it takes long; 
     ['sum', 'slow', 'users'],
   )
   assert.deepEqual([replies.length, intake.unanswered], [1, 4])
-  for (const { token } of passedOn) answer(token as Token, { data: { status: 'late' } })
+  for (const { replyTo } of passedOn) answer(replyTo as ReplyTo, { data: { status: 'late' } })
   await waitFor(() => replies.length === 3, 'the other replies')
   assert.deepEqual(
     (replies[2]!.body as Envelope[]).map((reply) => reply.data.status),

@@ -11,7 +11,7 @@ import { needsIpv6 } from '../zmtp/address.ts'
 
 export { type PeerCount, watchPeers } from './peers.ts'
 export { type ReadOptions, readLoop } from './reader.ts'
-export { createSocketWriter, type Frames, type SocketWriter, type WriterOptions } from './writer.ts'
+export { createSocketWriter, type Frames, type SocketWriter, type SocketWriterOptions } from './writer.ts'
 
 export type SocketKinds = {
   router: Router

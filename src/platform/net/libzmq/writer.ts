@@ -21,7 +21,7 @@ export type SocketWriter = {
   close(): void
 }
 
-export type WriterOptions = {
+export type SocketWriterOptions = {
   /** The maximum length of this queue; the socket has another one. Default 10,000. */
   maxQueued?: number
   /**
@@ -33,7 +33,7 @@ export type WriterOptions = {
 
 type Sending = Socket & Writable<Frames>
 
-export function createSocketWriter(socket: Sending, options: WriterOptions = {}): SocketWriter {
+export function createSocketWriter(socket: Sending, options: SocketWriterOptions = {}): SocketWriter {
   return new Queue(socket, options)
 }
 
@@ -54,7 +54,7 @@ class Queue implements SocketWriter {
   #closed = false
   #drainers: (() => void)[] = []
 
-  constructor(socket: Sending, options: WriterOptions) {
+  constructor(socket: Sending, options: SocketWriterOptions) {
     this.#socket = socket
     this.#maxQueued = options.maxQueued ?? 10_000
     this.#onDrop = options.onDrop ?? (() => {})

@@ -1,18 +1,18 @@
 import type { Credentials } from '../../keys/pair.ts'
 import { KeyRefusal } from './handshake.ts'
-import { dial, type Frames, type Line } from './zmtp.ts'
+import { type Connection, dial, type Frames } from './zmtp.ts'
 
 /** A port, and the key for it if it needs one. */
 export type Destination = { url: string; credentials?: Credentials | undefined }
 
 /** A connection for one request at a time. */
 class Conversation {
-  readonly line: Line
+  readonly connection: Connection
   #unanswered: Frames | null = null
   #settle: (outcome: Buffer | KeyRefusal | null) => void = () => {}
 
   constructor({ url, credentials }: Destination) {
-    this.line = dial(url, {
+    this.connection = dial(url, {
       credentials,
       heartbeats: false,
       onOpen: () => this.#send(),
@@ -25,7 +25,7 @@ class Conversation {
   }
 
   #send(): void {
-    if (this.#unanswered !== null) this.line.send(this.#unanswered)
+    if (this.#unanswered !== null) this.connection.send(this.#unanswered)
   }
 
   /** Unless a reply comes, the connection is closed, so that a late one is not taken for that of the next request. */
@@ -38,7 +38,7 @@ class Conversation {
     })
     clearTimeout(timer)
     this.#unanswered = null
-    if (!Buffer.isBuffer(outcome)) this.line.close()
+    if (!Buffer.isBuffer(outcome)) this.connection.close()
     if (outcome instanceof KeyRefusal) throw outcome
     return outcome
   }
@@ -51,7 +51,7 @@ class Conversation {
  */
 export function exchange(to: Destination, body: Uint8Array, limitMs: number): Promise<Buffer | null> {
   const conversation = new Conversation(to)
-  return conversation.ask(body, limitMs).finally(() => conversation.line.close())
+  return conversation.ask(body, limitMs).finally(() => conversation.connection.close())
 }
 
 const KEEP_MS = 2000
@@ -65,9 +65,9 @@ export function createExchanges(credentials: Credentials | undefined) {
     clearTimeout(found?.timer)
     return found?.conversation
   }
-  const discard = (url: string): void => take(url)?.line.close()
+  const discard = (url: string): void => take(url)?.connection.close()
   return async (url: string, body: Uint8Array, limitMs: number): Promise<Buffer | null> => {
-    if (!kept.get(url)?.conversation.line.isOpen) discard(url)
+    if (!kept.get(url)?.conversation.connection.isOpen) discard(url)
     const conversation = take(url) ?? new Conversation({ url, credentials })
     const reply = await conversation.ask(body, limitMs)
     if (reply === null) return null

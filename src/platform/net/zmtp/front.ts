@@ -62,7 +62,7 @@ export async function createFront({ url, gate, log, onMessage, onDrop, ...readin
     ...reading,
     onMessage: (frames, { identity, publicKey }) => onMessage([identity, ...frames], publicKey !== null),
     onOpen(client) {
-      // Who chooses an identity gets the replies for it. Behind a gate, only the cluster's processes may do that.
+      // A peer that chooses an identity gets its replies. Behind a gate, only the cluster's processes may do that.
       const mayChoose = gate === undefined || client.publicKey?.equals(gate.pair.publicKey)
       // A chosen identity in the form of the assigned ones could be that of another client.
       const looksAssigned = client.identity.length === IDENTITY_BYTES && client.identity[0] === 0

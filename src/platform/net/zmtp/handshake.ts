@@ -50,7 +50,7 @@ export type Side = {
   credentials?: Credentials | undefined
 }
 
-export type Connection = { inlet: Inlet; write(bytes: Buffer): void }
+export type Transport = { inlet: Inlet; write(bytes: Buffer): void }
 
 /** `identity` and `publicKey` are those of the other side. */
 type Agreement = { framing: Framing; identity: Buffer; publicKey: Buffer | null }
@@ -72,28 +72,28 @@ const DENIED = '400'
 const OTHER_CLUSTER = 'the key belongs to another cluster'
 const NOT_ZEROMQ = 'it does not speak the protocol of ZeroMQ'
 
-export function* shakeHands(connection: Connection, side: Side): Handshake {
+export function* shakeHands(transport: Transport, side: Side): Handshake {
   const { gate, credentials } = side
-  const { inlet } = connection
+  const { inlet } = transport
   const listens = side.listens === true || gate !== undefined
   // A side that listens greets in pieces, as libzmq does: what comes next depends on the other side's version.
-  connection.write(listens ? GREETING_START.subarray(0, SIGNATURE_BYTES) : greeting(credentials ? 'CURVE' : 'NULL'))
-  const version = yield* versionOf(connection, listens)
+  transport.write(listens ? GREETING_START.subarray(0, SIGNATURE_BYTES) : greeting(credentials ? 'CURVE' : 'NULL'))
+  const version = yield* versionOf(transport, listens)
   if (version < 3) {
     if (!listens) throw new Error('it speaks a version of ZMTP before 3')
     if (gate && !gate.hasGuests) throw new KeyRefusal(`it speaks ZMTP ${version}.0, which has no keys`)
     return {
       knowsPing: false,
       publicKey: null,
-      ...(yield* (version === 1 ? inVersion1 : inVersion2)(connection, side)),
+      ...(yield* (version === 1 ? inVersion1 : inVersion2)(transport, side)),
     }
   }
   // A gate chooses its mechanism after it has seen the other side's.
-  if (listens) connection.write(greeting('NULL').subarray(SIGNATURE_BYTES + 1, gate ? MECHANISM_AT : GREETING_BYTES))
+  if (listens) transport.write(greeting('NULL').subarray(SIGNATURE_BYTES + 1, gate ? MECHANISM_AT : GREETING_BYTES))
   const theirs = yield* waitFor(() => inlet.take(GREETING_BYTES))
   const hasKey = mechanismOf(theirs) === 'CURVE'
   const needsKey = gate ? hasKey || !gate.hasGuests : credentials !== undefined
-  if (gate) connection.write(greeting(needsKey ? 'CURVE' : 'NULL', needsKey).subarray(MECHANISM_AT))
+  if (gate) transport.write(greeting(needsKey ? 'CURVE' : 'NULL', needsKey).subarray(MECHANISM_AT))
 
   if (hasKey && !needsKey)
     throw new KeyRefusal(
@@ -101,13 +101,13 @@ export function* shakeHands(connection: Connection, side: Side): Handshake {
     )
   if (needsKey && !hasKey) throw new KeyRefusal(gate ? 'it has no key' : 'this port takes keys only with ACCESS=keys')
   const knowsPing = hasPing(theirs)
-  if (credentials) return { knowsPing, ...(yield* asClient(connection, side, credentials)) }
-  if (gate && hasKey) return { knowsPing, ...(yield* asServer(connection, side, gate)) }
-  return { knowsPing, ...(yield* withoutKeys(connection, side)) }
+  if (credentials) return { knowsPing, ...(yield* asClient(transport, side, credentials)) }
+  if (gate && hasKey) return { knowsPing, ...(yield* asServer(transport, side, gate)) }
+  return { knowsPing, ...(yield* withoutKeys(transport, side)) }
 }
 
 /** Finds out the other side's major version, and leaves its bytes unread. A side that listens sends its own. */
-function* versionOf({ inlet, write }: Connection, listens: boolean): Steps<number> {
+function* versionOf({ inlet, write }: Transport, listens: boolean): Steps<number> {
   const start = yield* waitFor(() => inlet.peek(2))
   if (start[0] !== 0xff) {
     if (beginsVersion1(start)) return 1
@@ -123,7 +123,7 @@ function* versionOf({ inlet, write }: Connection, listens: boolean): Steps<numbe
 }
 
 /** Version 1.0 has only an identity. To that version, our signature was an empty one. */
-function* inVersion1({ inlet }: Connection, { kind }: Side): Steps<Omit<Agreement, 'publicKey'>> {
+function* inVersion1({ inlet }: Transport, { kind }: Side): Steps<Omit<Agreement, 'publicKey'>> {
   // Two stray bytes pass for this handshake, and a DEALER would send their sender a share of the requests.
   if (kind !== 'ROUTER') throw new Error('it speaks ZMTP 1.0 or something else; a worker needs 2.0 or later')
   const framing = new Version1Framing(inlet)
@@ -131,7 +131,7 @@ function* inVersion1({ inlet }: Connection, { kind }: Side): Steps<Omit<Agreemen
 }
 
 /** Version 2.0 (rfc.zeromq.org/spec/15) has the number of the socket's type, an identity, and the frames of version 3. */
-function* inVersion2({ inlet, write }: Connection, { kind }: Side): Steps<Omit<Agreement, 'publicKey'>> {
+function* inVersion2({ inlet, write }: Transport, { kind }: Side): Steps<Omit<Agreement, 'publicKey'>> {
   write(Buffer.of(SOCKET_TYPES.indexOf(kind), 0, 0))
   const type = (yield* waitFor(() => inlet.take(MECHANISM_AT))).at(-1)!
   const misfit = misfitOf(SOCKET_TYPES[type] ?? '', kind)
@@ -140,44 +140,38 @@ function* inVersion2({ inlet, write }: Connection, { kind }: Side): Steps<Omit<A
   return { framing: new PlainFraming(inlet), identity }
 }
 
-function* withoutKeys(connection: Connection, { kind, identity }: Side): Steps<Agreement> {
-  send(connection, 'READY', writeProperties(kind, identity))
-  const theirs = readProperties(yield* receive(connection, 'READY'))
-  requireFit(connection, theirs, kind)
-  return { framing: new PlainFraming(connection.inlet), identity: theirs.identity, publicKey: null }
+function* withoutKeys(transport: Transport, { kind, identity }: Side): Steps<Agreement> {
+  send(transport, 'READY', writeProperties(kind, identity))
+  const theirs = readProperties(yield* receive(transport, 'READY'))
+  requireFit(transport, theirs, kind)
+  return { framing: new PlainFraming(transport.inlet), identity: theirs.identity, publicKey: null }
 }
 
 /** Ends the handshake, and tells the other side why. */
-function fail(connection: Connection, why: string): never {
-  send(connection, 'ERROR', text(why))
+function fail(transport: Transport, why: string): never {
+  send(transport, 'ERROR', text(why))
   throw new Error(why)
 }
 
-function requireFit(connection: Connection, { type }: Properties, kind: Kind): void {
+function requireFit(transport: Transport, { type }: Properties, kind: Kind): void {
   const misfit = misfitOf(type, kind)
-  if (misfit !== null) fail(connection, misfit)
+  if (misfit !== null) fail(transport, misfit)
 }
 
-function* asClient(connection: Connection, { kind, identity }: Side, credentials: Credentials): Steps<Agreement> {
+function* asClient(transport: Transport, { kind, identity }: Side, credentials: Credentials): Steps<Agreement> {
   const { serverKey, publicKey, secretKey } = credentials
   const own = makePair()
   const firstKey = sharedKey(serverKey, own.secretKey)
-  send(
-    connection,
-    'HELLO',
-    HELLO_START,
-    own.publicKey,
-    box('CurveZMQHELLO---', numbered(1), firstKey, Buffer.alloc(64)),
-  )
+  send(transport, 'HELLO', HELLO_START, own.publicKey, box('CurveZMQHELLO---', numbered(1), firstKey, Buffer.alloc(64)))
 
-  const welcome = open('WELCOME-', yield* receive(connection, 'WELCOME', true), firstKey)
+  const welcome = open('WELCOME-', yield* receive(transport, 'WELCOME', true), firstKey)
   const [theirKey, cookie] = split(welcome, KEY_BYTES)
   const key = sharedKey(theirKey, own.secretKey)
   const vouch = box('VOUCH---', randomBytes(16), sharedKey(theirKey, secretKey), own.publicKey, serverKey)
   const properties = writeProperties(kind, identity, true)
-  send(connection, 'INITIATE', cookie, box('CurveZMQINITIATE', numbered(2), key, publicKey, vouch, properties))
+  send(transport, 'INITIATE', cookie, box('CurveZMQINITIATE', numbered(2), key, publicKey, vouch, properties))
 
-  const ready = yield* receive(connection, 'READY', true)
+  const ready = yield* receive(transport, 'READY', true)
   const theirs = readProperties(open('CurveZMQREADY---', ready, key))
   const misfit = misfitOf(theirs.type, kind)
   if (misfit !== null) throw new Error(misfit)
@@ -187,24 +181,24 @@ function* asClient(connection: Connection, { kind, identity }: Side, credentials
     sending: new Direction('C', 2),
     receiving: new Direction('S', numberOf(ready)),
   }
-  return { framing: new EncryptedFraming(connection.inlet, cipher), identity: theirs.identity, publicKey: serverKey }
+  return { framing: new EncryptedFraming(transport.inlet, cipher), identity: theirs.identity, publicKey: serverKey }
 }
 
-function* asServer(connection: Connection, { kind, identity }: Side, gate: Gate): Steps<Agreement> {
+function* asServer(transport: Transport, { kind, identity }: Side, gate: Gate): Steps<Agreement> {
   const refuse = (why: string, readsWords = false): never => {
-    send(connection, 'ERROR', text(readsWords ? why : DENIED))
+    send(transport, 'ERROR', text(readsWords ? why : DENIED))
     throw new KeyRefusal(why)
   }
-  const [start, hello] = split(yield* receive(connection, 'HELLO'), HELLO_START.length)
-  if (start[0] !== 1 || start[1] !== 0) fail(connection, 'its version of CURVE is not 1.0')
+  const [start, hello] = split(yield* receive(transport, 'HELLO'), HELLO_START.length)
+  if (start[0] !== 1 || start[1] !== 0) fail(transport, 'its version of CURVE is not 1.0')
   const [theirKey, proof] = split(hello, KEY_BYTES)
   const firstKey = sharedKey(theirKey, gate.pair.secretKey)
   if (tryOpen('CurveZMQHELLO---', proof, firstKey) === null) refuse(OTHER_CLUSTER)
   const own = makePair()
   // A cookie lets a server forget its short-term pair until INITIATE. This one keeps the pair, so any bytes will do.
-  send(connection, 'WELCOME', box('WELCOME-', randomBytes(16), firstKey, own.publicKey, randomBytes(COOKIE_BYTES)))
+  send(transport, 'WELCOME', box('WELCOME-', randomBytes(16), firstKey, own.publicKey, randomBytes(COOKIE_BYTES)))
 
-  const [, initiate] = split(yield* receive(connection, 'INITIATE'), COOKIE_BYTES)
+  const [, initiate] = split(yield* receive(transport, 'INITIATE'), COOKIE_BYTES)
   const key = sharedKey(theirKey, own.secretKey)
   const [publicKey, rest] = split(open('CurveZMQINITIATE', initiate, key), KEY_BYTES)
   const [vouch, properties] = split(rest, VOUCH_BYTES)
@@ -215,15 +209,15 @@ function* asServer(connection: Connection, { kind, identity }: Side, gate: Gate)
     refuse('the secret key does not fit the public key', theirs.isBulk)
   const why = gate.check(publicKey)
   if (why !== null) refuse(why, theirs.isBulk)
-  requireFit(connection, theirs, kind)
-  send(connection, 'READY', box('CurveZMQREADY---', numbered(1), key, writeProperties(kind, identity, true)))
+  requireFit(transport, theirs, kind)
+  send(transport, 'READY', box('CurveZMQREADY---', numbered(1), key, writeProperties(kind, identity, true)))
   const cipher = {
     key,
     isBulk: theirs.isBulk,
     sending: new Direction('S', 1),
     receiving: new Direction('C', numberOf(initiate)),
   }
-  return { framing: new EncryptedFraming(connection.inlet, cipher), identity: theirs.identity, publicKey }
+  return { framing: new EncryptedFraming(transport.inlet, cipher), identity: theirs.identity, publicKey }
 }
 
 function* waitFor(read: () => Buffer | null): Steps<Buffer> {
@@ -234,15 +228,15 @@ function* waitFor(read: () => Buffer | null): Steps<Buffer> {
   }
 }
 
-const send = (connection: Connection, name: string, ...parts: Buffer[]): void =>
-  connection.write(commandFrame(commandBody(name, ...parts)))
+const send = (transport: Transport, name: string, ...parts: Buffer[]): void =>
+  transport.write(commandFrame(commandBody(name, ...parts)))
 
 /**
  * Waits for a command.
  * @param hearsRefusal whether this side has presented a key, which the other side may refuse instead
  * @returns what follows its name
  */
-function* receive({ inlet }: Connection, name: string, hearsRefusal = false): Steps<Buffer> {
+function* receive({ inlet }: Transport, name: string, hearsRefusal = false): Steps<Buffer> {
   const body = yield* waitFor(() => inlet.frame(COMMAND_BYTES))
   const rest = body.subarray(1 + nameOf(body).length)
   if (nameOf(body) === name) return rest

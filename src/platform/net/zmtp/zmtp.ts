@@ -150,7 +150,7 @@ export type DialOptions = Reading & {
   onRoom?(): void
 }
 
-export type Line = {
+export type Connection = {
   readonly isOpen: boolean
   /** Bytes that the kernel has not taken yet. */
   readonly unsent: number
@@ -170,7 +170,7 @@ const LONGEST_PAUSE_MS = 1000
 export function dial(
   url: string,
   { identity, credentials, frameBytes, heartbeats, onOpen, onRoom, onRefused, onFailed, ...reading }: DialOptions,
-): Line {
+): Connection {
   const reader = new Reader(reading)
   const options: PeerOptions = { kind: 'DEALER', identity, credentials, frameBytes }
   let timer: NodeJS.Timeout | null = null

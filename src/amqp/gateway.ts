@@ -14,20 +14,20 @@ import { copyEvents, EVENTS_EXCHANGE } from './events.ts'
 import { createSendReply } from './replies.ts'
 import { createRpcHandler, RPC_QUEUE } from './rpc-handler.ts'
 
-export type DoorOptions = {
+export type AmqpGatewayOptions = {
   url: string
-  /** For the ids of requests. It is the same in all doors. */
+  /** For the ids of requests. It is the same in all AMQP gateways. */
   idSecret: Buffer
   client: Client
   methods: Methods
   logger: Logger
   stopping: AbortSignal
-  /** Called with what is wrong with a part of the door, or with null when the part works. */
+  /** Called with what is wrong with a part of the AMQP gateway, or with null when the part works. */
   setProblem(part: string, problem: string | null): void
 }
 
 const CONNECTION = { noDelay: true, timeout: 10_000, clientProperties: { connection_name: 'compasso' } }
-/** RabbitMQ gives the requests of a frozen door to another one after two or three of these intervals. */
+/** RabbitMQ gives the requests of a frozen AMQP gateway to another after two or three of these intervals. */
 const HEARTBEAT_SECONDS = 10
 const LONGEST_PAUSE_MS = 5000
 /**
@@ -37,7 +37,7 @@ const LONGEST_PAUSE_MS = 5000
 const SHORT_PAUSE_MS = 250
 
 /** Runs until `stopping`, and until the requests in progress are answered. */
-export function runDoor(options: DoorOptions): Promise<void> {
+export function runAmqpGateway(options: AmqpGatewayOptions): Promise<void> {
   const { idSecret, client, methods, logger, stopping, setProblem } = options
   const complain = createComplaints(logger)
   const handlers = createDialectHandlers(client, complain).set(RPC_QUEUE, createRpcHandler(client, methods, complain))
@@ -85,7 +85,7 @@ export function runDoor(options: DoorOptions): Promise<void> {
 
 /** Runs work again whenever it ends, with growing pauses, until the signal is aborted. A problem that stays is logged once. */
 async function keepRunning(
-  { logger, setProblem }: DoorOptions,
+  { logger, setProblem }: AmqpGatewayOptions,
   part: string,
   ended: AbortSignal,
   work: (onReady: () => void) => Promise<void>,
