@@ -132,20 +132,25 @@ export type Replica = {
   readonly options: Options
   readonly app: Application
   state: unknown
+  /** The monotonic time of this step, ms. */
   now: number
+  /** The time that new events get, in ms since 1970. It comes with the requests. */
   time: number
   /** The Lamport clock. It also changes between steps, because every message of the process moves it. */
   clock: number
   /** The cluster that this server's disk belongs to. */
   cluster: Cluster
+  /** The newest view that this server has heard of. It may not be installed yet. */
   known: View | null
   /**
    * The record of the last installed view. `active` says that it is also the newest known view, with this server in it.
    */
   installed: Installed | null
   active: boolean
+  /** No view was ever installed on this disk, so it counts for no quorum. */
   fresh: boolean
   origin: Origin | null
+  /** The events of this server's own origin; null while it has none. */
   own: OriginEvents | null
   peers: Map<Rank, OtherMember>
   origins: Map<Origin, OriginEvents>
@@ -160,7 +165,9 @@ export type Replica = {
   flush: FlushMessage | null
   flushedAt: number
   copying: Copying
+  /** While this server joins: it has nearly all public lines, so ref may admit it. */
   level: boolean
+  /** The joining servers whose hello has arrived, and when. */
   hears: Map<Instance, number>
   /** When another server was last asked for a view newer than the known one. */
   behindAt: number
@@ -237,6 +244,7 @@ export type Restored = {
   checkpoint: Checkpoint
   state: unknown
   window: Window
+  /** The newest view that this server has heard of. It may not be installed yet. */
   known: View | null
   installed: Installed | null
   origins: Map<Origin, OriginEvents>

@@ -4,7 +4,10 @@ import { fdatasync, fdatasyncSync, writeSync } from 'node:fs'
 import { isFull } from '../disk/full.ts'
 import { createHistogram, observe } from '../metrics/histogram.ts'
 
-/** Groups with fewer bytes than this are fsynced in the event loop. */
+/**
+ * Groups with fewer bytes than this are fsynced in the event loop. That blocks it, but a small group means little other
+ * work, and its requests are spared the way to a thread and back.
+ */
 const SYNC_BYTES = 32 * 1024
 const RETRY_MS = 1000
 

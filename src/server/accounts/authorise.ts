@@ -88,12 +88,10 @@ export function createAuthoriser(
     let caughtUp: Promise<void> | undefined
     for (const request of requests) {
       // If the state is too old, all requests from the first that needs it wait, and so keep their order.
-      if (
-        (state !== null || caughtUp === undefined) &&
-        !hasPassword(request) &&
-        check(request.service, request.data, state) === null
-      )
-        passed.push(request)
+      const isBehindWaiting = state === null && caughtUp !== undefined
+      const mustWait = isBehindWaiting || hasPassword(request)
+      const isAllowed = !mustWait && check(request.service, request.data, state) === null
+      if (isAllowed) passed.push(request)
       else {
         caughtUp ??= catchUp(engine, request)
         void decideLater(request, caughtUp)

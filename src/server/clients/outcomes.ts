@@ -5,13 +5,11 @@ import { type Data, extend } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
 import type { Query } from '../../protocol/service.ts'
-import { account } from '../../services/chat/account.ts'
 import { asMessages, isCourseQuery } from '../../services/chat/course-history.ts'
 import { findOnline, isOnlineQuery } from '../../services/chat/online.ts'
 import type { ChatState } from '../../services/chat/state.ts'
-import { UNCERTAIN } from '../accounts/ask.ts'
-import { checkToken } from '../accounts/authorise.ts'
 import { withoutPrivateText } from '../accounts/privacy.ts'
+import { createReaderCheck } from '../accounts/reader.ts'
 import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import { createChat } from './chat-log.ts'
@@ -32,9 +30,8 @@ export function createOutcomes(
   look: Parameters<typeof createLookups>[0],
 ): Outcomes {
   const chat = createChat(context.logger)
-  const tokens = createTokens(context.clusterKey)
-  /** The queries for direct messages whose reader has shown a token. */
   const proven = new WeakSet<Query>()
+  const checkReader = createReaderCheck(createTokens(context.clusterKey), state, proven)
   const lookups = createLookups(async (query, upTo) => {
     if (isOnlineQuery(query)) return findOnline((page) => look(page, upTo), context.time.now())
     const page = await lookPrivately(query, upTo)
@@ -44,24 +41,6 @@ export function createOutcomes(
     const page = await look(query, upTo)
     if (query.log !== MESSAGES_LOG || proven.has(query)) return page
     return { ...page, items: (page.items as Data[]).map((item) => withoutPrivateText(item, state)) }
-  }
-  /** Checks who reads an account or direct messages again, because the password may have changed while the read waited. */
-  const checkReader = ({ batch, index }: ReplyTo, outcome: Outcome): Outcome => {
-    const { service, data } = batch.requests[index]!
-    if (service === account.name && 'data' in outcome) {
-      const user = data.user as string
-      const isCurrent = outcome.stale !== true && outcome.data.protected === state.passwords.has(user)
-      const refusal = isCurrent ? checkToken(tokens, state, user, data.token) : UNCERTAIN
-      return refusal === null ? outcome : { refusal }
-    }
-    if (!('query' in outcome) || outcome.query.log !== MESSAGES_LOG) return outcome
-    if (outcome.stale) return { refusal: UNCERTAIN }
-    const reader = isCourseQuery(outcome.query) ? outcome.query.reader : service === 'history' && data.user
-    if (typeof reader !== 'string' || !state.passwords.has(reader)) return outcome
-    const refusal = checkToken(tokens, state, reader, data.token)
-    if (refusal !== null) return { refusal }
-    proven.add(outcome.query)
-    return outcome
   }
   return {
     reply: ({ replyTo, outcome }, position) =>

@@ -1,0 +1,32 @@
+/** Checks the reader of an account or of direct messages again: the password may have changed during the wait. */
+import type { Outcome } from '../../core/types.ts'
+import type { Tokens } from '../../platform/keys/tokens.ts'
+import { MESSAGES_LOG } from '../../protocol/names.ts'
+import type { Query } from '../../protocol/service.ts'
+import { account } from '../../services/chat/account.ts'
+import { isCourseQuery } from '../../services/chat/course-history.ts'
+import type { ChatState } from '../../services/chat/state.ts'
+import type { ReplyTo } from '../clients/replies.ts'
+import { UNCERTAIN } from './ask.ts'
+import { checkToken } from './authorise.ts'
+
+/** @param proven receives the queries for direct messages whose reader has shown a token */
+export function createReaderCheck(tokens: Tokens, state: ChatState, proven: WeakSet<Query>) {
+  return ({ batch, index }: ReplyTo, outcome: Outcome): Outcome => {
+    const { service, data } = batch.requests[index]!
+    if (service === account.name && 'data' in outcome) {
+      const user = data.user as string
+      const isCurrent = outcome.stale !== true && outcome.data.protected === state.passwords.has(user)
+      const refusal = isCurrent ? checkToken(tokens, state, user, data.token) : UNCERTAIN
+      return refusal === null ? outcome : { refusal }
+    }
+    if (!('query' in outcome) || outcome.query.log !== MESSAGES_LOG) return outcome
+    if (outcome.stale) return { refusal: UNCERTAIN }
+    const reader = isCourseQuery(outcome.query) ? outcome.query.reader : service === 'history' && data.user
+    if (typeof reader !== 'string' || !state.passwords.has(reader)) return outcome
+    const refusal = checkToken(tokens, state, reader, data.token)
+    if (refusal !== null) return { refusal }
+    proven.add(outcome.query)
+    return outcome
+  }
+}
