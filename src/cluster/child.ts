@@ -43,9 +43,9 @@ const SETTLED_MS = 10_000
 
 /**
  * With these flags, a server needs 60 MB less under load, and is not slower: young objects get 8 MiB instead of 32, and V8
- * collects garbage when the heap has doubled, not quadrupled. The Dockerfile has the same flags.
+ * collects garbage when the heap has doubled, not quadrupled. The Dockerfile and deploy/run repeat them.
  */
-const V8_FLAGS = ['--max-semi-space-size=4', '--heap-growing-percent=100']
+export const V8_FLAGS = ['--max-semi-space-size=4', '--heap-growing-percent=100']
 
 const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
 

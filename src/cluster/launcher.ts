@@ -11,6 +11,7 @@ import { STOPPING } from '../platform/logger/story.ts'
 import { requireAccess, warnIfOpen } from '../platform/process/open-ports.ts'
 import { onParentGone } from '../platform/process/parent.ts'
 import type { Readiness } from '../platform/process/role.ts'
+import { KILL_LIMIT_MS } from '../platform/process/stop-limits.ts'
 import { addresses, banner } from './banner.ts'
 import { prepare } from './checks.ts'
 import { type Child, type ChildEvents, createChild } from './child.ts'
@@ -25,7 +26,7 @@ const STOP_LIMIT_MS: Readonly<Record<ProcessPlan['role'], number>> = {
   client: 1500,
   console: 1500,
   amqp: 1500,
-  server: 5300,
+  server: KILL_LIMIT_MS,
   broker: 1200,
   proxy: 1200,
   ref: 1200,

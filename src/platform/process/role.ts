@@ -19,6 +19,7 @@ import { startHealth } from './health.ts'
 import { type Role, requireAccess, warnIfOpen } from './open-ports.ts'
 import { onParentGone } from './parent.ts'
 import { pluginWarnings } from './plugin-sources.ts'
+import { STOP_LIMIT_MS } from './stop-limits.ts'
 
 export type RoleContext = {
   config: Config
@@ -52,9 +53,6 @@ setFlagsFromString('--no-allocation-site-pretenuring')
  */
 const isOldV8 = Number.parseInt(process.versions.node, 10) < 22
 setFlagsFromString(isOldV8 ? '--interrupt-budget=10000' : '--invocation-count-for-turbofan=1000')
-
-/** The time limit for all stoppers together. */
-const STOP_LIMIT_MS = 5000
 
 /**
  * Runs a role until SIGTERM, SIGINT or the end of the process that started it, then exits with code 0. An error ends

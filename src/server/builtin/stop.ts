@@ -2,20 +2,20 @@
  * Stops a server: it takes no more requests, answers those it has, lets the other servers catch up, leaves the view,
  * and makes everything durable.
  */
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Replica } from '../../core/replica.ts'
 import type { Input } from '../../core/types.ts'
 import { isQuiet } from '../../core/views/report.ts'
 import { lastCheckpoint } from '../../core/writes/checkpoint.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
+import { QUIET_LIMIT_MS } from '../../platform/process/stop-limits.ts'
 import type { Store } from '../../platform/store/store.ts'
 import type { Intake } from '../clients/intake.ts'
 import type { PeerLink } from '../ref/asking.ts'
 import type { Steps } from '../steps.ts'
 import type { Membership } from './membership.ts'
 
-/** The time limit for answering requests. The whole process has 5 s to stop. */
-const QUIET_LIMIT_MS = 3000
 const LOOK_MS = 20
 /** One more round of acks, which tells the other servers that this one is as far as they are. */
 const LAST_ROUND_MS = 120
