@@ -1,7 +1,7 @@
 /** Connections and channels as scopes: work runs while they are open, and they are closed when the work ends. */
 import type { EventEmitter } from 'node:events'
 import type { ChannelModel, ConfirmChannel, Options } from 'amqplib'
-import { onAbort } from '../platform/base/waiting.ts'
+import { aborted } from '../platform/base/waiting.ts'
 
 type Closable = EventEmitter & { close(): Promise<void> }
 
@@ -42,8 +42,6 @@ export const publish = (
   options: Options.Publish,
 ): Promise<boolean> =>
   new Promise((resolve) => channel.publish(exchange, key, Buffer.from(text), options, (error) => resolve(!error)))
-
-export const aborted = (signal: AbortSignal): Promise<void> => new Promise((resolve) => onAbort(signal, resolve))
 
 /** RabbitMQ's own words in an error of amqplib, or the error of the network. */
 export function reasonOf(error: unknown): string {

@@ -1,8 +1,9 @@
 /** Takes the requests of one queue. Each is carried out, then answered, and only then acknowledged. */
+
 import type { ChannelModel, ConfirmChannel, ConsumeMessage } from 'amqplib'
-import { endedBy } from '../platform/base/waiting.ts'
+import { aborted, endedBy } from '../platform/base/waiting.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
-import { aborted, withChannel } from './channels.ts'
+import { withChannel } from './channels.ts'
 import type { SendReply } from './replies.ts'
 import { type Handler, keyOf } from './request.ts'
 

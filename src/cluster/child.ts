@@ -1,7 +1,8 @@
 /** Runs one process of the cluster: starts it, restarts it when it dies, and stops it. */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { isDoneWithin } from '../platform/base/done-within.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import type { Readiness } from '../platform/process/role.ts'
 import type { LabNotice, LabRequest, ServerFaults } from '../protocol/faults.ts'
@@ -156,12 +157,7 @@ async function end(name: string, child: ChildProcess, limitMs: number, logger: L
   child.kill('SIGTERM')
   // A process that was paused with SIGSTOP would not receive SIGTERM otherwise.
   child.kill('SIGCONT')
-  const waiting = new AbortController()
-  const inTime = await Promise.race([closed, sleep(limitMs, false, { signal: waiting.signal })])
-  if (inTime) {
-    waiting.abort()
-    return true
-  }
+  if (await isDoneWithin(closed, limitMs)) return true
   logger.error({ child: name, seconds: limitMs / 1000 }, 'did not stop in time, killing it')
   child.kill('SIGKILL')
   await closed

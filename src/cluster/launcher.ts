@@ -4,6 +4,7 @@
  */
 
 import { type Clock, createClock } from '../core/lamport.ts'
+import { aborted } from '../platform/base/waiting.ts'
 import type { Config, Environment } from '../platform/config/config.ts'
 import type { DirectoryLock } from '../platform/disk/lock.ts'
 import { createLogger, type Logger } from '../platform/logger/logger.ts'
@@ -125,11 +126,4 @@ async function bringDown(running: Running, lock: DirectoryLock): Promise<string 
   if (!clean) return 'some processes did not stop in time and were killed'
   logger.info('stopped')
   return null
-}
-
-function aborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve()
-    else signal.addEventListener('abort', () => resolve(), { once: true })
-  })
 }

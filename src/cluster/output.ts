@@ -5,7 +5,7 @@ import type { Readable } from 'node:stream'
 import type { Config } from '../platform/config/config.ts'
 import { createLogStream, type LogStream } from '../platform/logger/logger.ts'
 import { escapeControls } from '../platform/logger/pretty.ts'
-import { isColorSupported } from '../platform/text/colours.ts'
+import { coloured } from '../platform/text/colours.ts'
 
 export type Output = {
   /** Prints a log record, which is one line of JSON. */
@@ -21,7 +21,9 @@ const COLOURS = [36, 32, 33, 35, 34, 96, 92, 93, 95, 94]
 export function createOutput(config: Pick<Config, 'logLevel' | 'logFormat'>, names: readonly string[]): Output {
   const stream: LogStream = createLogStream(config)
   const width = Math.max(...names.map((name) => name.length))
-  const shown = new Map(names.map((name, index) => [name, coloured(name.padEnd(width), index)]))
+  const shown = new Map(
+    names.map((name, index) => [name, coloured(name.padEnd(width), COLOURS[index % COLOURS.length]!)]),
+  )
   const record = (name: string, line: string): void => {
     // In JSON, the name is added as a field in front. The rest of the line stays unchanged.
     if (config.logFormat === 'json') stream.write(`{"process":${JSON.stringify(name)},${line.slice(1)}\n`)
@@ -31,10 +33,6 @@ export function createOutput(config: Pick<Config, 'logLevel' | 'logFormat'>, nam
     record,
     text: (name, line) => record(name, JSON.stringify({ level: 40, time: Date.now(), msg: escapeControls(line) })),
   }
-}
-
-function coloured(text: string, index: number): string {
-  return isColorSupported ? `\u001b[${COLOURS[index % COLOURS.length]}m${text}\u001b[39m` : text
 }
 
 /** Calls `onLine` for every line of a stream. */

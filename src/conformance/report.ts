@@ -1,7 +1,7 @@
 /** Shows the verdicts: one line for each rule as soon as it was tested, or one JSON document at the end. */
 
 import { packageFile } from '../platform/base/installation.ts'
-import { isColorSupported } from '../platform/text/colours.ts'
+import { coloured } from '../platform/text/colours.ts'
 import { wrapAt } from '../platform/text/wrap.ts'
 import type { Rule } from './rule.ts'
 import type { Target, Verdict } from './run.ts'
@@ -27,9 +27,6 @@ export function linesFor({ rule, verdict }: Judged, before: Rule | null, width: 
   if (verdict.result === 'skipped') lines.push(`${INDENT}because   ${verdict.why}`)
   return lines
 }
-
-const coloured = (text: string, colour: number): string =>
-  isColorSupported ? `\u001b[${colour}m${text}\u001b[39m` : text
 
 export const describeTarget = ({ broker, proxy, level }: Target): string =>
   `${broker}, ${proxy === null ? 'no proxy' : `proxy ${proxy}`}, level ${level}`

@@ -1,6 +1,8 @@
 /** Tests the rules one after the other. If the broker stops answering, all remaining rules are skipped. */
+
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDoneWithin } from '../platform/base/done-within.ts'
 import { Deviation, NotApplicable, Silence } from './deviation.ts'
 import { createProbe } from './probe.ts'
 import type { Level, Rule } from './rule.ts'
@@ -63,15 +65,9 @@ async function tryUndisturbed(rule: Rule, target: Target, unique: string, clock:
 
 async function tryRule(rule: Rule, target: Target, unique: string, clock: { value: number }): Promise<Trial> {
   const probe = createProbe(target, unique, clock)
-  let timer: NodeJS.Timeout | undefined
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Silence('an end', `none in ${RULE_MS / 1000} s`)), RULE_MS)
-  })
   const checking = rule.check(probe)
-  // The check may still fail after its time limit. That error must not end the process.
-  checking.catch(() => {})
   try {
-    await Promise.race([checking, late])
+    if (!(await isDoneWithin(checking, RULE_MS))) throw new Silence('an end', `none in ${RULE_MS / 1000} s`)
     return { verdict: { result: 'ok' }, silent: false, disturbed: probe.disturbed }
   } catch (error) {
     const { disturbed } = probe
@@ -81,7 +77,6 @@ async function tryRule(rule: Rule, target: Target, unique: string, clock: { valu
     const { expected, got } = error
     return { verdict: { result: 'failed', expected, got }, silent: error instanceof Silence, disturbed }
   } finally {
-    clearTimeout(timer)
     probe.close()
   }
 }

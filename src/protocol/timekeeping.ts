@@ -7,17 +7,22 @@ import { type From, isCount, isFrom, isViewId, type ViewId } from './replica.ts'
 
 type About = { view: ViewId }
 export type ClockMessage = About & { type: 'clock'; round: number; question: number }
-/** A clock's reading; core/time/physical.ts says what each field means. */
-export type TimeMessage = About & {
-  type: 'time'
-  question: number
+/**
+ * What a clock says about itself. `wants` is the `adjust` that it considers right: its goal, plus any jump since the
+ * last correction.
+ */
+export type Reading = {
   raw: number
   adjust: number
   wants: number
+  /** It has an opinion that no round has heard yet: it has just started, or its wall clock was set. */
   fresh: boolean
+  /** Counts jumps. A correction from before a jump does not apply after it. */
   epoch: number
+  /** How wrong it may run, ppm. */
   driftBound: number
 }
+export type TimeMessage = About & Reading & { type: 'time'; question: number }
 /**
  * Where a clock should go: raw + goal is the agreed time. This may be wrong by `half`, plus `ppm` of the raw time since
  * `since`.

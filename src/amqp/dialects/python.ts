@@ -2,8 +2,10 @@
  * JSON as Python reads and writes it. Python tells `15` from `15.0`, and the old clients print the difference. So here
  * a Python int is a bigint, and a Python float is a number.
  */
+
 import { isInteger, parse } from 'lossless-json'
 import { decodeBody } from '../../protocol/body-text.ts'
+import { escapeUnit } from '../../protocol/escape.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { scanJson } from '../../rpc/json-scan.ts'
 
@@ -34,8 +36,6 @@ export function dumps(value: unknown): string {
   const fields = Object.entries(value).map(([name, inner]) => `${dumps(name)}: ${dumps(inner)}`)
   return `{${fields.join(', ')}}`
 }
-
-const escapeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
 
 /** Both languages print the same digits, but change to an exponent at different sizes. */
 function formatFloat(value: number): string {

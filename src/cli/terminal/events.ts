@@ -2,7 +2,7 @@
 
 import type { Data } from '../../client/client.ts'
 import { escapeControls } from '../../platform/logger/pretty.ts'
-import { isColorSupported } from '../../platform/text/colours.ts'
+import { coloured, isColorSupported } from '../../platform/text/colours.ts'
 import { readTimestamp } from '../../protocol/envelope.ts'
 
 /** ANSI colours for names. Red is left out, because it marks errors. */
@@ -14,7 +14,7 @@ const GRAY = 90
  * @param colours default: whether the terminal supports them
  */
 export function describeEvent(event: Data, colours: boolean = isColorSupported): string {
-  const paint = (text: string, code: number): string => (colours ? `\u001b[${code}m${text}\u001b[39m` : text)
+  const paint = (text: string, code: number): string => coloured(text, code, colours)
   const who = (name: unknown): string => paint(escapeControls(String(name)), colourOf(String(name)))
   const parts = [paint(timeOf(event), GRAY)]
   if (typeof event.n === 'number') parts.push(paint(`#${event.n}`, GRAY))

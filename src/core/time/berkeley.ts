@@ -11,7 +11,7 @@
  * Limits: if a majority of the clocks is wrong and agrees, it counts as right. Pure.
  */
 import type { Rank } from '../../protocol/replica.ts'
-import type { Reading } from './physical.ts'
+import type { Reading } from '../../protocol/timekeeping.ts'
 
 /** Clocks that are averaged differ by at most this, ms. */
 export const TOLERANCE_MS = 10_000

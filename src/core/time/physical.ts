@@ -20,6 +20,7 @@
  *
  * Pure: monotonic and wall time are arguments, ms.
  */
+import type { Reading } from '../../protocol/timekeeping.ts'
 import { createDrift, type Drift, noteOffset } from './drift.ts'
 
 /** A clock that is more than FAR_MS off is corrected quickly, until it is within NEAR_MS. */
@@ -46,22 +47,6 @@ export type Wrong = { skewMs: number; driftPpm: number }
  * addition.
  */
 export type Bound = { half: number; ppm: number; since: number }
-
-/**
- * What a clock says about itself. `wants` is the `adjust` that it considers right: its goal, plus any jump since the
- * last correction.
- */
-export type Reading = {
-  raw: number
-  adjust: number
-  wants: number
-  /** It has an opinion that no round has heard yet: it has just started, or its wall clock was set. */
-  fresh: boolean
-  /** Counts jumps. A correction from before a jump does not apply after it. */
-  epoch: number
-  /** How wrong it may run, ppm. */
-  driftBound: number
-}
 
 export type Correction = { goal: number; epoch: number; bound: Bound }
 

@@ -10,7 +10,7 @@
  * Pure: the clock and the monotonic time are arguments.
  */
 import type { Rank } from '../../protocol/replica.ts'
-import type { ClockMessage, CorrectMessage, TimeMessage } from '../../protocol/timekeeping.ts'
+import type { ClockMessage, CorrectMessage, Reading, TimeMessage } from '../../protocol/timekeeping.ts'
 import {
   type Agreement,
   agree,
@@ -21,7 +21,7 @@ import {
   type SeenClock,
   sampleOf,
 } from './berkeley.ts'
-import { afterStep, correct, NEAR_MS, type PhysicalClock, type Reading, readingAt } from './physical.ts'
+import { afterStep, correct, NEAR_MS, type PhysicalClock, readingAt } from './physical.ts'
 
 const ROUND_EVERY_MS = 5000
 const ROUND_EVERY_MESSAGES = 10

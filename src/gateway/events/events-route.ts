@@ -6,7 +6,7 @@ import { CallError, type Client, type Data, type OfUser } from '../../client/cli
 import { HISTORY_DEADLINE_MS, read } from '../../client/ordered.ts'
 import { type Page, toPublished, topicOf } from '../../client/pages.ts'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
-import { endedBy, onAbort, pause } from '../../platform/base/waiting.ts'
+import { aborted, endedBy, pause } from '../../platform/base/waiting.ts'
 import { type Complain, createComplaints } from '../../platform/logger/complaints.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import { checkName } from '../../protocol/names.ts'
@@ -198,8 +198,3 @@ function refusalOf(error: unknown): unknown {
   const isMissing = error.code === 'unknown_channel' || error.code === 'unknown_user'
   return new HttpError(isMissing ? 404 : error.retriable ? 503 : 400, error.description)
 }
-
-const aborted = (signal: AbortSignal): Promise<null> =>
-  new Promise((resolve) => {
-    onAbort(signal, () => resolve(null))
-  })

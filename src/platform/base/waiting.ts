@@ -35,6 +35,10 @@ function tellAll(this: AbortSignal): void {
   for (const listener of all ?? []) listener()
 }
 
+/** Resolves when the signal is aborted. Its listener stays until then. */
+export const aborted = (signal: AbortSignal): Promise<null> =>
+  new Promise((resolve) => onAbort(signal, () => resolve(null)))
+
 /** Creates a controller that is aborted with the first of these signals. Then its listeners are removed from all of them. */
 export function endedBy(...signals: (AbortSignal | undefined)[]): AbortController {
   const controller = new AbortController()

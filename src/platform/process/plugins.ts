@@ -4,6 +4,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { type Module, PluginError } from '../../protocol/plugin.ts'
+import { isDoneWithin } from '../base/done-within.ts'
 import { StartError } from '../base/start-error.ts'
 import { sha256Of } from '../disk/checked-json.ts'
 import { TextError } from '../text/decode.ts'
@@ -65,13 +66,6 @@ async function loadFile(path: string, file: string): Promise<Module> {
 const stripsTypes = (): boolean => Boolean((process.features as { typescript?: unknown }).typescript)
 
 async function patiently<T>(loading: Promise<T>): Promise<T> {
-  let timer: NodeJS.Timeout | undefined
-  const limit = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`it did not finish within ${PATIENCE_MS / 1000} s`)), PATIENCE_MS)
-  })
-  try {
-    return await Promise.race([loading, limit])
-  } finally {
-    clearTimeout(timer)
-  }
+  if (await isDoneWithin(loading, PATIENCE_MS)) return loading
+  throw new Error(`it did not finish within ${PATIENCE_MS / 1000} s`)
 }

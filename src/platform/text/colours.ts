@@ -5,3 +5,7 @@ const { NO_COLOR, FORCE_COLOR, TERM } = process.env
 
 export const isColorSupported: boolean =
   !NO_COLOR && (FORCE_COLOR === undefined ? isatty(1) && TERM !== 'dumb' : FORCE_COLOR !== '0')
+
+/** @param code the colour's number in an ANSI sequence */
+export const coloured = (text: string, code: number, isOn = isColorSupported): string =>
+  isOn ? `\u001b[${code}m${text}\u001b[39m` : text

@@ -2,6 +2,7 @@
 
 import type { Client, Data } from '../../../client/client.ts'
 import { commandName, packageFile } from '../../../platform/base/installation.ts'
+import { aborted } from '../../../platform/base/waiting.ts'
 import { Failure } from '../../cluster/failure.ts'
 import { type Field, inOrder, type KnownService, readValue } from '../../cluster/fields.ts'
 import { readItems } from '../../cluster/pages.ts'
@@ -112,9 +113,8 @@ const listen: Entry = {
       },
       channel,
     )
-    const started = new Promise<void>((resolve) => ready.signal.addEventListener('abort', () => resolve()))
     // `following` fails if there is no such channel.
-    await Promise.race([started, following])
+    await Promise.race([aborted(ready.signal), following])
     try {
       await prompter.enter()
     } finally {
