@@ -112,10 +112,10 @@ test('a forged publication reaches no subscriber', async (t) => {
   const url = cluster.config.proxyInUrls[0]!
   const heard = collect(client.subscribe('samba'))
   for (const key of KEYS) {
-    const socket = createSocket('pub')
+    const socket = createSocket('xpub')
     t.after(() => socket.close())
     connectSocket(socket, url, key)
-    await knock('pub', url, key)
+    await knock('xpub', url, key)
     const goal = heard.length + 10
     await waitFor(async () => {
       await socket.send([

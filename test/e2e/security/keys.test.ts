@@ -117,7 +117,7 @@ test('each port opens for the keys that are meant for it, and for no other', asy
     ['dealer', of('calculator').broker[0]!, 'worker'],
     ['dealer', of('adder').broker[0]!, ''],
     ['dealer', config.brokerBackUrls[0]!, 'cluster'],
-    ['pub', config.proxyInUrls[0]!, 'cluster'],
+    ['xpub', config.proxyInUrls[0]!, 'cluster'],
     ['dealer', config.refUrl, 'cluster'],
     ['dealer', members[0]!.endpoint.peer, 'cluster'],
   ] as const

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CallError, type Client, connect } from '../../../src/client/client.ts'
-import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
+import { bindSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
+import { createRouter } from '../../support/router.ts'
 import { type Answer, type Fake, fakeBroker } from './fake-broker.ts'
 
 async function withClient(answers: Answer[], body: (client: Client, fakes: Fake[]) => Promise<void>): Promise<void> {
@@ -80,7 +81,7 @@ test('a broker that comes late is found, and a deadline is kept without one', as
   try {
     await assert.rejects(client.call('double', {}, { deadlineMs: 200 }), { code: 'timeout', retriable: true })
     const waiting = client.call('double', { n: 3 })
-    const socket = createSocket('router')
+    const socket = createRouter()
     const writer = createSocketWriter(socket)
     await bindSocket(socket, probe.url)
     void readLoop(socket, (frames) => {
@@ -121,7 +122,7 @@ test('closing may wait for ever', async () => {
 })
 
 test('garbage replies are ignored', async () => {
-  const socket = createSocket('router')
+  const socket = createRouter()
   const writer = createSocketWriter(socket)
   const url = await bindSocket(socket, 'tcp://127.0.0.1:*')
   void readLoop(socket, (frames) => {

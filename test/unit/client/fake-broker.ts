@@ -1,14 +1,16 @@
 /** A broker with a server behind it, as far as a client sees. */
-import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
+
+import { bindSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
+import { createRouter } from '../../support/router.ts'
 
 export type Answer = (envelope: Envelope) => Data | null
 export type Fake = { url: string; bodies: Envelope[][]; close(): void }
 
 /** What a broker and a server look like from outside; an answer of null is silence. */
 export async function fakeBroker(answer: Answer, at = 'tcp://127.0.0.1:*'): Promise<Fake> {
-  const socket = createSocket('router')
+  const socket = createRouter()
   const writer = createSocketWriter(socket)
   const bodies: Envelope[][] = []
   const url = await bindSocket(socket, at)

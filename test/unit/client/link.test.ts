@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectBroker } from '../../../src/client/link.ts'
-import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
+import { bindSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
+import { createRouter } from '../../support/router.ts'
 import { waitFor } from '../../support/wait.ts'
 
 /** Where nobody listens: a ZeroMQ socket that was just closed may take a last message. */
@@ -13,7 +14,7 @@ async function emptyEndpoint(): Promise<string> {
 
 /** A socket that echoes every batch, and what it got. */
 async function echo(url: string) {
-  const socket = createSocket('router')
+  const socket = createRouter()
   const writer = createSocketWriter(socket)
   const got: string[] = []
   await bindSocket(socket, url)

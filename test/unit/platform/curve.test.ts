@@ -1,4 +1,5 @@
 /** Our CURVE against ZeroMQ's library, against itself, and against somebody on the wire. */
+
 import assert from 'node:assert/strict'
 import { createDecipheriv, hkdfSync, randomBytes } from 'node:crypto'
 import { test } from 'node:test'
@@ -8,7 +9,7 @@ import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { type Credentials, makePair, sodium } from '../../../src/platform/keys/pair.ts'
 import { clusterGate } from '../../../src/platform/net/gates.ts'
 import { bindGuarded, requireEnforcement } from '../../../src/platform/net/libzmq/guarded.ts'
-import { curveOptions } from '../../../src/platform/net/libzmq/sockets.ts'
+import { bindSocket, curveOptions, keyOption } from '../../../src/platform/net/libzmq/sockets.ts'
 import { seal, sharedKey, TAG_BYTES, unseal } from '../../../src/platform/net/zmtp/box.ts'
 import { Direction, EncryptedFraming } from '../../../src/platform/net/zmtp/encrypted.ts'
 import { createExchanges, exchange } from '../../../src/platform/net/zmtp/exchange.ts'
@@ -17,6 +18,7 @@ import { type Side, shakeHands } from '../../../src/platform/net/zmtp/handshake.
 import { Inlet, sizeOf, writeProperties } from '../../../src/platform/net/zmtp/wire.ts'
 import { dial, listen, type Reading } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { knock } from '../../support/knock.ts'
+import { createRouter } from '../../support/router.ts'
 import { waitFor } from '../../support/wait.ts'
 
 const clusterKey = new ClusterKey()
@@ -50,8 +52,9 @@ test("ZeroMQ's library connects to our listener, with PINGs between the messages
 })
 
 test("we connect to ZeroMQ's library", async (t) => {
-  const { socket, endpoint, close } = await bindGuarded('router', { url, gate, maxMessageSize: 2 << 20 })
-  t.after(close)
+  const socket = createRouter({ curveServer: true, curveSecretKey: keyOption(gate.pair.secretKey) })
+  t.after(() => socket.close())
+  const endpoint = await bindSocket(socket, url)
   for (const body of SIZES.map((size) => randomBytes(size))) {
     const reply = exchange({ url: endpoint, credentials }, body, 30_000)
     await socket.send(await socket.receive())
@@ -240,7 +243,7 @@ test('a gate whose check fails stays closed', async (t) => {
 
 for (const [kind, caller] of [
   ['xpub', 'sub'],
-  ['xsub', 'pub'],
+  ['xsub', 'xpub'],
 ] as const)
   for (const fate of ['dies', 'hangs'])
     test(`if the ZAP handler of an ${kind} ${fate}, no key enters`, async (t) => {

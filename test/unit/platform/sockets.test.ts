@@ -40,7 +40,7 @@ function closing<T>(body: (open: <S extends AnySocket>(socket: S) => S) => Promi
 test(
   'every kind of socket has its limits set',
   closing(async (open) => {
-    for (const kind of ['router', 'dealer', 'pub', 'sub', 'xpub', 'xsub'] as const) {
+    for (const kind of ['dealer', 'sub', 'xpub', 'xsub'] as const) {
       const socket = open(createSocket(kind))
       assert.equal(socket.maxMessageSize, LIMITS.frameBytes)
       assert.equal(socket.linger, 0)
@@ -49,7 +49,7 @@ test(
       assert.ok(socket.handshakeInterval > 0 && socket.connectTimeout > 0)
       assert.ok(socket.reconnectInterval > 0 && socket.reconnectMaxInterval > 0)
     }
-    assert.equal(open(createSocket('router', { maxMessageSize: 4 << 20 })).maxMessageSize, 4 << 20)
+    assert.equal(open(createSocket('dealer', { maxMessageSize: 4 << 20 })).maxMessageSize, 4 << 20)
     assert.equal(open(createSocket('dealer', { sendHighWaterMark: 7 })).sendHighWaterMark, 7)
   }),
 )
@@ -95,41 +95,6 @@ test(
     writer.close()
     await drained
     assert.equal(writer.send(['x']), false)
-  }),
-)
-
-test(
-  'a router tells of peers that are gone or slow and serves the others',
-  closing(async (open) => {
-    const router = open(createSocket('router', { sendHighWaterMark: 5 }))
-    const endpoint = await bindSocket(router, ANY)
-    const dropped: string[] = []
-    const writer = createSocketWriter(router, { onDrop: (frames, code) => dropped.push(`${frames[0]} ${code}`) })
-    const slow = open(createSocket('dealer', { receiveHighWaterMark: 1 }))
-    slow.routingId = 'slow'
-    slow.connect(endpoint)
-    const quick = open(createSocket('dealer'))
-    quick.routingId = 'quick'
-    quick.connect(endpoint)
-    let greetings = 0
-    void readLoop(router, () => greetings++)
-    await slow.send('here')
-    await quick.send('here')
-    await until(() => greetings === 2, 'greetings')
-
-    writer.send(['nobody', 'x'])
-    // More than the network's own buffers take, so that the router's queue to this peer fills.
-    const large = Buffer.alloc(1 << 19)
-    let sent = 0
-    await until(() => {
-      writer.send(['slow', large])
-      sent++
-      return dropped.includes('slow EAGAIN')
-    }, `the slow peer's queue to fill`)
-    assert.ok(dropped.includes('nobody EHOSTUNREACH'))
-    writer.send(['quick', 'served'])
-    assert.equal(String((await quick.receive())[0]), 'served')
-    assert.ok(sent < 1000)
   }),
 )
 
@@ -210,8 +175,8 @@ test(
 test(
   'an address in use is named',
   closing(async (open) => {
-    const endpoint = await bindSocket(open(createSocket('router')), ANY)
-    await assert.rejects(bindSocket(open(createSocket('router')), endpoint), {
+    const endpoint = await bindSocket(open(createSocket('dealer')), ANY)
+    await assert.rejects(bindSocket(open(createSocket('dealer')), endpoint), {
       code: 'EADDRINUSE',
       address: '127.0.0.1',
       port: Number(endpoint.split(':').at(-1)),

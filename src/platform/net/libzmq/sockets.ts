@@ -4,19 +4,17 @@
  * linger.
  */
 import { createRequire } from 'node:module'
-import type { Context, Dealer, Publisher, Router, Subscriber, XPublisher, XSubscriber } from 'zeromq'
+import type { Context, Dealer, Socket, Subscriber, XPublisher, XSubscriber } from 'zeromq'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Credentials } from '../../keys/pair.ts'
 import { needsIpv6 } from '../zmtp/address.ts'
 
 export { type PeerCount, watchPeers } from './peers.ts'
 export { type ReadOptions, readLoop } from './reader.ts'
-export { createSocketWriter, type Frames, type SocketWriter, type SocketWriterOptions } from './writer.ts'
+export { createSocketWriter, type Frames, type SocketWriter } from './writer.ts'
 
 export type SocketKinds = {
-  router: Router
   dealer: Dealer
-  pub: Publisher
   sub: Subscriber
   xpub: XPublisher
   xsub: XSubscriber
@@ -34,20 +32,13 @@ export type SocketOptions = {
   receiveHighWaterMark?: number
   /** How long a closed socket keeps trying to send queued messages, ms. Default 0. */
   linger?: number
-  /**
-   * For a dealer that connects: queue messages only for connected peers, so that none is stuck in the queue of a peer
-   * that is gone.
-   */
-  immediate?: boolean
   /** Whether peers of ZMTP 1.0 and 2.0 are accepted. The library then takes any stray bytes for such a peer. */
   takesOldVersions?: boolean
 }
 
 /**
- * Creates a socket. A router never waits for a peer: it is `mandatory` with a send timeout of 0. Sending to a slow peer
- * fails with EAGAIN, to a lost one with EHOSTUNREACH (see `onDrop` of `createSocketWriter`). Other peers are not
- * affected. An XPUB drops messages for a slow peer. Routers and XPUBs disconnect a peer that reads nothing for
- * UNREAD_MS while messages are waiting for it.
+ * Creates a socket. An XPUB drops messages for a slow peer, and disconnects a peer that reads nothing for UNREAD_MS
+ * while messages are waiting for it.
  */
 export function createSocket<K extends SocketKind>(kind: K, options: SocketOptions = {}): SocketKinds[K] {
   return MAKERS[kind](options) as SocketKinds[K]
@@ -59,7 +50,7 @@ export function createSocket<K extends SocketKind>(kind: K, options: SocketOptio
  * @returns the endpoint with the actual port
  * @throws errors like those of node:net, with `code` (EADDRINUSE, EACCES, EADDRNOTAVAIL …), `address` and `port`
  */
-export async function bindSocket(socket: AnySocket, url: string): Promise<string> {
+export async function bindSocket(socket: Socket, url: string): Promise<string> {
   try {
     await socket.bind(url)
   } catch (error) {
@@ -127,11 +118,14 @@ const common = (options: SocketOptions) => ({
   backlog: 1024,
 })
 const HIGH_WATER_MARK = 1000
-const sending = (options: SocketOptions) => ({ sendHighWaterMark: options.sendHighWaterMark ?? HIGH_WATER_MARK })
 const receiving = (options: SocketOptions) => ({
   receiveHighWaterMark: options.receiveHighWaterMark ?? HIGH_WATER_MARK,
 })
-const both = (options: SocketOptions) => ({ ...common(options), ...sending(options), ...receiving(options) })
+const both = (options: SocketOptions) => ({
+  ...common(options),
+  ...receiving(options),
+  sendHighWaterMark: options.sendHighWaterMark ?? HIGH_WATER_MARK,
+})
 
 const ZMQ_SNDHWM = 23
 
@@ -149,11 +143,7 @@ function keepSubscriptions<S extends Subscriber | XSubscriber>(socket: S): S {
 export const zeromq = (): typeof import('zeromq') => createRequire(import.meta.url)('zeromq')
 
 const MAKERS: { [K in SocketKind]: (options: SocketOptions) => SocketKinds[K] } = {
-  // With `handover`, a client that returns under the same identity replaces its old, half-open connection.
-  router: (options) =>
-    new (zeromq().Router)({ ...both(options), ...UNREAD, mandatory: true, handover: true, sendTimeout: 0 }),
-  dealer: (options) => new (zeromq().Dealer)({ ...both(options), immediate: options.immediate ?? false }),
-  pub: (options) => new (zeromq().Publisher)({ ...common(options), ...sending(options) }),
+  dealer: (options) => new (zeromq().Dealer)(both(options)),
   sub: (options) =>
     keepSubscriptions(new (zeromq().Subscriber)({ ...common(options), ...receiving(options), ...UNREAD })),
   xpub: (options) => new (zeromq().XPublisher)({ ...both(options), ...UNREAD }),

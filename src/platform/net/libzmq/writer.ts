@@ -24,11 +24,6 @@ export type SocketWriter = {
 export type SocketWriterOptions = {
   /** The maximum length of this queue; the socket has another one. Default 10,000. */
   maxQueued?: number
-  /**
-   * Called for every message that the socket refused, with the reason: EAGAIN (the peer is too slow), EHOSTUNREACH (the
-   * peer is gone) …
-   */
-  onDrop?: (frames: Frames, code: string) => void
 }
 
 type Sending = Socket & Writable<Frames>
@@ -40,7 +35,6 @@ export function createSocketWriter(socket: Sending, options: SocketWriterOptions
 class Queue implements SocketWriter {
   readonly #socket: Sending
   readonly #maxQueued: number
-  readonly #onDrop: (frames: Frames, code: string) => void
   #queue: Frames[] = []
   /** The index of the first message in the queue that is not sent yet. */
   #head = 0
@@ -57,7 +51,6 @@ class Queue implements SocketWriter {
   constructor(socket: Sending, options: SocketWriterOptions) {
     this.#socket = socket
     this.#maxQueued = options.maxQueued ?? 10_000
-    this.#onDrop = options.onDrop ?? (() => {})
   }
 
   get queued(): number {
@@ -91,15 +84,11 @@ class Queue implements SocketWriter {
     try {
       this.#last = this.#socket.send(frames)
     } catch (error) {
-      if (codeOf(error) === 'EBUSY') return false
-      this.#onDrop(frames, codeOf(error))
-      return true
+      // After any other error, the message is dropped.
+      return (error as NodeJS.ErrnoException).code !== 'EBUSY'
     }
     this.#unsettled++
-    this.#last.then(this.#settle, (error) => {
-      this.#onDrop(frames, codeOf(error))
-      this.#settle()
-    })
+    this.#last.then(this.#settle, this.#settle)
     return true
   }
 
@@ -131,5 +120,3 @@ class Queue implements SocketWriter {
     for (const release of released) release()
   }
 }
-
-const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? String(error)
