@@ -1,6 +1,7 @@
 /** Fits help and tables into the width of the terminal. Lines are broken between words, and nothing is cut off. */
 
 import { showCell, table } from '../../platform/text/table.ts'
+import { widest, widthOf } from '../../platform/text/width.ts'
 import { terminalWidth, wrap, wrapAt } from '../../platform/text/wrap.ts'
 
 type Cell = string | number
@@ -14,30 +15,29 @@ export function fitHelp(text: string, width = terminalWidth()): string {
   const lines: string[] = []
   for (const line of text.split('\n')) {
     const last = lines.at(-1) ?? ''
-    if (last.length > width && isProse(last) && isProse(line)) lines[lines.length - 1] = `${last} ${line}`
+    if (widthOf(last) > width && isProse(last) && isProse(line)) lines[lines.length - 1] = `${last} ${line}`
     else lines.push(line)
   }
   const fit = (line: string): string => {
     const [, term = '', explanation = line] = LAID_OUT.exec(line) ?? []
-    return term !== '' && term.trim() === '' ? line : term + wrapAt(term.length, explanation, width)
+    return term !== '' && term.trim() === '' ? line : term + wrapAt(widthOf(term), explanation, width)
   }
   return lines.map(fit).join('\n')
 }
 
 const GAP = 2
-const longest = (texts: readonly string[]): number => texts.reduce((most, { length }) => Math.max(most, length), 0)
 
 /** The lines of a table. If it is too wide, the widest cells take several lines; if that is not enough, the gaps shrink. */
 export function fitTable(rows: readonly (readonly Cell[])[], width = terminalWidth()): string[] {
   const columns = (rows[0] ?? []).map((_, index) => {
     const texts = rows.map((row) => showCell(row[index] ?? ''))
-    return { width: longest(texts), least: longest(texts.flatMap((text) => text.split(' '))) }
+    return { width: widest(texts), least: widest(texts.flatMap((text) => text.split(' '))) }
   })
   let excess = columns.reduce((sum, column) => sum + column.width + GAP, -GAP) - width
   for (; excess > 0; excess--) {
-    const [widest] = columns.filter((column) => column.width > column.least).sort((a, b) => b.width - a.width)
-    if (widest === undefined) break
-    widest.width--
+    const [shrinking] = columns.filter((column) => column.width > column.least).sort((a, b) => b.width - a.width)
+    if (shrinking === undefined) break
+    shrinking.width--
   }
   const broken = rows.flatMap((row) => {
     const cells = row.map((cell, index) =>

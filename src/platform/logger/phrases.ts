@@ -1,5 +1,6 @@
 /** The parts from which the sentences of the log are made, and the sentence for a record that has none of its own. */
 import { escapeJson, escapeUnit } from '../../protocol/escape.ts'
+import { truncate } from '../text/width.ts'
 
 export type LogRecord = Record<string, unknown>
 
@@ -24,21 +25,13 @@ export const listed = (items: readonly unknown[]): string =>
 /** `server 2`, or `servers 1, 2 and 4`. */
 export const servers = (ranks: readonly number[]): string => `server${ranks.length === 1 ? '' : 's'} ${listed(ranks)}`
 
-/** East Asian scripts and emoji, which take two columns. */
-const WIDE =
-  /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff00-\uff60\u{20000}-\u{3ffff}\p{Emoji_Presentation}]/u
+/** Combining marks take no column, so the length of a line is limited too. */
+const UNITS_A_COLUMN = 8
 
 /** Escapes a line with a user's text, and cuts it to a number of columns. */
 export function cut(line: string, columns: number): string {
-  let kept = ''
-  let used = 0
-  const whole = escapeControls(line.slice(0, 2 * columns + 2))
-  for (const character of whole) {
-    used += WIDE.test(character) ? 2 : 1
-    if (used > columns) return `${kept}…`
-    if (used < columns) kept += character
-  }
-  return whole
+  const longest = UNITS_A_COLUMN * columns
+  return truncate(escapeControls(line.length > longest ? `${line.slice(0, longest)}…` : line), columns)
 }
 
 /** Fields that every record has, or that are shown in another place. */

@@ -1,14 +1,18 @@
 /** Formats rows as aligned columns. Numbers are aligned to the right. */
+import { widthOf } from './width.ts'
+
 export function table(rows: readonly (readonly (string | number)[])[], gap = 2): string[] {
   const widths: number[] = []
   for (const row of rows)
     row.forEach((cell, column) => {
-      widths[column] = Math.max(widths[column] ?? 0, showCell(cell).length)
+      widths[column] = Math.max(widths[column] ?? 0, widthOf(showCell(cell)))
     })
   return rows.map((row) =>
     row
       .map((cell, column) =>
-        typeof cell === 'number' ? showCell(cell).padStart(widths[column]!) : cell.padEnd(widths[column]!),
+        typeof cell === 'number'
+          ? showCell(cell).padStart(widths[column]!)
+          : cell + ' '.repeat(widths[column]! - widthOf(cell)),
       )
       .join(' '.repeat(gap))
       .trimEnd(),

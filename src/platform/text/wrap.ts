@@ -1,16 +1,18 @@
 /** Breaks text between words, to fit the terminal. */
+
 import { isatty } from 'node:tty'
+import { widthOf } from './width.ts'
 
 /** Output to a pipe or a file has no limit, so that programs get one line for each row. */
 export const terminalWidth = (): number => (isatty(1) && process.stdout.columns) || Number.POSITIVE_INFINITY
 
 /** Breaks a text at spaces. A word that is longer than the width stays whole. */
 export function wrap(text: string, width: number): string[] {
-  if (text.length <= width) return [text]
+  if (width === Number.POSITIVE_INFINITY || widthOf(text) <= width) return [text]
   const lines: string[] = []
   for (const word of text.split(' ')) {
     const last = lines.at(-1)
-    if (last === undefined || last.length + 1 + word.length > width) lines.push(word)
+    if (last === undefined || widthOf(last) + 1 + widthOf(word) > width) lines.push(word)
     else lines[lines.length - 1] = `${last} ${word}`
   }
   return lines

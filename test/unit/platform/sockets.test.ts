@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Socket } from 'zeromq'
 import {
-  type AnySocket,
   bindSocket,
   createSocket,
   createSocketWriter,
@@ -22,10 +22,10 @@ async function until(condition: () => boolean, what: string): Promise<void> {
 }
 
 /** Sockets that are closed at the end, whatever happens. */
-function closing<T>(body: (open: <S extends AnySocket>(socket: S) => S) => Promise<T>): () => Promise<T> {
+function closing<T>(body: (open: <S extends Socket>(socket: S) => S) => Promise<T>): () => Promise<T> {
   return async () => {
-    const opened: AnySocket[] = []
-    const open = <S extends AnySocket>(socket: S): S => {
+    const opened: Socket[] = []
+    const open = <S extends Socket>(socket: S): S => {
       opened.push(socket)
       return socket
     }

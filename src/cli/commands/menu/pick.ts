@@ -1,5 +1,7 @@
 /** Lets the user choose a name by its number, from a list that fits the screen. */
+
 import { table } from '../../../platform/text/table.ts'
+import { widest } from '../../../platform/text/width.ts'
 import { print } from '../../terminal/output.ts'
 import { show } from '../../terminal/reply.ts'
 import type { Prompter } from './prompter.ts'
@@ -13,7 +15,7 @@ const MORE = '+'
 /** @returns the chosen name, or whatever else was typed; null if the user wants to go back */
 export async function pick(prompter: Prompter, what: string, names: readonly string[]): Promise<string | null> {
   const cells = names.map((name, index) => `${String(index + 1).padStart(4)} ${show(name)}`)
-  const width = names.reduce((most, { length }) => Math.max(most, length), 0) + AROUND_NAME
+  const width = widest(names) + AROUND_NAME
   const perRow = Math.max(1, Math.floor((process.stdout.columns || USUAL_COLUMNS) / width))
   const pages = inGroups(inGroups(cells, perRow), PAGE_ROWS)
   const question = `${what}: a number or a name (${pages.length > 1 ? `${MORE} shows more, ` : ''}Enter goes back)`

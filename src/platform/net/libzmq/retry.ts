@@ -1,6 +1,7 @@
 import { lookup } from 'node:dns/promises'
+import type { Socket } from 'zeromq'
 import { watchPeers } from './peers.ts'
-import { type AnySocket, connectTo } from './sockets.ts'
+import { connectTo } from './sockets.ts'
 
 const PAUSE_MS = 1000
 
@@ -8,11 +9,7 @@ const PAUSE_MS = 1000
  * After a refused handshake, the library gives up that address for ever. But the key may only not have reached that
  * machine yet. This makes a socket try again, without disturbing its other connections. Call it before connecting.
  */
-export function retryWhenRefused(
-  socket: AnySocket,
-  urls: readonly string[],
-  onRefused: (address: string) => void,
-): void {
+export function retryWhenRefused(socket: Socket, urls: readonly string[], onRefused: (address: string) => void): void {
   const connectAgain = async (address: string): Promise<void> => {
     for (const url of urls) {
       if (!(await leadsTo(url, address)) || socket.closed) continue

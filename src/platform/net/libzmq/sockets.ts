@@ -20,7 +20,6 @@ export type SocketKinds = {
   xsub: XSubscriber
 }
 export type SocketKind = keyof SocketKinds
-export type AnySocket = SocketKinds[SocketKind]
 
 export type SocketOptions = {
   /** Default: the library's global one. */
@@ -63,7 +62,7 @@ export async function bindSocket(socket: Socket, url: string): Promise<string> {
 
 /** Connects a new socket. With credentials, each connection is encrypted, or does not open at all. */
 export function connectSocket(
-  socket: AnySocket,
+  socket: Socket,
   urls: string | readonly string[],
   credentials: Credentials | undefined,
 ): void {
@@ -72,7 +71,7 @@ export function connectSocket(
 }
 
 /** The option `ipv6` is set for each address, because with it a name would lead to its IPv6 address. */
-export function connectTo(socket: AnySocket, url: string): void {
+export function connectTo(socket: Socket, url: string): void {
   // zeromq.js prints a warning if an option is set on a socket that has a connection.
   if (socket.ipv6 !== needsIpv6(url)) socket.ipv6 = needsIpv6(url)
   socket.connect(url)
