@@ -6,6 +6,7 @@ import type { Config } from '../platform/config/config.ts'
 import { createLogStream, type LogStream } from '../platform/logger/logger.ts'
 import { escapeControls } from '../platform/logger/pretty.ts'
 import { coloured } from '../platform/text/colours.ts'
+import { parseJson } from '../protocol/envelope.ts'
 
 export type Output = {
   /** Prints a log record, which is one line of JSON. */
@@ -43,9 +44,5 @@ export function readLines(stream: Readable, onLine: (line: string) => void): voi
 /** Parses a log record; null if the line is not one. */
 export function parseRecord(line: string): Record<string, unknown> | null {
   if (!line.startsWith('{"level":')) return null
-  try {
-    return JSON.parse(line) as Record<string, unknown>
-  } catch {
-    return null
-  }
+  return (parseJson(line) as Record<string, unknown> | undefined) ?? null
 }

@@ -144,3 +144,12 @@ export const isAboutPassword = (data: Data): boolean =>
   (data.password != null && (data.password !== '' || data.claim != null)) ||
   data.new_password != null ||
   data.release === true
+
+/** @returns undefined if the text is not JSON */
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return undefined
+  }
+}

@@ -4,6 +4,7 @@
  */
 
 import { decodeBody, describeNotUtf8, isWellFormed } from '../protocol/body-text.ts'
+import { parseJson } from '../protocol/envelope.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { RPC_ERRORS } from '../protocol/rpc-errors.ts'
 import { firstOf, scanJson } from './json-scan.ts'
@@ -57,12 +58,8 @@ export function readMessage(body: Uint8Array, hasRoom = (_: number): boolean => 
   if (!hasRoom(values)) return null
   const text = decodeBody(body)
   if (typeof text !== 'string') return refused(described(RPC_ERRORS.parse, describeNotUtf8(text)))
-  let message: unknown
-  try {
-    message = JSON.parse(text)
-  } catch {
-    return refused(RPC_ERRORS.parse)
-  }
+  const message = parseJson(text)
+  if (message === undefined) return refused(RPC_ERRORS.parse)
   // The body is valid UTF-8, so only an escape such as \ud800 can produce half a character.
   const isWhole = HALF_ESCAPED.test(text) ? isWellFormed : () => true
   if (!Array.isArray(message)) return { entries: [readEntry(message, null, isWhole)], batch: false }

@@ -1,4 +1,4 @@
-import type { Data } from '../../protocol/envelope.ts'
+import { type Data, parseJson } from '../../protocol/envelope.ts'
 import { EXIT, Failure } from './failure.ts'
 
 export type Field = {
@@ -149,10 +149,4 @@ function readScalar(types: ReadonlySet<string>, text: string): unknown {
 }
 
 /** @returns undefined if the text is not JSON, or is `null` */
-function readJson(text: string): unknown {
-  try {
-    return JSON.parse(text) ?? undefined
-  } catch {
-    return undefined
-  }
-}
+const readJson = (text: string): unknown => parseJson(text) ?? undefined

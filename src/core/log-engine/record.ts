@@ -1,5 +1,5 @@
 /** The records of the log: one line of JSON, and in a batch the lines of its events after it. */
-import { type Data, isMap } from '../../protocol/envelope.ts'
+import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
 import {
   type Cluster,
   isCluster,
@@ -42,12 +42,7 @@ export const makeRecord = (sender: Sender, content: Content, lines: string): Buf
 /** @returns null if the bytes are not a record; the type `newer` if a newer version wrote it */
 export function readRecord(bytes: Buffer): LogRecord | null {
   const end = bytes.indexOf('\n') + 1
-  let head: unknown
-  try {
-    head = JSON.parse(bytes.toString('utf8', 0, end))
-  } catch {
-    return null
-  }
+  const head = parseJson(bytes.toString('utf8', 0, end))
   if (!isMap(head) || !isCount(head.compasso) || !isSender(head)) return null
   if (head.compasso > RECORD_FORMAT && head.type !== 'probe' && head.type !== 'join') head.type = 'newer'
   else if (!isContent(head)) return null

@@ -15,7 +15,7 @@
  * torn.
  */
 import { crc32 } from 'node:zlib'
-import { type Data, isMap } from '../../protocol/envelope.ts'
+import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
 import { isLogName } from '../../protocol/names.ts'
 import {
   type Installed,
@@ -187,12 +187,7 @@ function lookBehind(buffer: Buffer, segment: number, result: Segment): void {
 
 function parse(buffer: Buffer, start: number, end: number): Data | null {
   if (buffer[start] !== 0x7b) return null
-  try {
-    const value = JSON.parse(buffer.toString('utf8', start, end))
-    return typeof value === 'object' && value !== null ? value : null
-  } catch {
-    return null
-  }
+  return (parseJson(buffer.toString('utf8', start, end)) as Data | undefined) ?? null
 }
 
 const line = (value: unknown): Buffer => Buffer.from(`${JSON.stringify(value)}\n`)

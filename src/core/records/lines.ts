@@ -3,7 +3,7 @@
  * same text with the position in front: `{"n":7,"clock":…,"origin":…,"seq":…,"id":…,"time":…,…body}`. An event without
  * effect has its line in `skipped.jsonl`, with its log and the reason at the end.
  */
-import { type Data, isDeeper } from '../../protocol/envelope.ts'
+import { type Data, isDeeper, parseJson } from '../../protocol/envelope.ts'
 import { type ErrorCode, readCode } from '../../protocol/errors.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { LIMITS } from '../../protocol/limits.ts'
@@ -57,12 +57,7 @@ export function readHead(text: string, origin: Origin, seq: number): { clock: nu
 }
 
 function parseHead(text: string, origin: Origin, seq: number): { clock: number; id: string } | null {
-  let line: Data
-  try {
-    line = JSON.parse(text)
-  } catch {
-    return null
-  }
+  const line = parseJson(text) as Data | undefined
   // `addLine` replaces the closing brace to append to the line, so the line must end with it.
   if (typeof line !== 'object' || line === null || !text.endsWith('}')) return null
   const { clock, id, time } = line
@@ -85,12 +80,7 @@ export type ParsedLine = LineHead & { n: number; log: string; skipped: string | 
  * @returns null if it is not such a line
  */
 export function parseLine(text: string, log: string): ParsedLine | null {
-  let value: Data
-  try {
-    value = JSON.parse(text)
-  } catch {
-    return null
-  }
+  const value = parseJson(text) as Data | undefined
   if (typeof value !== 'object' || value === null) return null
   const { n = 0, clock, origin, seq, id, time } = value
   if (!Number.isSafeInteger(n) || !Number.isSafeInteger(clock) || !Number.isSafeInteger(seq)) return null

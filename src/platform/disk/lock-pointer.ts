@@ -5,10 +5,12 @@
  * A process may be unable to see that socket, because it runs in another container or the folder was emptied. Then the
  * lock counts as taken, unless its process has certainly ended.
  */
+
 import { existsSync, readFileSync, readlinkSync } from 'node:fs'
 import { readFile, rename, symlink, unlink, writeFile } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { parseJson } from '../../protocol/envelope.ts'
 import { StartError } from '../base/start-error.ts'
 import { ask, type Listener, listen, ownName } from './lock-socket.ts'
 
@@ -77,12 +79,8 @@ async function removePointer(directory: string, name: string, folder: string | u
 }
 
 function parsePointer(text: string): Pointer | null {
-  try {
-    const pointer = JSON.parse(text) as Pointer
-    return typeof pointer.folder === 'string' && Number.isInteger(pointer.pid) ? pointer : null
-  } catch {
-    return null
-  }
+  const pointer = parseJson(text) as Pointer | undefined
+  return typeof pointer?.folder === 'string' && Number.isInteger(pointer.pid) ? pointer : null
 }
 
 /** Whether the process was on this machine, and either the machine has restarted or the process id is free. */

@@ -2,7 +2,7 @@
  * The file that `compasso keys add` writes for a client: addresses and credentials, as JSON. The keys are hex, because
  * ZeroMQ's own notation contains characters that break shells.
  */
-import { isMap } from '../../protocol/envelope.ts'
+import { isMap, parseJson } from '../../protocol/envelope.ts'
 import { readText } from '../text/decode.ts'
 import type { Credentials } from './pair.ts'
 
@@ -30,16 +30,8 @@ export function readKeyFile(path: string): KeyFile {
   throw new TypeError(`${path} is not a key file; compasso keys add NAME writes one (${cause})`)
 }
 
-/** Undefined if the text is not JSON. The parser's error would quote the text. */
-function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return undefined
-  }
-}
-
 export function parseKeyFile(text: string): KeyFile | null {
+  // The parser's own error would quote the text, which is secret.
   const value = parseJson(text)
   if (!isMap(value)) return null
   const { broker, proxy } = value

@@ -1,10 +1,12 @@
 /** `compasso lamport`: checks Lamport's rule in the log output of all processes of a run. */
+
 import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { stripVTControlCharacters } from 'node:util'
 import type { Command } from 'commander'
 import { escapeControls } from '../../../platform/logger/pretty.ts'
 import { type DecodeOptions, decodeLines } from '../../../platform/text/decode.ts'
+import { parseJson } from '../../../protocol/envelope.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
 import { wholeBetween } from '../../cluster/numbers.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
@@ -83,12 +85,7 @@ export async function readLog(
 
 function parse(line: string): LogRecord | null {
   if (!line.startsWith('{')) return null
-  try {
-    const value: unknown = JSON.parse(line)
-    return typeof value === 'object' ? (value as LogRecord) : null
-  } catch {
-    return null
-  }
+  return (parseJson(line) as LogRecord | undefined) ?? null
 }
 
 function show({ processes, checked, links, violations }: LamportReport): void {

@@ -5,7 +5,7 @@ import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { commandName } from '../../../platform/base/installation.ts'
 import { serversIn } from '../../../platform/files/compare.ts'
-import { isMap } from '../../../protocol/envelope.ts'
+import { isMap, parseJson } from '../../../protocol/envelope.ts'
 import { Failure } from '../../cluster/failure.ts'
 
 /** The longest copy of a public file. `bytes` is its length when it was found; anything written later is ignored. */
@@ -74,10 +74,6 @@ export async function* linesIn(
 const POSITION = /^\{"n":(\d+),/
 
 export function parseEvent(text: string): ({ n: number } & Record<string, unknown>) | null {
-  try {
-    const event: unknown = JSON.parse(text)
-    return isMap(event) && typeof event.n === 'number' ? { ...event, n: event.n } : null
-  } catch {
-    return null
-  }
+  const event = parseJson(text)
+  return isMap(event) && typeof event.n === 'number' ? { ...event, n: event.n } : null
 }

@@ -1,8 +1,10 @@
 /** Checks the replies of etcd's JSON gateway. It writes numbers as text and bytes as base64, and leaves out empty fields. */
+
 import { z } from 'zod'
 import type { Entry } from '../../../core/log-engine/state.ts'
 import { StartError } from '../../../platform/base/start-error.ts'
 import { MalformedError } from '../../../protocol/codec.ts'
+import { parseJson } from '../../../protocol/envelope.ts'
 import { LOG_NAME } from './log.ts'
 
 const COUNT = z
@@ -33,12 +35,8 @@ export function entryOf({ version, mod_revision, value }: z.output<typeof PAIR>)
 
 function read<T>(schema: z.ZodType<T>, text: string): T {
   const malformed = (how: string): Error => new MalformedError(`its reply is malformed, so it may not be etcd (${how})`)
-  let value: unknown
-  try {
-    value = JSON.parse(text)
-  } catch {
-    throw malformed('not JSON')
-  }
+  const value = parseJson(text)
+  if (value === undefined) throw malformed('not JSON')
   const result = schema.safeParse(value)
   if (result.success) return result.data
   const { path, message } = result.error.issues[0]!
