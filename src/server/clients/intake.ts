@@ -173,9 +173,9 @@ async function closeLink({ connection, replies }: Link): Promise<void> {
 type EarlyAnswer = (request: Request) => Answer | null
 
 /**
- * Answers requests on arrival if they need no state. After EARLY_ANSWERS_MS in one turn of the event loop, further ones are
- * queued like all other requests. This leaves time for the other servers' messages, and allows requests to be handed
- * back.
+ * Answers requests on arrival if they need no state. After EARLY_ANSWERS_MS in one turn of the event loop, further ones
+ * are queued like all other requests. This leaves time for the other servers' messages, and allows requests to be
+ * handed back.
  */
 function createEarlyAnswer({ services, host }: Application, clock: Clock): EarlyAnswer {
   let until = 0

@@ -3,17 +3,17 @@ import { test } from 'node:test'
 import { planCluster } from '../../../src/cluster/plan.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 
-const hasGateway = (url: string): boolean =>
+const hasDoor = (url: string): boolean =>
   planCluster(loadConfig({ AMQP_URL: url }), {}).some(({ role }) => role === 'amqp')
 
 test('a cluster has a door only with AMQP_URL', () => {
-  assert.equal(hasGateway(''), false)
+  assert.equal(hasDoor(''), false)
   for (const url of [
     'amqp://localhost',
     'amqps://ana:p%40ss@mq.example.org:5671/%2F?heartbeat=5',
     'amqp://[::1]:5672/',
   ])
-    assert.ok(hasGateway(url), url)
+    assert.ok(hasDoor(url), url)
 })
 
 test('a malformed AMQP_URL is refused in one line, without its password', () => {
@@ -26,9 +26,5 @@ test('a malformed AMQP_URL is refused in one line, without its password', () => 
     'amqp://a:1/secret@h',
     'amqp://a:secret@h1,h2',
   ])
-    assert.throws(
-      () => hasGateway(url),
-      { message: /^AMQP_URL must be amqp:\/\/user:password@host(?!.*secret).*$/ },
-      url,
-    )
+    assert.throws(() => hasDoor(url), { message: /^AMQP_URL must be amqp:\/\/user:password@host(?!.*secret).*$/ }, url)
 })
