@@ -1,8 +1,9 @@
 /** Takes the requests of one queue. Each is carried out, then answered, and only then acknowledged. */
+
 import type { ChannelModel, ConfirmChannel, ConsumeMessage } from 'amqplib'
-import { endedBy } from '../platform/base/waiting.ts'
+import { aborted, endedBy } from '../platform/base/waiting.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
-import { aborted, withChannel } from './channels.ts'
+import { withChannel } from './channels.ts'
 import type { SendReply } from './replies.ts'
 import { type Handler, keyOf } from './request.ts'
 
@@ -17,7 +18,7 @@ export type ConsumerOptions = {
   onReady(): void
 }
 
-/** The requests of one queue that a door holds at a time. The rest stays in RabbitMQ, where other doors can take it. */
+/** The requests of one queue that an AMQP gateway holds at a time. The rest stays in RabbitMQ, for the others. */
 const PREFETCH = 32
 
 /** Consumes until `stopping`. @throws if the channel is closed or the queue is deleted */

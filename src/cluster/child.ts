@@ -1,7 +1,8 @@
 /** Runs one process of the cluster: starts it, restarts it when it dies, and stops it. */
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { isDoneWithin } from '../platform/base/done-within.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import type { Readiness } from '../platform/process/role.ts'
 import type { LabNotice, LabRequest, ServerFaults } from '../protocol/faults.ts'
@@ -44,9 +45,9 @@ const SETTLED_MS = 10_000
 
 /**
  * With these flags, a server needs 60 MB less under load, and is not slower: young objects get 8 MiB instead of 32, and V8
- * collects garbage when the heap has doubled, not quadrupled. The Dockerfile has the same flags.
+ * collects garbage when the heap has doubled, not quadrupled. The Dockerfile and deploy/run repeat them.
  */
-const V8_FLAGS = ['--max-semi-space-size=4', '--heap-growing-percent=100']
+export const V8_FLAGS = ['--max-semi-space-size=4', '--heap-growing-percent=100']
 
 const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
 
@@ -157,12 +158,7 @@ async function end(name: string, child: ChildProcess, limitMs: number, logger: L
   child.kill('SIGTERM')
   // A process that was paused with SIGSTOP would not receive SIGTERM otherwise.
   child.kill('SIGCONT')
-  const waiting = new AbortController()
-  const inTime = await Promise.race([closed, sleep(limitMs, false, { signal: waiting.signal })])
-  if (inTime) {
-    waiting.abort()
-    return true
-  }
+  if (await isDoneWithin(closed, limitMs)) return true
   logger.error({ child: name, seconds: limitMs / 1000 }, 'did not stop in time, killing it')
   child.kill('SIGKILL')
   await closed

@@ -4,12 +4,14 @@
  */
 
 import { type Clock, createClock } from '../core/lamport.ts'
+import { aborted } from '../platform/base/waiting.ts'
 import type { Config, Environment } from '../platform/config/config.ts'
 import type { DirectoryLock } from '../platform/disk/lock.ts'
 import { createLogger, type Logger } from '../platform/logger/logger.ts'
 import { requireAccess, warnIfOpen } from '../platform/process/open-ports.ts'
 import { onParentGone } from '../platform/process/parent.ts'
 import type { Readiness } from '../platform/process/role.ts'
+import { KILL_LIMIT_MS } from '../platform/process/stop-limits.ts'
 import { addresses, banner } from './banner.ts'
 import { prepare } from './checks.ts'
 import { type Child, type ChildEvents, createChild } from './child.ts'
@@ -24,7 +26,7 @@ const STOP_LIMIT_MS: Readonly<Record<ProcessPlan['role'], number>> = {
   client: 1500,
   console: 1500,
   amqp: 1500,
-  server: 5300,
+  server: KILL_LIMIT_MS,
   broker: 1200,
   proxy: 1200,
   ref: 1200,
@@ -123,11 +125,4 @@ async function bringDown(running: Running, lock: DirectoryLock): Promise<string 
   if (!clean) return 'some processes did not stop in time and were killed'
   logger.tell('info', 'stopped', {})
   return null
-}
-
-function aborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve()
-    else signal.addEventListener('abort', () => resolve(), { once: true })
-  })
 }

@@ -54,7 +54,7 @@ export const DEFAULT_OPTIONS: Options = {
 }
 
 /** Another member of the newest known view. */
-export type Peer = {
+export type OtherMember = {
   member: Member
   /**
    * Its confirmed promise in the installed view: this server holds all events that it made up to this clock, and no
@@ -87,8 +87,8 @@ export type Waiter = {
   body: Data
   /** R10: the answer if no accepted copy of the request turns up; null if this request was accepted. */
   refusal: Refusal | null
-  tokens: unknown[]
-  /** The first of the tokens that were answered when the event was ordered. Its publication may still be due. */
+  replyTos: unknown[]
+  /** The first of `replyTos` that was answered when the event was ordered. Its publication may still be due. */
   settled: unknown
   seq: number
   time: number
@@ -96,10 +96,10 @@ export type Waiter = {
   deadline: number
 }
 
-/** A request, or a refusal that every member holds. It waits until the state holds everything up to clock `c`. */
-export type Waiting = { c: number; since: number } & (WaitingRequest | { refused: Waiter })
+/** A request, or a refusal that every member holds. It waits until the state holds everything up to `clock`. */
+export type Waiting = { clock: number; since: number } & (WaitingRequest | { refused: Waiter })
 export type WaitingRequest = {
-  token: unknown
+  replyTo: unknown
   id: string
   request: Data
   service: ReadService<unknown> | WriteService<unknown>
@@ -109,7 +109,7 @@ export type Change = {
   /** `different`: a member has other write services, so this view will not be installed. */
   phase: 'freeze' | 'collect' | 'different' | 'copy' | 'fetch' | 'checkpoint' | 'record'
   /** The commit or checkpoint that this phase waits for. */
-  token: number
+  commitId: number
   startedAt: number
   /** This field and the following ones are what the flushes of all members decided. */
   target: Position
@@ -124,7 +124,7 @@ export type Copying = {
   /** When the next piece was requested; 0 if it may be requested at once. */
   askedAt: number
   /** Lines that were received and checked, until their commit is on disk. */
-  received: { files: CopiedMessage['files']; lines: ParsedLine[]; token: number } | null
+  received: { files: CopiedMessage['files']; lines: ParsedLine[]; commitId: number } | null
 }
 
 export type Replica = {
@@ -133,22 +133,27 @@ export type Replica = {
   readonly options: Options
   readonly app: Application
   state: unknown
+  /** The monotonic time of this step, ms. */
   now: number
+  /** The time that new events get, in ms since 1970. It comes with the requests. */
   time: number
   /** The Lamport clock. It also changes between steps, because every message of the process moves it. */
   clock: number
   /** The cluster that this server's disk belongs to. */
   cluster: Cluster
+  /** The newest view that this server has heard of. It may not be installed yet. */
   known: View | null
   /**
    * The record of the last installed view. `active` says that it is also the newest known view, with this server in it.
    */
   installed: Installed | null
   active: boolean
+  /** No view was ever installed on this disk, so it counts for no quorum. */
   fresh: boolean
   origin: Origin | null
+  /** The events of this server's own origin; null while it has none. */
   own: OriginEvents | null
-  peers: Map<Rank, Peer>
+  peers: Map<Rank, OtherMember>
   origins: Map<Origin, OriginEvents>
   /** How far each origin without events in memory has been ordered. */
   past: Map<Origin, number>
@@ -161,7 +166,9 @@ export type Replica = {
   flush: FlushMessage | null
   flushedAt: number
   copying: Copying
+  /** While this server joins: it has nearly all public lines, so ref may admit it. */
   level: boolean
+  /** The joining servers whose hello has arrived, and when. */
   hears: Map<Instance, number>
   /** When another server was last asked for a view newer than the known one. */
   behindAt: number
@@ -200,14 +207,14 @@ export type JournalState = {
   /** Up to which seq the collected records hold each origin's events. */
   marks: Map<OriginEvents, number>
   /** The group that is being written. */
-  commit: { token: number; marks: Map<OriginEvents, number> } | null
+  commit: { commitId: number; marks: Map<OriginEvents, number> } | null
   /** The last group that is on disk. */
   committed: number
-  /** The last token given, for a group or a checkpoint. */
-  token: number
+  /** The last id given, for a group or a checkpoint. */
+  lastCommitId: number
   /** Bytes added since the last checkpoint. */
   bytes: number
-  /** The token of the checkpoint that is being made. */
+  /** The id of the checkpoint that is being made. */
   checkpoint: number | null
 }
 
@@ -238,6 +245,7 @@ export type Restored = {
   checkpoint: Checkpoint
   state: unknown
   window: Window
+  /** The newest view that this server has heard of. It may not be installed yet. */
   known: View | null
   installed: Installed | null
   origins: Map<Origin, OriginEvents>
@@ -262,14 +270,14 @@ export function orderedSeqs(r: Pick<Replica, 'origins' | 'past'>): Seqs {
 
 /**
  * Appends a record to the journal's next group.
- * @returns a token: the record is on disk once `committed` has reached it
+ * @returns a commit id: the record is on disk once `committed` has reached it
  */
 export function journal(r: Replica, pieces: readonly Uint8Array[]): number {
   for (const piece of pieces) {
     r.journal.records.push(piece)
     r.journal.bytes += piece.length
   }
-  return r.journal.token + 1
+  return r.journal.lastCommitId + 1
 }
 
 type WithoutFrom<M> = M extends ReplicaMessage ? Omit<M, keyof From> : never
@@ -300,7 +308,7 @@ export const tell: <M extends LogMessage>(r: Replica, level: Level, text: M, fie
 
 /** Makes a request or a refusal wait until the state is recent enough. `answerWaiting` continues with it. */
 export function waitForState(r: Replica, item: WaitingRequest | { refused: Waiter }): void {
-  r.requests.reads.push({ c: r.clock, since: r.now, ...item })
+  r.requests.reads.push({ clock: r.clock, since: r.now, ...item })
 }
 
-export type WriteItem = { token: unknown; id: string; request: Data; service: WriteService<unknown> }
+export type WriteItem = { replyTo: unknown; id: string; request: Data; service: WriteService<unknown> }

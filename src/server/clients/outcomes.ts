@@ -5,19 +5,17 @@ import { type Data, extend } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
 import type { Query } from '../../protocol/service.ts'
-import { account } from '../../services/chat/account.ts'
 import { asMessages, isCourseQuery } from '../../services/chat/course-history.ts'
 import { findOnline, isOnlineQuery } from '../../services/chat/online.ts'
 import type { ChatState } from '../../services/chat/state.ts'
-import { UNCERTAIN } from '../accounts/ask.ts'
-import { checkToken } from '../accounts/authorise.ts'
 import { withoutPrivateText } from '../accounts/privacy.ts'
+import { createReaderCheck } from '../accounts/reader.ts'
 import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import { createChat } from './chat-log.ts'
 import { createLookups, type Lookups } from './lookups.ts'
 import type { Publisher } from './publisher.ts'
-import { answer, answerFound, hasRoom, type Token } from './replies.ts'
+import { answer, answerFound, hasRoom, type ReplyTo } from './replies.ts'
 
 export type Outcomes = {
   /** @param position the last position that the answer to a query may contain */
@@ -32,9 +30,8 @@ export function createOutcomes(
   look: Parameters<typeof createLookups>[0],
 ): Outcomes {
   const chat = createChat(context.logger)
-  const tokens = createTokens(context.clusterKey)
-  /** The queries for direct messages whose reader has shown a token. */
   const proven = new WeakSet<Query>()
+  const checkReader = createReaderCheck(createTokens(context.clusterKey), state, proven)
   const lookups = createLookups(async (query, upTo) => {
     if (isOnlineQuery(query)) return findOnline((page) => look(page, upTo), context.time.now())
     const page = await lookPrivately(query, upTo)
@@ -45,27 +42,9 @@ export function createOutcomes(
     if (query.log !== MESSAGES_LOG || proven.has(query)) return page
     return { ...page, items: (page.items as Data[]).map((item) => withoutPrivateText(item, state)) }
   }
-  /** Checks who reads an account or direct messages again, because the password may have changed while the read waited. */
-  const checkReader = ({ batch, index }: Token, outcome: Outcome): Outcome => {
-    const { service, data } = batch.requests[index]!
-    if (service === account.name && 'data' in outcome) {
-      const user = data.user as string
-      const isCurrent = outcome.stale !== true && outcome.data.protected === state.passwords.has(user)
-      const refusal = isCurrent ? checkToken(tokens, state, user, data.token) : UNCERTAIN
-      return refusal === null ? outcome : { refusal }
-    }
-    if (!('query' in outcome) || outcome.query.log !== MESSAGES_LOG) return outcome
-    if (outcome.stale) return { refusal: UNCERTAIN }
-    const reader = isCourseQuery(outcome.query) ? outcome.query.reader : service === 'history' && data.user
-    if (typeof reader !== 'string' || !state.passwords.has(reader)) return outcome
-    const refusal = checkToken(tokens, state, reader, data.token)
-    if (refusal !== null) return { refusal }
-    proven.add(outcome.query)
-    return outcome
-  }
   return {
-    reply: ({ token, outcome }, position) =>
-      reply(context, position, lookups, token as Token, checkReader(token as Token, outcome)),
+    reply: ({ replyTo, outcome }, position) =>
+      reply(context, position, lookups, replyTo as ReplyTo, checkReader(replyTo as ReplyTo, outcome)),
     notify(effect) {
       chat.tell(effect.event)
       notify(publisher, state, effect)
@@ -76,15 +55,22 @@ export function createOutcomes(
 const BUSY = refuse('unavailable', 'too many history queries are waiting; try again')
 
 /** Answers a request. A query is looked up in the public files first. */
-function reply({ complain }: ServerContext, position: number, lookups: Lookups, token: Token, outcome: Outcome): void {
-  if (!('query' in outcome)) return answer(token, outcome)
+function reply(
+  { complain }: ServerContext,
+  position: number,
+  lookups: Lookups,
+  replyTo: ReplyTo,
+  outcome: Outcome,
+): void {
+  if (!('query' in outcome)) return answer(replyTo, outcome)
   const { query, stale } = outcome
-  if (!hasRoom(token)) return answerFound(token, null, stale)
+  if (!hasRoom(replyTo)) return answerFound(replyTo, null, stale)
   lookups.ask(query, position).then(
-    (found) => (found === null ? answer(token, { refusal: BUSY }) : answerFound(token, found, stale || found.stale)),
+    (found) =>
+      found === null ? answer(replyTo, { refusal: BUSY }) : answerFound(replyTo, found, stale || found.stale),
     (error: Error) => {
       complainOfDamage(complain, error)
-      answer(token, { refusal: refuse('unavailable', 'this server cannot read the history; try again') })
+      answer(replyTo, { refusal: refuse('unavailable', 'this server cannot read the history; try again') })
     },
   )
 }
@@ -93,7 +79,7 @@ function reply({ complain }: ServerContext, position: number, lookups: Lookups, 
 function notify(
   publisher: Publisher,
   state: ChatState,
-  { event, origin, token }: Extract<Effect, { type: 'notify' }>,
+  { event, origin, replyTo }: Extract<Effect, { type: 'notify' }>,
 ): void {
   const { service, body, time, clock, seq, id } = event
   const { publication } = service
@@ -102,5 +88,5 @@ function notify(
   if (!publisher.wanted(topic)) return
   const map = extend(publication.map(body), { timestamp: time, clock, origin, seq, id })
   const shown = service.log === MESSAGES_LOG ? withoutPrivateText(map, state) : map
-  publisher.gather(topic, service.name, shown, (token as Token | undefined)?.batch)
+  publisher.gather(topic, service.name, shown, (replyTo as ReplyTo | undefined)?.batch)
 }
