@@ -17,13 +17,13 @@ export type LoadSample = Load & {
 export type LoadMeter = { measure(seconds: number): Promise<LoadSample>; stop(): Promise<void> }
 
 /** The most bytes in flight. With long messages, it reduces the number of calls in flight. */
-const MOST_BYTES_IN_FLIGHT = 16 << 20
+const MAX_BYTES_IN_FLIGHT = 16 << 20
 /** The number of processes that share the subscribers. */
 const LISTENING_PROCESSES = 3
 
 export async function startLoad(work: LoadWork, system: System, bytes: number): Promise<LoadMeter> {
   const { operation, connections = 1, listeners = 0 } = work
-  const inFlight = Math.max(1, Math.min(work.inFlight, Math.floor(MOST_BYTES_IN_FLIGHT / bytes)))
+  const inFlight = Math.max(1, Math.min(work.inFlight, Math.floor(MAX_BYTES_IN_FLIGHT / bytes)))
   const client = await startLoader(system, bytes)
   const hearing: Loader[] = []
   for (let i = 0; i < Math.min(listeners, LISTENING_PROCESSES); i++) {

@@ -11,7 +11,7 @@ export type Measured = {
   latencies: Float64Array
 }
 
-const MOST_LATENCIES = 5_000_000
+const MAX_LATENCIES = 5_000_000
 
 /**
  * Keeps `inFlight` calls under way for `seconds`, then waits for the last ones.
@@ -24,7 +24,7 @@ export async function measureCalls(
   seconds: number,
   most = Number.POSITIVE_INFINITY,
 ): Promise<Measured> {
-  const latencies = new Float64Array(MOST_LATENCIES)
+  const latencies = new Float64Array(MAX_LATENCIES)
   let calls = 0
   let failed = 0
   let error: string | null = null
@@ -37,7 +37,7 @@ export async function measureCalls(
         const at = performance.now()
         if (at >= end || next >= most) return resolve()
         const done = (): void => {
-          if (calls < MOST_LATENCIES) latencies[calls] = performance.now() - at
+          if (calls < MAX_LATENCIES) latencies[calls] = performance.now() - at
           calls++
           again()
         }
@@ -52,7 +52,7 @@ export async function measureCalls(
     })
   await Promise.all(Array.from({ length: inFlight }, (_, lane) => runLane(lane)))
   const took = (performance.now() - begun) / 1000
-  const taken = latencies.subarray(0, Math.min(calls, MOST_LATENCIES)).sort()
+  const taken = latencies.subarray(0, Math.min(calls, MAX_LATENCIES)).sort()
   return { perSecond: calls / took, seconds: took, calls, failed, ...(error !== null && { error }), latencies: taken }
 }
 

@@ -8,7 +8,7 @@ import type { Job, Result } from './run.ts'
 import type { Target, Targets } from './target.ts'
 
 /** This leaves room for compiled code and for bounded tables. In ten million inputs it is under two bytes each. */
-const MOST_GROWTH_BYTES = 16 << 20
+const MAX_GROWTH_BYTES = 16 << 20
 const INPUTS_PER_LOOK = { time: 1000, memory: 500_000 }
 
 const { plan, progress } = workerData as Job
@@ -39,7 +39,7 @@ async function feed(name: string, target: Target): Promise<Result> {
     }
     if (!isLast && count % INPUTS_PER_LOOK.memory !== 0) continue
     const growth = usedMemory() - before
-    if (growth > MOST_GROWTH_BYTES) result.failure = `memory: it grew by ${growth} bytes`
+    if (growth > MAX_GROWTH_BYTES) result.failure = `memory: it grew by ${growth} bytes`
     if (isLast || result.failure !== null) break
   }
   progress[0] = 0

@@ -13,7 +13,7 @@ export type Schedule = {
 type Planned = { at: number; order: number; action: () => void }
 
 /** More actions than this in one seed mean that messages cause each other without end, which is a failure. */
-const MOST_ACTIONS = 2_000_000
+const MAX_ACTIONS = 2_000_000
 
 export function createSchedule(): Schedule {
   const heap: Planned[] = []
@@ -59,8 +59,8 @@ export function createSchedule(): Schedule {
       while (heap.length > 0 && heap[0]!.at <= time) {
         const item = pop()
         now = item.at
-        if (++done > MOST_ACTIONS)
-          throw new Error(`message storm: ${MOST_ACTIONS} actions within ${now} ms of virtual time`)
+        if (++done > MAX_ACTIONS)
+          throw new Error(`message storm: ${MAX_ACTIONS} actions within ${now} ms of virtual time`)
         item.action()
       }
       now = time

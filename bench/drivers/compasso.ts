@@ -11,14 +11,14 @@ import { HeardBack, type OpenDriver, textsOf } from '../driver.ts'
 export type CompassoTarget = { root: string; broker: string; proxy: string; proxyIn: string; keysDir: string }
 
 /** The most sockets per process; ZeroMQ's default is 1,023. */
-const MOST_SOCKETS = 8192
+const MAX_SOCKETS = 8192
 const CHANNELS = 10_000
 /** The most bytes of messages in one array. */
 const PIECE_BYTES = 256 << 10
 
 export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, proxyIn, keysDir }, bytes) => {
   const { connect, encode, zeromq } = await load(root)
-  zeromq.context.maxSockets = MOST_SOCKETS
+  zeromq.context.maxSockets = MAX_SOCKETS
   const textOf = textsOf(bytes)
   const user = 'ana'
   const channel = 'bench'

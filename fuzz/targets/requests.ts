@@ -148,7 +148,7 @@ export const REQUESTS: Targets = {
 }
 
 /** The state grows with every write, as it should, so it begins anew after this many. */
-const MOST_WRITES = 50
+const MAX_WRITES = 50
 const HEAD = { clock: 1, origin: ORIGIN as Origin, seq: 1, id: 'a', time: 1 }
 
 /** The real services, without replication and files. */
@@ -169,7 +169,7 @@ function createServices(): (name: string, data: Data) => { data: Data } | { refu
       const read = service.read(checked.request, state)
       return 'query' in read ? { data: { items: [], next: null } } : read
     }
-    if (++writes % MOST_WRITES === 0) state = app.create()
+    if (++writes % MAX_WRITES === 0) state = app.create()
     const prepared = service.prepare(checked.request, state)
     if ('refusal' in prepared) return prepared
     const { body } = prepared

@@ -3,7 +3,7 @@ import type { Replica } from '../../src/core/replica.ts'
 
 /** One step may exceed a bound by this much before the core reacts, bytes. */
 const SLACK = 32 * 1024
-const MOST_PAST = 500
+const MAX_PAST = 500
 
 /** @returns what is too large, or null */
 export function overgrown(r: Replica): string | null {
@@ -13,7 +13,7 @@ export function overgrown(r: Replica): string | null {
   // A view with few members still has to close the origins of all ranks that count, which are up to twice the quorum less one.
   const ranks = Math.max(r.peers.size + 1, 2 * (r.known?.quorum ?? 1) - 1)
   if (r.origins.size > 4 * ranks + 4) return `events of ${r.origins.size} origins, with ${ranks} ranks`
-  if (r.past.size > MOST_PAST) return `the ordered counts of ${r.past.size} finished origins`
+  if (r.past.size > MAX_PAST) return `the ordered counts of ${r.past.size} finished origins`
   const pending = r.journal.records.reduce((sum, piece) => sum + piece.length, 0)
   if (pending > most * (r.peers.size + 1)) return `${pending} bytes that wait for the journal`
   const unordered = r.own === null ? 0 : r.own.held - r.own.ordered

@@ -23,7 +23,7 @@ import type { Cluster, SimServer, SimTimes } from './types.ts'
 const TICK_MS = 100
 /** How fast an ordinary machine's clock drifts at most, parts per million; the core allows for 100. */
 const USUAL_PPM = 99
-const MOST_MADE_PPM = 400
+const MAX_MADE_PPM = 400
 /** How far an honest clock is off, or is set wrong, at most, ms. */
 const SKEW_MS = 3000
 /** How far a lying clock is off, ms. */
@@ -50,7 +50,7 @@ export function createTimes(world: World, seed: number, cluster: () => Cluster):
       const skewMs = lies
         ? random.pick([-LIE_MS, LIE_MS])
         : random.between(-1, 1) * random.between(0, wild ? SKEW_MS : 200)
-      const driftPpm = wild && random.chance(0.5) ? random.between(-MOST_MADE_PPM, MOST_MADE_PPM) : 0
+      const driftPpm = wild && random.chance(0.5) ? random.between(-MAX_MADE_PPM, MAX_MADE_PPM) : 0
       machine = { rate: 1 + random.between(-USUAL_PPM, USUAL_PPM) / 1e6, skewMs, driftPpm, set: 0, lies }
       machines.set(server, machine)
     }

@@ -12,8 +12,8 @@ import { keyOf, type Reply } from './request.ts'
 export type SendReply = (channel: ConfirmChannel, closed: AbortSignal, request: Message, reply: Reply) => Promise<void>
 
 /** The channel may also close for another reason while a reply is on its way, so once proves nothing. */
-const MOST_FAILURES = 2
-const MOST_SUSPECTS = 1000
+const MAX_FAILURES = 2
+const MAX_SUSPECTS = 1000
 /** AMQP's limit for both properties. Bytes that are not UTF-8 grow when they are decoded, and may exceed it. */
 const PROPERTY_BYTES = 255
 
@@ -34,8 +34,8 @@ export function createSendReply(idSecret: Buffer): SendReply {
     const suspect = keyOf(idSecret, `${replyTo} ${correlationId}`, fields.routingKey, content)
     return alone.take(async () => {
       const failures = failuresOf.get(suspect) ?? 0
-      if (failures >= MOST_FAILURES) throw new Error('RabbitMQ closes the channel whenever it gets the reply')
-      if (failuresOf.size >= MOST_SUSPECTS) failuresOf.clear()
+      if (failures >= MAX_FAILURES) throw new Error('RabbitMQ closes the channel whenever it gets the reply')
+      if (failuresOf.size >= MAX_SUSPECTS) failuresOf.clear()
       failuresOf.set(suspect, failures + 1)
       await send()
       failuresOf.delete(suspect)

@@ -19,7 +19,7 @@ export type Handler = (request: Request) => Promise<Reply | null>
 export const JSON_TYPE = 'application/json'
 
 /** How many characters of a text from a request go into a log line. */
-export const MOST_LOGGED = 200
+export const MAX_LOGGED = 200
 
 /** The length of a UUID. */
 const READABLE_LENGTH = 36

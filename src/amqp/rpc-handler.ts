@@ -8,7 +8,7 @@ import { type Admit, answer, type Invoke, type RpcError, readMessage, refused } 
 import type { Methods } from '../rpc/methods.ts'
 import { openRpcOf } from '../rpc/openrpc.ts'
 import { createTurns } from '../rpc/turns.ts'
-import { type Handler, JSON_TYPE, MOST_LOGGED } from './request.ts'
+import { type Handler, JSON_TYPE, MAX_LOGGED } from './request.ts'
 
 export const RPC_QUEUE = 'compasso.rpc'
 
@@ -44,7 +44,7 @@ export function createRpcHandler(cluster: Client, methods: Methods, complain: Co
     const logIfUnreported = (index: number, error: RpcError): void => {
       // An aborted request is not refused: RabbitMQ delivers it again.
       if (signal.aborted || (wantsReply && message.entries[index]!.id !== undefined)) return
-      const why = String(error.data?.description ?? error.message).slice(0, MOST_LOGGED)
+      const why = String(error.data?.description ?? error.message).slice(0, MAX_LOGGED)
       complain(wantsReply ? 'refused a notification' : 'refused a request without reply_to', { queue: RPC_QUEUE, why })
     }
     for (const [index, entry] of message.entries.entries()) if ('wrong' in entry) logIfUnreported(index, entry.wrong)

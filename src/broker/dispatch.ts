@@ -49,7 +49,7 @@ export const MAX_ATTEMPTS = 5
 export const GIVE_UP_MS = 10_000
 export const OVERTAKEN_MS = 100
 /** How often a request may be handed back. After that many times, probably every worker is busy. */
-export const MOST_RETURNS = 4
+export const MAX_RETURNS = 4
 /** How many requests may be handed back before any is answered. */
 const FREE_RETURNS = 100
 const RECENT = 1000
@@ -128,7 +128,7 @@ export class Dispatch {
    */
   mayReturn({ returned, backEnd }: Request): boolean {
     const heard = this.#heard(backEnd)
-    return returned < MOST_RETURNS && heard.returned <= heard.answered + FREE_RETURNS
+    return returned < MAX_RETURNS && heard.returned <= heard.answered + FREE_RETURNS
   }
 
   /** Removes a request from the table. */

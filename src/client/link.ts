@@ -20,9 +20,9 @@ type Waiting = { batch: number; body: Uint8Array }
 const EMPTY = Buffer.alloc(0)
 const NUMBER_BYTES = 6
 /** The most bytes to hand to the connection in advance. Further batches wait here, where they can still be dropped. */
-const MOST_UNSENT = 256 * 1024
+const MAX_UNSENT = 256 * 1024
 /** The most bytes to queue for a broker that accepts none. Further batches are dropped, and sent again like lost ones. */
-const MOST_BYTES = 64 << 20
+const MAX_BYTES = 64 << 20
 const FIRST_LOOK = 64
 
 export function connectBroker(url: string, { credentials, onHandshake, isWanted, onReply }: LinkOptions): BrokerLink {
@@ -31,7 +31,7 @@ export function connectBroker(url: string, { credentials, onHandshake, isWanted,
   /** At this queue length, batches that nobody waits for are removed: their calls were aborted or sent again. */
   let lookAt = FIRST_LOOK
 
-  const isOpen = (): boolean => connection.isOpen && connection.unsent < MOST_UNSENT
+  const isOpen = (): boolean => connection.isOpen && connection.unsent < MAX_UNSENT
   const write = ({ batch, body }: Waiting): void => {
     const number = Buffer.allocUnsafe(NUMBER_BYTES)
     number.writeUIntBE(batch, 0, NUMBER_BYTES)
@@ -53,11 +53,11 @@ export function connectBroker(url: string, { credentials, onHandshake, isWanted,
     lookAt = Math.max(FIRST_LOOK, 2 * waiting.length)
   }
   const wait = (one: Waiting): void => {
-    if (waiting.length >= lookAt || bytes + one.body.length > MOST_BYTES) {
+    if (waiting.length >= lookAt || bytes + one.body.length > MAX_BYTES) {
       dropUnwanted()
       lookAt = Math.max(FIRST_LOOK, 2 * waiting.length)
     }
-    if (bytes + one.body.length > MOST_BYTES) return
+    if (bytes + one.body.length > MAX_BYTES) return
     waiting.push(one)
     bytes += one.body.length
   }

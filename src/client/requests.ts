@@ -24,8 +24,8 @@ const SWEEP_MS = 50
 /** The longest time that Node's timers support. A longer one would fire after 1 ms. */
 const LONGEST_TIMER_MS = 2 ** 31 - 1
 /** The most calls of one client that may wait for an answer. Further calls fail at once. */
-const MOST_PENDING = 100_000
-const TOO_MANY = `more than ${MOST_PENDING} calls wait for an answer`
+const MAX_PENDING = 100_000
+const TOO_MANY = `more than ${MAX_PENDING} calls wait for an answer`
 
 export function createRequests(
   urls: readonly string[],
@@ -92,7 +92,7 @@ export function createRequests(
     call(service, data, { id, deadlineMs = DEADLINE_MS, signal, alone = false, onRetry } = {}) {
       if (signal?.aborted) return Promise.reject(signal.reason)
       if (closed) return Promise.reject(new CallError('unavailable', 'the client is closed', false))
-      if (table.pending >= MOST_PENDING) return Promise.reject(new CallError('unavailable', TOO_MANY, true))
+      if (table.pending >= MAX_PENDING) return Promise.reject(new CallError('unavailable', TOO_MANY, true))
       if (!isMap(data)) return Promise.reject(new CallError('bad_request', 'data must be a map', false))
       if (typeof deadlineMs !== 'number' || !(deadlineMs >= 0))
         return Promise.reject(new CallError('bad_request', 'deadlineMs must be a number of milliseconds', false))

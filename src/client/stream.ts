@@ -11,9 +11,9 @@ export type Stream<T> = {
   iterate(onReturn: () => void): AsyncIterator<T>
 }
 
-const MOST_ITEMS = 100_000
+const MAX_ITEMS = 100_000
 /** The limit for encoded items. Decoded, they need a few times as much memory. */
-const MOST_BYTES = 32 << 20
+const MAX_BYTES = 32 << 20
 
 export function createStream<T>(): Stream<T> {
   let items: { item: T; bytes: number }[] = []
@@ -42,7 +42,7 @@ export function createStream<T>(): Stream<T> {
       items.push({ item, bytes })
       held += bytes
       const waits = items.length - head
-      if (waits < MOST_ITEMS && held < MOST_BYTES) return 0
+      if (waits < MAX_ITEMS && held < MAX_BYTES) return 0
       const dropped = Math.ceil(waits / 2)
       items = items.slice(head + dropped)
       head = 0

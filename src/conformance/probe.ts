@@ -35,7 +35,7 @@ export type Probe = {
 }
 
 const REPEAT_MS = 100
-const MOST_REPEATS = 100
+const MAX_REPEATS = 100
 
 /**
  * @param unique the prefix of all names
@@ -79,7 +79,7 @@ export function createProbe(
     call: async (service, data, more) => (await probe.ask(service, data, more)).data,
     listen: (...topics) => keep(openListener(proxy!, topics, `${unique}-${opened.length}`)),
     async repeat(action, until) {
-      for (let count = 0; count < MOST_REPEATS && !until() && !closed; count++) {
+      for (let count = 0; count < MAX_REPEATS && !until() && !closed; count++) {
         await action()
         await sleep(REPEAT_MS)
       }

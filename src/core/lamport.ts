@@ -58,7 +58,7 @@ export function tick(clock: number): number {
  * numbers, and if one server was led that far, the others follow it within a few messages.
  */
 export const merge = (own: number, received: number): number =>
-  Math.max(own, Math.min(received, Math.max(MOST_TRUSTED, own + LIMITS.clockLead)))
+  Math.max(own, Math.min(received, Math.max(MAX_TRUSTED, own + LIMITS.clockLead)))
 
 /**
  * The clock after a message from a process that claims to be one of ours, without proof. The received clock counts
@@ -66,9 +66,9 @@ export const merge = (own: number, received: number): number =>
  * so that a forged one cannot use up the numbers.
  */
 export const mergeTrusted = (own: number, received: number): number =>
-  received > own && received <= MOST_TRUSTED ? received : own
+  received > own && received <= MAX_TRUSTED ? received : own
 
-const MOST_TRUSTED = 2 ** 51
+const MAX_TRUSTED = 2 ** 51
 
 /**
  * The clock after a message from a client. A clock that is absurdly far ahead is ignored; the request is still

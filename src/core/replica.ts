@@ -28,12 +28,12 @@ export type { Options, Replica, Restored } from './state.ts'
 
 /** A joining server is reported to `ref` as heard if its last `hello` is younger than this, ms. */
 const HELLO_FRESH_MS = 2000
-const MOST_HEARD = 100
+const MAX_HEARD = 100
 /**
  * Another server may pass on a view at most this much newer than the known one; only `ref` can tell of a newer one.
  * Otherwise a forged view with a huge number would be kept, and `ref` could not issue a higher one.
  */
-const MOST_MISSED = 1000
+const MAX_MISSED = 1000
 const LOG_EVERY_MS = 1000
 
 /**
@@ -204,7 +204,7 @@ function takeMessage(r: Replica, message: ReplicaMessage): void {
       if (!isSame(r, message)) return
       // `ref` admits a joiner only when every member hears it, so tell `ref` at once.
       if (!r.hears.has(message.instance)) r.effects.push({ type: 'report' })
-      if (r.hears.size < MOST_HEARD) r.hears.set(message.instance, r.now)
+      if (r.hears.size < MAX_HEARD) r.hears.set(message.instance, r.now)
       return
     case 'fetch':
       if (peer !== null) answerFetch(r, message)
@@ -219,7 +219,7 @@ function takeMessage(r: Replica, message: ReplicaMessage): void {
       r.effects.push({ type: 'send', to: message.instance, message: stamp(r, { type: 'view', view: r.known }) })
       return
     case 'view':
-      if (message.view.number > (r.known?.number ?? 0) + MOST_MISSED) return
+      if (message.view.number > (r.known?.number ?? 0) + MAX_MISSED) return
       broadcastEvents(r)
       return learnView(r, message.view)
   }

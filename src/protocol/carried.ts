@@ -28,7 +28,7 @@ type Key = keyof typeof KEYS
 const CLOCK = Buffer.from('clock')
 const DATA = Buffer.from('data')
 /** If there is no clock among this many values, the document counts as one without a clock. */
-const MOST_VALUES = 64
+const MAX_VALUES = 64
 
 /** The clock of 32 or 64 bits at the end of a document, or null if the document does not end with one. */
 export function lastClock(body: Buffer, key: Key): number | null {
@@ -93,7 +93,7 @@ function clockInMap(body: Buffer, start: number, outer: boolean): number {
     entries = body.readUInt16BE(at)
     at += 2
   }
-  for (let i = 0; i < entries && i < MOST_VALUES; i++) {
+  for (let i = 0; i < entries && i < MAX_VALUES; i++) {
     const key = body[at] ?? 0
     const size = key >= 0xa0 && key <= 0xbf ? key & 0x1f : -1
     const text = at + 1
@@ -112,7 +112,7 @@ function skip(body: Buffer, start: number): number {
   let at = start
   let left = 1
   for (let values = 0; left > 0; values++) {
-    if (values === MOST_VALUES || at >= body.length) return -1
+    if (values === MAX_VALUES || at >= body.length) return -1
     const type = body[at++]!
     left--
     if (type < 0x80 || type >= 0xe0) continue

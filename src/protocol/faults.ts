@@ -4,7 +4,7 @@ export const FAULT_KINDS = ['pause', 'kill', 'cut', 'delay', 'clock', 'disk'] as
 export type FaultKind = (typeof FAULT_KINDS)[number]
 
 export const USUAL_FAULT_SECONDS = 20
-export const MOST_FAULT_SECONDS = 60
+export const MAX_FAULT_SECONDS = 60
 
 export type FaultOrder = {
   kind: FaultKind

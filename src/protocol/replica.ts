@@ -141,12 +141,12 @@ export type Report = {
 }
 
 /** The largest rank and the largest view number. Every origin's name contains both. */
-const MOST_RANK = 9999
-const MOST_VIEW = 10 ** 15 - 1
+const MAX_RANK = 9999
+const MAX_VIEW = 10 ** 15 - 1
 /** ZeroMQ's limit for the name of a connection. The instance is used as such a name. */
 const INSTANCE_LENGTH = 255
 /** Most public files in one message. */
-const MOST_FILES = 100
+const MAX_FILES = 100
 
 /** The origin of a server that becomes a member in this view. */
 export const makeOrigin = (rank: Rank, view: number): Origin => `server-${rank}@${view}` as Origin
@@ -229,7 +229,7 @@ function isFlush({ view, installed, position, ordered, have, writes }: Data): bo
 
 function isCopied({ from, to, position, view, files, writes }: Data): boolean {
   if (!isWrites(writes) || !isCount(from) || !isCount(to) || !isCount(position) || !isViewNumber(view)) return false
-  if (to < from || !Array.isArray(files) || files.length > MOST_FILES) return false
+  if (to < from || !Array.isArray(files) || files.length > MAX_FILES) return false
   for (const file of files) {
     if (!Array.isArray(file) || !isLogName(file[0]) || !(file[1] instanceof Uint8Array)) return false
   }
@@ -246,8 +246,8 @@ export function readReport(data: Data): Report | null {
   if (!(installed === null || isViewId(installed)) || !(known === null || isViewId(known))) return null
   const newest = known?.number ?? 0
   // There must be a number left for the next view.
-  if (newest === MOST_VIEW || !isViewNumber(recorded) || recorded > newest) return null
-  if (!isCount(quorum) || quorum > MOST_RANK || !isCount(position)) return null
+  if (newest === MAX_VIEW || !isViewNumber(recorded) || recorded > newest) return null
+  if (!isCount(quorum) || quorum > MAX_RANK || !isCount(position)) return null
   if (!Array.isArray(silent) || !silent.every(isRank) || !Array.isArray(hears) || !hears.every(isInstance)) return null
   const who = {
     cluster,
@@ -312,12 +312,12 @@ export const isOrigin = (value: unknown): value is Origin => typeof value === 's
 
 const isOriginOf = (rank: Rank, value: unknown): value is Origin => readOrigin(value)?.rank === rank
 
-export const isRank = (value: unknown): value is Rank => isCount(value) && value >= 1 && value <= MOST_RANK
+export const isRank = (value: unknown): value is Rank => isCount(value) && value >= 1 && value <= MAX_RANK
 
 export const isInstance = (value: unknown): value is Instance =>
   typeof value === 'string' && value.length > 0 && value.length <= INSTANCE_LENGTH
 
-const isViewNumber = (value: unknown): value is number => isCount(value) && value <= MOST_VIEW
+const isViewNumber = (value: unknown): value is number => isCount(value) && value <= MAX_VIEW
 
 export const isCount = (value: unknown): value is number =>
   typeof value === 'number' && Number.isSafeInteger(value) && value >= 0

@@ -93,10 +93,10 @@ function readCorrect({ round, goal, epoch, half, ppm, since }: Data, view: ViewI
 /**
  * The largest distance from 1970 that a JavaScript date can have, ms. Sums of much larger values might not be numbers.
  */
-const MOST_TIME = 8.64e15
+const MAX_TIME = 8.64e15
 /** A clock that runs more than a tenth too fast or too slow is broken, ppm. */
-const MOST_DRIFT = 100_000
+const MAX_DRIFT = 100_000
 
-const isTime = (value: unknown): value is number => typeof value === 'number' && Math.abs(value) <= MOST_TIME
+const isTime = (value: unknown): value is number => typeof value === 'number' && Math.abs(value) <= MAX_TIME
 
-const isDrift = (value: unknown): value is number => typeof value === 'number' && value >= 0 && value <= MOST_DRIFT
+const isDrift = (value: unknown): value is number => typeof value === 'number' && value >= 0 && value <= MAX_DRIFT

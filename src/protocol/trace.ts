@@ -4,7 +4,7 @@
  */
 
 /** The most records that a process traces in one second. It only counts further ones. */
-export const MOST_RECORDS_PER_SECOND = 2000
+export const MAX_RECORDS_PER_SECOND = 2000
 
 /** A sender and a receiver, and between servers the kind of message: `client>broker`, `server>server ack`. */
 export type MessageLink = `${string}>${string}`

@@ -14,7 +14,7 @@ import { encode } from '../protocol/codec.ts'
 import { REPLICA_PREFIX, ROLL_CALL_PREFIX, TOPIC_BYTES } from '../protocol/topics.ts'
 import { WELCOME_TOPIC } from '../protocol/welcome.ts'
 import { RollCall } from './roll-call.ts'
-import { createTopics, MOST_TOPICS, type Topics } from './topics.ts'
+import { createTopics, MAX_TOPICS, type Topics } from './topics.ts'
 
 const SUBSCRIBE = 1
 const WELCOME = Buffer.from(`${WELCOME_TOPIC}/`)
@@ -48,7 +48,7 @@ export class Forward {
         if (subscribe) this.rollCall.noteNews()
         this.#tell(topic, subscribe)
       },
-      () => this.#complain('too many topics to count: all are served, but each takes memory', { topics: MOST_TOPICS }),
+      () => this.#complain('too many topics to count: all are served, but each takes memory', { topics: MAX_TOPICS }),
     )
   }
 

@@ -10,7 +10,7 @@ import { namesReplicas } from '../protocol/topics.ts'
 /** With more topics than this, the publishers are asked for everything, until only half as many are left. */
 export const MANY_TOPICS = 1000
 /** The maximum number of topics that are remembered. Beyond it, the publishers are asked for everything for good. */
-export const MOST_TOPICS = 100_000
+export const MAX_TOPICS = 100_000
 const EVERYTHING = ''
 
 export type Topics = {
@@ -51,7 +51,7 @@ export function createTopics(tell: (topic: string, subscribe: boolean) => void, 
       return replicas > 0
     },
     add(topic) {
-      if (wanted.size < MOST_TOPICS) wanted.add(topic)
+      if (wanted.size < MAX_TOPICS) wanted.add(topic)
       else if (!wanted.has(topic)) {
         hasOverflowed = true
         onOverflow()

@@ -22,7 +22,7 @@ const SERVERS_ASK: ReadonlySet<string> = new Set(['rank', 'heartbeat', 'join', '
 
 /** Limits for guests, who have no key. The time to assign a rank grows with the number of leases. */
 const GUEST_BYTES = 4096
-const MOST_LEASES = 100
+const MAX_LEASES = 100
 
 /** Between two log records about heartbeats, ms. */
 const TELL_HEARTBEATS_MS = 60_000
@@ -121,8 +121,8 @@ export class Ref {
     const isMember = leases.get(name)?.hasDisk === true || (names.has(name) && installed.has(names.get(name)!))
     const asksForRank = SERVERS_ASK.has(service)
     if (!needsKey(request) && !(asksForRank && isMember)) {
-      if (!asksForRank || leases.has(name) || leases.size < MOST_LEASES) return null
-      return refuse('unavailable', `${MOST_LEASES} servers have asked for a rank lately; try again later`)
+      if (!asksForRank || leases.has(name) || leases.size < MAX_LEASES) return null
+      return refuse('unavailable', `${MAX_LEASES} servers have asked for a rank lately; try again later`)
     }
     this.#options.audit('key_refused', `refused the request ${quote(service)}: it has no key`)
     return refuse('unauthorised', "this request needs the cluster's key; see Compasso's docs/security.md")

@@ -5,7 +5,7 @@ import type { Complain } from '../../platform/logger/complaints.ts'
 import { decodeBody } from '../../protocol/body-text.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { type Handler, MOST_LOGGED, type Request } from '../request.ts'
+import { type Handler, MAX_LOGGED, type Request } from '../request.ts'
 import { type Context, Refused } from './action.ts'
 import { dumps, loads } from './python.ts'
 import { DIALECTS, type Dialect } from './table.ts'
@@ -32,7 +32,7 @@ export function createDialectHandlers(client: Client, complain: Complain): Map<s
         if (!(failure instanceof Refused || failure instanceof CallError)) throw failure
         const why = failure instanceof CallError ? failure.description : failure.message
         if (!request.wantsReply)
-          complain('refused a request without reply_to', { queue, why: why.slice(0, MOST_LOGGED) })
+          complain('refused a request without reply_to', { queue, why: why.slice(0, MAX_LOGGED) })
         return reply(error(why))
       }
     }

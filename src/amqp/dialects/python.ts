@@ -10,7 +10,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { scanJson } from '../../rpc/json-scan.ts'
 
 /** Python's own limit. Converting longer integers takes too much time. */
-const MOST_DIGITS = 4300
+const MAX_DIGITS = 4300
 
 /** Like `json.loads`. @returns undefined if the bytes are not JSON, or exceed the limits of the protocol */
 export function loads(bytes: Uint8Array): unknown {
@@ -25,7 +25,7 @@ export function loads(bytes: Uint8Array): unknown {
 }
 
 export const parseNumber = (text: string): bigint | number =>
-  isInteger(text) && text.length <= MOST_DIGITS ? BigInt(text) : Number(text)
+  isInteger(text) && text.length <= MAX_DIGITS ? BigInt(text) : Number(text)
 
 /** Like `json.dumps`: a space after commas and colons, and only ASCII. */
 export function dumps(value: unknown): string {

@@ -8,9 +8,9 @@ import { ALBUMS, FIRST_PLAYLIST, PROFILES } from './samples.ts'
 import { externalTrack, readNote, restoreSongs, songOf, storeSong } from './songs.ts'
 
 const SAMPLE_SONGS = [...ALBUMS.keys()].map(songOf)
-const MOST_FOUND = 15
+const MAX_FOUND = 15
 /** A history is one message, so it has only this many of the newest plays. */
-const MOST_PLAYS = 10_000
+const MAX_PLAYS = 10_000
 /** The steps of the writes that a request may need besides its own. */
 const STEP = { firstPlaylist: 1, substitute: 2 }
 
@@ -36,7 +36,7 @@ export const searchSongs: Action = async ({ query = '' }, { call }) => {
   const samples = SAMPLE_SONGS.filter(({ titulo, artista }) => matches(titulo) || matches(artista))
   // Every track of the catalogue matches a query without words.
   if (samples.length > 0 || !/[a-z\d]/i.test(query)) return withData(samples)
-  const { tracks } = await call('catalog', { query, limit: MOST_FOUND })
+  const { tracks } = await call('catalog', { query, limit: MAX_FOUND })
   return withData(tracks.map(({ id }) => songOf(id)))
 }
 
@@ -59,8 +59,8 @@ export const getHistory: Action = async (body, { call }) => {
     })
     plays.unshift(...page.items)
     before = page.next
-  } while (before !== null && plays.length < MOST_PLAYS)
-  return withData(restoreSongs(plays.slice(-MOST_PLAYS)))
+  } while (before !== null && plays.length < MAX_PLAYS)
+  return withData(restoreSongs(plays.slice(-MAX_PLAYS)))
 }
 
 /** The old gateway confirmed the play of any user. Despite the words, this one is on disk when it is confirmed. */

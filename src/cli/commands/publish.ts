@@ -11,7 +11,7 @@ import { JSON_OPTION, print, printJson, printJsonLine, say } from '../terminal/o
 
 type Options = { user: string; count: number; id?: string; deadline?: number; json?: true }
 
-const MOST_REPEATS = 1_000_000
+const MAX_REPEATS = 1_000_000
 /** Leaves room in the protocol's limit for the number of the message. */
 const LONGEST_ID = 48
 
@@ -61,7 +61,7 @@ const withText = (command: Command): Command =>
   command
     .argument('[text...]', 'the text (default: the lines of standard input)')
     .option(...userOption('the sender'))
-    .option('-n, --count <number>', 'how often to send each message', wholeBetween(1, MOST_REPEATS), 1)
+    .option('-n, --count <number>', 'how often to send each message', wholeBetween(1, MAX_REPEATS), 1)
     .option('--id <id>', 'idempotency key (default: a new one)', readId)
     .option(...DEADLINE_OPTION)
     .option(...JSON_OPTION)

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError, type Publication } from '../../client/client.ts'
 import type { Copy, Line, Observation, Said } from '../../protocol/console/lab.ts'
-import { type FaultKind, MOST_FAULT_SECONDS } from '../../protocol/faults.ts'
+import { type FaultKind, MAX_FAULT_SECONDS } from '../../protocol/faults.ts'
 import { httpGet } from '../watch/processes.ts'
 import { followCopies } from './files.ts'
 import { type LabServer, readServers } from './servers.ts'
@@ -95,7 +95,7 @@ export async function beginExperiment(
 
   async function breakQuietly(kind: FaultKind, targets: number[], ms = 0): Promise<void> {
     signal.throwIfAborted()
-    await breaker.break({ kind, servers: targets, seconds: MOST_FAULT_SECONDS, ms })
+    await breaker.break({ kind, servers: targets, seconds: MAX_FAULT_SECONDS, ms })
   }
 
   await heal()

@@ -4,7 +4,7 @@ import { z } from 'zod'
 import { HttpError } from '../../gateway/http-error.ts'
 import { readQuery } from '../../gateway/query.ts'
 import type { LabState } from '../../protocol/console/lab.ts'
-import { FAULT_KINDS, type FaultKind, MOST_FAULT_SECONDS, USUAL_FAULT_SECONDS } from '../../protocol/faults.ts'
+import { FAULT_KINDS, type FaultKind, MAX_FAULT_SECONDS, USUAL_FAULT_SECONDS } from '../../protocol/faults.ts'
 import { type Challenge, runChallenge } from './challenge.ts'
 import { LESSONS, type LessonRun, runLesson } from './lessons/run.ts'
 import { findSurroundings, type LabContext } from './surroundings.ts'
@@ -111,7 +111,7 @@ const faultSchema = (servers: number) =>
   z.strictObject({
     kind: z.enum(FAULT_KINDS),
     servers: z.array(z.int().min(1).max(servers)).min(1).max(servers),
-    seconds: z.int().min(1).max(MOST_FAULT_SECONDS).default(USUAL_FAULT_SECONDS),
+    seconds: z.int().min(1).max(MAX_FAULT_SECONDS).default(USUAL_FAULT_SECONDS),
     ms: z.int().optional(),
   })
 

@@ -13,7 +13,7 @@ import { type Sample, summarise } from './summary.ts'
 /** Rates cover at most this time, and samples are at least that far apart. */
 const WINDOW_MS = 5500
 const APART_MS = 500
-const MOST_LINES = 200
+const MAX_LINES = 200
 
 const LEVELS = ['info', 'warn', 'error'] as const
 const LOG_QUERY = z.strictObject({
@@ -56,7 +56,7 @@ export function addOperatorRoutes(app: FastifyInstance, processes: Processes): v
       .flatMap(({ lines }) => lines ?? [])
       .filter((line) => LEVELS.indexOf(line.level) >= LEVELS.indexOf(level))
       .filter((line) => searchedText(line).toLowerCase().includes(text.toLowerCase()))
-    return { lines: lines.sort((a, b) => a.time - b.time).slice(-MOST_LINES), ...(unread.length > 0 && { unread }) }
+    return { lines: lines.sort((a, b) => a.time - b.time).slice(-MAX_LINES), ...(unread.length > 0 && { unread }) }
   })
 }
 

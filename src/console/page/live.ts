@@ -5,7 +5,7 @@ import type { Note } from './score/notes.ts'
 import { needsLogin } from './session.tsx'
 
 /** About ten minutes of a quiet process, or ten seconds under load. */
-const MOST_NOTES = 20_000
+const MAX_NOTES = 20_000
 const STATUS_KEPT_MS = 120_000
 /** The span of the strip on the first screen. */
 export const STRIP_MS = 30_000
@@ -66,7 +66,7 @@ function takeStatus(next: LiveStatus): void {
 function takeTrace({ process, batch: { records, skewMs } }: LiveTrace): void {
   const kept = notes.get(process) ?? []
   for (const record of records) kept.push(Object.assign(record, { process, skewMs }))
-  notes.set(process, kept.length > MOST_NOTES * 1.2 ? kept.slice(-MOST_NOTES) : kept)
+  notes.set(process, kept.length > MAX_NOTES * 1.2 ? kept.slice(-MAX_NOTES) : kept)
   if (!process.startsWith('server-')) return
   const row = (bars.get(process) ?? []).filter(({ at }) => at > records[0]!.at - STRIP_MS)
   for (const record of records) {

@@ -15,8 +15,8 @@ import { describeTrack } from '../../services/music/tracks.ts'
 
 /** Far longer than any line of these files. The console serves other requests between two chunks. */
 const CHUNK_BYTES = 256 * 1024
-const MOST_NAMES = 40
-const MOST_PLAYLISTS = 8
+const MAX_NAMES = 40
+const MAX_PLAYLISTS = 8
 
 /** The public files that exist, by log. */
 export type Files = ReadonlyMap<string, Readable>
@@ -58,7 +58,7 @@ export function createStateAt(app: Application<State>): StateAt {
         if (names.size > positions.length) positions.push(fold.position)
       })
       const count = positions.findLastIndex((n) => n <= position) + 1
-      const first = Math.max(0, count - MOST_NAMES)
+      const first = Math.max(0, count - MAX_NAMES)
       return { count, newest: positions.slice(first, count).map((n, index) => ({ name: names.at(first + index), n })) }
     }
   }
@@ -79,7 +79,7 @@ export function createStateAt(app: Application<State>): StateAt {
 
 function listPlaylists({ playlists }: State): Listing<PastPlaylist> {
   const all = [...playlists].flatMap(([user, lists]) => [...lists].map(([name, list]) => ({ user, name, list })))
-  const newest = all.sort((a, b) => a.list.created - b.list.created).slice(-MOST_PLAYLISTS)
+  const newest = all.sort((a, b) => a.list.created - b.list.created).slice(-MAX_PLAYLISTS)
   return {
     count: all.length,
     newest: newest.map(({ user, name, list }) => ({

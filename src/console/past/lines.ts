@@ -6,8 +6,8 @@ import type { Data } from '../../protocol/envelope.ts'
 import { describeTrack } from '../../services/music/tracks.ts'
 import type { Files } from './fold.ts'
 
-const MOST_LINES = 12
-const MOST_TEXT = 500
+const MAX_LINES = 12
+const MAX_TEXT = 500
 const BLOCK_BYTES = 64 * 1024
 /** No other field is shown: the text of a direct message is in `messages.jsonl`, and may be in `skipped.jsonl`. */
 const SHOWN = ['user', 'channel', 'src', 'dst', 'operation', 'name', 'track', 'skipped'] as const
@@ -15,11 +15,11 @@ const SHOWN = ['user', 'channel', 'src', 'dst', 'operation', 'name', 'track', 's
 export async function lastLines(files: Files, position: number): Promise<PastLine[]> {
   const lines: PastLine[] = []
   for (const [log, file] of files) {
-    const query = { log, anyOf: [{}], limit: MOST_LINES, before: null, after: null }
+    const query = { log, anyOf: [{}], limit: MAX_LINES, before: null, after: null }
     const { items } = await queryLines(inBlocks(file), query, position)
     lines.push(...items.map((item) => toLine(log, item)))
   }
-  return lines.filter(({ n }) => n > position - MOST_LINES).sort((a, b) => a.n - b.n)
+  return lines.filter(({ n }) => n > position - MAX_LINES).sort((a, b) => a.n - b.n)
 }
 
 function toLine(log: string, item: Data): PastLine {
@@ -32,7 +32,7 @@ function toLine(log: string, item: Data): PastLine {
   }
   for (const field of log === 'publications' ? ([...SHOWN, 'message'] as const) : SHOWN) {
     const text = item[field]
-    if (typeof text === 'string') line[field] = text.length > MOST_TEXT ? `${text.slice(0, MOST_TEXT)}…` : text
+    if (typeof text === 'string') line[field] = text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}…` : text
   }
   if (line.track !== undefined) line.title = describeTrack(line.track).title ?? line.track
   return line

@@ -15,7 +15,7 @@ import { createStateAt, type StateAt } from './fold.ts'
 import { lastLines } from './lines.ts'
 
 /** Requests are answered one at a time. This many may wait. */
-const MOST_WAITING = 16
+const MAX_WAITING = 16
 /** The folded state is dropped when nobody has asked for this long. */
 const KEEP_MS = 300_000
 const STATUS_MS = 1500
@@ -71,8 +71,7 @@ export function addPastRoute(http: FastifyInstance, app: Application<State>, ros
   let turn: Promise<unknown> = Promise.resolve()
   http.get('/past', async (request) => {
     const { position } = readQuery(QUERY, request.query)
-    if (waiting >= MOST_WAITING)
-      throw new HttpError(503, `${MOST_WAITING} requests for the past are waiting; try again`)
+    if (waiting >= MAX_WAITING) throw new HttpError(503, `${MAX_WAITING} requests for the past are waiting; try again`)
     waiting++
     const answer = turn.then(() => read(position))
     turn = answer.catch(() => {}).finally(() => waiting--)

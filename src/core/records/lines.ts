@@ -35,7 +35,7 @@ const startOf = ({ clock, origin, seq, id }: Omit<LineHead, 'time'>): string =>
   `{"clock":${clock},"origin":"${origin}","seq":${seq},"id":${JSON.stringify(id)},"time":`
 
 /** The largest distance from 1970 that a JavaScript date can have, ms. */
-const MOST_TIME = 8.64e15
+const MAX_TIME = 8.64e15
 
 /** Matches nearly all events: the body has only plain texts, and none of its keys has a meaning in a public line. */
 const PLAIN =
@@ -62,7 +62,7 @@ function parseHead(text: string, origin: Origin, seq: number): { clock: number; 
   if (typeof line !== 'object' || line === null || !text.endsWith('}')) return null
   const { clock, id, time } = line
   if (!isCount(clock) || typeof id !== 'string' || checkId(id) !== null) return null
-  if (typeof time !== 'number' || Math.abs(time) > MOST_TIME) return null
+  if (typeof time !== 'number' || Math.abs(time) > MAX_TIME) return null
   // If a key occurs twice, JSON.parse takes the last one. The line must begin with the same values, for readers that
   // take the first.
   if (line.origin !== origin || line.seq !== seq || !text.startsWith(startOf({ clock, origin, seq, id }))) return null

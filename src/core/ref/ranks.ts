@@ -26,7 +26,7 @@ export type RankRequest = { name: string; exclude: readonly Rank[]; disks: reado
  */
 const LEASE_MS = 30_000
 /** If `ref` knows more names than this, it forgets names of servers that are gone and have no disk. */
-const MOST_STRANGERS = 1000
+const MAX_STRANGERS = 1000
 /** After its own start, `ref` waits this long for live servers to report their ranks, ms. */
 const REPORTS_MS = 3000
 
@@ -64,7 +64,7 @@ export function keepRank(state: RefState, name: string, rank: Rank): void {
   if (state.names.get(name) === rank) return
   for (const [other, its] of state.names) if (its === rank) state.names.delete(other)
   state.names.set(name, rank)
-  if (state.names.size <= MOST_STRANGERS) return
+  if (state.names.size <= MAX_STRANGERS) return
   for (const [other, its] of state.names) {
     if (other === name || state.leases.has(other) || hasDisk(state, its, false)) continue
     state.names.delete(other)

@@ -25,7 +25,7 @@ import {
 const FORGIVEN_MS = 60_000
 /** If a process has not been heard for this long, another process may take over its rank, ms. */
 const REPLACED_MS = 1250
-const MOST_RIVALS = 100
+const MAX_RIVALS = 100
 /** A missing majority is logged only after this time, ms. */
 const STALLED_MS = 500
 /** The time between two ticks, ms. */
@@ -38,7 +38,7 @@ const STOOD_STILL_MS = 500
  * A view that is this far above the newest one does not exist. If `ref` accepted such a number, it might have no higher
  * one left.
  */
-const MOST_AHEAD = 1_000_000
+const MAX_AHEAD = 1_000_000
 
 export type RefInput =
   | ({ type: 'rank' } & RankRequest)
@@ -152,7 +152,7 @@ function takeHeartbeat(
   }
   const unfit = wrongEngine(state, report)
   if (unfit !== null) return { unfit }
-  if (state.view !== null && newest !== null && newest.number > state.view.number + MOST_AHEAD)
+  if (state.view !== null && newest !== null && newest.number > state.view.number + MAX_AHEAD)
     return refuse('bad_request', `there is no view ${newest.number}: the newest is ${state.view.number}`)
   // Heartbeats that a server sent before it left may arrive afterwards.
   if (now - (state.left.get(instance) ?? Number.NEGATIVE_INFINITY) < DEAD_MS) return {}
@@ -162,7 +162,7 @@ function takeHeartbeat(
   const server = { name, endpoint, heard: hear(known?.heard, report, now), askedAt }
   const holder = rivalOf(state, server)
   if (holder !== undefined && !hasReplaced(state, now, server, holder)) {
-    if (state.rivals.size < MOST_RIVALS || state.rivals.has(instance)) state.rivals.set(instance, server)
+    if (state.rivals.size < MAX_RIVALS || state.rivals.has(instance)) state.rivals.set(instance, server)
     return { holder: holder.name }
   }
   if (holder !== undefined) state.servers.delete(holder.heard.report.instance)

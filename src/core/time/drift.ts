@@ -1,7 +1,7 @@
 /** How much faster a clock runs than the agreed time: the slope of the line that fits the rounds' measurements best. */
 
 /** The maximum number of measurements for the line. */
-const MOST_POINTS = 60
+const MAX_POINTS = 60
 /** How old a measurement may be, ms. */
 const WINDOW_MS = 300_000
 /** The drift is unknown until the measurements cover this much time, and until there are LEAST_POINTS of them. */
@@ -23,7 +23,7 @@ export function noteOffset(drift: Drift, raw: number, ahead: number): void {
   if (last !== undefined && Math.abs(ahead - last.ahead) > MOVED_MS) drift.points = []
   drift.points.push({ raw, ahead })
   const oldest = raw - WINDOW_MS
-  drift.points = drift.points.filter((point) => point.raw >= oldest).slice(-MOST_POINTS)
+  drift.points = drift.points.filter((point) => point.raw >= oldest).slice(-MAX_POINTS)
 }
 
 /** Parts per million, positive if the clock runs fast; null while there are too few measurements. */

@@ -31,7 +31,7 @@ import { createStory, type Story, tellRound } from './story.ts'
  * Rounds are numbered for ever. A number further ahead than this is wrong, and accepting it could soon use up the
  * numbers.
  */
-const MOST_ROUNDS_AHEAD = 2 ** 32
+const MAX_ROUNDS_AHEAD = 2 ** 32
 
 export type TimekeepingInput =
   /** The view that this server has installed; null if it knows a newer one, or is in none. */
@@ -149,7 +149,7 @@ function takeCorrection(k: Timekeeper, message: CorrectMessage, now: number): Ti
   const { round, goal, epoch, half, ppm, since } = message
   const { term } = k
   if (term === k.corrected.term && round <= k.corrected.round) return []
-  if (round > k.corrected.round + MOST_ROUNDS_AHEAD) return []
+  if (round > k.corrected.round + MAX_ROUNDS_AHEAD) return []
   const before = courseOf(k.clock, now)
   if (!correct(k.clock, now, { goal, epoch, bound: { half, ppm, since } })) return []
   k.corrected = { term, round }

@@ -6,7 +6,7 @@ import { HttpError } from '../http-error.ts'
 /** A valid token is checked again after this time. */
 export const RECHECK_MS = 5000
 const DEADLINE_MS = 5000
-const MOST_REMEMBERED = 10_000
+const MAX_REMEMBERED = 10_000
 
 /** @returns null unless the token is valid @throws {HttpError} if no server can tell */
 export type Identify = (token: string | undefined) => Promise<string | null>
@@ -29,7 +29,7 @@ export function createIdentify(client: Client): Identify {
     )
     checkedAt.delete(token)
     if (!isValid) return null
-    if (checkedAt.size >= MOST_REMEMBERED) checkedAt.delete(checkedAt.keys().next().value!)
+    if (checkedAt.size >= MAX_REMEMBERED) checkedAt.delete(checkedAt.keys().next().value!)
     checkedAt.set(token, performance.now())
     return user
   }

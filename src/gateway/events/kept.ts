@@ -11,8 +11,8 @@ export type Kept = {
   next(after: number): Item | null
 }
 
-const MOST_ITEMS = 1000
-const MOST_BYTES = 256 << 10
+const MAX_ITEMS = 1000
+const MAX_BYTES = 256 << 10
 
 /** @param from every item after this position will be added */
 export function createKept(from: number): Kept {
@@ -26,7 +26,7 @@ export function createKept(from: number): Kept {
     add(item) {
       items.push(item)
       held += Buffer.byteLength(item.text)
-      while (items.length > 1 && (items.length > MOST_ITEMS || held > MOST_BYTES)) {
+      while (items.length > 1 && (items.length > MAX_ITEMS || held > MAX_BYTES)) {
         const oldest = items.shift()!
         held -= Buffer.byteLength(oldest.text)
         base = oldest.n

@@ -5,7 +5,7 @@ export type Rate = {
 }
 
 /** With more keys, the older half is forgotten. */
-const MOST_KEYS = 20_000
+const MAX_KEYS = 20_000
 
 export function createRate({ burst, perSecond }: { burst: number; perSecond: number }): Rate {
   const intervalMs = 1000 / perSecond
@@ -17,7 +17,7 @@ export function createRate({ burst, perSecond }: { burst: number; perSecond: num
       const from = Math.max(rested.get(key) ?? 0, performance.now())
       rested.delete(key)
       rested.set(key, from + intervalMs)
-      if (rested.size > MOST_KEYS) rested = new Map([...rested].slice(MOST_KEYS / 2))
+      if (rested.size > MAX_KEYS) rested = new Map([...rested].slice(MAX_KEYS / 2))
     },
   }
 }

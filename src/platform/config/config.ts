@@ -249,7 +249,7 @@ const flag = (fallback: '0' | '1'): Variable<'0' | '1'> =>
 
 const DAY_MS = 86_400_000
 /** At 500 ppm, slewing can still correct this much, in addition to the real drift of the machines' clocks. */
-const MOST_DRIFT_PPM = 400
+const MAX_DRIFT_PPM = 400
 
 const VARIABLES = {
   PORT_OFFSET: whole(0, 55_000, 0),
@@ -295,7 +295,7 @@ const VARIABLES = {
   SERVICES_DIR: path,
   SERVER_NAME: text(/^[\w.-]{1,64}$/, 'a name of 1 to 64 letters, digits, dots, hyphens and underscores'),
   CLOCK_SKEW_MS: perRank('milliseconds', DAY_MS),
-  CLOCK_DRIFT_PPM: perRank('parts per million', MOST_DRIFT_PPM),
+  CLOCK_DRIFT_PPM: perRank('parts per million', MAX_DRIFT_PPM),
   LAB: flag('1'),
   LAB_DIR: path,
   LOG_LEVEL: oneOf('debug, info, warn or error', ['debug', 'info', 'warn', 'error'], 'info', { warning: 'warn' }),

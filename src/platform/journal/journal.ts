@@ -18,7 +18,7 @@ import { makeFree, makeSegment, releaseSegment, SEGMENT_BYTES, type Segment } fr
 import { createWriter, type Writer, type WriterOptions } from './writer.ts'
 
 /** The maximum number of free files, made from old segments or prepared in advance. */
-const MOST_FREE = 3
+const MAX_FREE = 3
 /** The length of the first files, bytes. */
 const FIRST_BYTES = 256 << 10
 /**
@@ -125,7 +125,7 @@ export class Journal {
       const segment = this.#open.get(number)
       this.#open.delete(number)
       if (segment !== undefined) closeSync(segment.descriptor)
-      const free = this.#free.length < MOST_FREE ? ++this.#lastFree : null
+      const free = this.#free.length < MAX_FREE ? ++this.#lastFree : null
       if (await releaseSegment(this.#options.directory, number, free, this.#newBytes)) this.#free.push(free!)
     }
     this.#prepare()

@@ -19,7 +19,7 @@ export type AuditEvent = keyof typeof LEVELS
 export type Audit = (event: AuditEvent, text: string, fields?: Record<string, unknown>) => void
 
 /** Of each kind, at most this many events are logged within one period. The next line says how many were left out. */
-const MOST_LINES = 5
+const MAX_LINES = 5
 const PERIOD_MS = 30_000
 
 export function createAudit(logger: Pick<Logger, 'info' | 'warn'>): Audit {
@@ -32,12 +32,12 @@ export function createAudit(logger: Pick<Logger, 'info' | 'warn'>): Audit {
     let period = periods.get(event)
     let suppressed = 0
     if (period === undefined || now >= period.until) {
-      suppressed = (period?.events ?? 0) - MOST_LINES
+      suppressed = (period?.events ?? 0) - MAX_LINES
       period = { until: now + PERIOD_MS, events: 0 }
       periods.set(event, period)
     }
     // Only the operator changes keys, and each change must be in the log.
-    if (event !== 'key_changed' && ++period.events > MOST_LINES) return
+    if (event !== 'key_changed' && ++period.events > MAX_LINES) return
     logger[LEVELS[event]]({ audit: event, ...fields, ...(suppressed > 0 && { suppressed }) }, text)
   }
 }

@@ -4,7 +4,7 @@
  */
 import { writeSync } from 'node:fs'
 
-const MOST_WAITING_BYTES = 1 << 20
+const MAX_WAITING_BYTES = 1 << 20
 const AGAIN_MS = 50
 /** How long a process that ends waits for the reader. */
 const LAST_WAIT_MS = 300
@@ -45,7 +45,7 @@ export function createLogOutput(tellDropped: (records: number) => string): (text
   })
   return (text) => {
     if (text === '') return
-    if (dropped > 0 || bytes > MOST_WAITING_BYTES) return void dropped++
+    if (dropped > 0 || bytes > MAX_WAITING_BYTES) return void dropped++
     add(text)
     if (waiting.length === 1) keepFlushing()
   }

@@ -5,9 +5,9 @@
 
 /** This many ordinary records are kept, and as many warnings and errors. */
 export const KEPT_RECORDS = 200
-const MOST_LINE = 4096
+const MAX_LINE = 4096
 /** The texts of a longer line are cut to this length. */
-const MOST_TEXT = 500
+const MAX_TEXT = 500
 const INFO = 30
 const WARN = 40
 /** pino begins every line with the level, which has two digits. */
@@ -30,7 +30,7 @@ export function createRecentLog(): RecentLog {
       const level = Number(line.slice(LEVEL_AT, LEVEL_AT + 2))
       if (level < INFO) return
       const lines = level < WARN ? ordinary : warnings
-      if (lines.push(line.length > MOST_LINE ? shorten(line) : line) > KEPT_RECORDS) lines.shift()
+      if (lines.push(line.length > MAX_LINE ? shorten(line) : line) > KEPT_RECORDS) lines.shift()
     },
     read: () => [...ordinary, ...warnings].map(toRecord).sort((a, b) => a.time - b.time),
   }
@@ -48,8 +48,8 @@ function toRecord(line: string): KeptRecord {
 
 function shorten(line: string): string {
   const record: KeptRecord = JSON.parse(line, (_, value) =>
-    typeof value === 'string' && value.length > MOST_TEXT ? `${value.slice(0, MOST_TEXT)}…` : value,
+    typeof value === 'string' && value.length > MAX_TEXT ? `${value.slice(0, MAX_TEXT)}…` : value,
   )
   const shorter = JSON.stringify(record)
-  return shorter.length > MOST_LINE ? JSON.stringify(record, ['level', 'time', 'msg']) : shorter
+  return shorter.length > MAX_LINE ? JSON.stringify(record, ['level', 'time', 'msg']) : shorter
 }

@@ -27,12 +27,12 @@ import {
 const REPLICATED_MS = 10_000
 /** A clock that is off by less is not worth a line, ms. */
 const NOTABLE_CLOCK_MS = 50
-/** A longer message is cut, even if the terminal has room for it. Its clock comes on top, up to MOST_COLUMNS. */
+/** A longer message is cut, even if the terminal has room for it. Its clock comes on top, up to MAX_COLUMNS. */
 const CHAT_COLUMNS = 72
-const MOST_COLUMNS = 80
+const MAX_COLUMNS = 80
 /** In one second, at most so many records with the same message are told for a process. */
-const MOST_ALIKE = 10
-const MOST_SAID = 100
+const MAX_ALIKE = 10
+const MAX_SAID = 100
 
 const FAULTS: Readonly<Record<FaultKind, string>> = {
   pause: 'is paused',
@@ -79,7 +79,7 @@ export class Story {
    * @param room the columns that the terminal has for a line
    */
   tell(record: LogRecord, who: string | null, room: number): Sentence[] {
-    const columns = Math.min(room, MOST_COLUMNS)
+    const columns = Math.min(room, MAX_COLUMNS)
     const told = (who === null ? this.#own.tell(record, columns, who) : null) ?? this.#tell(record, who, columns)
     const level = levelOf(record)
     return this.#limit(record, who, told).map((line) =>
@@ -100,7 +100,7 @@ export class Story {
     if (told.length === 0) return lines
     const alike = (this.#alike.get(`${who} ${msg}`) ?? 0) + 1
     this.#alike.set(`${who} ${msg}`, alike)
-    if (alike <= MOST_ALIKE) return [...lines, ...told]
+    if (alike <= MAX_ALIKE) return [...lines, ...told]
     this.#leftOut += told.length
     return lines
   }
@@ -191,7 +191,7 @@ export class Story {
     if (this.#said.has(id)) return false
     this.#said.add(id)
     const [oldest] = this.#said
-    if (this.#said.size > MOST_SAID) this.#said.delete(oldest)
+    if (this.#said.size > MAX_SAID) this.#said.delete(oldest)
     return true
   }
 

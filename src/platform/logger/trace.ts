@@ -6,13 +6,13 @@
  * beginning of the same second, and the messages of that moment can be followed from end to end.
  */
 import type { Writable } from 'node:stream'
-import { type Happening, MOST_RECORDS_PER_SECOND, type TraceBatch, type TraceRecord } from '../../protocol/trace.ts'
+import { type Happening, MAX_RECORDS_PER_SECOND, type TraceBatch, type TraceRecord } from '../../protocol/trace.ts'
 
 const FLUSH_MS = 400
 /** A reader that has this many bytes waiting is disconnected. */
-const MOST_UNREAD = 2 << 20
+const MAX_UNREAD = 2 << 20
 /** The most request ids in one record. */
-const MOST_IDS = 4
+const MAX_IDS = 4
 /** If the machine's time departs from the monotonic clock by this much, it was set, or the machine has slept. */
 const JUMP_MS = 500
 
@@ -63,7 +63,7 @@ export class Trace {
     const second = Math.floor(at / 1000)
     if (second !== this.#second) {
       this.#second = second
-      this.#allowance = MOST_RECORDS_PER_SECOND
+      this.#allowance = MAX_RECORDS_PER_SECOND
       this.#counted = null
     }
     if (this.#allowance-- > 0) {
@@ -85,7 +85,7 @@ export class Trace {
 
   /** The ids of the first few requests, for `tag`; null if there are none or nobody reads the trace. */
   idsOf(requests: readonly { id?: unknown }[]): string[] | null {
-    return this.isRead && requests.length > 0 ? requests.slice(0, MOST_IDS).map(({ id }) => String(id)) : null
+    return this.isRead && requests.length > 0 ? requests.slice(0, MAX_IDS).map(({ id }) => String(id)) : null
   }
 
   /** Says which requests the message that was just recorded is about. */
@@ -106,7 +106,7 @@ export class Trace {
     this.#counted = null
     const line = `${JSON.stringify(batch)}\n`
     for (const reader of this.#readers) {
-      if (reader.writableLength > MOST_UNREAD) reader.destroy()
+      if (reader.writableLength > MAX_UNREAD) reader.destroy()
       else reader.write(line)
     }
   }

@@ -16,7 +16,7 @@ import { isOwnHost } from './http-guard.ts'
 /** These paths say what users do. Web pages must not read them by DNS rebinding, so they need an address as Host. */
 const PRIVATE = ['/trace', '/logs']
 /** Readers of the trace stay connected, and must leave connections for the health check. */
-const MOST_TRACE_READERS = 16
+const MAX_TRACE_READERS = 16
 
 export type Health = { set(ready: boolean, detail?: Record<string, unknown>): void }
 
@@ -108,8 +108,8 @@ async function sendMetrics(response: ServerResponse, readings: Readings): Promis
 }
 
 function sendTrace(response: ServerResponse): void {
-  if (trace.readers >= MOST_TRACE_READERS)
-    return sendJson(response, 503, { error: `the trace already has ${MOST_TRACE_READERS} readers` })
+  if (trace.readers >= MAX_TRACE_READERS)
+    return sendJson(response, 503, { error: `the trace already has ${MAX_TRACE_READERS} readers` })
   response.writeHead(200, { 'content-type': 'application/x-ndjson' })
   if (response.req.method === 'HEAD') response.end()
   else trace.addReader(response)

@@ -25,7 +25,7 @@ import type { RepairSource } from './mend.ts'
 import { keepWindow } from './window.ts'
 
 /** How many places in the files are remembered, so that several servers can go on copying without a search. */
-const MOST_HINTS = 4
+const MAX_HINTS = 4
 
 export class Store {
   readonly #options: StoreOptions
@@ -97,7 +97,7 @@ export class Store {
     const hint = this.#hints.find((one) => one.position === from) ?? null
     const copied = await copyLines(this.#files.readable(), from, upTo, maxBytes, hint)
     // If no line was found, these files may end before `from`, so there is no place to continue from.
-    if (copied.to > from) this.#hints = [copied.hint, ...this.#hints.filter((one) => one !== hint)].slice(0, MOST_HINTS)
+    if (copied.to > from) this.#hints = [copied.hint, ...this.#hints.filter((one) => one !== hint)].slice(0, MAX_HINTS)
     return { to: copied.to, files: copied.files }
   }
 

@@ -8,7 +8,7 @@ import { Refused } from './ask.ts'
 /** OWASP's recommendation. Each hash records its own parameters, so they can be raised. */
 const PASSES = 2
 const MEMORY_BYTES = 19 << 20
-const MOST_WAITING = 32
+const MAX_WAITING = 32
 /** Wrong guesses at one password, on this server. */
 const GUESSES = { burst: 10, perSecond: 0.1 }
 
@@ -29,7 +29,7 @@ export function createHashing(): Hashing {
   let waiting = 0
   let last: Promise<unknown> = Promise.resolve()
   const inTurn = <T>(isOperator: boolean, work: (stored: Buffer) => Promise<T>): Promise<T> => {
-    if (!isOperator && waiting >= MOST_WAITING) throw new Refused(BUSY)
+    if (!isOperator && waiting >= MAX_WAITING) throw new Refused(BUSY)
     waiting++
     const result = last.then(() => work(Buffer.alloc(sodium.crypto_pwhash_STRBYTES))).finally(() => waiting--)
     last = result.catch(() => {})

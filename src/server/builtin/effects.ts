@@ -19,7 +19,7 @@ import type { Effects } from '../steps.ts'
 /** The number of bytes of public lines in one piece for a server that copies. */
 const COPY_BYTES = 512 * 1024
 /** The maximum number of pieces read at the same time. A server whose request is ignored asks again. */
-const MOST_COPIES = 4
+const MAX_COPIES = 4
 
 export type EffectsOptions = {
   replica: Replica
@@ -138,7 +138,7 @@ function createAnnouncer({ messages }: ServerContext): Effects<Input, Effect>['a
 function createCopySender({ messages, complain }: ServerContext, { replica, store, peers }: EffectsOptions) {
   let giving = 0
   return async ({ to, from, upTo, view }: Extract<Effect, { type: 'copy' }>): Promise<void> => {
-    if (giving >= MOST_COPIES) return
+    if (giving >= MAX_COPIES) return
     giving++
     try {
       const lines = await store.copy(from, upTo, COPY_BYTES)

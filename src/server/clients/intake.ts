@@ -22,9 +22,9 @@ import { createReplyLine, type ReplyLine } from './reply-line.ts'
 import { createTally } from './tally.ts'
 
 /** With this many unanswered requests, no more are read. */
-const MOST_UNANSWERED = 20_000
+const MAX_UNANSWERED = 20_000
 /** With this many bytes in the bodies of unanswered requests, no more are read. */
-const MOST_BYTES = 8 << 20
+const MAX_BYTES = 8 << 20
 /** The time per turn of the event loop for requests that are answered on arrival. All others go to the replica. */
 const EARLY_ANSWERS_MS = 5
 /** When a connection is closed: the time allowed for making the last replies. */
@@ -73,11 +73,11 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   const tally = createTally(options.app)
   measure(() => ({
     queue_length: { requests: unanswered, request_bytes: bytes },
-    queue_limit: { requests: MOST_UNANSWERED, request_bytes: MOST_BYTES },
+    queue_limit: { requests: MAX_UNANSWERED, request_bytes: MAX_BYTES },
   }))
 
   const isOpen = (): boolean => {
-    stopped = draining || unanswered >= MOST_UNANSWERED || bytes >= MOST_BYTES
+    stopped = draining || unanswered >= MAX_UNANSWERED || bytes >= MAX_BYTES
     return !stopped
   }
   const resume = (): void => {

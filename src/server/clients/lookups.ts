@@ -17,11 +17,11 @@ export type Lookups = {
 }
 
 const AT_ONCE = 4
-const MOST_WAITING = 1000
+const MAX_WAITING = 1000
 /** Shorter than a client's time limit, so that the client can still ask another server. */
 const PATIENCE_MS = 2000
 /** The maximum size of all answers that are not sent yet, bytes. */
-const MOST_BYTES = 16 << 20
+const MAX_BYTES = 16 << 20
 
 type Waiting = { start(): void; giveUp(): void; since: number }
 
@@ -39,7 +39,7 @@ export function createLookups(
   let held = 0
   let timer: NodeJS.Timeout | undefined
 
-  const isOpen = (): boolean => running < AT_ONCE && held < MOST_BYTES
+  const isOpen = (): boolean => running < AT_ONCE && held < MAX_BYTES
   /** Also while nothing finishes, because the answers before are still on their way to a slow reader. */
   const expire = (): void => {
     timer = undefined
@@ -76,7 +76,7 @@ export function createLookups(
   return {
     ask(query, upTo) {
       if (isOpen() && waiting.length === 0) return run(query, upTo)
-      if (waiting.length >= MOST_WAITING) return Promise.resolve(null)
+      if (waiting.length >= MAX_WAITING) return Promise.resolve(null)
       return new Promise((resolve) => {
         const start = (): void => resolve(run(query, upTo))
         waiting.push({ start, giveUp: () => resolve(null), since: now() })

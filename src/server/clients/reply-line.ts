@@ -22,14 +22,14 @@ export type ReplyLine = {
 /** After this many encoded bytes, the next reply waits for the next turn of the event loop. */
 const BYTES_PER_TURN = 1 << 20
 /** While the connection has this many unsent bytes, no reply is encoded. */
-const MOST_UNSENT = 1 << 20
+const MAX_UNSENT = 1 << 20
 
 export function createReplyLine(out: Pick<Connection, 'send' | 'unsent'>): ReplyLine {
   let line: (() => Frames)[] = []
   let made = 0
   let isClosed = false
 
-  const isOpen = (): boolean => isClosed || (out.unsent < MOST_UNSENT && made < BYTES_PER_TURN)
+  const isOpen = (): boolean => isClosed || (out.unsent < MAX_UNSENT && made < BYTES_PER_TURN)
   const nextTurn = (): void => {
     made = 0
     goOn()

@@ -4,8 +4,8 @@ import { namesReplicas, REPLICA_PREFIX, ROLL_CALL_PREFIX } from '../../protocol/
 /** The maximum size of a subscription's frame, bytes: 1 or 0, and a topic. */
 const LONGEST_SUBSCRIPTION = 512
 /** The maximum number of prefixes that are kept. After a further one, every topic counts as wanted. */
-export const MOST_SUBSCRIPTIONS = 200_000
-const MOST_REMEMBERED = 10_000
+export const MAX_SUBSCRIPTIONS = 200_000
+const MAX_REMEMBERED = 10_000
 
 export type Subscriptions = {
   /** Takes a frame from the XPUB socket. */
@@ -30,7 +30,7 @@ export function createSubscriptions(onRollCall: (topic: string) => void): Subscr
   }
   const add = (prefix: string): void => {
     if (prefixes.has(prefix)) return
-    if (prefixes.size >= MOST_SUBSCRIPTIONS && !namesReplicas(prefix)) hasOverflowed = true
+    if (prefixes.size >= MAX_SUBSCRIPTIONS && !namesReplicas(prefix)) hasOverflowed = true
     else {
       prefixes.add(prefix)
       count(prefix.length, 1)
@@ -61,7 +61,7 @@ export function createSubscriptions(onRollCall: (topic: string) => void): Subscr
       const before = remembered.get(topic)
       if (before !== undefined) return before
       const found = find(topic)
-      if (remembered.size >= MOST_REMEMBERED) remembered.clear()
+      if (remembered.size >= MAX_REMEMBERED) remembered.clear()
       remembered.set(topic, found)
       return found
     },

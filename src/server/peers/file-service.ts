@@ -10,9 +10,9 @@ import { isCount } from '../../protocol/replica.ts'
 import type { FileService } from './tools.ts'
 
 /** The maximum number of bytes in a reply. */
-const MOST_BYTES = 512 * 1024
+const MAX_BYTES = 512 * 1024
 /** The maximum number of reads at the same time. */
-const MOST_READS = 4
+const MAX_READS = 4
 
 /** Creates the service. @param readable finds the readable part of a public file; null if there is none */
 export function createFileService(readable: (log: string) => Readable | null, complain: Complain): FileService {
@@ -22,10 +22,10 @@ export function createFileService(readable: (log: string) => Readable | null, co
       return refuse('bad_request', 'file needs log: text, from and to: whole numbers')
     const file = readable(log)
     if (file === null) return refuse('not_found', 'this server has no such public file')
-    if (reading >= MOST_READS) return refuse('unavailable', 'too many reads are in progress; try again')
+    if (reading >= MAX_READS) return refuse('unavailable', 'too many reads are in progress; try again')
     reading++
     try {
-      const bytes = await file.read(from, Math.min(to, from + MOST_BYTES))
+      const bytes = await file.read(from, Math.min(to, from + MAX_BYTES))
       return { log, from, length: file.length, bytes }
     } catch (error) {
       // If the file is no longer available, it was closed during the read. That is not damage.

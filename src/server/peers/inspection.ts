@@ -7,7 +7,7 @@ import { isCount } from '../../protocol/replica.ts'
 import type { FileService } from './tools.ts'
 
 /** The maximum number of reads at the same time. `file` has its own limit, so the console cannot hold up a repair. */
-const MOST_READS = 8
+const MAX_READS = 8
 
 /** @param readable finds the readable part of a public file; null if there is none */
 export function createInspection(readable: (log: string) => Readable | null) {
@@ -44,7 +44,7 @@ export function createInspection(readable: (log: string) => Readable | null) {
   const limited =
     (service: FileService): FileService =>
     async (data) => {
-      if (reading >= MOST_READS) return refuse('unavailable', 'too many reads are in progress; try again')
+      if (reading >= MAX_READS) return refuse('unavailable', 'too many reads are in progress; try again')
       reading++
       return service(data)
         .catch(() => refuse('unavailable', 'this server cannot read that part of the file'))

@@ -18,7 +18,7 @@ import { MESSAGE_BYTES, type Receivers, receiveMessage } from './receive.ts'
  * The maximum number of unsent bytes for a server or a tool. Further messages are dropped, and the other side asks
  * again.
  */
-const MOST_UNSENT = 16 << 20
+const MAX_UNSENT = 16 << 20
 const LINGER_MS = 500
 
 export type PeersOptions = Receivers & {
@@ -118,5 +118,5 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
 }
 
 function put(to: Connection | Peer | undefined, frames: Frames): void {
-  if (to !== undefined && to.unsent < MOST_UNSENT) to.send(frames)
+  if (to !== undefined && to.unsent < MAX_UNSENT) to.send(frames)
 }

@@ -12,9 +12,9 @@ import { createContact } from './contact.ts'
 
 const ASK_AGAIN_MS = 1000
 /** The maximum number of messages that wait for a connection. */
-const MOST_WAITING = 2
+const MAX_WAITING = 2
 /** While the other side has not read this many bytes, further messages are dropped. */
-const MOST_UNSENT = 64 * 1024
+const MAX_UNSENT = 64 * 1024
 const LINGER_MS = 300
 const EMPTY = Buffer.alloc(0)
 const REMIND_MS = 10_000
@@ -75,8 +75,8 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
   })
   const transmit = overNetwork((body) => {
     const frames = [EMPTY, body]
-    if (!connection.isOpen) waiting = [...waiting, frames].slice(-MOST_WAITING)
-    else if (connection.unsent < MOST_UNSENT) connection.send(frames)
+    if (!connection.isOpen) waiting = [...waiting, frames].slice(-MAX_WAITING)
+    else if (connection.unsent < MAX_UNSENT) connection.send(frames)
   })
   const send = (service: string, id: string | undefined, data: Data): void => {
     const body = encode({ service, id, data: { ...data, timestamp: time.now(), clock: clock.tick() } })

@@ -10,9 +10,9 @@ export const ONLINE_MS = 5 * 60_000
 /** The public files whose lines count, and the field that names the user who acted. */
 const ACTORS = { logins: 'user', publications: 'user', [MESSAGES_LOG]: 'src' }
 /** The most pages that one request reads of each file. */
-const MOST_PAGES = 50
+const MAX_PAGES = 50
 /** The most users in a reply. With the longest names, they still fit into a frame. */
-const MOST_USERS = 4000
+const MAX_USERS = 4000
 
 /** A plug-in cannot make such a query, because its queries are copied. */
 const NEWEST: Query = { log: 'logins', anyOf: [{}], limit: LIMITS.historyItems, before: null, after: null }
@@ -50,7 +50,7 @@ export async function findOnline(look: (query: Query) => Promise<Data>, now: num
         if (typeof user === 'string' && timestamp > (lastSeen.get(user) ?? from)) lastSeen.set(user, timestamp)
       const oldest = items[0]?.timestamp ?? from
       if (typeof page.next !== 'number' || oldest <= from) break
-      if (pages === MOST_PAGES) {
+      if (pages === MAX_PAGES) {
         since = Math.max(since, oldest)
         break
       }
@@ -58,7 +58,7 @@ export async function findOnline(look: (query: Query) => Promise<Data>, now: num
     }
   }
   const latestFirst = [...lastSeen].map(([user, seen]) => ({ user, seen })).sort((a, b) => b.seen - a.seen)
-  since = Math.max(since, latestFirst[MOST_USERS]?.seen ?? from)
-  const users = latestFirst.slice(0, MOST_USERS).sort((a, b) => (a.user < b.user ? -1 : 1))
+  since = Math.max(since, latestFirst[MAX_USERS]?.seen ?? from)
+  const users = latestFirst.slice(0, MAX_USERS).sort((a, b) => (a.user < b.user ? -1 : 1))
   return { users, since, complete: since === from, stale }
 }

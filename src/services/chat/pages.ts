@@ -14,7 +14,7 @@ export const pageOfNames = {
 export type NamesPage = { names: readonly string[]; next: string | null }
 
 /** The maximum size of all names in a reply, bytes. It leaves room in the frame for the rest. */
-const MOST_BYTES = 1_000_000
+const MAX_BYTES = 1_000_000
 /** The maximum size of MessagePack's header of a name. */
 const HEADER_BYTES = 2
 
@@ -42,7 +42,7 @@ export function readNames(
   if (before !== undefined && (before.size === names.size || before.next !== null)) return before
   const most = Math.min(names.size, from + (limit ?? Number.POSITIVE_INFINITY))
   const found: string[] = []
-  let room = MOST_BYTES / lists
+  let room = MAX_BYTES / lists
   for (let index = from; index < most; index++) {
     room -= names.bytes(index) + HEADER_BYTES
     if (room < 0) break

@@ -23,7 +23,7 @@ import {
   startPika,
 } from './clients.ts'
 
-const DOOR = join(import.meta.dirname, '..', '..', '..', 'src', 'amqp', 'main.js')
+const AMQP_MAIN = join(import.meta.dirname, '..', '..', '..', 'src', 'amqp', 'main.js')
 const PLAYED = String.raw`{"status": "success", "message": "Reprodu\u00e7\u00e3o registrada assincronamente"}`
 const SUM = '{"a": 10, "b": 5}'
 const SERVERS = ['server-1', 'server-2', 'server-3']
@@ -35,7 +35,7 @@ let cluster: Cluster
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, index) => index + 1)
 const logged = (pattern: RegExp) => waitFor(() => pattern.test(cluster.log()), `${pattern} in the log`, LIMIT_MS)
-const doorIsReady = () => waitFor(() => cluster.isReady('amqp'), 'the door to be ready', LIMIT_MS)
+const gatewayIsReady = () => waitFor(() => cluster.isReady('amqp'), 'the gateway to be ready', LIMIT_MS)
 
 async function killAndAwait(name: string): Promise<void> {
   const starts = cluster.starts(name)
@@ -43,8 +43,8 @@ async function killAndAwait(name: string): Promise<void> {
   await cluster.back(name, starts)
 }
 
-/** Starts another door to the same cluster. */
-async function startDoor(t: TestContext, url: string) {
+/** Starts another gateway to the same cluster. */
+async function startGateway(t: TestContext, url: string) {
   const [port] = await freePorts(1)
   const env = {
     AMQP_URL: url,
@@ -53,7 +53,7 @@ async function startDoor(t: TestContext, url: string) {
     HEALTH_PORT: String(port),
     LOG_FORMAT: 'json',
   }
-  const child = spawn(process.execPath, [DOOR], { env, stdio: ['ignore', 'pipe', 'inherit', 'ipc'] })
+  const child = spawn(process.execPath, [AMQP_MAIN], { env, stdio: ['ignore', 'pipe', 'inherit', 'ipc'] })
   const exited = once(child, 'exit')
   const stop = async (): Promise<unknown> => {
     child.kill('SIGTERM')
@@ -172,8 +172,8 @@ describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () 
   })
 
   test('two AMQP gateways run a repeated request once, and tell apart requests with one correlation_id', async (t) => {
-    const second = await startDoor(t, rabbit.url)
-    await waitFor(second.isReady, 'the second door', LIMIT_MS)
+    const second = await startGateway(t, rabbit.url)
+    await waitFor(second.isReady, 'the second gateway', LIMIT_MS)
     const { ask, channel } = await openSender(t, rabbit.url)
     assert.equal((await channel.checkQueue('gateway_queue')).consumerCount, 2)
     const repeat = (body: string, id: string) => Promise.all(upTo(6).map(() => ask('gateway_queue', body, id)))
@@ -209,8 +209,8 @@ describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () 
   })
 
   test('publishes each channel event once with two AMQP gateways, and misses none while neither runs', async (t) => {
-    const second = await startDoor(t, rabbit.url)
-    await waitFor(second.isReady, 'the second door', LIMIT_MS)
+    const second = await startGateway(t, rabbit.url)
+    await waitFor(second.isReady, 'the second gateway', LIMIT_MS)
     const { channel, inbox, received } = await openSender(t, rabbit.url)
     await channel.bindQueue(inbox, 'compasso.events', 'samba.*')
     const client = connect({ broker: cluster.config.brokerUrls })
@@ -251,7 +251,7 @@ describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () 
     assert.equal(await ask('service_soma', SUM), '15')
     assert.equal(await cluster.isReady('amqp'), false)
     await channel.deleteQueue('service_info')
-    await doorIsReady()
+    await gatewayIsReady()
     assert.match(await ask('service_info', '{}'), /"so"/)
   })
 
@@ -263,9 +263,9 @@ describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () 
       [`guest:secret@127.0.0.1:${port}`, /Login was refused/],
       [`guest:guest@127.0.0.1:${port}/nowhere`, /virtual host does not exist|vhost nowhere not found/],
     ] as const
-    const doors = await Promise.all(cases.map(([address]) => startDoor(t, `amqp://${address}`)))
-    await waitFor(() => doors.every(({ warnings }) => warnings.length > 0), 'the warnings', LIMIT_MS)
-    for (const [index, { warnings, isReady, stop }] of doors.entries()) {
+    const gateways = await Promise.all(cases.map(([address]) => startGateway(t, `amqp://${address}`)))
+    await waitFor(() => gateways.every(({ warnings }) => warnings.length > 0), 'the warnings', LIMIT_MS)
+    for (const [index, { warnings, isReady, stop }] of gateways.entries()) {
       assert.equal(await isReady(), false)
       assert.equal(await stop(), 0)
       assert.equal(warnings.length, 1, warnings.join('\n'))
@@ -281,7 +281,7 @@ describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () 
     await channel.waitForConfirms()
     await waitFor(
       async () => (await channel.checkQueue('usuarios_queue')).messageCount === 8,
-      'the door to hold 32 plays',
+      'the gateway to hold 32 plays',
     )
     await Promise.all([killAndAwait('amqp'), killAndAwait('broker')])
     assert.deepEqual(idsIn(await ask('usuarios_queue', historyOf('teo'))), upTo(40))
@@ -307,7 +307,7 @@ describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () 
     const starts = cluster.starts('amqp')
     const node = rabbit.nodes[0]!
     await playDuring(() => node.kill().then(node.start))
-    assert.equal(cluster.starts('amqp'), starts, 'the door has outlived RabbitMQ')
+    assert.equal(cluster.starts('amqp'), starts, 'the gateway has outlived RabbitMQ')
 
     for (const { user, ask, count } of players)
       assert.deepEqual(idsIn(await ask('gateway_queue', historyOf(user))), upTo(count))

@@ -3,17 +3,17 @@ import { test } from 'node:test'
 import { planCluster } from '../../../src/cluster/plan.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 
-const hasDoor = (url: string): boolean =>
+const hasGateway = (url: string): boolean =>
   planCluster(loadConfig({ AMQP_URL: url }), {}).some(({ role }) => role === 'amqp')
 
 test('a cluster has an AMQP gateway only with AMQP_URL', () => {
-  assert.equal(hasDoor(''), false)
+  assert.equal(hasGateway(''), false)
   for (const url of [
     'amqp://localhost',
     'amqps://ana:p%40ss@mq.example.org:5671/%2F?heartbeat=5',
     'amqp://[::1]:5672/',
   ])
-    assert.ok(hasDoor(url), url)
+    assert.ok(hasGateway(url), url)
 })
 
 test('a malformed AMQP_URL is refused in one line, without its password', () => {
@@ -26,5 +26,9 @@ test('a malformed AMQP_URL is refused in one line, without its password', () => 
     'amqp://a:1/secret@h',
     'amqp://a:secret@h1,h2',
   ])
-    assert.throws(() => hasDoor(url), { message: /^AMQP_URL must be amqp:\/\/user:password@host(?!.*secret).*$/ }, url)
+    assert.throws(
+      () => hasGateway(url),
+      { message: /^AMQP_URL must be amqp:\/\/user:password@host(?!.*secret).*$/ },
+      url,
+    )
 })

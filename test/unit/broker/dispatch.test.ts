@@ -5,7 +5,7 @@ import {
   Dispatch,
   GIVE_UP_MS,
   MAX_ATTEMPTS,
-  MOST_RETURNS,
+  MAX_RETURNS,
   OVERTAKEN_MS,
   type Request,
 } from '../../../src/broker/dispatch.ts'
@@ -126,7 +126,7 @@ test('a request is given up after the last attempt, even if it was never sent', 
 test('handing back does not count as an attempt, and stops at a limit or when all workers are behind', () => {
   const { dispatch, send } = start()
   const one = send(0)
-  for (let i = 0; i < MOST_RETURNS; i++) {
+  for (let i = 0; i < MAX_RETURNS; i++) {
     assert.ok(dispatch.mayReturn(one))
     assert.equal(dispatch.handedBack(one.number, 1), one)
     dispatch.sent(one, 1)

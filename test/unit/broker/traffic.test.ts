@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import pino from 'pino'
-import { MOST_RETURNS, type Request } from '../../../src/broker/dispatch.ts'
+import { MAX_RETURNS, type Request } from '../../../src/broker/dispatch.ts'
 import { MAX_WAITING, type Outlet, Traffic } from '../../../src/broker/traffic.ts'
 import { withTell } from '../../../src/platform/logger/logger.ts'
 import { lastClock, setLastClock, WIDE } from '../../../src/protocol/carried.ts'
@@ -136,7 +136,7 @@ test('an unanswered request is sent again, and eventually refused', () => {
 test('a request that is handed back keeps its number, and can be handed back only a few times', () => {
   const { traffic, sent, replies } = start()
   traffic.request([Buffer.from('id'), EMPTY, ask('sum')], 0)
-  for (let returned = 0; returned < MOST_RETURNS; returned++) {
+  for (let returned = 0; returned < MAX_RETURNS; returned++) {
     const [id, stamp, empty] = sent[0]![returned]!
     assert.equal(mayHandBack(stamp!), true)
     traffic.reply([id!, restamp(stamp!, 41 + returned), empty!, EMPTY], 1)
@@ -144,13 +144,13 @@ test('a request that is handed back keeps its number, and can be handed back onl
   }
   const [id, stamp, empty] = sent[0]!.at(-1)!
   assert.equal(mayHandBack(stamp!), false)
-  assert.ok(stampClock(stamp!) > 41 + MOST_RETURNS - 1, 'the clock of who handed it back was merged')
-  assert.equal(traffic.counts.returned, MOST_RETURNS)
+  assert.ok(stampClock(stamp!) > 41 + MAX_RETURNS - 1, 'the clock of who handed it back was merged')
+  assert.equal(traffic.counts.returned, MAX_RETURNS)
   traffic.reply([id!, stamp!, empty!, Buffer.from('answer')], 2)
   assert.equal(replies.length, 1)
   traffic.reply([sent[0]![0]![0]!, sent[0]![0]![1]!, EMPTY, EMPTY], 3)
   assert.equal(traffic.counts.late, 1, 'handed back when it was answered already')
-  assert.equal(sent[0]!.length, MOST_RETURNS + 1)
+  assert.equal(sent[0]!.length, MAX_RETURNS + 1)
 })
 
 test("the worker of one service can neither answer a request for the servers nor set the broker's clock", () => {

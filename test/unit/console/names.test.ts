@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { followNames, MOST_NAMES } from '../../../src/console/page/messages/names.ts'
+import { followNames, MAX_NAMES } from '../../../src/console/page/messages/names.ts'
 
 function createList(count: number, limit: number) {
   const list = { all: Array.from({ length: count }, (_, index) => `name-${index}`), stale: false, asked: 0 }
@@ -31,6 +31,6 @@ test('the page reloads all names if the cluster has lost them', async () => {
 })
 
 test('the page knows when there are more names than it keeps', async () => {
-  const { names, isCut } = await createList(MOST_NAMES + 1, MOST_NAMES / 2).read()
-  assert.deepEqual([names.length, isCut], [MOST_NAMES, true])
+  const { names, isCut } = await createList(MAX_NAMES + 1, MAX_NAMES / 2).read()
+  assert.deepEqual([names.length, isCut], [MAX_NAMES, true])
 })

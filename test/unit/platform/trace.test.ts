@@ -5,7 +5,7 @@ import { Writable } from 'node:stream'
 import { test } from 'node:test'
 import { Trace } from '../../../src/platform/logger/trace.ts'
 import { startHealth } from '../../../src/platform/process/health.ts'
-import { type Happening, MOST_RECORDS_PER_SECOND, type TraceRecord } from '../../../src/protocol/trace.ts'
+import { type Happening, MAX_RECORDS_PER_SECOND, type TraceRecord } from '../../../src/protocol/trace.ts'
 
 const sent = (): Happening => ({ kind: 'sent', link: 'client>broker', message: 'm' })
 
@@ -40,13 +40,13 @@ test('records beyond the allowance are counted, and the next second has a new al
   let now = 0
   const trace = new Trace(() => now)
   const { records, leave } = read(trace)
-  for (let clock = 0; clock < MOST_RECORDS_PER_SECOND + 500; clock++) trace.record(clock, sent)
+  for (let clock = 0; clock < MAX_RECORDS_PER_SECOND + 500; clock++) trace.record(clock, sent)
   trace.tag(['of a message that was only counted'])
   now += 1000
   trace.record(0, sent)
   trace.flush()
   assert.deepEqual(
-    records.slice(MOST_RECORDS_PER_SECOND - 1).map((record) => ('count' in record ? record.count : record.kind)),
+    records.slice(MAX_RECORDS_PER_SECOND - 1).map((record) => ('count' in record ? record.count : record.kind)),
     ['sent', 500, 'sent'],
   )
   assert.ok(records.every((record) => !('ids' in record)))

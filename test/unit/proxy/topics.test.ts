@@ -5,8 +5,8 @@ import { withTell } from '../../../src/platform/logger/logger.ts'
 import { encode } from '../../../src/protocol/codec.ts'
 import { Forward } from '../../../src/proxy/forward.ts'
 import { ROLL_CALL_MS } from '../../../src/proxy/roll-call.ts'
-import { MANY_TOPICS, MOST_TOPICS } from '../../../src/proxy/topics.ts'
-import { createSubscriptions, MOST_SUBSCRIPTIONS } from '../../../src/server/clients/subscriptions.ts'
+import { MANY_TOPICS, MAX_TOPICS } from '../../../src/proxy/topics.ts'
+import { createSubscriptions, MAX_SUBSCRIPTIONS } from '../../../src/server/clients/subscriptions.ts'
 
 const frame = (kind: 0 | 1, topic: string): Buffer => Buffer.concat([Buffer.of(kind), Buffer.from(topic)])
 
@@ -46,18 +46,18 @@ test('a server sends everything while there are many topics, and selects again w
 
 test('topics beyond those that the proxy remembers stay served', () => {
   const { server, forward, subscribe, unsubscribe } = start()
-  for (let i = 0; i < MOST_TOPICS; i++) subscribe(`t${i}`)
+  for (let i = 0; i < MAX_TOPICS; i++) subscribe(`t${i}`)
   subscribe('further')
   subscribe('replica/')
-  assert.equal(forward.topics, MOST_TOPICS)
-  for (let i = 0; i < MOST_TOPICS; i++) unsubscribe(`t${i}`)
+  assert.equal(forward.topics, MAX_TOPICS)
+  for (let i = 0; i < MAX_TOPICS; i++) unsubscribe(`t${i}`)
   assert.deepEqual(['further', 'replica/1'].map(server.wanted), [true, true])
 })
 
 test('a server that is told more topics than it keeps serves them all', () => {
   const server = createSubscriptions(assert.fail)
-  for (let i = 0; i <= MOST_SUBSCRIPTIONS; i++) server.take(frame(1, `${i}.`))
-  assert.deepEqual([`${MOST_SUBSCRIPTIONS}.`, 'replica/1'].map(server.wanted), [true, false])
+  for (let i = 0; i <= MAX_SUBSCRIPTIONS; i++) server.take(frame(1, `${i}.`))
+  assert.deepEqual([`${MAX_SUBSCRIPTIONS}.`, 'replica/1'].map(server.wanted), [true, false])
 })
 
 test("the servers' messages are made and forwarded only while a subscription names them", () => {

@@ -51,7 +51,7 @@ const signed = (value: number, digits = 3): string => `${value < 0 ? '-' : '+'}$
 export type Course = { name: string; points: [seconds: number, offsetMs: number][] }
 
 /** A plot of usual width cannot show more points. */
-const MOST_POINTS = 300
+const MAX_POINTS = 300
 
 /** Adds a reading to the curves. */
 export function follow(courses: Map<string, Course>, { processes }: Clocks, seconds: number): void {
@@ -59,24 +59,24 @@ export function follow(courses: Map<string, Course>, { processes }: Clocks, seco
     if (time === undefined || time === null || time.errorMs === null) continue
     const course = courses.get(name) ?? { name, points: [] }
     course.points.push([seconds, time.offsetMs])
-    if (course.points.length > MOST_POINTS) course.points.shift()
+    if (course.points.length > MAX_POINTS) course.points.shift()
     courses.set(name, course)
   }
 }
 
-const MOST_HEIGHT = 14
+const MAX_HEIGHT = 14
 const LEAST_HEIGHT = 5
-const MOST_WIDTH = 100
+const MAX_WIDTH = 100
 /** The room that a plot needs around its curves: rows for title, axes and legend, columns for the numbers at the left. */
 const FRAME = { rows: 6, columns: 14 }
 
 /** The table, and the largest plot that fits below it. If there is little room, the table has only the servers. */
 export function drawClocks(clocks: Clocks, courses: readonly Course[], room: Room, colours: boolean): string[] {
   const servers = { ...clocks, processes: clocks.processes.filter(({ role }) => role === 'server') }
-  const width = Math.min(MOST_WIDTH, room.columns - FRAME.columns)
+  const width = Math.min(MAX_WIDTH, room.columns - FRAME.columns)
   for (const shown of [clocks, servers]) {
     const lines = describeClocks(shown, room.columns)
-    const height = Math.min(MOST_HEIGHT, room.rows - lines.length - FRAME.rows)
+    const height = Math.min(MAX_HEIGHT, room.rows - lines.length - FRAME.rows)
     if (height >= LEAST_HEIGHT) return [...lines, '', ...plotCourses(courses, { width, height, colours })]
   }
   return ['the plot needs a taller window', ...describeClocks(clocks, room.columns)]

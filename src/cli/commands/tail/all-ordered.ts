@@ -13,7 +13,7 @@ const POLL_MS = 250
 /** The shortest time between two reads at the end of the file, so that a read of a busy cluster returns many messages. */
 const GATHER_MS = 20
 /** The messages of further channels are found by the polls. */
-const MOST_SIGNALS = 200
+const MAX_SIGNALS = 200
 
 /** Shows every publication after a position, once and in order, until the signal is aborted. */
 export async function followAllOrdered(
@@ -33,7 +33,7 @@ export async function followAllOrdered(
   const bell = createBell(signal)
   const heard = new Set<string>()
   const listen = async (channel: string): Promise<void> => {
-    if (heard.has(channel) || heard.size >= MOST_SIGNALS) return
+    if (heard.has(channel) || heard.size >= MAX_SIGNALS) return
     heard.add(channel)
     for await (const _ of client.subscribe(channel, { signal })) bell.ring()
   }

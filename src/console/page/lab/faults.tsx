@@ -7,7 +7,7 @@ import { lab, order, refusal, useLabUpdates } from './state.ts'
 const DURATIONS_S = [5, 20, 60]
 const USUAL_S = 20
 /** More faults in the bar would cover a phone's screen. */
-const MOST_SHOWN = 6
+const MAX_SHOWN = 6
 
 /** `action` is on the button, and `state` describes a server that has the fault. `sign` is an SVG path. */
 type FaultText = { action: string; state: string; effect: string; sign: string }
@@ -154,7 +154,7 @@ export function Countdown() {
     ...times,
     text: what === null ? t('A hidden fault', 'Uma falha oculta') : describeFault(what.kind, [what.server], what.ms),
   }))
-  const more = faults.length - MOST_SHOWN
+  const more = faults.length - MAX_SHOWN
   const dismiss = (): void => {
     refusal.value = null
   }
@@ -176,7 +176,7 @@ export function Countdown() {
       {faults.length > 0 && (
         <div class="countdown">
           <ul>
-            {faults.slice(-MOST_SHOWN).map(({ text, seconds, leftMs }) => (
+            {faults.slice(-MAX_SHOWN).map(({ text, seconds, leftMs }) => (
               <li key={text} style={{ '--left': `${leftMs / seconds / 10}%` }}>
                 <b>{text}</b>{' '}
                 <span class="number faint">

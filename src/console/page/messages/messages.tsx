@@ -7,11 +7,11 @@ import { lastChannel, user } from '../settings.ts'
 import { number, t } from '../words.ts'
 import { type Place, prepare } from './composer.tsx'
 import { Conversation } from './conversation.tsx'
-import { followNames, MOST_NAMES, type Names, type NamesPage } from './names.ts'
+import { followNames, MAX_NAMES, type Names, type NamesPage } from './names.ts'
 
 const NAMES_MS = 2000
 const PAGE = 1000
-const MOST_SHOWN = 40
+const MAX_SHOWN = 40
 
 type Service = 'channels' | 'users'
 type Reply = Record<Service, string[]> & { next: string | null; stale?: boolean }
@@ -111,12 +111,12 @@ type NameListProps = {
 
 function NameList({ kind, names, filter, current }: NameListProps) {
   if (names === undefined) return null
-  const most = number(MOST_NAMES)
+  const most = number(MAX_NAMES)
   const matching = names.names.filter((name) => name.toLowerCase().includes(filter.toLowerCase()))
-  const more = number(matching.length - MOST_SHOWN)
+  const more = number(matching.length - MAX_SHOWN)
   return (
     <ul>
-      {matching.slice(0, MOST_SHOWN).map((name) => (
+      {matching.slice(0, MAX_SHOWN).map((name) => (
         <li key={name}>
           <a href={linkTo('messages', kind, name)} aria-current={name === current ? 'page' : undefined}>
             {kind === 'channel' ? `#${name}` : name}
@@ -124,7 +124,7 @@ function NameList({ kind, names, filter, current }: NameListProps) {
         </li>
       ))}
       {matching.length === 0 && <li class="faint">{t('none', 'nenhum')}</li>}
-      {matching.length > MOST_SHOWN && <li class="faint">{t(`and ${more} more`, `e mais ${more}`)}</li>}
+      {matching.length > MAX_SHOWN && <li class="faint">{t(`and ${more} more`, `e mais ${more}`)}</li>}
       {names.isCut && <li class="faint">{t(`among the first ${most} names`, `entre os primeiros ${most} nomes`)}</li>}
     </ul>
   )

@@ -4,7 +4,7 @@ export type NamesPage = { names: readonly string[]; next: string | null; stale: 
 /** `isCut`: there are more names than the page keeps. `stale`: the newest names may be missing. */
 export type Names = { names: readonly string[]; isCut: boolean; stale: boolean }
 
-export const MOST_NAMES = 100_000
+export const MAX_NAMES = 100_000
 
 /**
  * Names are never removed, so full pages are read once, and each further call asks only for the last page.
@@ -23,7 +23,7 @@ export function followNames(ask: (after: string | null) => Promise<NamesPage | n
         continue
       }
       const names = known.concat(page.names)
-      if (page.next === null || names.length >= MOST_NAMES)
+      if (page.next === null || names.length >= MAX_NAMES)
         return { names, isCut: page.next !== null, stale: page.stale }
       full = { names, after: page.next }
     }

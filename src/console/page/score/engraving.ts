@@ -52,7 +52,7 @@ const TICK_REACH = 7
 const LABEL_GAP = 6
 const FERMATA_HEIGHT = 14
 const MARK_GAP = 8
-const MOST_ZOOM = 4
+const MAX_ZOOM = 4
 
 /** @param room the width in which the score is seen without scrolling */
 export function engrave(manuscript: Manuscript, room: number, typesetter: Typesetter): Engraving {
@@ -144,7 +144,7 @@ function spread({ notes, mark, event, byClocks }: Manuscript, room: number, head
     const xs = new Map([...places].map(([note, place]) => [note, start + place]))
     return { xs, width: Math.max(room, Math.ceil(end)) }
   }
-  let [fitting, tooLarge] = [event && !byClocks ? 0 : 1, MOST_ZOOM]
+  let [fitting, tooLarge] = [event && !byClocks ? 0 : 1, MAX_ZOOM]
   while (tooLarge - fitting > 0.005) {
     const zoom = (fitting + tooLarge) / 2
     if (at(zoom).width > room) tooLarge = zoom

@@ -18,8 +18,8 @@ export type Journey = {
 
 type Traces = ReadonlyMap<string, readonly Note[]>
 
-const MOST_BYSTANDERS = 12
-const MOST_LISTENERS = 3
+const MAX_BYSTANDERS = 12
+const MAX_LISTENERS = 3
 
 /** The process that made an event: `server-2` for the origin `server-2@7`. */
 export const makerOf = ({ origin }: PublicLine): string => origin.split('@')[0]!
@@ -146,7 +146,7 @@ function followMessages(traces: Traces) {
   const way = (atServer: MessageNote | undefined): MessageNote[] => {
     const [near] = otherEnds(atServer)
     const far = relayed(near)
-    const clients = otherEnds(far).sort(byTime).slice(0, MOST_LISTENERS)
+    const clients = otherEnds(far).sort(byTime).slice(0, MAX_LISTENERS)
     return [atServer, near, far, ...clients].filter((note) => note !== undefined)
   }
   return {
@@ -165,6 +165,6 @@ function withBystanders(traces: Traces, focus: ReadonlySet<Note>): Note[] {
   const processes = new Set([...focus].map(({ process }) => process))
   const meanwhile = [...processes].flatMap((name) => traces.get(name)!.filter(({ at }) => at >= from && at <= to))
   const arrows = arrowsOf(meanwhile.filter((note) => !focus.has(note)))
-  const others = new Set<Note>(arrows.length > MOST_BYSTANDERS ? [] : arrows.flatMap(({ from, to }) => [from, to]))
+  const others = new Set<Note>(arrows.length > MAX_BYSTANDERS ? [] : arrows.flatMap(({ from, to }) => [from, to]))
   return meanwhile.filter((note) => focus.has(note) || others.has(note))
 }

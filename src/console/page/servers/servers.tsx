@@ -11,7 +11,7 @@ import { TREND_MS, Trend } from './trend.tsx'
 import { figure, taskOf, toneOf, troubleNamed } from './words.ts'
 
 const POLL_MS = 1000
-const MOST_SERVICES = 3
+const MAX_SERVICES = 3
 /** The first summaries cover too short a time to show a rate: a quiet half second would be drawn as a zero. */
 const LEAST_SECONDS = 3
 
@@ -88,7 +88,7 @@ function Trends({ summaries }: { summaries: Summary[] }) {
   const shown = summaries.filter((summary) => summary.seconds >= LEAST_SECONDS || summary === summaries.at(-1))
   const pointsOf = (read: (summary: Summary) => number | null) =>
     shown.map((summary) => ({ at: summary.at, seconds: summary.seconds, value: read(summary) }))
-  const busiest = services.slice(0, MOST_SERVICES).map(({ name, requests }) => `${name} ${figure(requests)}`)
+  const busiest = services.slice(0, MAX_SERVICES).map(({ name, requests }) => `${name} ${figure(requests)}`)
   return (
     <div class="trends">
       <Trend

@@ -37,12 +37,12 @@ export type PeerEvents = {
 
 const HANDSHAKE_MS = 5000
 /** After this many seconds without any data, the other side counts as gone. */
-const MOST_SILENT = 3
+const MAX_SILENT = 3
 /**
  * The same limit while the other side has not read everything that was sent. It is probably busy then, and a PING would
  * be queued behind that data.
  */
-const MOST_BUSY = 10
+const MAX_BUSY = 10
 /** The number of bytes read ahead while no message is being received. */
 const READ_AHEAD = 64 * 1024
 /**
@@ -55,7 +55,7 @@ const AROUND_BYTES = 64 * 1024
 const MESSAGE_FRAMES = 1000
 
 /** With `gathers`, this many bytes are written at once instead of at the end of the turn. */
-const MOST_GATHERED = 16 * 1024
+const MAX_GATHERED = 16 * 1024
 
 /** Collects peers that have messages to write, and flushes all of them when `schedule` calls back. */
 function createFlusher(schedule: (flush: () => void) => unknown): (peer: Peer) => void {
@@ -149,7 +149,7 @@ export class Peer {
     if (!this.#knowsPing) return
     this.#stopBeating = everySecond(() => {
       const isBusy = this.unsent > 0
-      if (++this.#silent > (isBusy ? MOST_BUSY : MOST_SILENT)) this.#socket.destroy()
+      if (++this.#silent > (isBusy ? MAX_BUSY : MAX_SILENT)) this.#socket.destroy()
       else if (!isBusy && !this.#hasSpoken) this.#command(PING)
       this.#hasSpoken = false
     })
@@ -175,7 +175,7 @@ export class Peer {
     this.unsent += sizeOf(frames)
     if (this.givenAt !== Number.POSITIVE_INFINITY) return
     if (!this.#isFlushing) this.#flushLater()
-    else if (this.#gathers && this.unsent >= MOST_GATHERED) this.flush()
+    else if (this.#gathers && this.unsent >= MAX_GATHERED) this.flush()
   }
 
   #flushLater(): void {

@@ -162,7 +162,7 @@ export function pack(messages: readonly Frames[], size: number, room = 0): Buffe
 export const LONGEST_IDENTITY = 255
 
 /** The maximum number of received pieces that are kept separately until a frame is complete. */
-const MOST_PIECES = 256
+const MAX_PIECES = 256
 
 export const tooLarge = (most: number): RangeError => new RangeError(`it sent a frame of more than ${most} bytes`)
 
@@ -190,7 +190,7 @@ export class Inlet {
     this.#later.push(chunk)
     this.#laterBytes += chunk.length
     // Each piece takes hundreds of bytes of memory in addition to its content.
-    if (this.#later.length > MOST_PIECES) this.#later = [Buffer.concat(this.#later)]
+    if (this.#later.length > MAX_PIECES) this.#later = [Buffer.concat(this.#later)]
   }
 
   /** Like `take`, but the bytes stay unread. */
@@ -229,7 +229,7 @@ export class Inlet {
       this.#at = 0
     }
     // A small frame is copied, so that keeping it does not keep everything that arrived with it.
-    return length > MOST_KEPT && size < length >> 1 ? Buffer.from(frame) : frame
+    return length > MAX_KEPT && size < length >> 1 ? Buffer.from(frame) : frame
   }
 
   #has(size: number): boolean {
@@ -269,4 +269,4 @@ export class PlainFraming implements Framing {
 
 const EMPTY = Buffer.alloc(0)
 /** The largest buffer that a small frame may keep in memory. */
-const MOST_KEPT = 4 * 1024
+const MAX_KEPT = 4 * 1024

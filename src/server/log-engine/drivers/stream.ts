@@ -10,7 +10,7 @@ const PREFETCH = 64
  * RabbitMQ uses some cursors for notes of its own, such as one at the start of each segment file. A gap of more than
  * this is a segment that it has deleted: those have 500 MB, and so at least 500 entries.
  */
-const MOST_NOTES = 100
+const MAX_NOTES = 100
 
 export const openStream: OpenLog = (reading) =>
   open(reading).catch((error: Error) => {
@@ -73,7 +73,7 @@ function countFrom(known: Place): (cursor: number) => number {
   return (cursor) => {
     const distance = cursor - last.cursor
     if (distance < 0) return Math.min(cursor + 1, last.offset - 1)
-    if (distance > 0) last = { offset: last.offset + (distance > MOST_NOTES ? distance : 1), cursor }
+    if (distance > 0) last = { offset: last.offset + (distance > MAX_NOTES ? distance : 1), cursor }
     return last.offset
   }
 }
