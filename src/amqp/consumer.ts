@@ -1,5 +1,4 @@
 /** Takes the requests of one queue. Each is carried out, then answered, and only then acknowledged. */
-
 import type { ChannelModel, ConfirmChannel, ConsumeMessage } from 'amqplib'
 import { aborted, endedBy } from '../platform/base/waiting.ts'
 import type { Complain } from '../platform/logger/complaints.ts'

@@ -10,7 +10,6 @@
  *
  * The next page is requested only when the last one has been read, so at most one page is in memory.
  */
-
 import { createBell, pause } from '../platform/base/waiting.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
 import type { Data } from '../protocol/envelope.ts'

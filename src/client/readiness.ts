@@ -1,5 +1,4 @@
 /** Checks regularly, with a small request, whether the cluster answers. */
-
 import { pause } from '../platform/base/waiting.ts'
 import { CallError, type Client } from './client.ts'
 

@@ -1,5 +1,4 @@
 /** Runs one process of the cluster: starts it, restarts it when it dies, and stops it. */
-
 import { type ChildProcess, spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { isDoneWithin } from '../platform/base/done-within.ts'

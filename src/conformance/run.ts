@@ -1,5 +1,4 @@
 /** Tests the rules one after the other. If the broker stops answering, all remaining rules are skipped. */
-
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDoneWithin } from '../platform/base/done-within.ts'

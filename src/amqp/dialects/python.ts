@@ -2,7 +2,6 @@
  * JSON as Python reads and writes it. Python tells `15` from `15.0`, and the old clients print the difference. So here
  * a Python int is a bigint, and a Python float is a number.
  */
-
 import { isInteger, parse } from 'lossless-json'
 import { decodeBody } from '../../protocol/body-text.ts'
 import { escapeUnit } from '../../protocol/escape.ts'

@@ -1,5 +1,4 @@
 /** Finds out why a request gets no final answer. It names a missing majority only if one is missing. */
-
 import { commandName } from '../../platform/base/installation.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import type { Config } from '../../platform/config/config.ts'

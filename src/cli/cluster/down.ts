@@ -1,5 +1,4 @@
 /** Tells a cluster that has lost one process from one that is not running, and says how to get the process back. */
-
 import { startCommand } from '../../platform/base/installation.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { type Container, findContainers, isRunning } from './containers.ts'

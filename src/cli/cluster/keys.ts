@@ -1,5 +1,4 @@
 /** Finds the key with which a command connects. */
-
 import type { Config } from '../../platform/config/config.ts'
 import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key.ts'
 import { readKeyFile } from '../../platform/keys/key-file.ts'

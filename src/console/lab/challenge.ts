@@ -1,5 +1,4 @@
 /** "Break the promise": clients publish while the player breaks servers. Then every OK is looked up in every file. */
-
 import type { ChallengeState, Copy, Said, Verdict } from '../../protocol/console/lab.ts'
 import type { FaultOrder } from '../../protocol/faults.ts'
 import { beginExperiment, type Experiment } from './experiment.ts'

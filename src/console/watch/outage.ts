@@ -1,5 +1,4 @@
 /** Logs when the cluster stops answering the console, with the cause, and when it answers again. */
-
 import type { Config } from '../../platform/config/config.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import type { Logger } from '../../platform/logger/logger.ts'

@@ -1,5 +1,4 @@
 /** The state of a follower, what goes into it, and what it asks for. */
-
 import type { Data } from '../../protocol/envelope.ts'
 import type { Refusal } from '../../protocol/errors.ts'
 import type { Cluster, Origin, Position, Rank } from '../../protocol/replica.ts'

@@ -20,7 +20,7 @@ import {
 } from '../../protocol/replica.ts'
 import { merge, tick } from '../lamport.ts'
 import { installedRecord, knownRecord } from '../records/journal.ts'
-import { eventsOf, journal, orderedSeqs, type OtherMember, type Replica, say, stamp, tell } from '../state.ts'
+import { eventsOf, journal, type OtherMember, orderedSeqs, type Replica, say, stamp, tell } from '../state.ts'
 import { failWaiters } from '../writes/answers.ts'
 import { startCheckpoint } from '../writes/checkpoint.ts'
 import { releaseEvents, updateStable } from '../writes/ordering.ts'

@@ -3,7 +3,6 @@
  * written to a temporary file, fsynced and renamed over the old file. Then the folder is fsynced, because it holds the
  * name.
  */
-
 import {
   closeSync,
   existsSync,

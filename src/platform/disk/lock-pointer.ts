@@ -5,7 +5,6 @@
  * A process may be unable to see that socket, because it runs in another container or the folder was emptied. Then the
  * lock counts as taken, unless its process has certainly ended.
  */
-
 import { existsSync, readFileSync, readlinkSync } from 'node:fs'
 import { readFile, rename, symlink, unlink, writeFile } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'

@@ -3,7 +3,6 @@
  * are kept in memory: every read is compared with them, and a checkpoint can state them without reading the files
  * again.
  */
-
 import { closeSync, fdatasync, fstatSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'

@@ -9,7 +9,6 @@
  *
  * The first files are short, so that an idle server needs little room. The more is written, the longer new files are.
  */
-
 import { closeSync, fdatasyncSync, writeSync } from 'node:fs'
 import { idleNote, makeGroup, nextNote } from '../../core/records/journal.ts'
 import { isFull } from '../disk/full.ts'

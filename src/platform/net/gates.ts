@@ -8,7 +8,6 @@
  * - K5: a handshake proves that a port belongs to the cluster, but not which port it is. The broker passes on what clients
  *   write, always after a route and a stamp. So whoever connects to ref or to a server must count the frames it gets.
  */
-
 import { everySecond } from '../base/every-second.ts'
 import type { Config } from '../config/config.ts'
 import { type ClientKey, findClientKey, listClientKeys, listPublicKeys } from '../keys/client-keys.ts'

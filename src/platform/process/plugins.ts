@@ -1,5 +1,4 @@
 /** Loads the user's own services: every .js, .mjs and .ts file directly in `SERVICES_DIR`. */
-
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'

@@ -1,7 +1,6 @@
 /**
  * The format of `private/server.json`: a server's last checkpoint, and the journal files that must follow it.
  */
-
 import { join } from 'node:path'
 import { z } from 'zod'
 import { EMPTY_CHECKPOINT } from '../../core/restart/recovery.ts'

@@ -2,7 +2,6 @@
  * A server's directory: journal, public files and checkpoints. The methods carry out effects of the core; core/types.ts
  * has their contract.
  */
-
 import { CHECKPOINT_STEPS, type CheckpointEffect, type CheckpointStep } from '../../core/writes/checkpoint.ts'
 import type { Window } from '../../core/writes/window.ts'
 import type { Cluster, Position, ViewId } from '../../protocol/replica.ts'

@@ -1,5 +1,4 @@
 /** Breaks text between words, to fit the terminal. */
-
 import { isatty } from 'node:tty'
 import { widthOf } from './width.ts'
 

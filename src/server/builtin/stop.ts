@@ -2,7 +2,6 @@
  * Stops a server: it takes no more requests, answers those it has, lets the other servers catch up, leaves the view,
  * and makes everything durable.
  */
-
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Replica } from '../../core/replica.ts'
 import type { Input } from '../../core/types.ts'

@@ -1,5 +1,4 @@
 /** Starts the log engine, whose servers follow a log on etcd or RabbitMQ. src/core/log-engine has its rules. */
-
 import { showDigest } from '../../core/hash.ts'
 import { firstCheckpoint } from '../../core/log-engine/follower.ts'
 import { stateOf } from '../../core/log-engine/state.ts'

@@ -84,7 +84,10 @@ export function createMending(context: ServerContext, ref: PeerLink): Mending {
   }
 }
 
-function statusOfDamaged(instance: Instance, repair: { damaged: DamagedServer; standing: Standing } | null): ServerStatus {
+function statusOfDamaged(
+  instance: Instance,
+  repair: { damaged: DamagedServer; standing: Standing } | null,
+): ServerStatus {
   const { rank = null, name = null } = repair?.damaged ?? {}
   const { position = 0, digest = null } = repair?.standing ?? {}
   return {

@@ -1,5 +1,4 @@
 /** The check of `doctor` that concerns the public files: whether they hold what their servers wrote. */
-
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { serversIn } from '../../../platform/files/compare.ts'

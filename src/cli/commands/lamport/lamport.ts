@@ -1,5 +1,4 @@
 /** `compasso lamport`: checks Lamport's rule in the log output of all processes of a run. */
-
 import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { stripVTControlCharacters } from 'node:util'

@@ -1,5 +1,4 @@
 /** Lets the user choose a name by its number, from a list that fits the screen. */
-
 import { table } from '../../../platform/text/table.ts'
 import { widest } from '../../../platform/text/width.ts'
 import { print } from '../../terminal/output.ts'

@@ -1,5 +1,4 @@
 /** The counts of security events. Only the console knows all processes, so `status` asks it. */
-
 import type { Config } from '../../../platform/config/config.ts'
 import { readClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { monitoringToken } from '../../../platform/keys/tokens.ts'

@@ -1,5 +1,4 @@
 /** Logs why connections to a port fail: each reason at once, but at most once every few seconds. */
-
 import { createComplaints } from '../../logger/complaints.ts'
 import type { Logger } from '../../logger/logger.ts'
 import type { OnFailed } from './peer.ts'

@@ -1,5 +1,4 @@
 /** Checks the replies of etcd's JSON gateway. It writes numbers as text and bytes as base64, and leaves out empty fields. */
-
 import { z } from 'zod'
 import type { Entry } from '../../../core/log-engine/state.ts'
 import { StartError } from '../../../platform/base/start-error.ts'
