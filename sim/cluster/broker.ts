@@ -5,7 +5,6 @@
 import pino from 'pino'
 import { type Outlet, Traffic } from '../../src/broker/traffic.ts'
 import type { Outcome } from '../../src/core/types.ts'
-import { withTell } from '../../src/platform/logger/logger.ts'
 import { decode, encode } from '../../src/protocol/codec.ts'
 import { errorReply, type Request, readBody } from '../../src/protocol/envelope.ts'
 import { restamp, stampClock } from '../../src/protocol/stamp.ts'
@@ -66,7 +65,7 @@ export function createBroker(
     const started = new Traffic({
       boot,
       limits: LIMITS,
-      logger: withTell(pino({ level: 'silent' })),
+      logger: Object.assign(pino({ level: 'silent' }), { tell() {} }),
       toClient: ([identity, , body]) => toClient(Buffer.from(identity!).toString(), body!),
     })
     const reply = (frames: Buffer[]): void => {
