@@ -1,6 +1,6 @@
 /**
  * The configuration, read from environment variables and from `.env` in the working directory. The environment takes
- * precedence. This is the only file that knows the variables' names; `.env.example` lists them all.
+ * precedence. `.env.example` lists all variables.
  */
 import { existsSync } from 'node:fs'
 import { isIPv4 } from 'node:net'

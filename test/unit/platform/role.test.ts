@@ -15,7 +15,7 @@ type Run = { child: ChildProcess; records: Record<string, unknown>[]; errors: st
 function run(script: string, env: Record<string, string> = {}, ipc = false): Run {
   const program = `
     const { runRole } = await import(process.argv[1])
-    const { StartError } = await import(new URL('start-error.js', process.argv[1]))
+    const { StartError } = await import(new URL('../base/start-error.js', process.argv[1]))
     runRole('broker', async (context) => { ${script} })`
   const child = spawn(process.execPath, ['--input-type=module', '-e', program, roleModule], {
     env: { ...process.env, HEALTH_PORT: '0', KEYS_DIR: testKeysDir(), LOG_FORMAT: 'json', ...env },
