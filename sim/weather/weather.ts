@@ -63,7 +63,7 @@ export type Weather = {
   /** The longest pause of a client between requests, ms, and the probability that it sends a request twice at once. */
   think: number
   doubledRequests: number
-  options: Options
+  options: Options & { windowPositions: number }
 }
 
 const CALM: Omit<Weather, 'profile' | 'moods' | 'servers' | 'slowLinks'> = {

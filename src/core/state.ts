@@ -41,7 +41,6 @@ export type Options = {
    */
   unorderedEvents: number
   unorderedBytes: number
-  windowPositions: number
 }
 
 export const DEFAULT_OPTIONS: Options = {
@@ -50,7 +49,6 @@ export const DEFAULT_OPTIONS: Options = {
   lagBytes: 48 << 20,
   unorderedEvents: 50_000,
   unorderedBytes: 32 << 20,
-  windowPositions: 1_000_000,
 }
 
 /** Another member of the newest known view. */

@@ -7,7 +7,7 @@
  * `resume S` · `wait ms` · `files`
  */
 import { createReplica, type Replica, step } from '../../src/core/replica.ts'
-import { emptyFound, recover } from '../../src/core/restart/recovery.ts'
+import { recover } from '../../src/core/restart/recovery.ts'
 import type { Effect, Input, Outcome } from '../../src/core/types.ts'
 import { makeCopied } from '../../src/core/views/copy.ts'
 import type { Module } from '../../src/protocol/plugin.ts'
@@ -21,6 +21,7 @@ import {
 } from '../../src/protocol/replica.ts'
 import { createApplication, NO_HOST } from '../../src/services/index.ts'
 import type { Kit } from '../../src/services/kit.ts'
+import { emptyFound } from '../support/empty-disk.ts'
 
 /** `journal`: all that it committed, a group for each time. */
 type Server = { rank: number; replica: Replica | null; files: Map<string, string>; journal: Uint8Array[][] }

@@ -33,7 +33,7 @@ import { eventsOf, orderedSeqs, type Restored } from '../state.ts'
 import type { Checkpoint } from '../types.ts'
 import { absorbLine, foldEvent, nextOrigin, type Ordering, takePlace } from '../writes/ordering.ts'
 import { appendEvent, cutAt, eventAt, type OriginEvents, releaseUpTo } from '../writes/origin-events.ts'
-import { createWindow, type Window } from '../writes/window.ts'
+import type { Window } from '../writes/window.ts'
 import { findLine, linesOf, putLine, readTails, type Tails } from './tails.ts'
 
 export const EMPTY_CHECKPOINT: Checkpoint = {
@@ -191,10 +191,4 @@ function* eventLines(
       yield [log, ...next.value]
     }
   }
-}
-
-/** What a server with an empty disk starts with. */
-export function emptyFound(app: Application, windowPositions: number): Found {
-  const window = createWindow(windowPositions)
-  return { checkpoint: EMPTY_CHECKPOINT, state: app.create(), window, tails: new Map(), journal: [] }
 }

@@ -8,7 +8,7 @@ import fc from 'fast-check'
 import { makeGroup, readSegment } from '../../../src/core/records/journal.ts'
 import { type LineHead, makeLine } from '../../../src/core/records/lines.ts'
 import { createReplica, step } from '../../../src/core/replica.ts'
-import { emptyFound, recover } from '../../../src/core/restart/recovery.ts'
+import { recover } from '../../../src/core/restart/recovery.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import {
   countOf,
@@ -23,6 +23,7 @@ import {
 import { receiveMessage } from '../../../src/server/peers/receive.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { createWorld } from '../../scenario/run.ts'
+import { emptyFound } from '../../support/empty-disk.ts'
 import { spoil, spoilt } from '../hostile.ts'
 
 type World = ReturnType<typeof createWorld>

@@ -152,22 +152,22 @@ test(
   closing(async (open) => {
     const back = open(createSocket('dealer'))
     const seen: number[] = []
-    const peers = watchPeers(back, (count) => seen.push(count))
+    watchPeers(back, (count) => seen.push(count))
     const endpoint = await bindSocket(back, ANY)
     const one = open(createSocket('dealer'))
     const two = open(createSocket('dealer'))
     one.connect(endpoint)
     two.connect(endpoint)
-    await until(() => peers.count === 2, 'two peers')
+    await until(() => seen.at(-1) === 2, 'two peers')
     const { connect } = await import('node:net')
     await new Promise<void>((resolve) => {
       const stranger = connect(Number(endpoint.split(':').at(-1)), '127.0.0.1', () => stranger.destroy())
       stranger.on('close', () => resolve())
     })
     one.close()
-    await until(() => peers.count === 1, 'one left')
+    await until(() => seen.at(-1) === 1, 'one left')
     two.close()
-    await until(() => peers.count === 0, 'none left')
+    await until(() => seen.at(-1) === 0, 'none left')
     assert.deepEqual(seen, [1, 2, 1, 0])
   }),
 )

@@ -129,7 +129,7 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
   }
   const { store, restored } = await openStore({ ...opening, ...(guard && { guard: (files) => guard(opening, files) }) })
   const instance = `life-${++lives}` as Instance
-  const replica = createReplica(RANK, instance, app, restored, { checkpointBytes, windowPositions: 1000 })
+  const replica = createReplica(RANK, instance, app, restored, { checkpointBytes })
   const replies: unknown[] = []
   let now = 0
   const carryOut = createHands(store, replies)

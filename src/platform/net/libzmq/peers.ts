@@ -1,8 +1,6 @@
 /** Counts the peers that are connected to a socket, with the socket's monitor. */
 import type { Event, Socket } from 'zeromq'
 
-export type PeerCount = { readonly count: number }
-
 type Failure = Extract<Event, { type: `handshake:error:${string}` }>
 
 const isFailure = (event: Event): event is Failure => event.type.startsWith('handshake:error')
@@ -21,15 +19,15 @@ export function watchPeers(
   socket: Socket,
   onChange: (count: number) => void = () => {},
   onFailure?: (failure: Failure) => void,
-): PeerCount {
-  const peers = { count: 0 }
+): void {
+  let count = 0
   /** Connections whose handshake has neither succeeded nor failed. */
   let pending = 0
   /** Connections whose handshake failed and that have not been disconnected yet. */
   let failed = 0
   const change = (by: number): void => {
-    peers.count = Math.max(0, peers.count + by)
-    onChange(peers.count)
+    count = Math.max(0, count + by)
+    onChange(count)
   }
   const observe = (event: Event): void => {
     const { type } = event
@@ -47,7 +45,6 @@ export function watchPeers(
     }
   }
   void follow(socket, observe)
-  return peers
 }
 
 async function follow(socket: Socket, observe: (event: Event) => void): Promise<void> {

@@ -9,7 +9,7 @@ import { LIMITS } from '../../../protocol/limits.ts'
 import type { Credentials } from '../../keys/pair.ts'
 import { needsIpv6 } from '../zmtp/address.ts'
 
-export { type PeerCount, watchPeers } from './peers.ts'
+export { watchPeers } from './peers.ts'
 export { type ReadOptions, readLoop } from './reader.ts'
 export { createSocketWriter, type Frames, type SocketWriter } from './writer.ts'
 
