@@ -3,6 +3,7 @@ import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
+import { ifMissing } from '../../platform/disk/missing.ts'
 import { compareServers } from '../../platform/files/compare.ts'
 import { NEWLINE, type Readable } from '../../platform/files/lines.ts'
 import type { Copy, Line } from '../../protocol/console/lab.ts'
@@ -60,14 +61,7 @@ async function follow(files: Files, server: number, name: string, prefix: string
 }
 
 /** A file does not exist before its first line. */
-async function sizeOf(path: string): Promise<number> {
-  try {
-    return (await stat(path)).size
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return 0
-    throw error
-  }
-}
+const sizeOf = (path: string): Promise<number> => stat(path).then(({ size }) => size, ifMissing(0))
 
 function parse(text: string): Line {
   const { n, id, clock, time, origin, user = '', message, channel } = JSON.parse(text)

@@ -6,6 +6,8 @@
 import { createHash, type Hash } from 'node:crypto'
 import { type FileHandle, open, readdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { ifMissing } from '../disk/missing.ts'
+import { fillFrom } from './lines.ts'
 
 export type FileReport = {
   server: string
@@ -42,14 +44,7 @@ export async function compareServers(dataDir: string, servers: readonly string[]
 }
 
 /** The names in a folder; none if it does not exist. A folder that exists but cannot be read is an error. */
-async function namesIn(folder: string): Promise<string[]> {
-  try {
-    return await readdir(folder)
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
-    throw error
-  }
-}
+const namesIn = (folder: string): Promise<string[]> => readdir(folder).catch(ifMissing([]))
 
 const isPublic = (name: string): boolean => name.endsWith('.jsonl') && !name.startsWith('journal-')
 
@@ -83,12 +78,7 @@ async function compareFile(dataDir: string, servers: readonly string[], file: st
 }
 
 async function openReading(server: string, path: string): Promise<Reading> {
-  let handle: FileHandle | null = null
-  try {
-    handle = await open(path, 'r')
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
-  }
+  const handle = await open(path, 'r').catch(ifMissing(null))
   const length = handle === null ? 0 : (await handle.stat()).size
   const piece = Buffer.allocUnsafe(Math.min(length, PIECE_BYTES))
   return { server, handle, length, piece, hash: createHash('sha256'), lines: 0, differsAt: null }
@@ -96,14 +86,11 @@ async function openReading(server: string, path: string): Promise<Reading> {
 
 async function readPiece(reading: Reading, offset: number): Promise<Buffer> {
   const wanted = Math.max(0, Math.min(PIECE_BYTES, reading.length - offset))
-  let filled = 0
-  while (filled < wanted) {
-    const { bytesRead } = await reading.handle!.read(reading.piece, filled, wanted - filled, offset + filled)
-    // A server never shortens a file while it runs.
-    if (bytesRead === 0) throw new Error(`${reading.server}: a file became shorter while it was read`)
-    filled += bytesRead
-  }
-  return reading.piece.subarray(0, filled)
+  const room = reading.piece.subarray(0, wanted)
+  const piece = wanted === 0 ? room : await fillFrom(reading.handle!.fd, offset, room)
+  // A server never shortens a file while it runs.
+  if (piece.length < wanted) throw new Error(`${reading.server}: a file became shorter while it was read`)
+  return piece
 }
 
 function take(reading: Reading, piece: Buffer, reference: Buffer, offset: number, linesBefore: number): void {

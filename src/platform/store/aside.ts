@@ -2,6 +2,7 @@
 import { mkdir, readdir, rename } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { syncPath } from '../disk/atomic.ts'
+import { ifMissing } from '../disk/missing.ts'
 import { privateFolder } from '../disk/private-folder.ts'
 
 export const isAside = (name: string): boolean => name.startsWith('damaged-')
@@ -27,9 +28,6 @@ export async function moveAside(directory: string, paths: readonly string[]): Pr
 
 /** The paths of a folder's files, without locks and without what is set aside already. A missing folder has none. */
 export async function movablePaths(folder: string): Promise<string[]> {
-  const names = await readdir(folder).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return []
-    throw error
-  })
+  const names = await readdir(folder).catch(ifMissing([]))
   return names.filter((name) => !isAside(name) && !/^\.?lock-/.test(name)).map((name) => join(folder, name))
 }

@@ -15,6 +15,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { replaceFile, retryWhenFull, syncPath } from '../disk/atomic.ts'
 import { showChecked } from '../disk/checked-json.ts'
+import { ifMissing } from '../disk/missing.ts'
 import { privateFolder } from '../disk/private-folder.ts'
 import type { DamagedFile } from '../files/check.ts'
 import { publicPath } from '../files/files.ts'
@@ -140,10 +141,7 @@ async function repair(options: MendOptions, repair: Repair, source: RepairSource
   const { damaged } = repair
   const path = publicPath(directory, damaged.log)
   const mended = mendedPath(directory, damaged.log)
-  const old = await open(path).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return null
-    throw error
-  })
+  const old = await open(path).catch(ifMissing(null))
   const file = await open(mended, constants.O_RDWR | constants.O_CREAT)
   try {
     const difference = await fill(options, file, old, repair, source)
