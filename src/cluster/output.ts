@@ -4,8 +4,8 @@ import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import type { Config } from '../platform/config/config.ts'
 import { createLogStream, type LogStream } from '../platform/logger/logger.ts'
-import { escapeControls } from '../platform/logger/pretty.ts'
-import { coloured } from '../platform/text/colours.ts'
+import { escapeControls } from '../platform/logger/phrases.ts'
+import { COLOURS, coloured } from '../platform/text/colours.ts'
 import { parseJson } from '../protocol/envelope.ts'
 
 export type Output = {
@@ -14,9 +14,6 @@ export type Output = {
   /** Prints any other line of a process, such as Node's own message before a crash. */
   text(name: string, line: string): void
 }
-
-// Cyan, green, yellow, magenta and blue, normal and bright. Red is left out, because it marks errors.
-const COLOURS = [36, 32, 33, 35, 34, 96, 92, 93, 95, 94]
 
 /** @param names the names of all processes, which determine the colours and the width of the first column */
 export function createOutput(config: Pick<Config, 'logLevel' | 'logFormat'>, names: readonly string[]): Output {

@@ -11,7 +11,7 @@ import {
   loadConfig,
   readEnvironment,
 } from '../platform/config/config.ts'
-import { escapeControls } from '../platform/logger/pretty.ts'
+import { escapeControls } from '../platform/logger/phrases.ts'
 import { pluginWarnings } from '../platform/process/plugin-sources.ts'
 
 type Options = { servers?: string; bots?: string }

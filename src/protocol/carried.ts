@@ -69,7 +69,7 @@ function endsWith(body: Buffer, key: Key, type: number, valueBytes: number): boo
   return body[at] === type && isAt(body, at - KEYS[key].length, KEYS[key])
 }
 
-function isAt(body: Buffer, at: number, text: Buffer): boolean {
+export function isAt(body: Buffer, at: number, text: Buffer): boolean {
   for (let i = 0; i < text.length; i++) if (body[at + i] !== text[i]) return false
   return true
 }

@@ -2,6 +2,8 @@
  * Checks a MessagePack document without decoding it, so that a hostile one is refused before it costs memory: 1,200
  * bytes of nested array headers would make a decoder allocate 200 MB.
  */
+
+import { asText } from './envelope.ts'
 import { LIMITS } from './limits.ts'
 
 /**
@@ -101,21 +103,11 @@ function aboutExtension(type: number | undefined): string {
 }
 
 const NOT_TEXT = 'a text is not UTF-8'
-const utf8 = new TextDecoder('utf-8', { fatal: true })
 
 /** Decoders silently replace what is not UTF-8, so two different names could become the same. */
 function isText(bytes: Uint8Array, start: number, end: number): boolean {
-  for (let i = start; i < end; i++) if (bytes[i]! > 0x7f) return isUtf8(bytes.subarray(start, end))
+  for (let i = start; i < end; i++) if (bytes[i]! > 0x7f) return typeof asText(bytes.subarray(start, end)) === 'string'
   return true
-}
-
-function isUtf8(bytes: Uint8Array): boolean {
-  try {
-    utf8.decode(bytes)
-    return true
-  } catch {
-    return false
-  }
 }
 
 // For types 0xc0 to 0xdf: how many bytes follow, or -1 if that number is not fixed.

@@ -9,7 +9,7 @@ import { mergeClient, mergeTrusted, tick } from '../core/lamport.ts'
 import { type Complain, createComplaints } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/logger/message-log.ts'
-import { firstClock, lastClock, withLastClock } from '../protocol/carried.ts'
+import { firstClock, isAt, lastClock, withLastClock } from '../protocol/carried.ts'
 import { encode } from '../protocol/codec.ts'
 import { REPLICA_PREFIX, ROLL_CALL_PREFIX, TOPIC_BYTES } from '../protocol/topics.ts'
 import { WELCOME_TOPIC } from '../protocol/welcome.ts'
@@ -68,9 +68,9 @@ export class Forward {
       return
     }
     const topic = frames[0]!
-    if (begins(topic, ROLL_CALL)) return this.rollCall.hear(topic.toString('latin1'))
+    if (isAt(topic, 0, ROLL_CALL)) return this.rollCall.hear(topic.toString('latin1'))
     // A server also sends these if another proxy has asked for them, or an earlier process of this one.
-    if (!this.#topics.hasReplicas && begins(topic, REPLICAS)) return
+    if (!this.#topics.hasReplicas && isAt(topic, 0, REPLICAS)) return
     this.#counts.publications++
     this.forwarded++
     const body = frames[1]!
@@ -107,11 +107,11 @@ export class Forward {
     }
     const subscribe = frame![0] === SUBSCRIBE
     const topic = frame!.subarray(1)
-    if (begins(topic, WELCOME)) {
+    if (isAt(topic, 0, WELCOME)) {
       if (subscribe) this.rollCall.whenKnown(() => this.#welcome(topic))
       return
     }
-    if (begins(topic, ROLL_CALL)) return
+    if (isAt(topic, 0, ROLL_CALL)) return
     this.#counts.subscriptions++
     if (subscribe) this.#topics.add(topic.toString('latin1'))
     else this.#topics.remove(topic.toString('latin1'))
@@ -138,9 +138,4 @@ export class Forward {
     this.#messages?.sent('proxy>client', body, this.#clock)
     this.#options.toSubscribers([topic, body])
   }
-}
-
-function begins(topic: Buffer, prefix: Buffer): boolean {
-  for (let i = 0; i < prefix.length; i++) if (topic[i] !== prefix[i]) return false
-  return true
 }

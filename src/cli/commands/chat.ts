@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import type { NameKind } from '../../client/spelling.ts'
 import { commandName } from '../../platform/base/installation.ts'
-import { escapeControls } from '../../platform/logger/pretty.ts'
+import { escapeControls } from '../../platform/logger/phrases.ts'
 import { request, withClient } from '../cluster/session.ts'
 import { namesAfter } from '../names.ts'
 import { JSON_OPTION, print, printJson, say } from '../terminal/output.ts'

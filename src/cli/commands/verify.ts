@@ -2,7 +2,7 @@
 import { type Command, Option } from 'commander'
 import { loadConfig } from '../../platform/config/config.ts'
 import { compareServers, type FileReport, type LogReport, serversIn } from '../../platform/files/compare.ts'
-import { escapeControls } from '../../platform/logger/pretty.ts'
+import { escapeControls } from '../../platform/logger/phrases.ts'
 import type { ChangedFile } from '../../platform/store/audit.ts'
 import { noGoodCopy, wayOut } from '../../platform/store/changes.ts'
 import { EXIT } from '../cluster/failure.ts'

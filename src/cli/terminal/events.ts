@@ -1,12 +1,10 @@
 /** Formats a message as one line. */
 
 import type { Data } from '../../client/client.ts'
-import { escapeControls } from '../../platform/logger/pretty.ts'
-import { coloured, isColorSupported } from '../../platform/text/colours.ts'
+import { escapeControls } from '../../platform/logger/phrases.ts'
+import { COLOURS, coloured, isColorSupported } from '../../platform/text/colours.ts'
 import { readTimestamp } from '../../protocol/envelope.ts'
 
-/** ANSI colours for names. Red is left out, because it marks errors. */
-const COLOURS = [36, 32, 33, 35, 34, 96, 92, 93, 95, 94]
 const GRAY = 90
 
 /**

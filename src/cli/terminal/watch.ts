@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { StartError } from '../../platform/base/start-error.ts'
-import { escapeControls } from '../../platform/logger/pretty.ts'
+import { escapeControls } from '../../platform/logger/phrases.ts'
 import { AskError } from '../../platform/net/ask.ts'
 import { wrapAt } from '../../platform/text/wrap.ts'
 import { Failure } from '../cluster/failure.ts'

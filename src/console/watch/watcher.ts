@@ -1,6 +1,6 @@
 /** Watches the cluster for all open pages together: it reads every process's trace, and asks for its status each second. */
 import { createInterface } from 'node:readline'
-import { createBell, endedBy, onAbort } from '../../platform/base/waiting.ts'
+import { aborted, createBell, endedBy } from '../../platform/base/waiting.ts'
 import { askServerStatus } from '../../platform/net/ask.ts'
 import type { Comparison, LiveServer, LiveState, LiveStatus } from '../../protocol/console/live.ts'
 import { isStarting, type ServerStatus } from '../../protocol/status.ts'
@@ -99,8 +99,7 @@ async function readServer(
 ): Promise<LiveServer> {
   const isDown = health === undefined ? !alive : health === 'down'
   if (!isDown && mayAnswer(health) && peer !== null) {
-    const givenUp = new Promise<null>((resolve) => onAbort(ended, () => resolve(null)))
-    const answer = await Promise.race([askServerStatus(at(peer, ANSWER_MS)), givenUp])
+    const answer = await Promise.race([askServerStatus(at(peer, ANSWER_MS)), aborted(ended)])
     // The next round begins at once, and finds out what has happened.
     if (answer === null && ended.aborted && before !== undefined) return before
     if (answer !== null) {

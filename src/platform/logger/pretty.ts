@@ -11,8 +11,6 @@ import { terminalWidth, wrapAt } from '../text/wrap.ts'
 import { escapeControls, type LogRecord } from './phrases.ts'
 import { Story } from './story.ts'
 
-export { escapeControls }
-
 type Colors = { gray(text: string): string; red(text: string): string; reset(text: string): string }
 
 /** Fields that the line shows in another place, or not at all. */

@@ -1,7 +1,7 @@
 /** Draws the clocks as text: a table of all processes, and a plot of the servers' offsets over time. Has no side effects. */
 
 import { type Color, plot } from 'simple-ascii-chart'
-import { escapeControls } from '../../../platform/logger/pretty.ts'
+import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { table, withCommas } from '../../../platform/text/table.ts'
 import { terminalWidth } from '../../../platform/text/wrap.ts'
 import type { Room } from '../../terminal/watch.ts'

@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
-import { escapeControls } from '../../../platform/logger/pretty.ts'
+import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { isColorSupported } from '../../../platform/text/colours.ts'
 import { wrapAt } from '../../../platform/text/wrap.ts'
 import { EXIT } from '../../cluster/failure.ts'

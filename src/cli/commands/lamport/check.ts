@@ -13,10 +13,11 @@
  * receiver. The clock of a client that is more than LIMITS.clockLead ahead is not adopted, which is correct. A message that
  * was sent but never received counts as lost, which violates nothing.
  */
+
+import type { LogRecord } from '../../../platform/logger/phrases.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Passages } from '../../../protocol/log-messages.ts'
-
-export type LogRecord = Record<string, unknown>
+import { isCount } from '../../../protocol/replica.ts'
 
 export type LinkReport = {
   link: string
@@ -78,14 +79,14 @@ function take(state: State, source: string, record: LogRecord): void {
   const process = processOf(state, source, record)
   const { level, pid, msg } = record
   const { link, message, carried, clock }: { [Name in keyof Passages['received']]?: unknown } = record
-  if (!isClock(clock)) {
+  if (!isCount(clock)) {
     // Only records with a process id come from a logger. Other lines of JSON need no clock.
     if (Number(level) >= INFO && typeof pid === 'number') process.unstamped++
     return
   }
   if (typeof link !== 'string' || typeof message !== 'string') return
   if (msg === ('sent' satisfies keyof Passages)) takeSent(state, process, link, message, clock)
-  else if (msg === ('received' satisfies keyof Passages) && isClock(carried))
+  else if (msg === ('received' satisfies keyof Passages) && isCount(carried))
     takeReceived(state, process, { by: process.name, link, message, carried, clock })
 }
 
@@ -164,5 +165,3 @@ function linkIn(links: Map<string, LinkReport>, link: string): LinkReport {
   }
   return report
 }
-
-const isClock = (value: unknown): value is number => Number.isSafeInteger(value) && Number(value) >= 0

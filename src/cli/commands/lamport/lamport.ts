@@ -3,13 +3,13 @@ import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { stripVTControlCharacters } from 'node:util'
 import type { Command } from 'commander'
-import { escapeControls } from '../../../platform/logger/pretty.ts'
+import { escapeControls, type LogRecord } from '../../../platform/logger/phrases.ts'
 import { type DecodeOptions, decodeLines } from '../../../platform/text/decode.ts'
 import { parseJson } from '../../../protocol/envelope.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
 import { wholeBetween } from '../../cluster/numbers.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
-import { createLamportChecker, type LamportChecker, type LamportReport, type LogRecord } from './check.ts'
+import { createLamportChecker, type LamportChecker, type LamportReport } from './check.ts'
 
 type Options = { least: number; json?: true }
 

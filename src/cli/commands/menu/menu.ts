@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { CallError } from '../../../client/error.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
-import { escapeControls } from '../../../platform/logger/pretty.ts'
+import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { requireProcess } from '../../cluster/down.ts'
 import { Failure, hintFor } from '../../cluster/failure.ts'
 import { allServices } from '../../cluster/services.ts'
