@@ -3,7 +3,7 @@
 import { measure } from '../platform/metrics/measure.ts'
 import { clientGate, clusterGate } from '../platform/net/gates.ts'
 import { bindGuarded } from '../platform/net/libzmq/guarded.ts'
-import { createSocketWriter, readLoop } from '../platform/net/libzmq/sockets.ts'
+import { readLoop, SocketWriter } from '../platform/net/libzmq/sockets.ts'
 import { createPortLog } from '../platform/net/zmtp/port-log.ts'
 import type { RoleContext } from '../platform/process/role.ts'
 import { Forward } from './forward.ts'
@@ -60,9 +60,9 @@ export async function startProxy(context: RoleContext): Promise<Proxy> {
       logger.debug({ subscribers: count }, 'subscribers')
     },
   })
-  const down = createSocketWriter(subscribers.socket)
+  const down = new SocketWriter(subscribers.socket)
   // No subscription may be dropped. The socket never blocks, so this queue empties at once.
-  const up = createSocketWriter(publishers.socket, { maxQueued: Number.POSITIVE_INFINITY })
+  const up = new SocketWriter(publishers.socket, { maxQueued: Number.POSITIVE_INFINITY })
   const forward = new Forward({
     logger,
     toSubscribers: (frames) => down.send(frames),

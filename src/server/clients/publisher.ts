@@ -4,13 +4,7 @@
  */
 
 import { trace } from '../../platform/logger/trace.ts'
-import {
-  connectSocket,
-  connectTo,
-  createSocket,
-  createSocketWriter,
-  readLoop,
-} from '../../platform/net/libzmq/sockets.ts'
+import { connectSocket, connectTo, createSocket, readLoop, SocketWriter } from '../../platform/net/libzmq/sockets.ts'
 import { lastClock, setLastClock, WIDE } from '../../protocol/carried.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
@@ -60,7 +54,7 @@ export function createPublisher(
   form: PublicationForm,
 ): Publisher {
   const socket = createSocket('xpub', { sendHighWaterMark: QUEUE, maxMessageSize: LONGEST_FRAME, linger: LINGER_MS })
-  const writer = createSocketWriter(socket)
+  const writer = new SocketWriter(socket)
   const gathered = new Map<string, Run[]>()
   // The pauses between attempts do not grow, so a proxy that starts has its servers before it confirms subscriptions.
   socket.reconnectMaxInterval = 0

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CallError, type Client, connect } from '../../../src/client/client.ts'
-import { bindSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
+import { bindSocket, readLoop, SocketWriter } from '../../../src/platform/net/libzmq/sockets.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 import { createRouter } from '../../support/router.ts'
@@ -82,7 +82,7 @@ test('the client finds a broker that starts late, and keeps its deadline without
     await assert.rejects(client.call('double', {}, { deadlineMs: 200 }), { code: 'timeout', retriable: true })
     const waiting = client.call('double', { n: 3 })
     const socket = createRouter()
-    const writer = createSocketWriter(socket)
+    const writer = new SocketWriter(socket)
     await bindSocket(socket, probe.url)
     void readLoop(socket, (frames) => {
       const { service, data } = decode(frames.at(-1)!) as Envelope
@@ -123,7 +123,7 @@ test('close can wait without a time limit', async () => {
 
 test('garbage replies are ignored', async () => {
   const socket = createRouter()
-  const writer = createSocketWriter(socket)
+  const writer = new SocketWriter(socket)
   const url = await bindSocket(socket, 'tcp://127.0.0.1:*')
   void readLoop(socket, (frames) => {
     const route = frames.slice(0, -2)

@@ -1,6 +1,6 @@
 /** A broker with a server behind it, as far as a client sees. */
 
-import { bindSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
+import { bindSocket, readLoop, SocketWriter } from '../../../src/platform/net/libzmq/sockets.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 import { createRouter } from '../../support/router.ts'
@@ -11,7 +11,7 @@ export type Fake = { url: string; bodies: Envelope[][]; close(): void }
 /** What a broker and a server look like from outside; an answer of null is silence. */
 export async function fakeBroker(answer: Answer, at = 'tcp://127.0.0.1:*'): Promise<Fake> {
   const socket = createRouter()
-  const writer = createSocketWriter(socket)
+  const writer = new SocketWriter(socket)
   const bodies: Envelope[][] = []
   const url = await bindSocket(socket, at)
   void readLoop(socket, (frames) => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectBroker } from '../../../src/client/link.ts'
-import { bindSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
+import { bindSocket, readLoop, SocketWriter } from '../../../src/platform/net/libzmq/sockets.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
 import { createRouter } from '../../support/router.ts'
 import { waitFor } from '../../support/wait.ts'
@@ -15,7 +15,7 @@ async function emptyEndpoint(): Promise<string> {
 /** A socket that echoes every batch, and what it got. */
 async function echo(url: string) {
   const socket = createRouter()
-  const writer = createSocketWriter(socket)
+  const writer = new SocketWriter(socket)
   const got: string[] = []
   await bindSocket(socket, url)
   void readLoop(socket, (frames) => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { bindSocket, createSocket, createSocketWriter, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
+import { bindSocket, createSocket, readLoop, SocketWriter } from '../../../src/platform/net/libzmq/sockets.ts'
 import { encode } from '../../../src/protocol/codec.ts'
 import { waitFor } from '../../support/wait.ts'
 
@@ -12,7 +12,7 @@ async function listen(t: TestContext, at: string) {
   const socket = createSocket('xpub')
   t.after(() => socket.close())
   const url = await bindSocket(socket, at)
-  const writer = createSocketWriter(socket)
+  const writer = new SocketWriter(socket)
   const topics = new Set<string>()
   void readLoop(socket, ([frame]) => {
     const topic = frame!.toString('utf8', 1)

@@ -5,8 +5,8 @@ import type { Socket } from 'zeromq'
 import {
   bindSocket,
   createSocket,
-  createSocketWriter,
   readLoop,
+  SocketWriter,
   watchPeers,
 } from '../../../src/platform/net/libzmq/sockets.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
@@ -60,7 +60,7 @@ test(
     const back = open(createSocket('dealer', { receiveHighWaterMark: 10 }))
     const front = open(createSocket('dealer', { sendHighWaterMark: 10 }))
     front.connect(await bindSocket(back, ANY))
-    const writer = createSocketWriter(front)
+    const writer = new SocketWriter(front)
     for (let i = 0; i < 5000; i++) assert.ok(writer.send(['', `${i}`, Buffer.alloc(i % 300, i)]))
     assert.ok(writer.queued > 0)
     const numbers: number[] = []
@@ -86,7 +86,7 @@ test(
   closing(async (open) => {
     const lonely = open(createSocket('dealer'))
     await bindSocket(lonely, ANY)
-    const writer = createSocketWriter(lonely, { maxQueued: 3 })
+    const writer = new SocketWriter(lonely, { maxQueued: 3 })
     const taken = Array.from({ length: 10 }, () => writer.send(['x']))
     // One is with the socket, three wait.
     assert.deepEqual(taken, [true, true, true, true, false, false, false, false, false, false])
@@ -110,7 +110,7 @@ test(
       resume = resolve
     })
     void readLoop(back, () => got++, { pause: () => (got < 3 ? null : gate) })
-    const writer = createSocketWriter(front)
+    const writer = new SocketWriter(front)
     for (let i = 0; i < 10; i++) writer.send(['x'])
     await until(() => got === 3, 'three')
     for (let turn = 0; turn < 20; turn++) await new Promise((next) => setImmediate(next))
@@ -127,7 +127,7 @@ test(
     const back = open(createSocket('dealer'))
     const front = open(createSocket('dealer'))
     front.connect(await bindSocket(back, ANY))
-    const writer = createSocketWriter(front)
+    const writer = new SocketWriter(front)
     for (let i = 0; i < 500; i++) writer.send(['x'])
     await writer.drained()
     let got = 0

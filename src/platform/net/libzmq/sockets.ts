@@ -11,7 +11,7 @@ import { needsIpv6 } from '../zmtp/address.ts'
 
 export { watchPeers } from './peers.ts'
 export { type ReadOptions, readLoop } from './reader.ts'
-export { createSocketWriter, type Frames, type SocketWriter } from './writer.ts'
+export { type Frames, SocketWriter } from './writer.ts'
 
 export type SocketKinds = {
   dealer: Dealer

@@ -6,21 +6,6 @@ import type { MessageLike, Socket, Writable } from 'zeromq'
 
 export type Frames = MessageLike[]
 
-export type SocketWriter = {
-  /**
-   * Sends a message, in order. The caller must not change the frames afterwards, because ZeroMQ does not copy larger
-   * buffers.
-   * @returns false if the queue is full or the writer is closed; then the message is not sent
-   */
-  send(frames: Frames): boolean
-  /** The number of queued messages, including one that the socket is still sending. */
-  readonly queued: number
-  /** Resolves when the queue is empty or the writer is closed. */
-  drained(): Promise<void>
-  /** Discards the queue. The caller must close the socket. */
-  close(): void
-}
-
 export type SocketWriterOptions = {
   /** The maximum length of this queue; the socket has another one. Default 10,000. */
   maxQueued?: number
@@ -28,11 +13,7 @@ export type SocketWriterOptions = {
 
 type Sending = Socket & Writable<Frames>
 
-export function createSocketWriter(socket: Sending, options: SocketWriterOptions = {}): SocketWriter {
-  return new Queue(socket, options)
-}
-
-class Queue implements SocketWriter {
+export class SocketWriter {
   readonly #socket: Sending
   readonly #maxQueued: number
   #queue: Frames[] = []
@@ -48,15 +29,21 @@ class Queue implements SocketWriter {
   #closed = false
   #drainers: (() => void)[] = []
 
-  constructor(socket: Sending, options: SocketWriterOptions) {
+  constructor(socket: Sending, options: SocketWriterOptions = {}) {
     this.#socket = socket
     this.#maxQueued = options.maxQueued ?? 10_000
   }
 
+  /** The number of queued messages, including one that the socket is still sending. */
   get queued(): number {
     return this.#queue.length - this.#head + (this.#unsettled > 0 ? 1 : 0)
   }
 
+  /**
+   * Sends a message, in order. The caller must not change the frames afterwards, because ZeroMQ does not copy larger
+   * buffers.
+   * @returns false if the queue is full or the writer is closed; then the message is not sent
+   */
   send(frames: Frames): boolean {
     if (this.#closed) return false
     const waiting = this.#queue.length - this.#head
@@ -67,11 +54,13 @@ class Queue implements SocketWriter {
     return true
   }
 
+  /** Resolves when the queue is empty or the writer is closed. */
   drained(): Promise<void> {
     if (this.#closed || this.queued === 0) return Promise.resolve()
     return new Promise((resolve) => this.#drainers.push(resolve))
   }
 
+  /** Discards the queue. The caller must close the socket. */
   close(): void {
     this.#closed = true
     this.#queue = []
