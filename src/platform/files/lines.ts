@@ -4,6 +4,7 @@
  */
 import { read } from 'node:fs'
 import { open, stat } from 'node:fs/promises'
+import { promisify } from 'node:util'
 
 const PROBE_BYTES = 4096
 /** Enough for `{"n":9007199254740991,`. */
@@ -11,6 +12,8 @@ const HEAD_BYTES = 24
 export const NEWLINE = 10
 /** The offset of the digits in `{"n":`. */
 const DIGITS_AT = 5
+
+const readOnce = promisify(read)
 
 /** Reads bytes [start, end) of a file, or as many as there are. */
 export async function readRange(descriptor: number, start: number, end: number): Promise<Buffer> {
@@ -32,20 +35,11 @@ export async function readAt(path: string, start: number, end: number): Promise<
 export async function fillFrom(descriptor: number, start: number, buffer: Buffer): Promise<Buffer> {
   let filled = 0
   while (filled < buffer.length) {
-    const count = await readOnce(descriptor, buffer, filled, start + filled)
-    if (count === 0) break
-    filled += count
+    const { bytesRead } = await readOnce(descriptor, buffer, filled, buffer.length - filled, start + filled)
+    if (bytesRead === 0) break
+    filled += bytesRead
   }
   return filled === buffer.length ? buffer : buffer.subarray(0, filled)
-}
-
-function readOnce(descriptor: number, buffer: Buffer, offset: number, at: number): Promise<number> {
-  return new Promise((resolve, reject) => {
-    read(descriptor, buffer, offset, buffer.length - offset, at, (error, count) => {
-      if (error === null) resolve(count)
-      else reject(error)
-    })
-  })
 }
 
 /** The position of the line that begins at an offset of a buffer. @throws if no line begins there */
