@@ -2,13 +2,9 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import {
-  createLamportChecker,
-  type LamportReport,
-  type LogRecord,
-  REQUIRED,
-} from '../../../src/cli/commands/lamport/check.ts'
+import { createLamportChecker, type LamportReport, REQUIRED } from '../../../src/cli/commands/lamport/check.ts'
 import { readLog } from '../../../src/cli/commands/lamport/lamport.ts'
+import type { LogRecord } from '../../../src/platform/logger/phrases.ts'
 
 type Line = [process: string, record: LogRecord]
 
