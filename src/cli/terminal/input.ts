@@ -4,4 +4,4 @@ import { LIMITS } from '../../protocol/limits.ts'
 
 /** No line may be longer than a message. Leaving the loop closes the input, so an open pipe keeps no process alive. */
 export const linesOfInput = (): AsyncGenerator<string, void> =>
-  decodeLines(process.stdin, 'standard input', { mostBytes: LIMITS.messageBytes })
+  decodeLines(process.stdin, 'standard input', { maxBytes: LIMITS.messageBytes })

@@ -15,7 +15,7 @@ export class TextError extends TypeError {
 
 export type DecodeOptions = {
   /** The longest line, in bytes of UTF-8. */
-  mostBytes?: number
+  maxBytes?: number
   /** Whether wrong bytes do no harm after this beginning of a line, as in a comment. */
   isHarmlessAfter?(beginning: string): boolean
 }
@@ -59,7 +59,7 @@ export async function* decodeLines(
 
 /** @returns a function that takes the next bytes, and yields the lines that they complete */
 function createSplitter(source: string, options: DecodeOptions): (piece: Buffer, isLast: boolean) => Generator<string> {
-  const { mostBytes = Number.POSITIVE_INFINITY } = options
+  const { maxBytes = Number.POSITIVE_INFINITY } = options
   let encoding: Encoding | undefined
   let rest: Buffer = Buffer.alloc(0)
   /** How many bytes of the rest are known to contain no line end. */
@@ -69,12 +69,12 @@ function createSplitter(source: string, options: DecodeOptions): (piece: Buffer,
   const refuse = (cause: string): never => {
     throw new TextError(source, number, cause)
   }
-  const tooLong = `it is longer than the limit of ${mostBytes} bytes`
+  const tooLong = `it is longer than the limit of ${maxBytes} bytes`
   const lineOf = (bytes: Buffer, from: Encoding): string => {
     const text = from === 'UTF-8' ? fromUtf8(bytes, options, refuse) : fromUtf16(bytes, from, refuse)
     // Files that were joined have a mark at the beginning of a later line too.
     const line = text.replace(/^\ufeff+/, '')
-    if (line.length * 3 > mostBytes && Buffer.byteLength(line) > mostBytes) refuse(tooLong)
+    if (line.length * 3 > maxBytes && Buffer.byteLength(line) > maxBytes) refuse(tooLong)
     number++
     return line
   }
@@ -96,7 +96,7 @@ function createSplitter(source: string, options: DecodeOptions): (piece: Buffer,
     }
     rest = bytes.subarray(start)
     searched = at - start
-    if (rest.length > mostBytes * width + MARK_BYTES) refuse(tooLong)
+    if (rest.length > maxBytes * width + MARK_BYTES) refuse(tooLong)
     if (isLast && rest.length > 0) yield lineOf(rest, encoding)
   }
 }

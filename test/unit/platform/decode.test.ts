@@ -21,9 +21,9 @@ const SAVED: Record<string, (text: string) => Buffer> = {
   'UTF-16BE': (text) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16(),
 }
 
-async function linesOf(pieces: Iterable<Buffer>, mostBytes = 1000): Promise<string[]> {
+async function linesOf(pieces: Iterable<Buffer>, maxBytes = 1000): Promise<string[]> {
   const lines: string[] = []
-  for await (const line of decodeLines(Readable.from(pieces), 'in', { mostBytes })) lines.push(line)
+  for await (const line of decodeLines(Readable.from(pieces), 'in', { maxBytes })) lines.push(line)
   return lines
 }
 

@@ -62,7 +62,7 @@ export function addLamport(program: Command): void {
 const COMPOSE_LINE = /^(\S+)\s+\| (\{.*)$/
 
 /** Other programs write into the same log. Only the lines that may be records must be proper text. */
-const LOG_TEXT: DecodeOptions = { mostBytes: 16 << 20, isHarmlessAfter: (beginning) => !beginning.includes('{') }
+const LOG_TEXT: DecodeOptions = { maxBytes: 16 << 20, isHarmlessAfter: (beginning) => !beginning.includes('{') }
 
 /** Passes every record of a log to the checker. @param name names the log in errors @returns the number of records */
 export async function readLog(

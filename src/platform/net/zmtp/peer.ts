@@ -86,7 +86,7 @@ export class Peer {
   /** The address of the other side, if it made the connection. */
   readonly address: string | null
   readonly #socket: Socket
-  readonly #mostBytes: number
+  readonly #maxBytes: number
   readonly #gathers: boolean
   readonly #events: PeerEvents
   readonly #inlet = new Inlet()
@@ -127,7 +127,7 @@ export class Peer {
   ) {
     this.#socket = socket
     this.address = socket.remoteAddress ?? null
-    this.#mostBytes = frameBytes
+    this.#maxBytes = frameBytes
     this.#gathers = gathers
     this.#events = events
     this.#handshakeTimer = setTimeout(() => {
@@ -280,7 +280,7 @@ export class Peer {
    */
   #readMessage(): Buffer[] | null {
     for (;;) {
-      const frame = this.#framing.frame(this.#mostBytes)
+      const frame = this.#framing.frame(this.#maxBytes)
       if (frame === null) return null
       const { flags } = this.#framing
       if ((flags & COMMAND) !== 0) {
@@ -289,8 +289,8 @@ export class Peer {
       }
       this.#frames.push(frame)
       this.#frameBytes += frame.length
-      if (this.#frameBytes > this.#mostBytes + AROUND_BYTES)
-        throw new Error(`it sent a message of more than ${this.#mostBytes + AROUND_BYTES} bytes`)
+      if (this.#frameBytes > this.#maxBytes + AROUND_BYTES)
+        throw new Error(`it sent a message of more than ${this.#maxBytes + AROUND_BYTES} bytes`)
       if (this.#frames.length > MESSAGE_FRAMES)
         throw new Error(`it sent a message of more than ${MESSAGE_FRAMES} frames`)
       if ((flags & MORE) !== 0) continue
