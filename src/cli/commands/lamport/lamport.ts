@@ -3,13 +3,13 @@ import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { stripVTControlCharacters } from 'node:util'
 import type { Command } from 'commander'
-import { escapeControls } from '../../../platform/logger/pretty.ts'
+import { escapeControls, type LogRecord } from '../../../platform/logger/phrases.ts'
 import { type DecodeOptions, decodeLines } from '../../../platform/text/decode.ts'
 import { parseJson } from '../../../protocol/envelope.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
 import { wholeBetween } from '../../cluster/numbers.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
-import { createLamportChecker, type LamportChecker, type LamportReport, type LogRecord } from './check.ts'
+import { createLamportChecker, type LamportChecker, type LamportReport } from './check.ts'
 
 type Options = { least: number; json?: true }
 
@@ -62,7 +62,7 @@ export function addLamport(program: Command): void {
 const COMPOSE_LINE = /^(\S+)\s+\| (\{.*)$/
 
 /** Other programs write into the same log. Only the lines that may be records must be proper text. */
-const LOG_TEXT: DecodeOptions = { mostBytes: 16 << 20, isHarmlessAfter: (beginning) => !beginning.includes('{') }
+const LOG_TEXT: DecodeOptions = { maxBytes: 16 << 20, isHarmlessAfter: (beginning) => !beginning.includes('{') }
 
 /** Passes every record of a log to the checker. @param name names the log in errors @returns the number of records */
 export async function readLog(
