@@ -14,9 +14,9 @@ import { filesBelow, root, setup } from './setup.mjs'
 
 /**
  * How many test files run at the same time: one more than there are cores, because tests also wait for disks and timers.
- * An e2e test has many processes, and docker tests share one Docker engine.
+ * The e2e tests outside `npm test` put their clusters under heavy load, and docker tests share one Docker engine.
  */
-const AT_ONCE = { unit: availableParallelism() + 1, sim: availableParallelism() + 1, e2e: 3, docker: 1 }
+const AT_ONCE = { unit: availableParallelism() + 1, sim: availableParallelism() + 1, e2e: 2, docker: 1 }
 const MINUTE_MS = 60_000
 /** The time limit for one test file. Only a file that hangs reaches it. */
 const LIMIT_MS = { unit: 10 * MINUTE_MS, sim: 20 * MINUTE_MS, e2e: 10 * MINUTE_MS, docker: 20 * MINUTE_MS }
@@ -60,7 +60,9 @@ function lint() {
 }
 
 function run(files) {
-  const atOnce = Math.min(...suites.map((suite) => AT_ONCE[kindOf(suite)]))
+  const atOnce = process.argv.includes('quick')
+    ? AT_ONCE.unit
+    : Math.min(...suites.map((suite) => AT_ONCE[kindOf(suite)]))
   const limit = Math.max(...suites.map((suite) => LIMIT_MS[kindOf(suite)]))
   const runner = ['--test', '--test-reporter=spec', `--test-concurrency=${atOnce}`, `--test-timeout=${limit}`]
   const stuck = ['--import', pathToFileURL(join(root, 'scripts', 'stuck.mjs')).href]
