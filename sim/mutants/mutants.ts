@@ -31,6 +31,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '',
     profile: 'blackouts',
     seeds: 300,
+    caughtBy: 26,
   },
   {
     name: 'R8: an ack from another view counts',
@@ -55,6 +56,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: ')',
     profile: 'crash points',
     seeds: 300,
+    caughtBy: 21,
   },
   {
     name: 'ack before fsync',
@@ -119,6 +121,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'const seals = {};',
     profile: 'churn',
     seeds: 300,
+    caughtBy: 6,
   },
   {
     name: 'R6: decided by one flush instead of all',
@@ -135,6 +138,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '[flushes.reduce((a, b) => (a.position <= b.position ? a : b)).instance]',
     profile: 'all down',
     seeds: 40,
+    caughtBy: 9,
   },
   {
     name: 'R7 fetch skipped',
@@ -151,6 +155,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (change.phase === 'record')",
     profile: 'blackouts',
     seeds: 300,
+    caughtBy: 32,
   },
   {
     name: 'quorum one less',
@@ -167,6 +172,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'r.installed.view.quorum',
     profile: 'scaling',
     seeds: 40,
+    caughtBy: 7,
   },
   {
     name: 'finished origins are remembered for ever',
@@ -215,6 +221,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'if (false)',
     profile: 'rescaling',
     seeds: 40,
+    caughtBy: 8,
   },
   {
     name: 'two that do not hear each other both stay',
@@ -287,6 +294,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'if (true)',
     profile: 'slow links',
     seeds: 50,
+    caughtBy: 6,
   },
   {
     name: 'no bound on what lags',
