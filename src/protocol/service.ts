@@ -248,7 +248,7 @@ export function unknownService({ services, plugins }: Application, name: string)
   const names = [...services.keys()].filter((one) => one !== STORE_HASH).sort()
   const meant = closest(name.toLowerCase(), names)
   const guess = meant === undefined ? '' : ` (did you mean ${meant}?)`
-  const hint = meant === undefined && plugins === 0 ? '; no plug-in is loaded, see SERVICES_DIR' : ''
+  const hint = meant === undefined && plugins === 0 && /^[\w.]{1,16}$/.test(name) ? '; see SERVICES_DIR' : ''
   return refuse('unknown_service', `unknown service ${quote(name)}${guess}; there are ${names.join(', ')}${hint}`)
 }
 

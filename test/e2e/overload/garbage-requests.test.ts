@@ -36,7 +36,7 @@ test('broker, ref and servers answer every kind of invalid request with an error
       const { status, code, description, message, retriable } = envelope.data
       assert.equal(status, 'erro', `${what} to ${url}: ${JSON.stringify(envelope)}`)
       assert.ok((ERROR_CODES as readonly unknown[]).includes(code), `${what}: ${code}`)
-      assert.ok(typeof description === 'string' && description.length < 600, `${what}: ${description}`)
+      assert.ok(typeof description === 'string' && description.length < 400, `${what}: ${description}`)
       assert.equal(message, description)
       assert.equal(retriable, false, `${what} to ${url}: ${description}`)
     }
