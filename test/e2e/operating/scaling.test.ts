@@ -77,11 +77,7 @@ test('a fourth and a fifth server join while bots chat, get all files, and leave
   // Two of five may die at once.
   const dead = ['server-1', 'server-2'].map((server) => ({ server, starts: cluster.starts(server) }))
   for (const { server } of dead) cluster.kill(server)
-  // If one of the three is late for a second, the others rightly refuse for that long.
-  const reply = await waitFor(async () => {
-    const answer = await client.ask('channel', { channel: 'written-by-three', user: 'nobody', id: 'by-three' })
-    return answer.retriable !== true && answer
-  }, 'a final answer')
+  const reply = await client.ask('channel', { channel: 'written-by-three', user: 'nobody' })
   assert.equal(reply.status, 'sucesso', JSON.stringify(reply))
   for (const { server, starts } of dead) await cluster.back(server, starts)
   await untilMembers(cluster, [1, 2, 3, 4, 5], log)

@@ -83,10 +83,12 @@ test('the gateway survives unread batch replies, endless bodies and unread strea
   for (let i = 0; i < 300; i++) sockets.push(mute(httpPort, `${HEAD(announced)}[${' '.repeat(announced / 2)}`))
   await Promise.all(Array.from({ length: 200 }, (_, i) => publish(100 + i)))
   // In the meantime, other clients get an answer or a refusal at once.
-  const sum = () => fetch(`http://127.0.0.1:${httpPort}/rpc`, { method: 'POST', headers: JSON_TYPE, body: SUM })
   for (let i = 0; i < 20; i++) {
-    // The gateway may close an idle connection just when fetch uses it again.
-    const { status } = await sum().catch(sum)
+    const { status } = await fetch(`http://127.0.0.1:${httpPort}/rpc`, {
+      method: 'POST',
+      headers: JSON_TYPE,
+      body: SUM,
+    })
     assert.ok(status === 200 || status === 503, `answered ${status}`)
   }
   for (const socket of sockets) socket.destroy()

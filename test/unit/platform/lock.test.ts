@@ -65,14 +65,11 @@ test('a process that is stopped keeps its lock', async () => {
 
 test('exactly one of many concurrent attempts gets the lock', async () => {
   const directory = join(root, 'many')
-  for (let round = 0, won = 0; won < 10; round++) {
-    assert.ok(round < 30, `only ${won} of ${round} rounds had a winner`)
+  for (let round = 0; round < 10; round++) {
     const outcomes = await Promise.allSettled(Array.from({ length: 12 }, () => lockDirectory(directory)))
     const held = outcomes.filter((outcome) => outcome.status === 'fulfilled')
-    // On a starved machine, even the first may give up waiting for the others to withdraw.
-    assert.ok(held.length <= 1)
-    won += held.length
-    await held[0]?.value.release()
+    assert.equal(held.length, 1)
+    await held[0]!.value.release()
   }
   assert.deepEqual(locks(directory), [])
 })
