@@ -11,7 +11,7 @@ import { DEFAULT_OPTIONS, type Options, type OtherMember, type Replica, type Res
 import type { Effect, Input } from './types.ts'
 import { answerCopy, progressCopy, sayHello, takeCopied } from './views/copy.ts'
 import { isSame } from './views/sameness.ts'
-import { reportSilence, watchPeers } from './views/silence.ts'
+import { reportSilence, takeReach, watchPeers } from './views/silence.ts'
 import { learnView, progressChange, recordInstall, sendFlush, setPeers, takeFlush } from './views/view-change.ts'
 import { confirmPromise, sendAck, takeAck } from './writes/acks.ts'
 import { answerDurable, expireWaiters } from './writes/answers.ts'
@@ -152,6 +152,8 @@ function take(r: Replica, input: Input): void {
       // Events that this step has made so far belong to the old view.
       broadcastEvents(r)
       return learnView(r, input.view)
+    case 'reach':
+      return takeReach(r, input.server, input.isReached)
     case 'disk':
       r.requests.diskFull = input.full
       return

@@ -71,6 +71,8 @@ export type OtherMember = {
   /** The digest of its order up to `ordered`. */
   digest: string
   heardAt: number
+  /** The connection to it has closed, and has not opened again. */
+  isLost: boolean
   flush: FlushMessage | null
   /** It has acknowledged in the newest known view, so it needs no more flushes. */
   ackedView: boolean

@@ -28,6 +28,7 @@ export type Input =
   | { type: 'committed'; commitId: number }
   | { type: 'checkpointed'; commitId: number }
   | { type: 'view'; view: View }
+  | { type: 'reach'; server: Instance; isReached: boolean }
   | { type: 'disk'; full: boolean }
   | { type: 'drain' }
   | { type: 'tick' }

@@ -4,7 +4,7 @@ import type { RoleContext } from '../platform/process/role.ts'
 import type { SpaceWatch } from '../platform/store/disk-full.ts'
 import type { StoreOptions } from '../platform/store/store.ts'
 import type { Data } from '../protocol/envelope.ts'
-import type { Endpoint, Rank } from '../protocol/replica.ts'
+import type { Endpoint, Instance, Rank } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import type { ChatState } from '../services/chat/state.ts'
 import type { Intake } from './clients/intake.ts'
@@ -42,6 +42,8 @@ export type Engine = Tools &
     onRequests(requests: readonly ClientRequest[]): void
     /** Receives the data of an answer from ref. */
     onRef(data: Data): void
+    /** See `PeersOptions`. */
+    onReach?(server: Instance, isReached: boolean): void
     onDisk(full: boolean): void
     /** Receives the number of messages exchanged with clients. */
     onExchange?(messages: number): void

@@ -129,6 +129,7 @@ export async function startServer({
     url: listenUrl(config.peerPort),
     onMessage: (message) => engine?.onMessage?.(message),
     onTimekeeping: (envelope) => engine?.onTimekeeping?.(envelope),
+    onReach: (server, isReached) => engine?.onReach?.(server, isReached),
     onRequest: (body) => answerTool(context, body, tools, files),
   })
   const endpoint: Endpoint = { peer: advertised(peers.endpoint) }

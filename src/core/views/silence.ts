@@ -1,9 +1,9 @@
 /**
  * Silence: a server reports a member to `ref` if that member's promise, flush or install has kept it waiting for more
  * than a second, even if other messages arrive; if it hears nothing from the member; or if the member is so far behind
- * that too many events must be kept for it. `ref` decides what follows.
+ * that too many events must be kept for it. A closed connection is reported at once. The issuer decides what follows.
  */
-import type { Rank } from '../../protocol/replica.ts'
+import type { Instance, Rank } from '../../protocol/replica.ts'
 import type { OtherMember, Replica } from '../state.ts'
 import { nextOrigin } from '../writes/ordering.ts'
 import { eventAt, oldest, roughBytes } from '../writes/origin-events.ts'
@@ -22,6 +22,12 @@ export function watchPeers(r: Replica): void {
   }
 }
 
+/** Takes the news that the connection to another server has closed or opened. */
+export function takeReach(r: Replica, server: Instance, isReached: boolean): void {
+  for (const peer of r.peers.values()) if (peer.member.instance === server) peer.isLost = !isReached
+  reportSilence(r)
+}
+
 /** Sends `ref` a report at once if the list of silent members has changed. */
 export function reportSilence(r: Replica): void {
   const silent = silentPeers(r).join(' ')
@@ -36,7 +42,7 @@ export function silentPeers(r: Replica): Rank[] {
   const lagging = lagger(r)
   const silent = [...r.peers.values()].filter((peer) => {
     const waiting = peer.waitingSince !== 0 && r.now - peer.waitingSince > SILENT_MS
-    return waiting || r.now - peer.heardAt > UNHEARD_MS || peer === lagging
+    return waiting || peer.isLost || r.now - peer.heardAt > UNHEARD_MS || peer === lagging
   })
   return silent.map((peer) => peer.member.rank).sort((a, b) => a - b)
 }

@@ -80,14 +80,15 @@ export function learnView(r: Replica, view: View): void {
 
 /** Starts anew with the other members of a view. These are the servers to hear and to copy from. */
 export function setPeers(r: Replica, view: View): void {
+  const lost = [...r.peers.values()].filter((peer) => peer.isLost).map((peer) => peer.member.instance)
   r.peers = new Map()
   for (const member of view.members) {
     if (member.instance === r.instance) continue
-    r.peers.set(member.rank, createPeer(r, member))
+    r.peers.set(member.rank, createPeer(r, member, lost.includes(member.instance)))
   }
 }
 
-function createPeer(r: Replica, member: View['members'][number]): OtherMember {
+function createPeer(r: Replica, member: View['members'][number], isLost: boolean): OtherMember {
   return {
     member,
     promise: 0,
@@ -98,6 +99,7 @@ function createPeer(r: Replica, member: View['members'][number]): OtherMember {
     ordered: 0,
     digest: '',
     heardAt: r.now,
+    isLost,
     flush: null,
     ackedView: false,
     waitingSince: 0,

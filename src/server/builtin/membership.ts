@@ -9,6 +9,7 @@ import { everySecond } from '../../platform/base/every-second.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import { type Endpoint, type Instance, isEndpoint, isView, sameView } from '../../protocol/replica.ts'
+import type { ListedServer, RefStatus } from '../../protocol/status.ts'
 import type { ServerContext } from '../context.ts'
 import type { Peers } from '../peers/peers.ts'
 import type { PeerLink } from '../ref/asking.ts'
@@ -37,6 +38,8 @@ export type Membership = {
   report(): void
   /** Handles the data of an answer from ref, or of a view that ref sent. */
   take(data: Data): void
+  /** What ref would answer to `status`, as far as this server knows. */
+  roster(): RefStatus
   stop(): void
 }
 
@@ -90,6 +93,11 @@ export function createMembership({ name }: ServerContext, options: MembershipOpt
       if (Array.isArray(data.servers)) servers = data.servers.filter(isMap)
       update([])
       takeView(data.view)
+    },
+    roster() {
+      const { cluster, known: view } = replica
+      const ranks = view?.members.map(({ rank }) => rank) ?? []
+      return { cluster, view, total: ranks.length, ranks, servers: servers as ListedServer[] }
     },
     stop() {
       stopped = true

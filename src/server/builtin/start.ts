@@ -82,6 +82,7 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
     },
     onRequests: steps.request,
     onRef: membership.take,
+    onReach: (server, isReached) => post({ type: 'reach', server, isReached }),
     onDisk: (full) => post({ type: 'disk', full }),
     onExchange: clocks.exchanged,
     onTimekeeping: clocks.take,

@@ -23,6 +23,8 @@ const LINGER_MS = 500
 
 export type PeersOptions = Receivers & {
   url: string
+  /** Another server can be reached, or can no longer be reached because its connection has closed. */
+  onReach?(server: Instance, isReached: boolean): void
   /**
    * Answers a request from a tool, from a program in another language, or from a server that cannot start yet.
    * @returns the reply's body
@@ -78,13 +80,17 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
     },
   })
   const channels = new Map<Instance, Channel>()
-  const open = (url: string): Channel => {
+  const open = (to: Instance, url: string): Channel => {
     const connection: Connection = dial(url, {
       ...withClusterKey(context, url),
       identity: instance,
       heartbeats: true,
       frameBytes: MESSAGE_BYTES,
-      onOpen: () => connection.send(LISTENING),
+      onOpen() {
+        connection.send(LISTENING)
+        options.onReach?.(to, true)
+      },
+      onLost: () => options.onReach?.(to, false),
       onMessage: receive,
     })
     return { url, connection }
@@ -108,7 +114,7 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
         channels.delete(to)
         connection.close()
       }
-      for (const [to, { peer }] of endpoints) if (!channels.has(to)) channels.set(to, open(peer))
+      for (const [to, { peer }] of endpoints) if (!channels.has(to)) channels.set(to, open(to, peer))
     },
     close() {
       for (const { connection } of channels.values()) connection.close(LINGER_MS)

@@ -143,6 +143,8 @@ export type DialOptions = Reading & {
   heartbeats: boolean
   /** The connection is open. */
   onOpen?(): void
+  /** A connection that was open has ended. Further attempts follow. */
+  onLost?(): void
   /**
    * More can be sent: the connection has opened, the kernel has taken everything, or the connection has ended and its
    * queue was discarded.
@@ -169,7 +171,18 @@ const LONGEST_PAUSE_MS = 1000
 /** Connects as a DEALER, and reconnects whenever the connection ends. The other side need not be there yet. */
 export function dial(
   url: string,
-  { identity, credentials, frameBytes, heartbeats, onOpen, onRoom, onRefused, onFailed, ...reading }: DialOptions,
+  {
+    identity,
+    credentials,
+    frameBytes,
+    heartbeats,
+    onOpen,
+    onLost,
+    onRoom,
+    onRefused,
+    onFailed,
+    ...reading
+  }: DialOptions,
 ): Connection {
   const reader = new Reader(reading)
   const options: PeerOptions = { kind: 'DEALER', identity, credentials, frameBytes }
@@ -177,9 +190,11 @@ export function dial(
   let pause = FIRST_PAUSE_MS
   let peer: Peer
   let closed = false
+  let wasOpen = false
   const events = {
     onOpen() {
       pause = FIRST_PAUSE_MS
+      wasOpen = true
       if (heartbeats) peer.beat()
       onOpen?.()
       onRoom?.()
@@ -190,6 +205,8 @@ export function dial(
     onFailed,
     onClose() {
       if (closed) return
+      if (wasOpen) onLost?.()
+      wasOpen = false
       onRoom?.()
       timer = setTimeout(open, pause).unref()
       pause = Math.min(2 * pause, LONGEST_PAUSE_MS)
