@@ -5,16 +5,19 @@ import { requestsIn, serviceOf, unavailableReply } from '../../src/broker/bodies
 import { readClient, readWorker } from '../../src/broker/frames.ts'
 import { errorIn } from '../../src/client/error.ts'
 import { createClock } from '../../src/core/lamport.ts'
+import { ClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { withTell } from '../../src/platform/logger/logger.ts'
 import { firstClock, lastClock, WIDE } from '../../src/protocol/carried.ts'
 import { decode, encode, MalformedError } from '../../src/protocol/codec.ts'
 import { type Data, isMap, readBody } from '../../src/protocol/envelope.ts'
-import { isCount } from '../../src/protocol/replica.ts'
+import { type Instance, isCount } from '../../src/protocol/replica.ts'
+import { absentTopic, callTopic, readSealed, readSignal } from '../../src/protocol/route.ts'
 import { scan } from '../../src/protocol/scan.ts'
 import { restamp, stampClock, stampId, writeStamp } from '../../src/protocol/stamp.ts'
 import { Forward } from '../../src/proxy/forward.ts'
 import { readRequest } from '../../src/ref/requests.ts'
 import { receiveMessage } from '../../src/server/peers/receive.ts'
+import { createSealer } from '../../src/server/peers/route/sealing.ts'
 import { BYTES, MESSAGEPACK } from '../formats.ts'
 import { type Targets, unless } from '../target.ts'
 import { ENDPOINT, ORIGIN, recorded, SENDER, VIEW, VIEW_ID } from './samples.ts'
@@ -121,6 +124,24 @@ export const MESSAGES: Targets = {
       return isAccepted
     },
   }),
+
+  route() {
+    const key = new ClusterKey(Buffer.alloc(32))
+    const [from, to] = ['a', 'b'] as [Instance, Instance]
+    const sealed = createSealer(key, from, 'call').seal(to, Buffer.from('content'))
+    const topics = [callTopic(to, sealed), absentTopic(to, 'proxy')]
+    return {
+      format: BYTES,
+      samples: [encode({ service: 'sealed', data: sealed }), ...topics.map((topic) => Buffer.from(topic))],
+      read(input) {
+        const signal = readSignal(String(input))
+        const found = signal?.type === 'call' ? signal.sealed : readSealed(unless(MalformedError, () => decode(input)))
+        const content = found === null ? 'forged' : createSealer(key, to, 'call').open(found)
+        if (typeof content !== 'string') assert.equal(String(content), 'content')
+        return signal !== null || found !== null
+      },
+    }
+  },
 
   ref: () => ({
     format: MESSAGEPACK,

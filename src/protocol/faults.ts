@@ -1,7 +1,10 @@
 /** The Lab's faults, and the messages about them on the IPC channels between console, launcher and servers. */
 
-export const FAULT_KINDS = ['pause', 'kill', 'cut', 'delay', 'clock', 'disk'] as const
+export const FAULT_KINDS = ['pause', 'kill', 'cut', 'delay', 'clock', 'disk', 'links'] as const
 export type FaultKind = (typeof FAULT_KINDS)[number]
+
+/** The faults that the lesson Detective hides. `links` has no symptom that the lesson measures. */
+export const HIDDEN_KINDS: readonly FaultKind[] = FAULT_KINDS.filter((kind) => kind !== 'links')
 
 export const USUAL_FAULT_SECONDS = 20
 export const MAX_FAULT_SECONDS = 60
@@ -26,7 +29,14 @@ export type LabRequest = { lab: 'break'; order: FaultOrder } | { lab: 'heal' }
 export type LabNotice = { lab: 'faults'; faults: Fault[]; isAnswer: boolean; pausedPids: number[] }
 
 /** From the launcher to a server: all faults that the server has to act out itself. */
-export type ServerFaults = { lab: 'act'; isCut: boolean; delayMs: number; clockMs: number; isDiskFull: boolean }
+export type ServerFaults = {
+  lab: 'act'
+  isCut: boolean
+  hasNoLinks: boolean
+  delayMs: number
+  clockMs: number
+  isDiskFull: boolean
+}
 
 /** @param faults those of one server */
 export function actsOf(faults: readonly Fault[]): ServerFaults {
@@ -34,6 +44,7 @@ export function actsOf(faults: readonly Fault[]): ServerFaults {
   return {
     lab: 'act',
     isCut: find('cut') !== undefined,
+    hasNoLinks: find('links') !== undefined,
     delayMs: find('delay')?.ms ?? 0,
     clockMs: find('clock')?.ms ?? 0,
     isDiskFull: find('disk') !== undefined,

@@ -13,6 +13,8 @@ type Finding = 'offset_ms' | 'error_ms' | 'round_trip_ms' | 'correction_ms'
 type ByRank = Record<string, number | null>
 type View = { view: number; members: Rank[]; quorum: number }
 type Change = Record<'left_out' | 'stopped' | 'joined', Rank[]> & { back: Numbers<'rank' | 'away_ms' | 'copied'>[] }
+/** The server that writes the record, and another one. */
+type Pair = { rank: Rank; other: Rank }
 export type Chat = { user: unknown; channel?: unknown; to?: unknown; text?: unknown }
 export type BrokerCounts = Numbers<'requests' | 'replies' | 'redispatched' | 'refused'>
 /** Why the cluster does not answer the console. */
@@ -46,6 +48,9 @@ export type LogFields = {
   'ref answers again': { away_ms: number }
   'view without this server': View
   'installed view': { view: number; members: Rank[]; position: number; origin: string | null }
+  'no direct link: sending through the proxy': Pair
+  'sending through the proxy': Pair
+  'the direct link is back': Pair
   'following the log': { rank: Rank; log: string; position: number }
   replicated: { events: number; from?: ByRank; origins: Record<string, number>; position: number }
   said: Chat & { id: unknown; event_clock: number }

@@ -29,6 +29,8 @@ export type ServerStatus = {
   log?: { url: string; offset: number }
   hearsQuorum?: boolean
   diskFull?: boolean
+  /** The servers with which it exchanges messages through the proxy. Only the built-in engine has this. */
+  throughProxy?: Rank[]
 }
 
 /** A status with what the peer port adds to it. */

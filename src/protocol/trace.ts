@@ -20,8 +20,8 @@ type Message = {
 export type Happening =
   /** The message carries the record's `clock`. */
   | ({ kind: 'sent' } & Message)
-  /** `carried` is the `clock` of the matching `sent` record. */
-  | ({ kind: 'received'; carried: number } & Message)
+  /** `carried` is the `clock` of the matching `sent` record. `throughProxy`: it took the servers' second route. */
+  | ({ kind: 'received'; carried: number; throughProxy?: true } & Message)
   /** An fsync has ended: each origin's events up to this seq are on this server's disk. */
   | { kind: 'stored'; seqs: Record<string, number> }
   /** Lines with positions from `first` to `last` were appended to a public file. */

@@ -11,8 +11,10 @@ import type { Logger } from '../platform/logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/logger/message-log.ts'
 import { firstClock, isAt, lastClock, withLastClock } from '../protocol/carried.ts'
 import { encode } from '../protocol/codec.ts'
+import { INBOX_PREFIX } from '../protocol/route.ts'
 import { REPLICA_PREFIX, ROLL_CALL_PREFIX, TOPIC_BYTES } from '../protocol/topics.ts'
 import { WELCOME_TOPIC } from '../protocol/welcome.ts'
+import { Inboxes } from './inboxes.ts'
 import { RollCall } from './roll-call.ts'
 import { createTopics, MAX_TOPICS, type Topics } from './topics.ts'
 
@@ -20,6 +22,7 @@ const SUBSCRIBE = 1
 const WELCOME = Buffer.from(`${WELCOME_TOPIC}/`)
 const ROLL_CALL = Buffer.from(ROLL_CALL_PREFIX)
 const REPLICAS = Buffer.from(`${REPLICA_PREFIX}/`)
+const INBOX = Buffer.from(INBOX_PREFIX)
 const NOTHING = { publications: 0, bytes: 0, subscriptions: 0, malformed: 0 }
 
 export type ForwardOptions = {
@@ -32,6 +35,7 @@ export class Forward {
   /** The number of publications since the start. */
   forwarded = 0
   readonly rollCall = new RollCall((topic, subscribe) => this.#tell(topic, subscribe))
+  readonly #inboxes = new Inboxes((topic, subscribe) => this.#tell(topic, subscribe))
   readonly #options: ForwardOptions
   readonly #complain: Complain
   readonly #messages: MessageLog | null
@@ -69,14 +73,17 @@ export class Forward {
     }
     const topic = frames[0]!
     if (isAt(topic, 0, ROLL_CALL)) return this.rollCall.hear(topic.toString('latin1'))
+    const isRouted = isAt(topic, 0, INBOX)
     // A server also sends these if another proxy has asked for them, or an earlier process of this one.
-    if (!this.#topics.hasReplicas && isAt(topic, 0, REPLICAS)) return
+    if (!isRouted && !this.#topics.hasReplicas && isAt(topic, 0, REPLICAS)) return
     this.#counts.publications++
     this.forwarded++
     const body = frames[1]!
     this.#counts.bytes += body.length
     const sent = lastClock(body, 'sent')
-    if (sent === null) this.#hearStranger(body)
+    // The two servers trace a sealed message as their own, and not a byte of it may change.
+    if (isRouted) this.#clock = tick(mergeClient(this.#clock, firstClock(body)))
+    else if (sent === null) this.#hearStranger(body)
     else {
       this.#clock = mergeTrusted(this.#clock, sent)
       this.#messages?.received('server>proxy', body, sent, this.#clock)
@@ -111,7 +118,7 @@ export class Forward {
       if (subscribe) this.rollCall.whenKnown(() => this.#welcome(topic))
       return
     }
-    if (isAt(topic, 0, ROLL_CALL)) return
+    if (isAt(topic, 0, ROLL_CALL) || this.#inboxes.take(topic.toString('latin1'), subscribe)) return
     this.#counts.subscriptions++
     if (subscribe) this.#topics.add(topic.toString('latin1'))
     else this.#topics.remove(topic.toString('latin1'))

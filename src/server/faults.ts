@@ -3,7 +3,7 @@ import type { SpaceWatch } from '../platform/store/disk-full.ts'
 import type { ServerFaults } from '../protocol/faults.ts'
 import type { OwnOrders } from './lab-orders.ts'
 
-let faults = { isCut: false, delayMs: 0, clockMs: 0 }
+let faults = { isCut: false, hasNoLinks: false, delayMs: 0, clockMs: 0 }
 
 /** Node keeps the launcher's earlier messages until this is called. */
 export function listenForFaults(space: SpaceWatch, orders: OwnOrders | null): void {
@@ -18,6 +18,9 @@ export function listenForFaults(space: SpaceWatch, orders: OwnOrders | null): vo
 
 /** The machine's wall clock, ms since 1970. */
 export const wallClock = (): number => Date.now() + faults.clockMs
+
+/** Whether the direct links to other servers lose everything. The proxy, ref and tools are not affected. */
+export const hasNoLinks = (): boolean => faults.hasNoLinks
 
 /** Wraps a function that sends or receives messages, so that a fault can drop or delay them. */
 export function overNetwork<Peer = void>(

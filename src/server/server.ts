@@ -127,6 +127,17 @@ export async function startServer({
   }
   const peers = await createPeers(context, {
     url: listenUrl(config.peerPort),
+    proxies: {
+      rank,
+      publisher,
+      isOnlyRoute: config.replicaRoute === 'proxy',
+      credentials: config.access === 'keys' ? clusterKey.clientCredentials : undefined,
+      follow(onUrls) {
+        if (isComposed) return followInstances(config.proxyOutUrls, onUrls)
+        onUrls(config.proxyOutUrls)
+        return () => {}
+      },
+    },
     onMessage: (message) => engine?.onMessage?.(message),
     onTimekeeping: (envelope) => engine?.onTimekeeping?.(envelope),
     onReach: (server, isReached) => engine?.onReach?.(server, isReached),

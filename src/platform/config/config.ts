@@ -63,6 +63,8 @@ export type Config = {
   publicationSeconds: boolean
   /** The log that the servers follow; null for the built-in engine. */
   logAddress: LogAddress | null
+  /** `auto`: servers use the proxy for each other only while a direct link fails. `proxy`: they always do. */
+  replicaRoute: 'auto' | 'proxy'
   replicas: number
   bots: number
   /** Messages per second of each bot. */
@@ -283,6 +285,7 @@ const VARIABLES = {
   PUBLICATION_ENVELOPE: flag('0'),
   PUBLICATION_SECONDS: flag('0'),
   LOG_URL: variable(readLogUrl, null),
+  REPLICA_ROUTE: oneOf('auto or proxy', ['auto', 'proxy'], 'auto'),
   REPLICAS: whole(1, 99, 3),
   BOTS: whole(0, 99, 2),
   BOT_RATE: rate,
@@ -361,6 +364,7 @@ function assemble(given: Given): Config {
     publicationEnvelope: given.PUBLICATION_ENVELOPE === '1',
     publicationSeconds: given.PUBLICATION_SECONDS === '1',
     logAddress: given.LOG_URL,
+    replicaRoute: given.REPLICA_ROUTE,
     replicas: given.REPLICAS,
     bots: given.BOTS,
     botRate: given.BOT_RATE,

@@ -52,7 +52,8 @@ function traceSent(link: MessageLink, message: Message, clock: number): void {
 }
 
 function traceReceived(link: MessageLink, message: Message, carried: number, clock: number): void {
-  trace.record(clock, () => ({ kind: 'received', link, message: shortNameOf(message), carried }))
+  const route = trace.isThroughProxy ? { throughProxy: true as const } : null
+  trace.record(clock, () => ({ kind: 'received', link, message: shortNameOf(message), carried, ...route }))
 }
 
 /** A fast hash of a password would let the readers of logs and traces test guesses, so names leave it out. */

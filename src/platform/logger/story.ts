@@ -41,6 +41,7 @@ const FAULTS: Readonly<Record<FaultKind, string>> = {
   delay: 'has a slow network',
   clock: 'has a wrong clock',
   disk: 'has a full disk',
+  links: 'has no direct links',
 }
 
 const CAUSES: Readonly<Record<Cause, string>> = {
@@ -139,6 +140,10 @@ export class Story {
       this.#isStalled = false
       return 'there is a majority again: writes go on'
     },
+    'no direct link: sending through the proxy': (pair, _, who) =>
+      tellOfPair(pair, who, 'have no direct link, and talk through the proxy'),
+    'sending through the proxy': (pair, _, who) => tellOfPair(pair, who, 'talk through the proxy'),
+    'the direct link is back': (pair, _, who) => tellOfPair(pair, who, 'talk directly again'),
     'following the log': ({ rank, log }) => `server ${rank} follows the log at ${log}`,
     said: (record, columns) => (this.#isNew(record.id) ? tellMessage(record, columns) : []),
     'said more': ({ messages }) => `… and ${more(messages)}`,
@@ -217,6 +222,11 @@ export const levelOf = ({ level }: LogRecord): LogLevel =>
 
 const calm = (text: string): Sentence => ({ level: 'info', text })
 const span = (ms: number): string => (Math.abs(ms) < 1000 ? `${Math.abs(ms)} ms` : seconds(ms))
+
+/** Both servers write such a record. In a log of several processes, the lower rank speaks for both. */
+function tellOfPair({ rank, other }: Told<'sending through the proxy'>, who: string | null, what: string): string[] {
+  return who !== null && rank > other ? [] : [`${servers([rank, other].sort((a, b) => a - b))} ${what}`]
+}
 
 /** Only the loss of a server is a warning, whatever else has changed with it. */
 function tellView({ members, quorum, left_out, stopped, back, joined, restarted }: Told<'new view'>): Line[] {

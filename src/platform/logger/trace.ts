@@ -21,6 +21,8 @@ export class Trace {
   isRead = false
   /** Reads the process's own clock at a monotonic time. Servers set it, because their clocks can be wrong on purpose. */
   ownClock: ((monotonic: number) => number) | null = null
+  /** Whether the message that is being received has come from another server through the proxy. */
+  isThroughProxy = false
   readonly #readers = new Set<Writable>()
   readonly #monotonic: () => number
   #origin = performance.timeOrigin
@@ -93,6 +95,16 @@ export class Trace {
     if (ids === null) return
     const last = this.#records.at(-1)
     if (last !== undefined && 'link' in last) last.ids = ids
+  }
+
+  /** Marks the messages that `receive` records as having come through the proxy. */
+  throughProxy(receive: () => void): void {
+    this.isThroughProxy = true
+    try {
+      receive()
+    } finally {
+      this.isThroughProxy = false
+    }
   }
 
   /** Writes the records since the last batch to all readers. */

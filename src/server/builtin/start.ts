@@ -72,7 +72,7 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
   membership.report()
   logger.info({ rank, ...endpoint }, 'waiting for a view')
   return {
-    status: () => statusOf(replica, name, clocks.status()),
+    status: () => ({ ...statusOf(replica, name, clocks.status()), throughProxy: peers.throughProxy() }),
     readable: (log) => store.readable(log),
     state: () => replica.state as ChatState,
     isCurrent: () => replica.own !== null,

@@ -40,6 +40,8 @@ export type Publisher = {
    */
   gather(topic: string, service: string, map: Data, batch: object | undefined): void
   flush(): void
+  /** Sets the receiver of the signals of the second route between servers (protocol/route.ts). */
+  onSignal(listener: (topic: string) => void): void
   /** Replaces the proxies' addresses. Connections to those that stay are not disturbed. */
   use(urls: readonly string[]): void
   close(): void
@@ -71,7 +73,11 @@ export function createPublisher(
       publish(topic, body)
     }
   }
-  const { take, wanted } = createSubscriptions((topic) => publish(topic, encode({})))
+  let onSignal = (_topic: string): void => {}
+  const { take, wanted } = createSubscriptions(
+    (topic) => publish(topic, encode({})),
+    (topic) => onSignal(topic),
+  )
   void readLoop(socket, (frames) => take(frames[0]!))
   return {
     wanted,
@@ -89,6 +95,9 @@ export function createPublisher(
       if (gathered.size === 0) return
       for (const [topic, runs] of gathered) for (const { maps } of runs) publishMaps(topic, maps)
       gathered.clear()
+    },
+    onSignal(listener) {
+      onSignal = listener
     },
     use(urls) {
       if (socket.closed) return

@@ -1,4 +1,5 @@
 /** What the proxies have subscribed to. ZeroMQ matches subscriptions by prefix, and so does this. */
+import { isSignal } from '../../protocol/route.ts'
 import { namesReplicas, REPLICA_PREFIX, ROLL_CALL_PREFIX } from '../../protocol/topics.ts'
 
 /** The maximum size of a subscription's frame, bytes: 1 or 0, and a topic. */
@@ -17,8 +18,14 @@ export type Subscriptions = {
   wanted(topic: string): boolean
 }
 
-/** @param onRollCall called when a proxy asks whether its earlier subscriptions are known */
-export function createSubscriptions(onRollCall: (topic: string) => void): Subscriptions {
+/**
+ * @param onRollCall called when a proxy asks whether its earlier subscriptions are known
+ * @param onSignal receives the signals of the second route between servers (protocol/route.ts)
+ */
+export function createSubscriptions(
+  onRollCall: (topic: string) => void,
+  onSignal?: (topic: string) => void,
+): Subscriptions {
   const prefixes = new Set<string>()
   const lengths = new Map<number, number>()
   const remembered = new Map<string, boolean>()
@@ -51,6 +58,10 @@ export function createSubscriptions(onRollCall: (topic: string) => void): Subscr
       const subscribe = frame[0] === 1
       if (prefix.startsWith(ROLL_CALL_PREFIX)) {
         if (subscribe) onRollCall(prefix)
+        return
+      }
+      if (isSignal(prefix)) {
+        if (subscribe) onSignal?.(frame.toString('utf8', 1))
         return
       }
       if (subscribe) add(prefix)

@@ -2,17 +2,26 @@
  * The connections to the other servers. A server connects to every other server that it knows of, to send it messages
  * and to hear its broadcasts. So a server that was left out, and gets no messages from `ref`, still hears the others.
  * If a server's address is unknown, messages to it use the connection that it has made itself. Any message may get
- * lost; then it is sent again.
+ * lost; then it is sent again. If a direct link fails, messages go through the proxy too (route/).
  */
 
+import { trace } from '../../platform/logger/trace.ts'
 import { clusterGate } from '../../platform/net/gates.ts'
 import { createPortLog } from '../../platform/net/zmtp/port-log.ts'
 import { type Connection, dial, type Frames, listen, type Peer } from '../../platform/net/zmtp/zmtp.ts'
 import { encode } from '../../protocol/codec.ts'
-import { type Endpoint, type Instance, type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
+import {
+  type Endpoint,
+  type Instance,
+  type Rank,
+  type ReplicaMessage,
+  replicaEnvelope,
+} from '../../protocol/replica.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
-import { overNetwork } from '../faults.ts'
+import { hasNoLinks, overNetwork } from '../faults.ts'
 import { MESSAGE_BYTES, type Receivers, receiveMessage } from './receive.ts'
+import type { ProxyAccess } from './route/carrier.ts'
+import { createRoute } from './route/route.ts'
 
 /**
  * The maximum number of unsent bytes for a server or a tool. Further messages are dropped, and the other side asks
@@ -23,7 +32,9 @@ const LINGER_MS = 500
 
 export type PeersOptions = Receivers & {
   url: string
-  /** Another server can be reached, or can no longer be reached because its connection has closed. */
+  /** The way to the second route. With `isOnlyRoute`, messages take no other. */
+  proxies?: ProxyAccess & { isOnlyRoute: boolean }
+  /** Another server can be reached, or can no longer be reached on any route. */
   onReach?(server: Instance, isReached: boolean): void
   /**
    * Answers a request from a tool, from a program in another language, or from a server that cannot start yet.
@@ -44,10 +55,15 @@ export type Peers = {
   flush(): void
   /** Sets the list of the other servers. */
   update(endpoints: ReadonlyMap<Instance, Endpoint>): void
+  /** The ranks of the servers whose messages go through the proxy. */
+  throughProxy(): Rank[]
   close(): Promise<void>
 }
 
-/** A server's first message to another: an empty frame, which asks for the other's broadcasts. */
+/**
+ * A server's first message to another: an empty frame, which asks for the other's broadcasts. Each further one is a
+ * ping, and is answered with the same. Older servers neither send nor answer pings.
+ */
 const LISTENING = [Buffer.alloc(0)]
 
 type Channel = { url: string; connection: Connection }
@@ -55,6 +71,15 @@ type Channel = { url: string; connection: Connection }
 export async function createPeers(context: ServerContext, options: PeersOptions): Promise<Peers> {
   const { instance, time, complain } = context
   const receiveBody = overNetwork((body) => receiveMessage(body, options, complain))
+  const isOnlyRoute = options.proxies?.isOnlyRoute ?? false
+  const isDirect = (): boolean => !isOnlyRoute && !hasNoLinks()
+  const route = createRoute(context, {
+    proxies: options.proxies,
+    isOnlyRoute,
+    ping: (to) => isDirect() && put(channels.get(to)?.connection, LISTENING),
+    onReach: (server, isReached) => options.onReach?.(server, isReached),
+    onBody: overNetwork((body) => trace.throughProxy(() => receiveMessage(body, options, complain))),
+  })
   /** A connection that was diverted to the broker brings the requests of clients. They have more frames (K5). */
   const receive = (frames: Buffer[]): void =>
     frames.length === 1 ? receiveBody(frames[0]!) : complain('dropped a message that does not come from a server')
@@ -73,7 +98,10 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
       if (callers.get(name) === peer) callers.delete(name)
     },
     onMessage(frames, peer) {
-      if (frames.length === 1 && frames[0]!.length === 0) listeners.add(peer)
+      const isEmpty = frames.length === 1 && frames[0]!.length === 0
+      if (isEmpty && !listeners.has(peer)) listeners.add(peer)
+      else if (frames.length === 1 && !isDirect()) return
+      else if (isEmpty) put(peer, LISTENING)
       else if (frames.length === 1) receive(frames)
       else if (frames.at(-2)!.length !== 0) complain('dropped a message on the peer channel')
       else void options.onRequest(frames.at(-1)!).then((reply) => put(peer, [...frames.slice(0, -1), reply]))
@@ -88,14 +116,21 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
       frameBytes: MESSAGE_BYTES,
       onOpen() {
         connection.send(LISTENING)
-        options.onReach?.(to, true)
+        if (isDirect()) route.heard(to)
       },
-      onLost: () => options.onReach?.(to, false),
-      onMessage: receive,
+      onLost: () => route.closed(to),
+      onMessage(frames) {
+        if (!isDirect()) return
+        route.heard(to)
+        if (frames.length > 1 || frames[0]!.length > 0) receive(frames)
+      },
     })
     return { url, connection }
   }
-  const sendTo = overNetwork((body, to: Instance) => put(channels.get(to)?.connection ?? callers.get(to), [body]))
+  const sendTo = overNetwork((body, to: Instance) => {
+    if (isDirect()) put(channels.get(to)?.connection ?? callers.get(to), [body])
+    route.send(to, body)
+  })
   const sendBody = (to: Instance, body: Uint8Array): void => sendTo(body, to)
 
   return {
@@ -103,7 +138,8 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
     send: (to, message) => sendBody(to, encode(replicaEnvelope(message, time.now()))),
     sendBody,
     sendAll: overNetwork((body) => {
-      for (const peer of listeners) put(peer, [body])
+      if (isDirect()) for (const peer of listeners) put(peer, [body])
+      route.send(null, body)
     }),
     flush() {
       for (const peer of listeners) peer.flush()
@@ -114,9 +150,12 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
         channels.delete(to)
         connection.close()
       }
-      for (const [to, { peer }] of endpoints) if (!channels.has(to)) channels.set(to, open(to, peer))
+      for (const [to, { peer }] of endpoints) if (!isOnlyRoute && !channels.has(to)) channels.set(to, open(to, peer))
+      route.update(endpoints.keys())
     },
+    throughProxy: route.ranks,
     close() {
+      route.close()
       for (const { connection } of channels.values()) connection.close(LINGER_MS)
       return listener.close(LINGER_MS)
     },

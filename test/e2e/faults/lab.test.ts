@@ -75,6 +75,27 @@ test('a server that is cut off still answers, but writes nothing', async () => {
   await heal()
 })
 
+test('a server without direct links works through the proxy, and its trace says so', async (t) => {
+  const [url] = await whole()
+  const routes = async (): Promise<string> => String((await readStatus(url!))?.throughProxy)
+  const reading = new AbortController()
+  t.after(() => reading.abort())
+  await breakServers('links', [1])
+  await waitFor(async () => (await routes()) === '2,3', 'server 1 to use the proxy')
+  const { body } = await fetch(cluster.healthUrl('server-1').replace('healthz', 'trace'), { signal: reading.signal })
+  await whole()
+  await login()
+  await waitFor(() => areEqual(cluster.publicFiles()), 'equal files')
+  let trace = ''
+  for await (const bytes of body!) {
+    trace += Buffer.from(bytes)
+    if (/"link":"server>server ack"[^}]*"carried"[^}]*}/.test(trace)) break
+  }
+  assert.match(trace, /"link":"server>server ack"[^}]*"throughProxy":true/)
+  await heal()
+  await waitFor(async () => (await routes()) === '', 'server 1 to use its links again')
+})
+
 test('a delay holds messages back, but loses none', async () => {
   await breakServers('delay', ALL, { ms: 100 })
   await login()

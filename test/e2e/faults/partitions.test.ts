@@ -63,10 +63,10 @@ test('single links are cut: from a server to ref, to the broker, to the proxy, a
   await trial.finish()
 })
 
-test('if two servers cannot reach each other, ref excludes one and ordering continues', { skip }, async (t) => {
+test('if two servers have no route to each other, ref excludes one and ordering continues', { skip }, async (t) => {
   const trial = await startTrial(t, { network: true })
   const { cluster } = trial.hostile
-  await cutWhile(trial, between('server-1', ['server-2']), async () => {
+  await cutWhile(trial, between('server-1', ['server-2', 'proxy']), async () => {
     const leftOut = ({ msg, left_out }: LogRecord): boolean => msg === 'new view' && String(left_out) === '2'
     await waitFor(() => cluster.records().some(leftOut), 'ref to leave out the one with the higher rank')
     const seen = cluster.records().length
@@ -82,7 +82,7 @@ test('if no server can reach another, no write is answered OK and then lost', { 
   const trial = await startTrial(t, { network: true })
   const { network, servers } = trial.hostile
   const before = network.held()
-  network.cut(servers.flatMap((server) => between(server, servers)))
+  network.cut(servers.flatMap((server) => between(server, [...servers, 'proxy'])))
   const unavailable = (): number =>
     trial.load.operations().filter(({ error }) => /^unavailable|timeout|EAGAIN/.test(error)).length
   await waitFor(() => unavailable() >= 3, 'writes to be refused')

@@ -277,7 +277,7 @@ test('a member that cannot order a claim yet accepts nothing without the token',
   await hostile.whole()
   await prepareChat(asks[0]!, 'choro', users)
   // Servers 1 and 2 hear everybody, so they order the claims. Server 3 cannot, but it still reaches a majority of disks.
-  hostile.network.cut([{ from: 'server-2', to: 'server-3' }])
+  hostile.network.cut(['server-3', 'proxy'].map((to) => ({ from: 'server-2', to })))
   await Promise.all(
     users.map(async (user, index) => {
       assert.ok((await asks[index]!('login', { user, password })).token)

@@ -27,6 +27,17 @@ const view = (members: number[], fields: LogRecord): LogRecord => ({
   ...fields,
 })
 
+test('a change of the route between two servers is told once', () => {
+  const both = (seconds: number, msg: string): [number, string, string, LogRecord][] => [
+    [seconds, 'server-3', msg, { rank: 3, other: 1 }],
+    [seconds, 'server-1', msg, { rank: 1, other: 3 }],
+  ]
+  const lines = tell([...both(0, 'no direct link: sending through the proxy'), ...both(5, 'the direct link is back')])
+  assert.equal(lines.length, 2)
+  assert.match(lines[0]!, /servers 1 and 3 have no direct link, and talk through the proxy$/)
+  assert.match(lines[1]!, /servers 1 and 3 talk directly again$/)
+})
+
 test('a round in which too few servers answered does not blame their clocks', () => {
   const failed = 'round: no majority of clocks within 10 s of each other, so no correction'
   assert.match(tell([[0, 'server-1', failed, { silent: [2, 3] }]]).join(' '), /servers 2 and 3 did not tell/)

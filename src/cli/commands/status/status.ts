@@ -7,6 +7,7 @@ import { print, printJson, tableOf } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
 import { type AuditCounts, describeAudit, readAudit } from './audit.ts'
 import { furthest, lacksMajority, type Row, readStatus, stateOf } from './read.ts'
+import { describeRoutes } from './routes.ts'
 
 type Options = { watch?: number | true; json?: true }
 
@@ -24,6 +25,7 @@ States:
   down         is not running
 
 "behind" is the number of events that the server still has to order to reach the highest position.
+Servers talk to each other directly, unless a line says that they use the proxy.
 A last line counts refused keys, failed logins and similar events, if there were any: see docs/security.md.
 If ref does not answer, the exit code is 3; with --watch, the command waits for it. REF_URL or PORT_OFFSET set its address.
 
@@ -94,7 +96,13 @@ export function describeStatus(refUrl: string, { ref, rows, security }: Seen): s
   const stalled = lacksMajority(ref)
     ? [`no majority: writes wait until ${ref.view?.quorum} of ${ref.total} servers are there`]
     : []
-  return [summary(refUrl, ref), ...tableOf(HEAD, cells), ...stalled, ...describeAudit(security)]
+  return [
+    summary(refUrl, ref),
+    ...tableOf(HEAD, cells),
+    ...stalled,
+    ...describeRoutes(rows),
+    ...describeAudit(security),
+  ]
 }
 
 function summary(refUrl: string, { view, total, engine, servers }: RefStatus): string {

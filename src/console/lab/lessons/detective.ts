@@ -1,7 +1,7 @@
 /** The last lesson: the learner finds a hidden fault from its symptoms, all of which are measured. */
 import { randomInt } from 'node:crypto'
 import type { Said, Symptoms } from '../../../protocol/console/lab.ts'
-import { FAULT_KINDS, type FaultKind } from '../../../protocol/faults.ts'
+import { type FaultKind, HIDDEN_KINDS } from '../../../protocol/faults.ts'
 import { probe } from '../servers.ts'
 import { measured } from './clocks.ts'
 import type { Lesson } from './lesson.ts'
@@ -13,7 +13,7 @@ const MESSAGES_PER_SERVER = 3
 const STOPPING: readonly FaultKind[] = ['pause', 'kill', 'cut']
 
 export const detective: Lesson = async (lab, predict) => {
-  const kind = FAULT_KINDS[randomInt(FAULT_KINDS.length)]!
+  const kind = HIDDEN_KINDS[randomInt(HIDDEN_KINDS.length)]!
   const culprit = lab.servers[randomInt(lab.servers.length)]!
   const ms = AMOUNT_MS[kind] ?? 0
   // A wrong clock of an earlier lesson would be a false clue until the servers have compared their clocks again.
@@ -41,7 +41,7 @@ export const detective: Lesson = async (lab, predict) => {
   lab.observe({ type: 'symptoms', sent: messages.length, servers: await Promise.all(lab.servers.map(examine)) })
   lab.observe({ type: 'score', n: lines.at(-1)!.n, byClocks: false })
 
-  await predict(lab.servers.flatMap((server) => FAULT_KINDS.map((one) => `${one} ${server}`)))
+  await predict(lab.servers.flatMap((server) => HIDDEN_KINDS.map((one) => `${one} ${server}`)))
   lab.observe({ type: 'fault', kind, servers: [culprit], ms })
   return `${kind} ${culprit}`
 }

@@ -49,9 +49,15 @@ export const faultTexts = (): Record<FaultKind, FaultText> => ({
     effect: t('It finds no room, and turns writers away.', 'Ele fica sem espaço e recusa escritas.'),
     sign: 'M4 6c0-4 16-4 16 0s-16 4-16 0v12c0 4 16 4 16 0V6M4 12c0 4 16 4 16 0',
   },
+  links: {
+    action: t('Cut links', 'Cortar ligações'),
+    state: t('no direct links', 'sem ligações diretas'),
+    effect: t('It reaches other servers only through the proxy.', 'Ele só alcança os outros servidores pelo proxy.'),
+    sign: 'M1 19h6M17 19h6M10 16l4 6M14 16l-4 6M3 15L12 4l9 11',
+  },
 })
 
-export const faultKinds = (): FaultKind[] => Object.keys(faultTexts()) as FaultKind[]
+const faultKinds = (): FaultKind[] => Object.keys(faultTexts()) as FaultKind[]
 
 /** An offset, with its sign. */
 export const signed = (ms: number): string => `${ms < 0 ? '−' : '+'}${duration(Math.abs(ms))}`

@@ -1,7 +1,7 @@
 /** The words for notes, arrows and steps. They are the score's labels, and its text for screen readers. */
 import { duration, number, processNamed, serversNamed, t } from '../words.ts'
 import type { Journey, Milestone, Step } from './journey.ts'
-import { type Arrow, isServer, type Note, ownTime } from './notes.ts'
+import { type Arrow, isServer, isThroughProxy, type Note, ownTime } from './notes.ts'
 
 /** The colour of a message. */
 export type Voice = 'ask' | 'copy' | 'ack' | 'tell' | 'other'
@@ -25,19 +25,23 @@ function messageNamed(link: string): string {
   return names[voiceOf(link)]
 }
 
+const routeOf = (note: Note): string => (isThroughProxy(note) ? t(' through the proxy', ' pelo proxy') : '')
+
 export function describeArrow({ from, to }: Arrow, byClocks: boolean): string {
   const ms = byClocks ? ownTime(to) - ownTime(from) : Math.max(0, to.at - from.at)
   const time = duration(Math.abs(ms))
   const took = ms < 0 ? t(`received ${time} before it was sent`, `chegou ${time} antes de sair`) : time
   const clocks = `Lamport ${number(from.clock)} → ${number(to.clock)}`
-  return `${processNamed(from.process)} → ${processNamed(to.process)}: ${messageNamed(from.link)}, ${took}, ${clocks}`
+  const what = `${messageNamed(from.link)}${routeOf(to)}`
+  return `${processNamed(from.process)} → ${processNamed(to.process)}: ${what}, ${took}, ${clocks}`
 }
 
 export function describeNote(note: Note): string {
   const who = processNamed(note.process)
   const clock = `Lamport ${number(note.clock)}`
   if (note.kind === 'sent') return `${who} ${t('sends', 'envia')}: ${messageNamed(note.link)}, ${clock}`
-  if (note.kind === 'received') return `${who} ${t('receives', 'recebe')}: ${messageNamed(note.link)}, ${clock}`
+  if (note.kind === 'received')
+    return `${who} ${t('receives', 'recebe')}: ${messageNamed(note.link)}${routeOf(note)}, ${clock}`
   return `${who}: ${t('on disk', 'no disco')}, ${clock}`
 }
 

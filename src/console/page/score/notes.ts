@@ -9,6 +9,8 @@ export type MessageNote = Extract<Note, { link: string }>
 export type Arrow = { from: MessageNote; to: MessageNote }
 
 export const isServer = (process: string): boolean => process.startsWith('server-')
+/** Whether a server has received this message from another one through the proxy. */
+export const isThroughProxy = (note: Note): boolean => note.kind === 'received' && note.throughProxy === true
 export const ownTime = (note: Note): number => note.at + note.skewMs
 
 /** The same for both ends of a message. */

@@ -7,7 +7,7 @@ import { locale, processNamed, t } from '../words.ts'
 import { describeArrow, describeNote, voiceOf } from './describe.ts'
 import { type Engraving, engrave, type Label, type Manuscript } from './engraving.ts'
 import { BASELINE, type Stroke } from './labels.ts'
-import { type Arrow, isServer, layOut, type Note } from './notes.ts'
+import { type Arrow, isServer, isThroughProxy, layOut, type Note } from './notes.ts'
 import type { Slur } from './slurs.ts'
 import { fontOf, fontsLoaded, typesetterOf } from './typesetter.ts'
 
@@ -208,7 +208,7 @@ function Flight({ arrow, slur, text, look, onPick }: FlightProps) {
     <g class={`flight ${voiceOf(arrow.from.link)} ${look} ${target.x < from.x ? 'backwards' : ''}`} {...button}>
       <title>{text}</title>
       <path class="halo" d={curve} />
-      <path class="shaft" d={curve} />
+      <path class={isThroughProxy(arrow.to) ? 'shaft routed' : 'shaft'} d={curve} />
       <path d="M-6 0l-9 -3.4v6.8z" transform={`translate(${target.x} ${target.y}) rotate(${degrees})`} />
     </g>
   )
@@ -220,8 +220,14 @@ function NoteHead({ kind }: { kind: 'sent' | 'received' | 'stored' }) {
   return <path class="fermata" d="M-7 -5a7 7 0 0 1 14 0M-1 -7a1 1 0 1 0 2 0a1 1 0 1 0 -2 0" />
 }
 
-/** @param showsOthers whether the other messages are drawn; without it, the score has no others */
-export function Legend({ showsOthers }: { showsOthers?: Signal<boolean> | undefined }) {
+type LegendProps = {
+  /** Whether the other messages are drawn; without it, the score has no others. */
+  showsOthers?: Signal<boolean> | undefined
+  /** Whether servers have sent each other messages through the proxy. */
+  hasRouted?: boolean
+}
+
+export function Legend({ showsOthers, hasRouted = false }: LegendProps) {
   const arrow = <path class="shaft" d="M-10 0H8m-5 -3l5 3l-5 3" />
   const signs: [look: string, sign: ComponentChildren, text: string][] = [
     ['ask', arrow, t('request, reply', 'pedido, resposta')],
@@ -230,6 +236,7 @@ export function Legend({ showsOthers }: { showsOthers?: Signal<boolean> | undefi
     ['tell', arrow, t('to subscribers', 'aos assinantes')],
     ['lowered', NoteHead({ kind: 'stored' }), t('on disk', 'no disco')],
   ]
+  if (hasRouted) signs.push(['copy', <path class="shaft routed" d="M-9 0H9" />, t('through the proxy', 'pelo proxy')])
   return (
     <div class="legend">
       <ul aria-label={t('Legend', 'Legenda')}>

@@ -9,7 +9,7 @@ import { useWidth } from '../width.ts'
 import { capitalised, duration, number, processNamed, t } from '../words.ts'
 import { describeArrow, describeStep, labelOf } from './describe.ts'
 import { findJourney, type Journey, type Milestone, mainMessagesOf, makerOf, outlineOf } from './journey.ts'
-import { arrowsOf, layOut, type Note } from './notes.ts'
+import { arrowsOf, isThroughProxy, layOut, type Note } from './notes.ts'
 import { END, Player, type PlayerProps } from './player.tsx'
 import { Legend, Score, type ScoreProps } from './score.tsx'
 
@@ -163,7 +163,7 @@ function Traced({ line, journey, servers, byClocks = false, ...props }: StoryPro
         onPick={props.onPick}
         picked={props.picked}
       />
-      <Legend showsOthers={hasOthers ? showsOthers : undefined} />
+      <Legend showsOthers={hasOthers ? showsOthers : undefined} hasRouted={journey.notes.some(isThroughProxy)} />
       {!byClocks && <Timeline timeline={timeline} played={played} />}
       <details class="transcript" onToggle={props.onUse}>
         <summary>{t('Every arrow, in words', 'Cada seta, em palavras')}</summary>

@@ -1,0 +1,122 @@
+/** Carries sealed messages and calls to other servers through the proxies (protocol/route.ts). */
+import type { Subscriber } from 'zeromq'
+import type { Credentials } from '../../../platform/keys/pair.ts'
+import { connectSocket, connectTo, createSocket, readLoop, watchPeers } from '../../../platform/net/libzmq/sockets.ts'
+import { decode, encode } from '../../../protocol/codec.ts'
+import { type Instance, isRank, type Rank } from '../../../protocol/replica.ts'
+import { callTopic, inboxOf, readSealed, readSignal, type Sealed } from '../../../protocol/route.ts'
+import type { Publisher } from '../../clients/publisher.ts'
+import type { ServerContext } from '../../context.ts'
+import { MESSAGE_BYTES } from '../receive.ts'
+import { CALLS, type Call } from './choice.ts'
+import { createJoiner, cutUp } from './pieces.ts'
+import { createSealer } from './sealing.ts'
+
+export type ProxyAccess = {
+  rank: Rank
+  publisher: Pick<Publisher, 'publish' | 'onSignal'>
+  /** Undefined if the proxies' port for subscribers is open to everybody. */
+  credentials: Credentials | undefined
+  /** Reports the addresses of that port, now and whenever they change. @returns a function that ends this */
+  follow(onUrls: (urls: readonly string[]) => void): () => void
+}
+
+export type CarrierEvents = {
+  onBody(body: Buffer): void
+  onCall(from: Instance, rank: Rank, call: Call): void
+  onAbsent(server: Instance, proxy: string): void
+  /** Receives the number of connected proxies. */
+  onProxies(count: number): void
+}
+
+export type Carrier = {
+  send(to: Instance, body: Uint8Array): void
+  call(to: Instance, call: Call): void
+  /** Releases what is kept of the messages of all other servers. */
+  keepOnly(isKept: (server: Instance) => boolean): void
+  close(): void
+}
+
+const CALL_BYTES = 3
+
+export function openCarrier(context: ServerContext, access: ProxyAccess, events: CarrierEvents): Carrier {
+  const { instance, clusterKey, complain, clock, time } = context
+  const { rank, publisher } = access
+  const messages = createSealer(clusterKey, instance, 'message')
+  const calls = createSealer(clusterKey, instance, 'call')
+  const joiner = createJoiner()
+  const { socket, close } = subscribe(inboxOf(instance), access, events.onProxies)
+
+  void readLoop(socket, ([, body]) => {
+    const sealed = readPublication(body)
+    const piece = sealed === null ? 'forged' : messages.open(sealed)
+    if (piece === 'old') return
+    if (piece === 'forged')
+      return complain('dropped a message from the proxy that no server of this cluster has sealed')
+    const whole = joiner.take(sealed!.instance, sealed!.number, piece)
+    if (whole !== null) events.onBody(whole)
+  })
+  publisher.onSignal((topic) => {
+    const signal = socket.closed ? null : readSignal(topic)
+    if (signal?.type === 'absent') return events.onAbsent(signal.server as Instance, signal.proxy)
+    if (signal?.to !== instance) return
+    const content = calls.open(signal.sealed)
+    if (typeof content === 'string' || content.length < CALL_BYTES) return
+    const [call, caller] = [CALLS[content[0]!], content.readUInt16BE(1)]
+    if (call !== undefined && isRank(caller)) events.onCall(signal.sealed.instance, caller, call)
+  })
+
+  return {
+    send(to, body) {
+      if (body.length > MESSAGE_BYTES) return complain('dropped a message that is too large', { bytes: body.length })
+      for (const piece of cutUp(body)) {
+        const data = { rank, timestamp: time.now(), clock: clock.now, ...messages.seal(to, ...piece) }
+        publisher.publish(inboxOf(to), encode({ service: 'sealed', data }))
+      }
+    },
+    call(to, call) {
+      if (socket.closed) return
+      const topic = callTopic(to, calls.seal(to, Uint8Array.of(CALLS.indexOf(call), rank >> 8, rank & 0xff)))
+      socket.subscribe(topic)
+      socket.unsubscribe(topic)
+    },
+    keepOnly: joiner.keepOnly,
+    close,
+  }
+}
+
+function subscribe(
+  inbox: string,
+  { credentials, follow }: ProxyAccess,
+  onProxies: (count: number) => void,
+): { socket: Subscriber; close(): void } {
+  // The limit is that of the proxy, because ZeroMQ would not connect again after a larger frame.
+  const socket = createSocket('sub', { maxMessageSize: MESSAGE_BYTES })
+  // Otherwise calls would pile up for a proxy that is down.
+  socket.immediate = true
+  socket.reconnectMaxInterval = 0
+  socket.subscribe(inbox)
+  watchPeers(socket, onProxies)
+  connectSocket(socket, [], credentials)
+  let connected: readonly string[] = []
+  const stopFollowing = follow((urls) => {
+    for (const url of connected) if (!urls.includes(url)) socket.disconnect(url)
+    for (const url of urls) if (!connected.includes(url)) connectTo(socket, url)
+    connected = urls
+  })
+  return {
+    socket,
+    close() {
+      stopFollowing()
+      socket.close()
+    },
+  }
+}
+
+function readPublication(body: Buffer | undefined): Sealed | null {
+  try {
+    return body === undefined ? null : readSealed(decode(body))
+  } catch {
+    return null
+  }
+}
