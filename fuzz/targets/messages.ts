@@ -129,7 +129,7 @@ export const MESSAGES: Targets = {
     const key = new ClusterKey(Buffer.alloc(32))
     const [from, to] = ['a', 'b'] as [Instance, Instance]
     const sealed = createSealer(key, from, 'call').seal(to, Buffer.from('content'))
-    const topics = [callTopic(to, sealed), absentTopic(to, 'proxy')]
+    const topics = [callTopic(to, sealed), absentTopic(from, to, 'proxy')]
     return {
       format: BYTES,
       samples: [encode({ service: 'sealed', data: sealed }), ...topics.map((topic) => Buffer.from(topic))],

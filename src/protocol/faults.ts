@@ -3,9 +3,6 @@
 export const FAULT_KINDS = ['pause', 'kill', 'cut', 'delay', 'clock', 'disk', 'links'] as const
 export type FaultKind = (typeof FAULT_KINDS)[number]
 
-/** The faults that the lesson Detective hides. `links` has no symptom that the lesson measures. */
-export const HIDDEN_KINDS: readonly FaultKind[] = FAULT_KINDS.filter((kind) => kind !== 'links')
-
 export const USUAL_FAULT_SECONDS = 20
 export const MAX_FAULT_SECONDS = 60
 

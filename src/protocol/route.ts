@@ -9,8 +9,6 @@ import { type Instance, isCount, isInstance } from './replica.ts'
 import { REPLICA_PREFIX } from './topics.ts'
 
 export const INBOX_PREFIX = `${REPLICA_PREFIX}/to/`
-export const CALL_PREFIX = `${REPLICA_PREFIX}/call/`
-export const ABSENT_PREFIX = `${REPLICA_PREFIX}/absent/`
 
 /** A server subscribes to this topic for as long as it runs. */
 export const inboxOf = (server: string): string => `${INBOX_PREFIX}${server}`
@@ -24,24 +22,31 @@ export function readSealed(value: unknown): Sealed | null {
   return isInstance(instance) && isCount(number) && box instanceof Uint8Array ? { instance, number, box } : null
 }
 
-/** A call from one server to another, or a proxy's notice that a server has no inbox there. */
-export type Signal = { type: 'call'; to: string; sealed: Sealed } | { type: 'absent'; server: string; proxy: string }
+/**
+ * A call from one server to another; a proxy's answer to a call whose receiver has no inbox there; or a proxy's notice
+ * to all that a server has left it.
+ */
+export type Signal =
+  | { type: 'call'; to: string; sealed: Sealed }
+  | { type: 'absent'; to: string; server: string; proxy: string }
+  | { type: 'left'; server: string }
 
 export const callTopic = (to: Instance, { instance, number, box }: Sealed): string =>
-  `${CALL_PREFIX}${to}/${instance}/${number}/${Buffer.from(box).toString('base64url')}`
+  `${REPLICA_PREFIX}/call/${to}/${instance}/${number}/${Buffer.from(box).toString('base64url')}`
 
-export const absentTopic = (server: string, proxy: string): string => `${ABSENT_PREFIX}${server}/${proxy}`
+export const absentTopic = (to: string, server: string, proxy: string): string =>
+  `${REPLICA_PREFIX}/absent/${to}/${server}/${proxy}`
 
-export const isSignal = (topic: string): boolean => topic.startsWith(CALL_PREFIX) || topic.startsWith(ABSENT_PREFIX)
+export const leftTopic = (server: string): string => `${REPLICA_PREFIX}/left/${server}`
 
-const CALL = /^replica\/call\/([^/]+)\/([^/]+)\/(\d{1,15})\/([\w-]+)$/
-const ABSENT = /^replica\/absent\/([^/]+)\/([^/]+)$/
+export const isSignal = (topic: string): boolean => /^replica\/(call|absent|left)\//.test(topic)
 
 /** @returns null if the topic is not a well-formed signal */
 export function readSignal(topic: string): Signal | null {
-  const absent = ABSENT.exec(topic)
-  if (absent !== null) return { type: 'absent', server: absent[1]!, proxy: absent[2]! }
-  const [, to, instance, number, box] = CALL.exec(topic) ?? []
-  if (to === undefined || !isInstance(instance)) return null
-  return { type: 'call', to, sealed: { instance, number: Number(number), box: Buffer.from(box!, 'base64url') } }
+  const [prefix, type, first = '', second = '', third = '', box = ''] = topic.split('/')
+  if (prefix !== REPLICA_PREFIX) return null
+  if (type === 'left') return { type, server: first }
+  if (type === 'absent') return { type, to: first, server: second, proxy: third }
+  if (type !== 'call' || !isInstance(second) || !/^\d{1,15}$/.test(third)) return null
+  return { type, to: first, sealed: { instance: second, number: Number(third), box: Buffer.from(box, 'base64url') } }
 }

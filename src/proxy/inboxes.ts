@@ -3,7 +3,7 @@
  * once when one of them is no longer connected. It can neither read nor make what they send each other.
  */
 import { randomBytes } from 'node:crypto'
-import { absentTopic, INBOX_PREFIX, isSignal, readSignal } from '../protocol/route.ts'
+import { absentTopic, INBOX_PREFIX, isSignal, leftTopic, readSignal } from '../protocol/route.ts'
 
 /** Anybody can subscribe to an inbox. After more than this many, the proxy no longer says that a server is absent. */
 export const MAX_INBOXES = 10_000
@@ -25,14 +25,15 @@ export class Inboxes {
     if (topic.startsWith(INBOX_PREFIX)) {
       const server = topic.slice(INBOX_PREFIX.length)
       if (subscribe) this.#add(server)
-      else if (this.#servers.delete(server)) this.#signal(absentTopic(server, this.#name))
+      else if (this.#servers.delete(server)) this.#signal(leftTopic(server))
       return true
     }
     if (!isSignal(topic)) return false
     const signal = subscribe ? readSignal(topic) : null
-    // Only the proxy itself may say that a server is absent.
+    // Only the proxy itself may say that a server is absent or has left.
     if (signal?.type !== 'call') return true
-    this.#signal(this.#servers.has(signal.to) || this.#hasOverflowed ? topic : absentTopic(signal.to, this.#name))
+    const isHere = this.#servers.has(signal.to) || this.#hasOverflowed
+    this.#signal(isHere ? topic : absentTopic(signal.sealed.instance, signal.to, this.#name))
     return true
   }
 

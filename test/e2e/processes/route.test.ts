@@ -10,6 +10,7 @@ import { createClock } from '../../../src/core/lamport.ts'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { withTell } from '../../../src/platform/logger/logger.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
+import { LIMITS } from '../../../src/protocol/limits.ts'
 import { type Instance, type Rank, type ReplicaMessage, replicaEnvelope } from '../../../src/protocol/replica.ts'
 import { inboxOf, readSealed } from '../../../src/protocol/route.ts'
 import { createPublisher } from '../../../src/server/clients/publisher.ts'
@@ -21,7 +22,7 @@ import { createTime } from '../../../src/server/time.ts'
 import { TEST_KEY } from '../../support/keys.ts'
 import { waitFor } from '../../support/wait.ts'
 import { local } from './broker-harness.ts'
-import { publisher, publishUntil, startProxy } from './proxy-parts.ts'
+import { type Ports, publisher, publishUntil, startProxy } from './proxy-parts.ts'
 
 const ignore = (): void => {}
 const undo: (() => unknown)[] = []
@@ -105,11 +106,35 @@ async function startPair(t: TestContext, isOnlyRoute: boolean) {
   return { a, b, routed, mark }
 }
 
-test('messages of up to 4 MiB arrive once and in order through two proxies', async (t) => {
+async function subscribersOf({ ports }: { ports: Ports }): Promise<number> {
+  const response = await fetch(`http://127.0.0.1:${ports.health}/metrics.json`)
+  return ((await response.json()) as { connections: { subscribers: number } }).connections.subscribers
+}
+
+/** Sends until a spectator of a proxy has heard something. @returns that body */
+async function record(t: TestContext, port: number, send: () => void): Promise<Buffer> {
+  const spectator = new Subscriber({ linger: 0 })
+  t.after(() => spectator.close())
+  spectator.connect(local(port))
+  spectator.subscribe('replica/')
+  let recorded: Buffer | undefined
+  void spectator.receive().then(([, body]) => {
+    recorded = body
+  })
+  return waitFor(() => recorded ?? send(), 'a recording') as Promise<Buffer>
+}
+
+test('the largest messages arrive once and in order through two proxies', async (t) => {
   const { a, b, routed, mark } = await startPair(t, true)
   await routed()
+  // A proxy that joins in the middle of a message may overtake the other one, and the message is then lost.
+  await waitFor(
+    () => Promise.all(proxies.map(subscribersOf)).then((all) => all.every((count) => count >= 2)),
+    'the inboxes',
+  )
+  for (const { ports } of proxies) await record(t, ports.out, () => a.peers.send(b.instance, a.hello('begin')))
   await mark('begin')
-  const texts = ['small', 'x'.repeat((4 << 20) - 200), 'to all']
+  const texts = ['small', 'x'.repeat(LIMITS.frameBytes - 200), 'to all']
   for (const text of texts.slice(0, 2)) a.peers.send(b.instance, a.hello(text))
   a.peers.sendAll(encode(replicaEnvelope(a.hello(texts[2]!), 1)))
   await mark('end')
@@ -125,21 +150,13 @@ test('forged and replayed messages change nothing', async (t) => {
   const { a, b, routed, mark } = await startPair(t, true)
   await routed()
   const { ports } = proxies[0]!
-  const spectator = new Subscriber({ linger: 0 })
-  t.after(() => spectator.close())
-  spectator.connect(local(ports.out))
-  spectator.subscribe('replica/')
-  let recorded: Buffer | undefined
-  void spectator.receive().then(([, body]) => {
-    recorded = body
-  })
-  await waitFor(() => recorded ?? a.peers.send(b.instance, a.hello('genuine')), 'a recording')
+  const recorded = await record(t, ports.out, () => a.peers.send(b.instance, a.hello('genuine')))
   await mark('before')
 
   // Only a holder of the key gets into the proxy. These are what somebody on the way from the proxy could insert.
   const stranger = createSealer(new ClusterKey(), a.instance, 'message')
   const plain = encode(replicaEnvelope(a.hello('forged'), 1))
-  const sealed = [stranger.seal(b.instance, ...cutUp(plain)[0]!), readSealed(decode(recorded!))]
+  const sealed = [stranger.seal(b.instance, ...cutUp(plain)[0]!), readSealed(decode(recorded))]
   const ahead = sealed.map((one) => encode({ service: 'sealed', data: { ...one, number: 10 ** 9 } }))
   const socket = publisher(ports.in, (one) => t.after(one))
   const inbox = inboxOf(b.instance)
@@ -151,7 +168,7 @@ test('forged and replayed messages change nothing', async (t) => {
   const last = encode(replicaEnvelope(a.hello('last'), 1))
   const insider = createSealer(TEST_KEY, 'insider' as Instance, 'message').seal(b.instance, ...cutUp(last)[0]!)
   const from = b.texts.length
-  for (const body of [recorded!, plain, ...ahead, encode({ service: 'sealed', data: insider })])
+  for (const body of [recorded, plain, ...ahead, encode({ service: 'sealed', data: insider })])
     await socket.send([inbox, body])
   await waitFor(() => b.texts.includes('last'), 'the end of the forgeries')
   await mark('after')

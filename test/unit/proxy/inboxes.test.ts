@@ -41,12 +41,13 @@ test('a call reaches the servers and no subscriber, or they learn that its recei
   subscribe(CALL_TO_A)
   subscribe(CALL_TO_A, '\0')
   subscribe('replica/to/a', '\0')
-  assert.deepEqual([signals, down], [['absent', 'call', 'absent'], []])
+  assert.deepEqual([signals, down], [['absent', 'call', 'left'], []])
 })
 
 test('a subscriber cannot make a server seem absent', () => {
   const { signals, subscribe } = start()
-  subscribe('replica/absent/a/proxy')
+  subscribe('replica/absent/b/a/proxy')
+  subscribe('replica/left/a')
   subscribe('replica/call/malformed')
   for (let i = 0; i < MAX_INBOXES; i++) subscribe(`replica/to/${i}`)
   subscribe('replica/to/a')

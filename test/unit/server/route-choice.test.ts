@@ -172,8 +172,24 @@ test('as the only route, the proxy is used from the start, and reports a killed 
   run(5000)
   assert.deepEqual([routed(), world.lost, world.told.length], [[1, 1], [], 2])
   world.isDead[1] = true
-  choices[0]!.absent(NAMES[1]!, 'first', world.now)
+  choices[0]!.left(NAMES[1]!, world.now)
+  run(5)
   assert.deepEqual(world.lost, ['b'])
+})
+
+test('a server that leaves one proxy is not lost while it answers through another', () => {
+  const { world, choices, run } = start({ isOnlyRoute: true })
+  choices[0]!.left(NAMES[1]!, world.now)
+  run(2000)
+  assert.deepEqual(world.lost, [])
+})
+
+test('a server that stands still while it waits for an answer does not blame the other', () => {
+  const { world, choices, run } = start({ isOnlyRoute: true })
+  choices[0]!.left(NAMES[1]!, world.now)
+  world.pausedUntil[0] = world.now + 5000
+  run(6000)
+  assert.deepEqual(world.lost, ['a'])
 })
 
 test('a server whose address is unknown gets messages for as long as it asks for them', () => {

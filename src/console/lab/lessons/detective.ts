@@ -1,13 +1,15 @@
 /** The last lesson: the learner finds a hidden fault from its symptoms, all of which are measured. */
 import { randomInt } from 'node:crypto'
 import type { Said, Symptoms } from '../../../protocol/console/lab.ts'
-import { type FaultKind, HIDDEN_KINDS } from '../../../protocol/faults.ts'
+import { FAULT_KINDS, type FaultKind } from '../../../protocol/faults.ts'
 import { probe } from '../servers.ts'
 import { measured } from './clocks.ts'
 import type { Lesson } from './lesson.ts'
 
 /** The delay is short enough that the broker waits for the slow server's answer. */
 const AMOUNT_MS: Partial<Record<FaultKind, number>> = { delay: 120, clock: 120_000 }
+/** A server without direct links has no symptom that this lesson measures. */
+const HIDDEN_KINDS = FAULT_KINDS.filter((kind) => kind !== 'links')
 const MESSAGES_PER_SERVER = 3
 /** A server with one of these faults writes nothing. */
 const STOPPING: readonly FaultKind[] = ['pause', 'kill', 'cut']

@@ -59,6 +59,9 @@ export const faultTexts = (): Record<FaultKind, FaultText> => ({
 
 const faultKinds = (): FaultKind[] => Object.keys(faultTexts()) as FaultKind[]
 
+/** The faults that the lesson Detective chooses from. */
+export const hiddenKinds = (): FaultKind[] => faultKinds().filter((kind) => kind !== 'links')
+
 /** An offset, with its sign. */
 export const signed = (ms: number): string => `${ms < 0 ? '−' : '+'}${duration(Math.abs(ms))}`
 

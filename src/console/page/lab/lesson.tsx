@@ -3,13 +3,13 @@ import { effect } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { LabState, LessonState, Observation } from '../../../protocol/console/lab.ts'
-import { type FaultKind, HIDDEN_KINDS } from '../../../protocol/faults.ts'
+import type { FaultKind } from '../../../protocol/faults.ts'
 import { linkTo } from '../route.ts'
 import { type Arrow, ownTime } from '../score/notes.ts'
 import { Story } from '../score/story.tsx'
 import { remembered } from '../settings.ts'
 import { duration, number, serversNamed, t } from '../words.ts'
-import { describeFault, faultTexts } from './faults.tsx'
+import { describeFault, faultTexts, hiddenKinds } from './faults.tsx'
 import { type LessonText, lessonTexts } from './lesson-texts.ts'
 import { Observed } from './observations.tsx'
 import { lab, order } from './state.ts'
@@ -123,7 +123,7 @@ function Prediction({ run, text, servers }: { run: LessonState; text: LessonText
   const groups: [value: string, label: string][][] = text.choices
     ? [Object.entries(text.choices)]
     : [
-        HIDDEN_KINDS.map((kind) => [kind, faultTexts()[kind].state]),
+        hiddenKinds().map((kind) => [kind, faultTexts()[kind].state]),
         servers.map((server) => [String(server), serversNamed(server)]),
       ]
   const choice = Object.values(answers).join(' ')

@@ -25,6 +25,7 @@ export type CarrierEvents = {
   onBody(body: Buffer): void
   onCall(from: Instance, rank: Rank, call: Call): void
   onAbsent(server: Instance, proxy: string): void
+  onLeft(server: Instance): void
   /** Receives the number of connected proxies. */
   onProxies(count: number): void
 }
@@ -56,15 +57,18 @@ export function openCarrier(context: ServerContext, access: ProxyAccess, events:
     const whole = joiner.take(sealed!.instance, sealed!.number, piece)
     if (whole !== null) events.onBody(whole)
   })
-  publisher.onSignal((topic) => {
+  const takeSignal = (topic: string): void => {
     const signal = socket.closed ? null : readSignal(topic)
-    if (signal?.type === 'absent') return events.onAbsent(signal.server as Instance, signal.proxy)
+    if (signal?.type === 'left') return events.onLeft(signal.server as Instance)
     if (signal?.to !== instance) return
+    if (signal.type === 'absent') return events.onAbsent(signal.server as Instance, signal.proxy)
     const content = calls.open(signal.sealed)
     if (typeof content === 'string' || content.length < CALL_BYTES) return
     const [call, caller] = [CALLS[content[0]!], content.readUInt16BE(1)]
     if (call !== undefined && isRank(caller)) events.onCall(signal.sealed.instance, caller, call)
-  })
+  }
+  // A new proxy's first answer may come in the same turn as the news of its connection, which must be counted first.
+  publisher.onSignal((topic) => setImmediate(takeSignal, topic))
 
   return {
     send(to, body) {

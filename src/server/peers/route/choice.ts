@@ -28,8 +28,11 @@ const CALL_EVERY_MS = 250
 const LEASE_MS = 1000
 /** A link must be out of doubt for this long before the proxy is given up. */
 const CALM_MS = 1000
-/** The time for a call's answer. It is as long as the core's patience, so a busy server is not left out sooner. */
-const ANSWER_MS = 1000
+/**
+ * So many calls may go unanswered. They take as long as the core's patience, so a busy server is not left out sooner.
+ * Calls are counted instead of time, because this server may be the one that stood still.
+ */
+const MAX_UNANSWERED = 4
 const NEVER = Number.POSITIVE_INFINITY
 
 export type ChoiceOptions = {
@@ -55,8 +58,8 @@ class Link {
   doubtAt = NEVER
   doubtedAt = 0
   callAt = 0
-  /** When the oldest call without an answer was made. */
-  calledAt = NEVER
+  /** The calls since the last answer, and the answers since the doubt began. */
+  unanswered = 0
   answers = 0
   /** The proxies at which it has no inbox. */
   readonly absentAt = new Set<string>()
@@ -134,7 +137,15 @@ export class Choice {
     this.review(now)
   }
 
-  /** A proxy has said that a server is not connected to it. */
+  /** A server has left one of the proxies. A call shows whether it is still at another. */
+  left(server: Instance, now: number): void {
+    const link = this.#links.get(server)
+    if (link === undefined) return
+    link.callAt = now
+    this.review(now)
+  }
+
+  /** A proxy has answered a call: that server is not connected to it. */
   absent(server: Instance, proxy: string, now: number): void {
     const link = this.#links.get(server)
     if (link === undefined || link.absentAt.size >= this.#proxies) return
@@ -170,18 +181,18 @@ export class Choice {
     if (isInDoubt) link.doubtedAt = now
     else if (now - link.doubtedAt >= CALM_MS) link.isNeeded = false
     if (!isInDoubt && !link.isNeeded) {
-      link.calledAt = NEVER
+      link.unanswered = 0
       link.callAt = 0
       link.absentAt.clear()
     } else if (now >= link.callAt) {
-      link.calledAt = Math.min(link.calledAt, now)
+      link.unanswered++
       link.callAt = now + CALL_EVERY_MS
       this.#options.call(link.server, link.isNeeded ? 'use' : 'probe')
       if (isInDoubt) this.#options.ping(link.server)
       else this.#pingIfQuiet(link, now)
     }
     const hasDirectFailed = link.isClosed || (isInDoubt && link.isNeeded)
-    const hasProxyFailed = link.absentAt.size >= this.#proxies || now - link.calledAt >= ANSWER_MS
+    const hasProxyFailed = link.absentAt.size >= this.#proxies || link.unanswered > MAX_UNANSWERED
     if (hasDirectFailed && hasProxyFailed) {
       link.isNeeded = false
       link.answers = 0
@@ -195,8 +206,8 @@ export class Choice {
 
   #takeAnswer(link: Link, now: number): void {
     // A server that wakes up answers all its calls at once. That counts as one answer.
-    if (link.calledAt === NEVER) return
-    link.calledAt = NEVER
+    if (link.unanswered === 0) return
+    link.unanswered = 0
     if (link.isNeeded || now < link.doubtAt) return
     link.isNeeded = link.isClosed || ++link.answers >= ANSWERS
     link.callAt = link.isNeeded ? now : now + ANSWERS_PAUSE_MS

@@ -61,6 +61,7 @@ export function createRoute(context: ServerContext, options: RouteOptions): Rout
       onBody: options.onBody,
       onCall: (from, rank, call) => run((now) => choice.called(from, rank, call, now)),
       onAbsent: (server, proxy) => run((now) => choice.absent(server, proxy, now)),
+      onLeft: (server) => run((now) => choice.left(server, now)),
       onProxies: (count) => run((now) => choice.setProxies(count, now)),
     })
 
