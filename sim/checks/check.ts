@@ -16,6 +16,7 @@ import type { Check } from '../cluster/types.ts'
 import { addedTooMuch, type Kept, keptOf, overgrown } from './memory.ts'
 import { createQuorums, onTooFewDisks } from './quorums.ts'
 import { createSeals, notFrozen } from './seals.ts'
+import { createViews } from './views.ts'
 
 /** The core's memory is checked once in this many steps. */
 const LOOK_EVERY = 32
@@ -79,6 +80,7 @@ export function createCheck(note: (text: string) => void): Check {
   const orderedOf = (origin: Origin, position: number): number =>
     (positions.get(origin) ?? []).findLastIndex((n) => n <= position) + 1
   const seals = createSeals(orderedOf)
+  const views = createViews(orderedOf)
 
   return {
     failures,
@@ -87,13 +89,12 @@ export function createCheck(note: (text: string) => void): Check {
     asked: (id) => asked.add(id),
     complained: (rank, text) => fail(`server ${rank} logs an error: ${text}`),
     written,
-    stepped(rank, replica) {
+    stepped(rank, replica, effects) {
       const { instance, clock } = replica
       if (clock < (clocks.get(instance) ?? 0)) fail(`server ${rank}: its Lamport clock went back to ${clock}`)
       clocks.set(instance, clock)
-      quorums.stepped(replica)
-      const cutOff = seals.stepped(replica)
-      if (cutOff !== null) fail(cutOff)
+      const broken = quorums.stepped(replica) ?? views.stepped(replica, effects) ?? seals.stepped(replica)
+      if (broken !== null) fail(broken)
       const taken = notFrozen(replica)
       if (taken !== null) fail(`server ${rank} ${taken}`)
       const added = addedTooMuch(replica, kept.get(instance))
@@ -132,10 +133,6 @@ export function createCheck(note: (text: string) => void): Check {
       }
       const forgotten = saved && quorums.forgotten(saved.checkpoint, orderedOf)
       if (forgotten !== null) fail(`server ${rank} has a checkpoint with a wrong count of ordered events: ${forgotten}`)
-    },
-    issued(view) {
-      const wrong = quorums.issued(view)
-      if (wrong !== null) fail(wrong)
     },
     told(servers, replica, seq) {
       const wrong = onTooFewDisks(servers, replica, seq) ?? seals.told(replica, seq)

@@ -1,7 +1,7 @@
 /**
  * Checks that every quorum overlaps with every later view. An event on a quorum's disks may have been answered OK. Only a server
  * that is in both views and kept its disk carries it over. So fewer than a quorum of the newest fully installed view may be
- * missing from the new one. This is checked whenever `ref` issues a view, even if no event was answered just then.
+ * missing from the new one. This is checked whenever a view is installed, even if no event was answered just then.
  *
  * Also checks that acknowledged events are on a quorum's disks, and that checkpoints remember every origin that may still
  * matter.
@@ -12,10 +12,8 @@ import type { Installed, Instance, Origin, View } from '../../src/protocol/repli
 import type { SimServer } from '../cluster/types.ts'
 
 export type Quorums = {
-  /** A server has taken a step. */
-  stepped(replica: Replica): void
-  /** @returns what is wrong with a new view, or null */
-  issued(view: View): string | null
+  /** A server has taken a step. @returns what is wrong with a view that it has installed, or null */
+  stepped(replica: Replica): string | null
   /**
    * A server that loses its journal starts from its checkpoint. Where an origin ends may then follow from the newest view that
    * all members installed, so the checkpoint must know how far each origin named there was ordered.
@@ -30,29 +28,31 @@ export function createQuorums(): Quorums {
   const records = new Map<Instance, number>()
   const installedBy = new Map<string, Set<Instance>>()
   let newest: Installed | null = null
+  const lacksQuorum = (view: View): string | null => {
+    if (newest === null || view.number <= newest.view.number) return null
+    const { number, members, quorum } = newest.view
+    const kept = view.members.filter(({ rank, instance }) => {
+      const record = records.get(instance) ?? 0
+      return record >= number && members.some((member) => member.rank === rank)
+    })
+    if (members.length - kept.length < quorum) return null
+    const of = (some: typeof members): string => some.map((member) => member.rank).join(' ')
+    return `view ${view.number} (${of(view.members)}) keeps only ${of(kept) || 'nobody'} of view ${number} (${of(members)}), whose quorum was ${quorum}`
+  }
   return {
     stepped({ instance, installed, active }) {
       const number = installed?.view.number ?? 0
-      if (records.get(instance) === number) return
+      if (records.get(instance) === number) return null
+      const key = `${number} ${installed?.view.nonce}`
+      // The first server to install a view sees the other members' records as they were before it.
+      const wrong = active && !installedBy.has(key) ? lacksQuorum(installed!.view) : null
       records.set(instance, number)
-      if (!active || installed === null) return
-      const { view } = installed
-      const key = `${number} ${view.nonce}`
+      if (!active || installed === null) return null
       const by = installedBy.get(key) ?? new Set()
       installedBy.set(key, by.add(instance))
-      if (number > (newest?.view.number ?? 0) && view.members.every((member) => by.has(member.instance)))
+      if (number > (newest?.view.number ?? 0) && installed.view.members.every((member) => by.has(member.instance)))
         newest = installed
-    },
-    issued(view) {
-      if (newest === null || view.number <= newest.view.number) return null
-      const { number, members, quorum } = newest.view
-      const kept = view.members.filter(({ rank, instance }) => {
-        const record = records.get(instance) ?? 0
-        return record >= number && members.some((member) => member.rank === rank)
-      })
-      if (members.length - kept.length < quorum) return null
-      const of = (some: typeof members): string => some.map((member) => member.rank).join(' ')
-      return `view ${view.number} (${of(view.members)}) keeps only ${of(kept) || 'nobody'} of view ${number} (${of(members)}), whose quorum was ${quorum}`
+      return wrong
     },
     forgotten({ ordered, position }, orderedOf) {
       if (newest === null) return null

@@ -3,6 +3,7 @@ import type { Recording } from '../../src/protocol/console/recording.ts'
 import type { Rank } from '../../src/protocol/replica.ts'
 import { createCheck } from '../checks/check.ts'
 import { countCopies } from '../checks/copies.ts'
+import { checkNoDuel, newestView } from '../checks/duels.ts'
 import { checkOperations } from '../checks/operations.ts'
 import { checkWhole, describe, isWhole } from '../checks/whole.ts'
 import { createRandom } from '../random.ts'
@@ -11,6 +12,7 @@ import { createSchedule } from '../schedule.ts'
 import { checkLatency } from '../weather/alone.ts'
 import { crowd } from '../weather/crowd.ts'
 import { calm, unleash } from '../weather/faults.ts'
+import { planLoss } from '../weather/losses.ts'
 import { MOODY_SERVICES } from '../weather/moods.ts'
 import { scale } from '../weather/scale.ts'
 import { drawWeather, nameOf, type Weather } from '../weather/weather.ts'
@@ -129,6 +131,7 @@ function createServer({ random, weather }: World, rank: Rank, wanted: boolean): 
     backup: null,
     life: 0,
     replica: null,
+    deputy: null,
     repairing: false,
     wanted,
     pausedUntil: 0,
@@ -158,9 +161,11 @@ function play(cluster: Whole): number {
         )
       : () => true
   crowd(cluster)
+  planLoss(cluster)
   const troubles = unleash(cluster)
   schedule.runUntil(weather.rage)
   calm(cluster)
+  const viewAtCalm = newestView(cluster)
   clients.stop()
   for (let now = weather.rage; now < weather.rage + CALM_MS && check.failures.length === 0; now += LOOK_MS) {
     schedule.runUntil(now)
@@ -169,6 +174,8 @@ function play(cluster: Whole): number {
     if (isBusy || !scaled() || !isWhole(cluster)) continue
     schedule.runUntil(now + REST_MS)
     checkWhole(cluster)
+    // Servers that are added and taken away need views of their own.
+    if (weather.scaling === 0) checkNoDuel(cluster, viewAtCalm, servers.length)
     if (weather.profile === CLOCKS_PROFILE) {
       schedule.runUntil(now + REST_MS + SLEW_MS)
       cluster.times.checkTogether()

@@ -19,9 +19,10 @@ import {
 import { checkpointStall } from '../weather/half-installed.ts'
 import { carry } from '../weather/network.ts'
 import { countFault, note } from '../world.ts'
+import { feedDeputy } from './deputy.ts'
 import { markFiles, publicFile, rotate, syncGroup, type Written, writeGroup } from './disk.ts'
 import { append, contents, sync } from './file.ts'
-import { crashServer, feed, heartbeat, restartLater } from './server.ts'
+import { crashServer, feed, restartLater } from './server.ts'
 import type { Cluster, SimServer } from './types.ts'
 
 /** The most positions in one message to a server that copies history. */
@@ -60,7 +61,7 @@ export function carryOut(cluster: Cluster, server: SimServer, effect: Effect): v
     case 'stop':
       return cluster.check.fail(`${server.name} wants to stop: ${effect.why}`)
     case 'report':
-      return heartbeat(cluster, server)
+      return feedDeputy(cluster, server, { type: 'beat' })
     case 'complain':
       return cluster.check.fail(`${server.name}: ${effect.text} ${JSON.stringify(effect.fields)}`)
     case 'log':

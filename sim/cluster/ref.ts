@@ -8,6 +8,7 @@ import type { Data } from '../../src/protocol/envelope.ts'
 import { type Instance, sameView, type View } from '../../src/protocol/replica.ts'
 import { carry } from '../weather/network.ts'
 import { countFault, note, type World } from '../world.ts'
+import { closeConnections } from './deputy.ts'
 import { feed } from './server.ts'
 import type { Cluster, SimRef } from './types.ts'
 
@@ -43,7 +44,6 @@ export function createRef(world: World, configured: number, cluster: () => Clust
     const saved = ref.persisted?.view ?? null
     if (!sameView(view, saved) && !(saved !== null && saved.number > view.number))
       check.fail(`ref sends view ${view.number} before it is on ref's disk`)
-    check.issued(view)
     for (const server of cluster().servers) {
       const { replica } = server
       if (replica === null || !to.includes(replica.instance)) continue
@@ -68,8 +68,9 @@ export function createRef(world: World, configured: number, cluster: () => Clust
     persisted: null,
     pausedUntil: 0,
     doomed: false,
-    heartbeat(server, report, answer) {
-      const input: RefInput = { type: 'heartbeat', name: server.name, endpoint: { peer: '' }, report }
+    isGone: false,
+    heartbeat(beat, answer) {
+      const input: RefInput = { type: 'heartbeat', ...beat }
       take({ input, answer: (data) => answer(data.view as View | null) })
     },
     askRank({ name, rank }, of) {
@@ -85,7 +86,7 @@ export function createRef(world: World, configured: number, cluster: () => Clust
       return run({ input: { type: 'forget', rank } }).some((effect) => effect.type === 'reply')
     },
     start() {
-      if (ref.state !== null) return
+      if (ref.state !== null || ref.isGone) return
       ref.state = createRefState(structuredClone(ref.persisted), configured, schedule.now)
       const mine = ++life
       const again = (): void => {
@@ -96,6 +97,7 @@ export function createRef(world: World, configured: number, cluster: () => Clust
       again()
     },
     kill() {
+      if (ref.state !== null) closeConnections(cluster(), 'ref', { type: 'ref closed' })
       life++
       inbox = []
       Object.assign(ref, { state: null, pausedUntil: 0, doomed: false })

@@ -1,12 +1,11 @@
 /** A simulated server: the real replica on a simulated disk, with the real recovery at every start. */
 import { createReplica, step } from '../../src/core/replica.ts'
 import type { Effect, Input } from '../../src/core/types.ts'
-import { reportOf } from '../../src/core/views/report.ts'
-import { countOf, type Instance, NO_CLUSTER, type View } from '../../src/protocol/replica.ts'
+import { countOf, type Instance, NO_CLUSTER } from '../../src/protocol/replica.ts'
 import { createApplication } from '../../src/services/index.ts'
 import { withMoods } from '../weather/moods.ts'
-import { carry } from '../weather/network.ts'
 import { countFault, note, type World } from '../world.ts'
+import { closeConnections, feedDeputy, startDeputy } from './deputy.ts'
 import { cutPower } from './disk.ts'
 import { findDamagedFile, loadDisk } from './load.ts'
 import { repairFile } from './repair.ts'
@@ -47,10 +46,11 @@ function run(cluster: Cluster, server: SimServer): void {
   cluster.check.restarted(server.rank, server.disk, server.suspect)
   const instance = `i${server.rank}-${world.random.text()}` as Instance
   server.replica = createReplica(server.rank, instance, app, restored, world.weather.options)
+  startDeputy(world, server)
   const { cluster: of } = restored.checkpoint
   if (of !== NO_CLUSTER) cluster.ref.askRank(server, of)
   cluster.times.start(server)
-  cluster.check.stepped(server.rank, server.replica)
+  cluster.check.stepped(server.rank, server.replica, [])
   note(world, server.name, `starts as ${instance} at position ${restored.checkpoint.position}`)
   if (server.fullUntil > world.schedule.now) feed(cluster, server, { type: 'disk', full: true })
   const { life } = server
@@ -62,16 +62,23 @@ function run(cluster: Cluster, server: SimServer): void {
     }
     world.schedule.after(world.random.between(0, pause), again)
   }
-  every(TICK_MS, () => feed(cluster, server, { type: 'tick' }))
-  every(HEARTBEAT_MS, () => heartbeat(cluster, server))
+  every(TICK_MS, () => {
+    feed(cluster, server, { type: 'tick' })
+    feedDeputy(cluster, server, { type: 'tick' })
+  })
+  every(HEARTBEAT_MS, () => feedDeputy(cluster, server, { type: 'beat' }))
 }
 
 /** Ends a server's process. After a kill all its writes remain; after a power cut, those that were not fsynced may be lost. */
 export function crashServer(cluster: Cluster, server: SimServer, power: boolean): void {
   const { world } = cluster
   if (server.replica === null && !server.repairing) return
+  const instance = server.replica?.instance
+  if (instance !== undefined && !power)
+    closeConnections(cluster, server.name, { type: 'reach', server: instance, isReached: false })
   server.life++
   server.replica = null
+  server.deputy = null
   cluster.times.stop(server)
   server.repairing = false
   server.inbox = []
@@ -97,7 +104,7 @@ export function feed(cluster: Cluster, server: SimServer, input: Input): void {
   const effects = step(replica, monotonic(server, world), inputs)
   // Checked before the effects are carried out: the process may die between two of them, and other servers may already know of
   // this state.
-  cluster.check.stepped(server.rank, replica)
+  cluster.check.stepped(server.rank, replica, effects)
   for (const effect of effects) {
     burn(cluster, server, effect)
     if (server.life !== life) return
@@ -141,19 +148,4 @@ function burn(cluster: Cluster, server: SimServer, effect: Effect): void {
 export function restartLater(cluster: Cluster, server: SimServer): void {
   const { world } = cluster
   world.schedule.after(world.random.between(50, world.weather.repair), () => startServer(cluster, server))
-}
-
-/** Reports to ref that the server is alive, and its state. */
-export function heartbeat(cluster: Cluster, server: SimServer): void {
-  const { world, ref } = cluster
-  if (server.replica === null || server.pausedUntil > world.schedule.now) return
-  const report = reportOf(server.replica)
-  const { life } = server
-  const answer = (view: View | null): void => {
-    if (view === null) return
-    carry(world, 'ref', server.name, 'direct', () => {
-      if (server.life === life) feed(cluster, server, { type: 'view', view })
-    })
-  }
-  carry(world, server.name, 'ref', 'direct', () => ref.heartbeat(server, report, answer))
 }

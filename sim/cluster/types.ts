@@ -1,9 +1,10 @@
 /** The parts of a simulated cluster and their interfaces. */
 import type { ParsedLine } from '../../src/core/records/lines.ts'
+import type { Deputy } from '../../src/core/ref/deputy.ts'
 import type { Persisted, RefState } from '../../src/core/ref/state.ts'
 import type { Replica } from '../../src/core/replica.ts'
 import type { Effect, Input } from '../../src/core/types.ts'
-import type { Instance, Rank, Report, View } from '../../src/protocol/replica.ts'
+import type { Beat, Instance, Rank, View } from '../../src/protocol/replica.ts'
 import type { World } from '../world.ts'
 import type { Disk } from './disk.ts'
 
@@ -16,6 +17,8 @@ export type SimServer = {
   /** Grows with every start and crash; actions that were planned for an earlier life are dropped. */
   life: number
   replica: Replica | null
+  /** Null while there is no replica. `isOld`: the process reports like a version without deputies. */
+  deputy: { state: Deputy; isOld: boolean } | null
   /** The process runs, but is waiting for another server's bytes to repair a public file. */
   repairing: boolean
   /** Whether the server is meant to run: false before it is added and after it is taken away. */
@@ -53,7 +56,7 @@ export const monotonic = (server: SimServer, world: World): number => world.sche
 
 export type Check = {
   written(rank: number, log: string, at: number, bytes: Uint8Array): void
-  stepped(rank: number, replica: Replica): void
+  stepped(rank: number, replica: Replica, effects: readonly Effect[]): void
   stopped(rank: number, disk: Disk, power: boolean): void
   /** @param suspect the disk was lost, damaged or replaced, so its files may be shorter than before */
   restarted(rank: number, disk: Disk, suspect: boolean): void
@@ -64,7 +67,6 @@ export type Check = {
   recovered(rank: number, spoiled: string | null, damaged: string | null): void
   /** The server has written server.json. */
   stated(rank: number, disk: Disk): void
-  issued(view: View): void
   /** The server has reported one of its own events as durable. */
   told(servers: readonly SimServer[], replica: Replica, seq: number): void
   complained(rank: number, text: string): void
@@ -82,7 +84,9 @@ export type SimRef = {
   pausedUntil: number
   /** ref dies in the next step that issues a view, after some of its effects. */
   doomed: boolean
-  heartbeat(server: SimServer, report: Report, answer: (view: View | null) => void): void
+  /** ref is lost for good. */
+  isGone: boolean
+  heartbeat(beat: Beat, answer: (view: View | null) => void): void
   /** A server with data asks for its rank. It must get the rank of its disk, whatever ref remembers. */
   askRank(server: SimServer, cluster: string): void
   leave(instance: Instance): void

@@ -4,6 +4,7 @@
  * While only `ref` itself is at fault, it must not issue a view, because every healthy server stays a member.
  */
 import { type ParsedLine, REFUSALS } from '../../src/core/records/lines.ts'
+import { checkNoDuel } from '../checks/duels.ts'
 import type { Operation } from '../checks/operation.ts'
 import type { Cluster } from '../cluster/types.ts'
 import type { Planned } from './weather.ts'
@@ -42,7 +43,10 @@ export function troubleAlone(cluster: Cluster, kinds: readonly Planned[], begin:
       view = issued
     }
     if (!isWell(cluster)) return
-    if (last !== undefined && last.well === 0) last.well = now
+    if (last !== undefined && last.well === 0) {
+      last.well = now
+      if (last.kind === 'kill' || last.kind === 'pause') checkNoDuel(cluster, view, 1)
+    }
     if (next === 0) next = now + world.random.between(...REST_MS)
     if (now < next) return
     next = 0

@@ -1,4 +1,5 @@
 /** The faults of processes, disks and clocks, and when they happen. Faults of messages are in network.ts. */
+import { tellReach } from '../cluster/deputy.ts'
 import { cloneDisk, createDisk, damageDisk } from '../cluster/disk.ts'
 import { crashServer, feed, restartLater, startServer } from '../cluster/server.ts'
 import { type Cluster, isUp, type SimServer } from '../cluster/types.ts'
@@ -25,6 +26,8 @@ export const FAULT_KINDS: readonly string[] = [
   ],
   ...['pause', 'pause of half a minute', 'ref restart', 'ref state lost', 'broker restart', 'proxy restart'],
   ...['ref pause', 'crash of ref in a step', 'long step', 'hundreds of names at once', 'ack of another cluster'],
+  ...['closed connection', 'reset connection', 'ref lost for good', 'host lost for good', 'view of a deputy'],
+  ...['ref set back', 'server of an older version'],
   ...['torn write', 'lost write', 'failed fsync', 'full disk', 'write without room', 'lost disk', 'old backup'],
   ...['bit flip in journal', 'zeroed sector in journal', 'bit flip in public file', 'zeroed sector in public file'],
   ...['bit flip in server.json', 'zeroed sector in server.json'],
@@ -109,6 +112,29 @@ function cut(
   cutLinks(world, server.name, from(server, others), world.random.chance(both), kind)
 }
 
+/** Closes the connections to a healthy server, from one or from all others, until they are made again. */
+function resetConnections(cluster: Cluster): void {
+  const { world } = cluster
+  const server = world.random.pick(wanted(cluster)).replica?.instance
+  if (server === undefined) return
+  countFault(world, 'reset connection')
+  for (const other of wanted(cluster).filter(() => world.random.chance(0.7))) {
+    tellReach(cluster, other, { type: 'reach', server, isReached: false })
+    const reopen = (): void => tellReach(cluster, other, { type: 'reach', server, isReached: true })
+    world.schedule.after(world.random.between(10, 200), reopen)
+  }
+}
+
+/**
+ * Whether it can be noticed that a disk was set back to a view. `ref` notices it if it knows that the disk has installed
+ * a newer one. If anybody may issue views, every other disk must know that too.
+ */
+function canTell(cluster: Cluster, { rank }: SimServer, view: number): boolean {
+  if (!cluster.world.weather.careless) return (cluster.ref.persisted?.installed[rank] ?? 0) > view
+  const others = cluster.servers.filter((other) => other.rank !== rank && other.life > 0)
+  return others.every(({ replica }) => (replica?.installed?.view.marks?.[rank] ?? 0) > view)
+}
+
 const FAULTS: Record<Planned, (cluster: Cluster) => void> = {
   kill: (cluster) => crash(cluster, cluster.world.random.pick(wanted(cluster)), false, 'kill'),
   'power cut': (cluster) => crash(cluster, cluster.world.random.pick(wanted(cluster)), true, 'power cut'),
@@ -141,6 +167,17 @@ const FAULTS: Record<Planned, (cluster: Cluster) => void> = {
     ref.persisted = null
     ref.restartLater()
   },
+  'ref set back': ({ world, ref }) => {
+    countFault(world, 'ref set back')
+    const { persisted } = ref
+    world.schedule.after(world.random.between(1000, 10_000), () => {
+      if (!world.raging) return
+      ref.kill()
+      ref.persisted = persisted
+      ref.restartLater()
+    })
+  },
+  'reset connection': resetConnections,
   'ref pause': ({ world, ref }) => {
     countFault(world, 'ref pause')
     ref.pausedUntil = world.schedule.now + world.random.between(300, LONGEST_REF_PAUSE_MS)
@@ -180,9 +217,7 @@ const FAULTS: Record<Planned, (cluster: Cluster) => void> = {
   'old backup': (cluster) =>
     spoil(cluster, (server) => {
       const { backup } = server
-      // ref detects an old backup only if it knows that the disk has installed a newer view. Within one view, detection is not
-      // promised.
-      if (backup === null || (cluster.ref.persisted?.installed[server.rank] ?? 0) <= backup.installed) return null
+      if (backup === null || !canTell(cluster, server, backup.installed)) return null
       server.disk = cloneDisk(backup.disk)
       return 'old backup'
     }),

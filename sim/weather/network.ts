@@ -7,6 +7,8 @@ import { countFault, type Link, note, type World } from '../world.ts'
  */
 export type Channel = 'topic' | 'direct' | 'request'
 
+const SLOW_REF_MS = [200, 400] as const
+
 /**
  * Carries a message, unless the weather loses it. Requests and replies are not repeated here, because the clients' retries do
  * that.
@@ -40,7 +42,7 @@ export function carry(
   if (world.cuts.has(link.name)) return countFault(world, 'message cut off')
   if (random.chance(channel === 'topic' ? weather.topicLoss : weather.directLoss))
     return countFault(world, 'message lost')
-  arriveAfter(delay(world, link))
+  arriveAfter(weather.slowRef && from === 'ref' ? random.between(...SLOW_REF_MS) : delay(world, link))
   if (channel === 'request' || !random.chance(weather.doubled)) return
   countFault(world, 'message doubled')
   arriveAfter(delay(world, link))

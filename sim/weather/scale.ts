@@ -2,7 +2,7 @@
  * Scales a cluster from 3 to 5 servers and back under load, once or several times. Two servers are added, then leave or die,
  * and an operator makes ref forget them.
  */
-import type { RefState } from '../../src/core/ref/state.ts'
+import { isInstalledByAll, type RefState } from '../../src/core/ref/state.ts'
 import { isQuiet } from '../../src/core/views/report.ts'
 import type { Rank } from '../../src/protocol/replica.ts'
 import { checkpointLast } from '../cluster/effects.ts'
@@ -67,8 +67,9 @@ function takeAway(cluster: Cluster, server: SimServer, done: () => void): void {
   const forget = (): void => {
     // ref may never have admitted the server. Then there is nothing to forget, once ref no longer thinks that the server is
     // alive.
-    if (ref.state !== null && ref.state.view !== null && !knows(ref.state, server.rank)) return done()
-    if (ref.forget(server.rank)) return done()
+    // A rank is forgotten once the view without it is installed.
+    if (ref.state !== null && isInstalledByAll(ref.state) && !knows(ref.state, server.rank)) return done()
+    ref.forget(server.rank)
     world.schedule.after(FORGET_AGAIN_MS, forget)
   }
   const stop = (): void => {

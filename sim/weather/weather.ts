@@ -9,7 +9,7 @@ import type { Random } from '../random.ts'
 export const PLANNED = [
   ...(['kill', 'power cut', 'several down', 'all down', 'crash point', 'ref restart', 'ref state lost'] as const),
   ...(['broker restart', 'proxy restart', 'cut', 'isolation', 'cut from ref', 'cut from broker', 'pause'] as const),
-  ...(['split', 'ref pause', 'mute'] as const),
+  ...(['split', 'ref pause', 'mute', 'reset connection', 'ref set back'] as const),
   ...(['lost disk', 'damage', 'old backup', 'full disk', 'clock jump'] as const),
 ]
 export type Planned = (typeof PLANNED)[number]
@@ -44,6 +44,14 @@ export type Weather = {
   repair: number
   /** The longest time that two servers do not hear each other, ms. */
   split: number
+  /** What is lost for good (losses.ts). */
+  loses: 'ref' | 'host' | null
+  /** Whether every message from `ref` takes 200 to 400 ms. */
+  slowRef: boolean
+  /** Whether `ref` and every deputy issue views, named or not. */
+  careless: boolean
+  /** The probability that a server starts as a version without deputies. */
+  old: number
   /** How often the cluster grows from 3 to 5 servers and shrinks again. */
   scaling: number
   /** The largest errors of a clock: of its speed, as a fraction, and by a jump, ms. */
@@ -81,6 +89,10 @@ const CALM: Omit<Weather, 'profile' | 'moods' | 'servers' | 'slowLinks'> = {
   alone: [],
   repair: 3000,
   split: 30_000,
+  loses: null,
+  slowRef: false,
+  careless: false,
+  old: 0,
   scaling: 0,
   drift: 0.0001,
   jump: 0,
@@ -133,6 +145,43 @@ const PROFILES: Record<string, (random: Random) => Drawn> = {
   'ref cut': () => ({ every: { 'cut from ref': 1500, isolation: 4000, kill: 4000 }, repair: 6000, doubled: 0.05 }),
   'ref restarts': () => ({ every: { 'ref restart': 2500, 'ref pause': 8000, kill: 3000 }, repair: 4000, delay: 20 }),
   'ref lost': () => ({ every: { 'ref state lost': 5000, kill: 3000, 'power cut': 5000, 'cut from ref': 5000 } }),
+  'host lost': () => ({ loses: 'host', every: { kill: 8000, pause: 8000, 'reset connection': 3000 }, delay: 10 }),
+  'no ref': () => ({
+    loses: 'ref',
+    every: {
+      kill: 4000,
+      'power cut': 8000,
+      'several down': 15_000,
+      pause: 6000,
+      split: 8000,
+      'reset connection': 3000,
+    },
+    split: 8000,
+    delay: 10,
+  }),
+  'splits without ref': (r) => ({ loses: 'ref', every: { split: 5000 }, rage: 50_000, think: r.pick([200, 6000]) }),
+  'slow ref': () => ({ slowRef: true, alone: ['kill', 'pause'], repair: 5000, think: 250, doubledRequests: 0 }),
+  'many issuers': (r) => ({
+    careless: true,
+    scaling: r.pick([0, 2]),
+    every: {
+      kill: 3000,
+      cut: 1500,
+      isolation: 5000,
+      'reset connection': 500,
+      'lost disk': 6000,
+      'old backup': 6000,
+      'ref set back': 6000,
+    },
+    repair: 2000,
+    slow: 4,
+    delay: 15,
+    lateness: 0.05,
+    directLoss: 0.05,
+    fsync: r.pick([3, 60]),
+    think: 100,
+  }),
+  upgrade: () => ({ old: 0.3, every: { kill: 2500, 'ref restart': 6000, 'ref state lost': 12_000 }, repair: 2500 }),
   partitions: () => ({ every: { cut: 1500, isolation: 2500 }, repair: 5000, topicLoss: 0.05 }),
   // With long pauses between requests there are few events. So a server that does not hear another one cannot learn its
   // promises from events that a third one forwards.

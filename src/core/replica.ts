@@ -12,7 +12,7 @@ import type { Effect, Input } from './types.ts'
 import { answerCopy, progressCopy, sayHello, takeCopied } from './views/copy.ts'
 import { isSame } from './views/sameness.ts'
 import { reportSilence, takeReach, watchPeers } from './views/silence.ts'
-import { learnView, progressChange, recordInstall, sendFlush, setPeers, takeFlush } from './views/view-change.ts'
+import { learnView, progressChange, sendFlush, setPeers, takeFlush } from './views/view-change.ts'
 import { confirmPromise, sendAck, takeAck } from './writes/acks.ts'
 import { answerDurable, expireWaiters } from './writes/answers.ts'
 import { checkpointIfDue } from './writes/checkpoint.ts'
@@ -62,6 +62,7 @@ export function createReplica(
     clock: checkpoint.clock,
     cluster: checkpoint.cluster,
     known,
+    refused: null,
     installed,
     active: false,
     fresh: installed === null,
@@ -121,6 +122,11 @@ export function step(r: Replica, now: number, inputs: readonly Input[]): Effect[
   broadcastEvents(r)
   progressCopy(r)
   progressChange(r)
+  // The order stands still during a view change, so nothing waits for a tick.
+  if (r.change !== null) {
+    sendFlush(r)
+    fetchMissing(r)
+  }
   orderEvents(r)
   answerDurable(r)
   settleRefusals(r)
@@ -146,7 +152,7 @@ function take(r: Replica, input: Input): void {
     case 'checkpointed':
       if (input.commitId !== r.journal.checkpoint) return
       r.journal.checkpoint = null
-      if (r.change?.phase === 'checkpoint' && r.change.commitId === input.commitId) recordInstall(r)
+      if (r.change?.phase === 'checkpoint' && r.change.commitId === input.commitId) r.change.phase = 'ready'
       return
     case 'view':
       // Events that this step has made so far belong to the old view.
@@ -215,6 +221,9 @@ function takeMessage(r: Replica, message: ReplicaMessage): void {
       return answerCopy(r, message)
     case 'copied':
       if (peer !== null) takeCopied(r, message)
+      return
+    case 'report':
+      // It is for the deputy.
       return
     case 'behind':
       if (r.known === null) return

@@ -107,7 +107,7 @@ export type WaitingRequest = {
 
 export type Change = {
   /** `different`: a member has other write services, so this view will not be installed. */
-  phase: 'freeze' | 'collect' | 'different' | 'copy' | 'fetch' | 'checkpoint' | 'record'
+  phase: 'freeze' | 'collect' | 'different' | 'copy' | 'fetch' | 'checkpoint' | 'ready' | 'record'
   /** The commit or checkpoint that this phase waits for. */
   commitId: number
   startedAt: number
@@ -143,6 +143,8 @@ export type Replica = {
   cluster: Cluster
   /** The newest view that this server has heard of. It may not be installed yet. */
   known: View | null
+  /** The view that this server has refused last. */
+  refused: ViewId | null
   /**
    * The record of the last installed view. `active` says that it is also the newest known view, with this server in it.
    */

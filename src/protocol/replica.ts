@@ -19,10 +19,20 @@ export type Position = number
 export type Seqs = Record<Origin, number>
 
 export type Endpoint = { peer: string }
-export type Member = { rank: Rank; origin: Origin; instance: Instance; endpoint: Endpoint }
-/** A view's identity. Both parts are compared, because a `ref` that lost its state might use a number again. */
+/** `fresh`: its disk counts for no quorum, so it installs the view last (V4). */
+export type Member = { rank: Rank; origin: Origin; instance: Instance; endpoint: Endpoint; fresh?: boolean }
+/** A view's identity. Both parts are compared, because two issuers may use the same number. */
 export type ViewId = { number: number; nonce: string }
-export type View = ViewId & { cluster: Cluster; quorum: number; members: Member[] }
+export type View = ViewId & { cluster: Cluster; quorum: number; members: Member[] } & Basis
+/** What a view builds on. Older versions leave it out, and only a view with `ranks` lets deputies act. */
+export type Basis = {
+  /** The number of the newest view that the issuer knew to be installed on some server. */
+  after?: number
+  /** The ranks that count in N. */
+  ranks?: Rank[]
+  /** For each rank, the newest view that its disk is known to have installed. */
+  marks?: Record<string, number>
+}
 /** A cluster's identity: a random text, made with its first view and never changed. */
 export type Cluster = string
 /** The identity on an empty disk, and in data from before clusters had one. */
@@ -98,8 +108,12 @@ export type CopiedMessage = From & {
  * reach.
  */
 export type BehindMessage = From & { type: 'behind' }
-/** The newest view that the sender knows. */
+/** The newest view that the sender knows, or that its deputy has issued. */
 export type ViewMessage = From & { type: 'view'; view: View }
+/** The data of a heartbeat. */
+export type Beat = { name: string; endpoint: Endpoint; report: Report }
+/** The sender's heartbeat, for the receiver's deputy. */
+export type ReportMessage = From & { type: 'report' } & Beat
 export type ReplicaMessage =
   | EventsMessage
   | AckMessage
@@ -110,8 +124,9 @@ export type ReplicaMessage =
   | CopiedMessage
   | BehindMessage
   | ViewMessage
+  | ReportMessage
 
-/** What a server tells `ref` with every heartbeat. */
+/** What a server tells `ref` and the deputies with every heartbeat. */
 export type Report = {
   /** The cluster that its disk belongs to. */
   cluster: Cluster
@@ -138,6 +153,13 @@ export type Report = {
    * views, and is `level` while it takes requests.
    */
   log?: string
+  /** The last view that it installed, and the newest one that it knows if that is another. */
+  record?: View
+  pending?: View
+  /** The view that it has refused last (V2, V3). */
+  refused?: ViewId
+  /** The server that should issue views in place of `ref`, or null. Older versions leave it out. */
+  deputy?: Instance | null
 }
 
 /** The largest rank and the largest view number. Every origin's name contains both. */
@@ -192,6 +214,7 @@ const CHECKS: ReadonlyMap<unknown, (data: Data & From) => boolean> = new Map([
   ['copied', isCopied],
   ['behind', () => true],
   ['view', ({ view }) => isView(view)],
+  ['report', isReportMessage],
 ])
 
 /** Whether a message's data names its sender. */
@@ -236,6 +259,11 @@ function isCopied({ from, to, position, view, files, writes }: Data): boolean {
   return new Set(files.map(([log]) => log)).size === files.length
 }
 
+function isReportMessage({ cluster, instance, name, endpoint, report }: Data & From): boolean {
+  if (typeof name !== 'string' || !isEndpoint(endpoint) || !isMap(report) || readReport(report) === null) return false
+  return report.instance === instance && report.cluster === cluster && report.log === undefined
+}
+
 /** Reads a report from a heartbeat's data; null if there is none (a course server sends only its name). */
 export function readReport(data: Data): Report | null {
   const { rank, instance, origin, fresh, installed, known, recorded, quorum, position, joining, level } = data
@@ -249,6 +277,8 @@ export function readReport(data: Data): Report | null {
   if (newest === MAX_VIEW || !isViewNumber(recorded) || recorded > newest) return null
   if (!isCount(quorum) || quorum > MAX_RANK || !isCount(position)) return null
   if (!Array.isArray(silent) || !silent.every(isRank) || !Array.isArray(hears) || !hears.every(isInstance)) return null
+  const views = readViews(data, known, recorded)
+  if (views === null) return null
   const who = {
     cluster,
     rank,
@@ -258,18 +288,35 @@ export function readReport(data: Data): Report | null {
     installed,
     ...(isCluster(data.log) && { log: data.log }),
   }
-  return { ...who, known, recorded, quorum, position, joining, level, silent, hears }
+  return { ...who, known, recorded, quorum, position, joining, level, silent, hears, ...views }
 }
 
-/** Whether a decoded value is a view as `ref` issues it. */
+/** Reads the optional fields of a report. Its views must be those that `known` and `recorded` name. */
+function readViews(data: Data, known: ViewId | null, recorded: number): Partial<Report> | null {
+  const { record, pending, refused, deputy } = data
+  if (record !== undefined && !(isView(record) && record.number === recorded)) return null
+  if (pending !== undefined && !(isView(pending) && sameView(pending, known))) return null
+  if (refused !== undefined && !isViewId(refused)) return null
+  if (deputy !== undefined && deputy !== null && !isInstance(deputy)) return null
+  return Object.fromEntries(Object.entries({ record, pending, refused, deputy }).filter(([, one]) => one !== undefined))
+}
+
+/** Whether a decoded value is a well-formed view. */
 export function isView(value: unknown): value is View {
   if (!isMap(value) || !isViewId(value)) return false
   const { number, cluster, quorum, members } = value as Data
-  if (!isCluster(cluster) || !isCount(quorum) || !Array.isArray(members)) return false
+  if (!isCluster(cluster) || !isCount(quorum) || !Array.isArray(members) || !isBasis(value)) return false
   return (
     members.every((member) => isMember(member) && readOrigin(member.origin)!.incarnation <= Number(number)) &&
     new Set(members.map(({ rank }) => rank)).size === members.length
   )
+}
+
+function isBasis({ number, after, ranks, marks }: Data): boolean {
+  if (after !== undefined && !(isCount(after) && after < Number(number))) return false
+  if (ranks === undefined) return marks === undefined
+  if (!Array.isArray(ranks) || ranks.length === 0 || !ranks.every(isRank) || !isMap(marks)) return false
+  return Object.entries(marks).every(([rank, mark]) => isRank(Number(rank)) && isViewNumber(mark))
 }
 
 /** Completes a view from a file of an older version, which may lack the cluster. */

@@ -46,6 +46,8 @@ export type RefStatus = {
   /** The ranks of all servers that count for the quorum, whether they are running or not. */
   ranks: Rank[]
   servers: ListedServer[]
+  /** Whether all members have installed the view. Only the built-in engine says so. */
+  settled?: boolean
 }
 
 /** The servers that run, and those that count for the quorum but do not run, sorted by rank. */

@@ -1,7 +1,7 @@
 /** A cluster whose servers follow a log has no views. ref only gives it an identity, and remembers its log and its ranks. */
 import { NO_CLUSTER, type Report } from '../../protocol/replica.ts'
-import { commonCluster, GRACE_MS } from './next-view.ts'
-import type { RefState } from './state.ts'
+import { commonCluster } from './ranks.ts'
+import { GRACE_MS, type RefState } from './state.ts'
 
 /** On the built-in engine, a cluster gets its identity together with its first view. */
 export const followsLog = ({ cluster, view }: RefState): boolean => cluster !== NO_CLUSTER && view === null

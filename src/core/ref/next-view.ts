@@ -1,34 +1,20 @@
 /**
- * Views: `ref` alone decides which servers are members. R3: a view needs a quorum of members that kept their disks. A
- * view may change N by one at most, and then needs a quorum of both the old and the new N.
+ * Which servers are in the next view. R3: a view needs a quorum of members that kept their disks. V7: only `ref`
+ * changes N, by one at most, on top of a view that all members have installed, and with a quorum of the old and the new
+ * N.
  *
  * Pure: `nextView` looks at the reports and returns the view to issue, if any. `ref.ts` keeps the state.
  */
-import {
-  type Cluster,
-  type Member,
-  makeOrigin,
-  NO_CLUSTER,
-  type Rank,
-  type Report,
-  readOrigin,
-  type View,
-} from '../../protocol/replica.ts'
+import type { Member, Rank } from '../../protocol/replica.ts'
+import { isAgainst, objectors } from './adopt.ts'
 import { isAlive, suspects } from './detector.ts'
-import { mayBeSame } from './ranks.ts'
-import { isFresh, isInstalledByAll, type RefState, type Registered } from './state.ts'
+import { firstView } from './first-view.ts'
+import { allowsDeputies, byRank, countsFor, makeView, memberOf, type NextView } from './make-view.ts'
+import { GRACE_MS, isInstalledByAll, isOld, quorumOf, type RefState, type Registered, ranksOf } from './state.ts'
 
-/** How long to wait for the other servers before going on with a quorum, ms. */
-export const GRACE_MS = 3000
 /** A rank that fails repeatedly is admitted with a delay, ms. It doubles with each failure, up to LONGEST_DELAY_MS. */
 const FIRST_DELAY_MS = 500
 const LONGEST_DELAY_MS = 10_000
-/** The number of the first view. Before it there was nothing to lose. */
-const FIRST_VIEW = 1
-
-export const quorumOf = (total: number): number => Math.floor(total / 2) + 1
-
-export type NextView = { view: View; ranks: Rank[] }
 
 /**
  * The view to issue now, or null.
@@ -42,8 +28,11 @@ export function nextView(state: RefState, now: number, nonce: string): NextView 
   const alive = state.view.members.filter(
     (member) => !state.left.has(member.instance) && isHere(state, member, now, grace),
   )
-  const keep = withoutSuspects(state, alive, suspects(alive, heard, state.view, now), asking)
-  const quorum = quorumOf(state.ranks.length)
+  const staying = withoutSuspects(state, alive, suspects(alive, heard, state.view, now), asking)
+  const isRight = staying.length === state.view.members.length && objectors(state).length === 0
+  // V7: if the newest view changes N and must be replaced before any server has installed it, the change is dropped.
+  const keep = isRight ? staying : staying.filter(({ rank }) => ranksOf(state).includes(rank))
+  const quorum = quorumOf(ranksOf(state).length)
   const heardOf = keep.filter((member) => state.servers.has(member.instance))
   if (countsFor(state, heardOf) >= quorum) state.stalledSince = null
   else state.stalledSince ??= now
@@ -51,10 +40,13 @@ export function nextView(state: RefState, now: number, nonce: string): NextView 
   if (heardOf.length < keep.length) return null
   if (countsFor(state, keep) < quorum) return restart(state, keep, asking, now, nonce)
   const joined = admit(state, keep, asking, now)
-  const same =
-    joined.members.length === state.view.members.length && joined.members.every((m) => state.view!.members.includes(m))
-  return same ? null : makeView(state, joined.members, joined.ranks, nonce)
+  const isSame = isRight && joined.members.length === keep.length && !switchesDeputies(state)
+  return isSame ? null : makeView(state, joined.members, joined.ranks, nonce)
 }
+
+/** Whether an upgrade has ended, or the way back has begun, so that a view must switch the deputies on or off. */
+const switchesDeputies = (state: RefState): boolean =>
+  isInstalledByAll(state) && allowsDeputies(state) !== (state.view!.ranks !== undefined)
 
 /** Whether a member is alive and was not replaced by a newer process with its rank. A data directory has one owner. */
 function isHere(state: RefState, member: Member, now: number, grace: number): boolean {
@@ -77,22 +69,10 @@ function withoutSuspects(
   const worst = suspected[0]
   if (worst === undefined) return alive
   const rest = alive.filter((member) => member !== worst)
-  const quorum = quorumOf(state.ranks.length)
+  const quorum = quorumOf(ranksOf(state).length)
   if (countsFor(state, rest) >= quorum) return rest
   const replaced = [...rest, ...newcomers(state, rest, asking)]
   return !isInstalledByAll(state) && countsFor(state, replaced) >= quorum ? rest : alive
-}
-
-/**
- * How many members count for a quorum: those that kept their disks. Members of the very first view count as long as
- * they run. They may not have installed any view yet, but they have lost nothing either.
- */
-function countsFor(state: RefState, members: readonly Member[]): number {
-  return members.filter(({ instance, origin }) => {
-    const server = state.servers.get(instance)
-    if (server === undefined || !isFresh(state, server.heard.report)) return true
-    return readOrigin(origin)!.incarnation === FIRST_VIEW
-  }).length
 }
 
 /** Adds the servers that may join to the members that stay. */
@@ -103,7 +83,8 @@ function admit(
   now: number,
 ): { members: Member[]; ranks: Rank[] } {
   const members = [...keep]
-  let ranks = state.ranks
+  const before = ranksOf(state)
+  let ranks = before
   if (!isInstalledByAll(state)) return { members, ranks }
   for (const server of byRank(asking)) {
     const { report } = server.heard
@@ -111,8 +92,9 @@ function admit(
     if (!keep.every((member) => state.servers.get(member.instance)?.heard.report.hears.includes(report.instance)))
       continue
     if (now - server.askedAt < delayOf(state, report.rank)) continue
+    if (isOld(report) && state.view!.ranks !== undefined) continue
     const grown = ranks.includes(report.rank) ? ranks : [...ranks, report.rank].sort((a, b) => a - b)
-    if (grown.length > state.ranks.length + 1) continue
+    if (grown.length > before.length + (state.self === null ? 1 : 0)) continue
     if (countsFor(state, members) < quorumOf(grown.length)) continue
     ranks = grown
     members.push(memberOf(server, state.view!.number + 1))
@@ -133,92 +115,24 @@ function delayOf(state: RefState, rank: Rank): number {
  */
 function restart(state: RefState, keep: Member[], asking: Registered[], now: number, nonce: string): NextView | null {
   const asked = newcomers(state, keep, asking)
-  if (asked.length === 0) return null
+  if (asked.length === 0 && objectors(state).length === 0) return null
   const members = [...keep, ...asked]
-  const all = state.ranks.every((rank) => members.some((member) => member.rank === rank))
-  // If every rank is present, so is a holder of every acknowledged write, unless too many disks were lost.
-  if (!all && countsFor(state, members) < quorumOf(state.ranks.length)) return null
-  return all || now - (state.stalledSince ?? now) >= GRACE_MS ? makeView(state, members, state.ranks, nonce) : null
+  const ranks = ranksOf(state)
+  const all = ranks.every((rank) => members.some((member) => member.rank === rank))
+  // If every rank is present, so is a holder of every acknowledged write, unless too many disks were lost. Only `ref`
+  // accepts such a loss.
+  if (!(all && state.self === null) && countsFor(state, members) < quorumOf(ranks.length)) return null
+  return all || now - (state.stalledSince ?? now) >= GRACE_MS ? makeView(state, members, ranks, nonce) : null
 }
 
-/** The servers that ask to join, if their rank counts in N and is not taken by a member that stays. */
+/**
+ * The servers that ask to join or are stuck in another view, if their rank counts in N and is not taken by a member
+ * that stays.
+ */
 function newcomers(state: RefState, keep: readonly Member[], asking: readonly Registered[]): Member[] {
   const asked = asking.filter(({ heard: { report } }) => {
-    const isNew = report.joining && !keep.some((member) => member.rank === report.rank)
-    return isNew && state.ranks.includes(report.rank) && !state.left.has(report.instance)
+    const isNew = (report.joining || isAgainst(state, report)) && !keep.some((member) => member.rank === report.rank)
+    return isNew && ranksOf(state).includes(report.rank) && !state.left.has(report.instance)
   })
   return byRank(asked).map((server) => memberOf(server, state.view!.number + 1))
 }
-
-/**
- * The first view ever, or the first after `ref` lost its state or found that it is behind. Every server gets a new
- * origin, and the view's number is above every number that any of them knows.
- */
-function firstView(state: RefState, all: Registered[], now: number, nonce: string): NextView | null {
-  const cluster = state.cluster || commonCluster(all)
-  if (cluster === null) return null
-  const asking = all.filter(({ heard: { report } }) => mayBeSame(report.cluster, cluster))
-  const known = Math.max(0, state.view?.number ?? 0, ...asking.map(({ heard }) => heard.report.known?.number ?? 0))
-  const everUsed = known > 0
-  const servers = byRank(asking).filter((server) => !state.left.has(server.heard.report.instance))
-  const counts = ({ heard: { report } }: Registered): boolean => !everUsed || !isFresh(state, report)
-  const used = everUsed ? servers.filter(counts).map((server) => server.heard.report.rank) : []
-  const ranks = [...new Set([...state.ranks, ...used])]
-  // A server that is still repairing its files is in no view and does not ask to join yet, but its rank counts.
-  const isAble = ({ joining, origin }: Report): boolean => joining || origin !== null
-  const inside = servers.filter(({ heard: { report } }) => ranks.includes(report.rank) && isAble(report))
-  const kept = inside.filter(counts).length
-  // N may have been larger than `ref` knows. The servers know how large the quorum was.
-  const quorum = Math.max(quorumOf(ranks.length), ...servers.map((server) => server.heard.report.quorum))
-  // N grows only after all members of a view have installed it, and not all of them can have lost their disks since. So
-  // if no disk has a record of a view, or no server knows a view after the first, N is as configured.
-  const hasGrown = known > FIRST_VIEW && asking.some((server) => server.heard.report.recorded > 0)
-  const isKnown = !hasGrown && quorum === quorumOf(ranks.length)
-  const most = isKnown ? ranks.length : 2 * quorum - 1
-  const isComplete = ranks.every((rank) => inside.some((server) => server.heard.report.rank === rank))
-  if (inside.length > 0) state.stalledSince ??= now
-  const waited = state.stalledSince !== null && now - state.stalledSince >= GRACE_MS
-  if (kept < quorum ? !isComplete || inside.length < most : !isComplete && !waited) return null
-  const members = inside.map((server) => memberOf(server, known + 1))
-  return makeView(
-    state,
-    members,
-    ranks.sort((a, b) => a - b),
-    nonce,
-    known + 1,
-  )
-}
-
-/**
- * The cluster to which most of these servers' disks belong, or NO_CLUSTER if they belong to none. Null if two clusters
- * have equally many disks.
- */
-export function commonCluster(servers: readonly Registered[]): Cluster | null {
-  const counts = new Map<Cluster, number>()
-  for (const { heard } of servers) {
-    const { cluster } = heard.report
-    if (cluster !== NO_CLUSTER) counts.set(cluster, (counts.get(cluster) ?? 0) + 1)
-  }
-  const [first, second] = [...counts].sort(([, a], [, b]) => b - a)
-  if (first === undefined) return NO_CLUSTER
-  return first[1] === second?.[1] ? null : first[0]
-}
-
-/** @param nonce random text; it also becomes the cluster's identity if there is none yet */
-function makeView(state: RefState, members: Member[], ranks: Rank[], nonce: string, number?: number): NextView {
-  const sorted = [...members].sort((a, b) => a.rank - b.rank)
-  const quorum = quorumOf(ranks.length)
-  const reported = members.map(({ instance }) => state.servers.get(instance)?.heard.report.cluster)
-  const cluster = state.cluster || reported.find((one) => one) || nonce
-  return { view: { number: number ?? state.view!.number + 1, nonce, cluster, quorum, members: sorted }, ranks }
-}
-
-const memberOf = (server: Registered, number: number): Member => ({
-  rank: server.heard.report.rank,
-  origin: makeOrigin(server.heard.report.rank, number),
-  instance: server.heard.report.instance,
-  endpoint: server.endpoint,
-})
-
-const byRank = (servers: readonly Registered[]): Registered[] =>
-  [...servers].sort((a, b) => a.heard.report.rank - b.heard.report.rank)

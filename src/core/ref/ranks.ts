@@ -6,7 +6,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { type Cluster, NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
-import type { RefState } from './state.ts'
+import type { RefState, Registered } from './state.ts'
 
 /**
  * A directory `server-<rank>` that a server finds in its data folder, with the cluster and the name of its
@@ -32,6 +32,21 @@ const REPORTS_MS = 3000
 
 /** Whether two identities may be of the same cluster: they are equal, or one of them is not known yet. */
 export const mayBeSame = (a: Cluster, b: Cluster): boolean => a === NO_CLUSTER || b === NO_CLUSTER || a === b
+
+/**
+ * The cluster to which most of these servers' disks belong, or NO_CLUSTER if they belong to none. Null if two clusters
+ * have equally many disks.
+ */
+export function commonCluster(servers: readonly Registered[]): Cluster | null {
+  const counts = new Map<Cluster, number>()
+  for (const { heard } of servers) {
+    const { cluster } = heard.report
+    if (cluster !== NO_CLUSTER) counts.set(cluster, (counts.get(cluster) ?? 0) + 1)
+  }
+  const [first, second] = [...counts].sort(([, a], [, b]) => b - a)
+  if (first === undefined) return NO_CLUSTER
+  return first[1] === second?.[1] ? null : first[0]
+}
 
 export function assignRank(state: RefState, now: number, request: RankRequest): Data | Refusal {
   const { name, exclude, disks } = request

@@ -1,39 +1,47 @@
 /**
  * The reference service: ranks, heartbeats, views. Pure: `refStep` takes one request or tick and returns what to do. If
- * `persist` is among the effects, it comes first and must be on disk before the others are carried out.
+ * `persist` is among the effects, it comes first and must be on disk before the others are carried out. A server's
+ * deputy takes the same steps, without a disk.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
-import { type LogEffect, type LogFields, logEffect, told } from '../../protocol/log-messages.ts'
-import type { Endpoint, Instance, Rank, Report, View } from '../../protocol/replica.ts'
+import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
+import type { Beat, Instance, Rank, View } from '../../protocol/replica.ts'
 import type { RefStatus } from '../../protocol/status.ts'
+import { adopt } from './adopt.ts'
 import { DEAD_MS, hear } from './detector.ts'
+import { noteNews } from './first-view.ts'
 import { followsLog, keepFollowers, wrongEngine } from './followers.ts'
-import { GRACE_MS, nextView, quorumOf } from './next-view.ts'
+import { makeView, type NextView } from './make-view.ts'
+import { nextView } from './next-view.ts'
 import { assignRank, forgetLeases, keepRank, mayBeSame, type RankRequest } from './ranks.ts'
 import {
+  countsAt,
   isFresh,
+  isInCharge,
   isInstalledByAll,
   noteInstalled,
   type Persisted,
   persistedOf,
+  quorumOf,
   type RefState,
   type Registered,
 } from './state.ts'
+import { tellMajority, tellView, warnOfLoss } from './tell.ts'
 
 /** If a rank has not failed for this long, its earlier failures are forgotten, ms. */
 const FORGIVEN_MS = 60_000
 /** If a process has not been heard for this long, another process may take over its rank, ms. */
 const REPLACED_MS = 1250
 const MAX_RIVALS = 100
-/** A missing majority is logged only after this time, ms. */
-const STALLED_MS = 500
 /** The time between two ticks, ms. */
 const TICK_MS = 100
 /** The same while all servers are well: see `pauseOf`. */
 const CALM_TICK_MS = 250
 /** Steps are at most 250 ms apart. If a gap is longer than this, `ref` itself was stopped or waited, ms. */
 const STOOD_STILL_MS = 500
+/** The same for a deputy, whose server ticks only twice a second while it is idle. */
+const DEPUTY_STOOD_STILL_MS = 750
 /**
  * A view that is this far above the newest one does not exist. If `ref` accepted such a number, it might have no higher
  * one left.
@@ -42,7 +50,7 @@ const MAX_AHEAD = 1_000_000
 
 export type RefInput =
   | ({ type: 'rank' } & RankRequest)
-  | { type: 'heartbeat'; name: string; endpoint: Endpoint; report: Report }
+  | ({ type: 'heartbeat' } & Beat)
   | { type: 'leave'; instance: Instance }
   | { type: 'forget'; rank: Rank }
   | { type: 'list' }
@@ -79,9 +87,12 @@ export function refStep(state: RefState, time: number, nonce: string, input: Ref
   const effects: RefEffect[] = []
   const now = awakeTime(state, time)
   forgetDead(state, now)
-  const answer = take(state, now, input, effects)
-  replaceSilent(state, now, effects)
+  const answer = take(state, now, nonce, input, effects)
+  replaceSilent(state, now)
+  adopt(state, now, effects)
+  noteNews(state, effects)
   if (!keepFollowers(state, now, nonce)) decide(state, now, nonce, effects)
+  if (state.self !== null) return effects
   const after = persistedOf(state)
   const text = JSON.stringify(after)
   if (text !== state.saved) effects.unshift({ type: 'persist', state: after })
@@ -97,12 +108,18 @@ export function refStep(state: RefState, time: number, nonce: string, input: Ref
  */
 function awakeTime(state: RefState, time: number): number {
   const gap = time - state.steppedAt
-  if (gap > STOOD_STILL_MS) state.stoodStill += gap
+  if (gap > (state.self === null ? STOOD_STILL_MS : DEPUTY_STOOD_STILL_MS)) state.stoodStill += gap
   state.steppedAt = time
   return time - state.stoodStill
 }
 
-function take(state: RefState, now: number, input: RefInput, effects: RefEffect[]): Data | Refusal | null {
+function take(
+  state: RefState,
+  now: number,
+  nonce: string,
+  input: RefInput,
+  effects: RefEffect[],
+): Data | Refusal | null {
   switch (input.type) {
     case 'rank':
       return assignRank(state, now, input)
@@ -113,7 +130,7 @@ function take(state: RefState, now: number, input: RefInput, effects: RefEffect[
       state.servers.delete(input.instance)
       return {}
     case 'forget':
-      return forget(state, now, input.rank, effects)
+      return forget(state, now, nonce, input.rank, effects)
     case 'list':
     case 'status':
       return {}
@@ -124,18 +141,24 @@ function take(state: RefState, now: number, input: RefInput, effects: RefEffect[
 
 /** Answers are made after the decision, so that a heartbeat is answered with the view that it caused. */
 function answerWith(state: RefState, input: RefInput, data: Data): RefEffect {
+  const status = statusOf(state)
+  if (input.type === 'list') return { type: 'reply', data: { list: status.servers } }
+  if (input.type !== 'heartbeat') return { type: 'reply', data: input.type === 'status' ? status : data }
+  const { total: _total, ranks: _ranks, settled: _settled, ...answer } = status
+  return { type: 'reply', data: { ...answer, ...data } }
+}
+
+/** The answer to `status`. */
+export function statusOf(state: RefState): RefStatus {
   const servers = [...state.servers.values()].map(({ name, endpoint, heard: { report } }) => {
     const member =
       state.view?.members.some((one) => one.instance === report.instance) ?? (followsLog(state) && report.level)
     return { name, rank: report.rank, instance: report.instance, endpoint, alive: true, member }
   })
   servers.sort((a, b) => a.rank - b.rank)
-  if (input.type === 'list') return { type: 'reply', data: { list: servers } }
   const { cluster, view, ranks } = state
-  const engine = followsLog(state) && { engine: 'log' as const, log: state.log }
-  if (input.type === 'heartbeat') return { type: 'reply', data: { ...engine, cluster, view, servers, ...data } }
-  const status: RefStatus = { ...engine, cluster, view, total: ranks.length, ranks, servers }
-  return { type: 'reply', data: input.type === 'status' ? status : data }
+  const engine = followsLog(state) ? { engine: 'log' as const, log: state.log } : { settled: isInstalledByAll(state) }
+  return { ...engine, cluster, view, total: ranks.length, ranks, servers }
 }
 
 function takeHeartbeat(
@@ -166,7 +189,7 @@ function takeHeartbeat(
     return { holder: holder.name }
   }
   if (holder !== undefined) state.servers.delete(holder.heard.report.instance)
-  register(state, server, effects)
+  register(state, server)
   return {}
 }
 
@@ -184,7 +207,7 @@ const rivalOf = (state: RefState, { heard: { report } }: Registered): Registered
 const hasReplaced = (state: RefState, now: number, server: Registered, holder: Registered): boolean =>
   now - holder.heard.at >= REPLACED_MS || (isFresh(state, holder.heard.report) && !isFresh(state, server.heard.report))
 
-function register(state: RefState, server: Registered, effects: RefEffect[]): void {
+function register(state: RefState, server: Registered): void {
   const { report } = server.heard
   state.rivals.delete(report.instance)
   state.servers.set(report.instance, server)
@@ -192,102 +215,51 @@ function register(state: RefState, server: Registered, effects: RefEffect[]): vo
   state.leases.delete(server.name)
   const away = state.away.get(report.rank)
   if (away !== undefined) away.position ??= report.position
-  if (isNews(state, report) && !state.behind) {
-    state.behind = true
-    state.stalledSince = null
-    const fields = { known: report.known!.number }
-    const text = 'servers know a view that this ref does not know; waiting for their reports'
-    effects.push(logEffect('warn', text, fields))
-  }
   noteInstalled(state, server)
 }
 
-/** Whether a server knows a view that `ref` does not remember and that is not older than its newest one. */
-function isNews({ view }: RefState, { known }: Report): boolean {
-  if (known === null || known.number < (view?.number ?? 0)) return false
-  return known.number !== view?.number || known.nonce !== view.nonce
-}
-
 /** Lets waiting processes take over the ranks of processes that are no longer heard. */
-function replaceSilent(state: RefState, now: number, effects: RefEffect[]): void {
+function replaceSilent(state: RefState, now: number): void {
   for (const [instance, server] of state.rivals) {
     const holder = rivalOf(state, server)
     if (now - server.heard.at >= DEAD_MS) state.rivals.delete(instance)
     else if (holder === undefined || hasReplaced(state, now, server, holder)) {
       if (holder !== undefined) state.servers.delete(holder.heard.report.instance)
-      register(state, server, effects)
+      register(state, server)
     }
   }
 }
 
 function decide(state: RefState, now: number, nonce: string, effects: RefEffect[]): void {
   const before = state.view
+  const mayIssue = isInCharge(state)
+  if (!mayIssue && state.self !== null) {
+    state.stalledSince = null
+    return
+  }
   const next = nextView(state, now, nonce)
   tellMajority(state, now, effects)
-  if (next === null) return
+  if (next === null || !mayIssue) return
   const gone = (before?.members ?? []).filter(
     (member) => !next.view.members.some((one) => one.instance === member.instance),
   )
   for (const member of gone) {
     if (!state.left.has(member.instance)) noteFailure(state, member.rank, now)
   }
+  warnOfLoss(state, next.view, effects)
+  effects.push(tellView(state, before, next.view, now))
+  issue(state, next, effects)
+}
+
+function issue(state: RefState, { view, ranks }: NextView, effects: RefEffect[]): void {
   // Reports from before this view are kept, because they may still be about its members.
-  state.cluster = next.view.cluster
-  state.view = next.view
-  state.ranks = next.ranks
+  state.cluster = view.cluster
+  state.view = view
+  state.ranks = ranks
   state.behind = false
   state.stalledSince = null
   state.installedBy.clear()
-  warnOfLoss(state, next.view, effects)
-  effects.push(tellView(state, before, next.view, now))
-  effects.push({ type: 'push', view: next.view, to: [...state.servers.keys()] })
-}
-
-/** What changed with a view, in terms of servers. */
-function tellView(state: RefState, before: View | null, view: View, now: number): RefEffect {
-  const { number, quorum } = view
-  const members = view.members.map(({ rank }) => rank)
-  const missing = (before?.members ?? []).filter(({ rank }) => !members.includes(rank))
-  const left_out = missing.map(({ rank }) => rank)
-  const stopped = missing.filter(({ instance }) => state.left.has(instance)).map(({ rank }) => rank)
-  const back = members.flatMap((rank) => {
-    const away = state.away.get(rank)
-    const server = [...state.servers.values()].find(({ heard }) => heard.report.rank === rank)
-    if (away === undefined || server === undefined) return []
-    const { position } = server.heard.report
-    return [{ rank, away_ms: Math.round(now - away.since), copied: position - (away.position ?? position) }]
-  })
-  const known = new Set([...(before?.members ?? []), ...back].map(({ rank }) => rank))
-  const hasSurvivor = before?.members.some(({ instance }) => view.members.some((one) => one.instance === instance))
-  const hasRestarted = !hasSurvivor && back.length === 0 && missing.length === 0
-  const joined = hasRestarted ? members : members.filter((rank) => !known.has(rank))
-  for (const rank of members) state.away.delete(rank)
-  for (const { rank } of missing) state.away.set(rank, { since: now, position: null })
-  // All members are new processes, but not all of the last view have started yet.
-  const restarted = !hasSurvivor && back.length === 0 && missing.length > 0
-  const fields: LogFields['new view'] = { view: number, members, quorum, left_out, stopped, back, joined }
-  if (restarted) fields.restarted = true
-  return told(left_out.length > stopped.length ? 'warn' : 'info', 'new view', fields)
-}
-
-/** Says once when there are too few servers for a view, and when there are enough again. */
-function tellMajority(state: RefState, now: number, effects: RefEffect[]): void {
-  // After its own start, `ref` has heard nobody yet, and the servers may be starting too.
-  if (now < state.startedAt + GRACE_MS + STALLED_MS) return
-  const isMissing = state.view !== null && state.stalledSince !== null && now - state.stalledSince >= STALLED_MS
-  if (state.isStallTold === isMissing || (state.stalledSince !== null && !isMissing)) return
-  state.isStallTold = isMissing
-  const total = state.ranks.length
-  if (isMissing) effects.push(told('warn', 'no majority', { quorum: quorumOf(total), total }))
-  else effects.push(told('info', 'a majority again', {}))
-}
-
-/** If every rank is present, a view is issued even if too many disks were lost. Then the log output must say so. */
-function warnOfLoss(state: RefState, { number, quorum, members }: View, effects: RefEffect[]): void {
-  const lost = members.filter(({ rank, instance }) => state.installed.has(rank) && !countsAt(state, instance))
-  if (members.length - lost.length >= quorum) return
-  const text = 'too many disks are lost; acknowledged writes that were only on them are gone'
-  effects.push(logEffect('warn', text, { view: number, lost: lost.map(({ rank }) => rank) }))
+  effects.push({ type: 'push', view, to: [...state.servers.keys()] })
 }
 
 function noteFailure(state: RefState, rank: Rank, now: number): void {
@@ -296,8 +268,8 @@ function noteFailure(state: RefState, rank: Rank, now: number): void {
   state.failures.set(rank, { count, at: now })
 }
 
-/** Removes a rank from N, because its server is gone for good. */
-function forget(state: RefState, now: number, rank: Rank, effects: RefEffect[]): Data | Refusal {
+/** Removes a rank from N, because its server is gone for good. It counts again if no server installs the view (V7). */
+function forget(state: RefState, now: number, nonce: string, rank: Rank, effects: RefEffect[]): Data | Refusal {
   if (!state.ranks.includes(rank))
     return refuse('not_found', `rank ${quote(rank)} does not count; the ranks that count are ${state.ranks.join(', ')}`)
   const live = [...state.servers.values()].some(
@@ -313,14 +285,13 @@ function forget(state: RefState, now: number, rank: Rank, effects: RefEffect[]):
   const there = members.filter((member) => countsAt(state, member.instance))
   if (
     !isInstalledByAll(state) ||
+    !isInCharge(state) ||
     there.length < quorumOf(state.ranks.length) ||
     members.some((member) => member.rank === rank)
   )
     return refuse('unavailable', 'not all members have installed the newest view, or it has no quorum; try again')
   removeRank(state, rank)
-  state.view = { ...state.view!, number: state.view!.number + 1, quorum: quorumOf(state.ranks.length) }
-  state.installedBy.clear()
-  effects.push({ type: 'push', view: state.view, to: [...state.servers.keys()] })
+  issue(state, makeView(state, members, state.ranks, nonce), effects)
   return { ranks: state.ranks }
 }
 
@@ -328,12 +299,6 @@ function removeRank(state: RefState, rank: Rank): void {
   state.ranks = state.ranks.filter((one) => one !== rank)
   state.installed.delete(rank)
   for (const [name, its] of state.names) if (its === rank) state.names.delete(name)
-}
-
-/** Whether a server is heard and its disk counts for a quorum. */
-function countsAt(state: RefState, instance: Instance): boolean {
-  const server = state.servers.get(instance)
-  return server !== undefined && !isFresh(state, server.heard.report)
 }
 
 /** Forgets servers that have not been heard for long, so that memory does not grow. */

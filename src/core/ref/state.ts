@@ -1,4 +1,4 @@
-/** What `ref` knows: what it must never forget (`Persisted`), and what it has heard since its start. */
+/** What an issuer knows: what `ref` keeps on its disk (`Persisted`), and what it has heard since its start. */
 import { isMap } from '../../protocol/envelope.ts'
 import {
   type Cluster,
@@ -15,6 +15,9 @@ import {
   withCluster,
 } from '../../protocol/replica.ts'
 import type { Heard } from './detector.ts'
+
+/** How long to wait for the other servers before going on with a quorum, ms. */
+export const GRACE_MS = 3000
 
 export type Registered = { name: string; endpoint: Endpoint; heard: Heard; askedAt: number }
 
@@ -39,11 +42,17 @@ export type Persisted = {
 }
 
 export type RefState = {
+  /** The server whose deputy this is; null for `ref`. */
+  self: Instance | null
   /** `NO_CLUSTER` until the first view. */
   cluster: Cluster
+  /** The ranks of the newest view. See also `ranksOf`. */
   ranks: Rank[]
   names: Map<string, Rank>
+  /** The newest view, whoever issued it. */
   view: View | null
+  /** The newest view that some server has reported as installed. The next view builds on it. */
+  base: View | null
   installed: Map<Rank, number>
   log: string | null
   /** At most one process per rank. */
@@ -59,7 +68,7 @@ export type RefState = {
   /** For the log output: since when members are missing, and at which position they came back. */
   away: Map<Rank, { since: number; position: number | null }>
   isStallTold: boolean
-  /** Servers know a view that `ref` does not know, so `ref` started from an old state. */
+  /** Servers know a view that is unknown here and cannot be adopted, because it has no `ranks`. */
   behind: boolean
   stalledSince: number | null
   startedAt: number
@@ -77,10 +86,12 @@ export type RefState = {
 export function createRefState(persisted: Persisted | null, configured: number, now: number): RefState {
   const ranks = Array.from({ length: configured }, (_, i) => (i + 1) as Rank)
   const state: RefState = {
+    self: null,
     cluster: persisted?.cluster ?? NO_CLUSTER,
     ranks: persisted?.ranks ?? ranks,
     names: new Map(Object.entries(persisted?.names ?? {})),
     view: persisted?.view ?? null,
+    base: null,
     installed: new Map(Object.entries(persisted?.installed ?? {}).map(([rank, view]) => [Number(rank) as Rank, view])),
     log: persisted?.log ?? null,
     servers: new Map(),
@@ -140,6 +151,25 @@ export function readPersisted(value: unknown): Persisted {
 
 const isRank = (value: unknown): value is Rank => Number.isSafeInteger(value) && (value as number) >= 1
 
+export const quorumOf = (total: number): number => Math.floor(total / 2) + 1
+
+/** V5, V7: the ranks of which the next view needs a quorum. A change of N counts once some server has installed it. */
+export const ranksOf = (state: RefState): Rank[] => state.base?.ranks ?? state.ranks
+
+export const reportsOf = (state: RefState): Report[] => [...state.servers.values()].map(({ heard }) => heard.report)
+
+/** Whether a server is of an older version, which has no deputy and does not check what a view builds on. */
+export const isOld = (report: Report): boolean => report.deputy === undefined
+
+/** A deputy issues views while a quorum names it, and `ref` unless a quorum names one deputy. */
+export function isInCharge(state: RefState): boolean {
+  const ranks = ranksOf(state)
+  const named = reportsOf(state).flatMap(({ rank, deputy }) => (deputy && ranks.includes(rank) ? [deputy] : []))
+  const isChosen = (one: Instance): boolean => named.filter((other) => other === one).length >= quorumOf(ranks.length)
+  if (state.self === null) return !named.some(isChosen)
+  return state.base?.ranks !== undefined && !state.behind && isChosen(state.self)
+}
+
 /** Whether every member of the newest view has said that it installed it. */
 export const isInstalledByAll = (state: RefState): boolean =>
   state.view?.members.every((member) => state.installedBy.has(member.instance)) ?? false
@@ -151,9 +181,19 @@ export function noteInstalled(state: RefState, server: Registered): void {
   if (sameView(report.installed, state.view)) state.installedBy.add(report.instance)
 }
 
+/** The newest view that a rank's disk is known to have installed. */
+export const markOf = (state: RefState, rank: Rank): number =>
+  Math.max(state.installed.get(rank) ?? 0, state.base?.marks?.[rank] ?? 0)
+
 /**
  * Whether a server's disk counts for no quorum, because it is new, lost or damaged, or has an older state (a restored
  * backup).
  */
 export const isFresh = (state: RefState, { fresh, rank, recorded }: Report): boolean =>
-  fresh || recorded < (state.installed.get(rank) ?? 0)
+  fresh || recorded < markOf(state, rank)
+
+/** Whether a server is heard and its disk counts for a quorum. */
+export function countsAt(state: RefState, instance: Instance): boolean {
+  const server = state.servers.get(instance)
+  return server !== undefined && !isFresh(state, server.heard.report)
+}

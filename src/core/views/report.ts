@@ -3,7 +3,7 @@ import type { Report } from '../../protocol/replica.ts'
 import type { Replica } from '../state.ts'
 import { silentPeers } from './silence.ts'
 
-/** The report for `ref` in each heartbeat. */
+/** The report in each heartbeat. The deputy adds whom this server names. */
 export function reportOf(r: Replica): Report {
   const installed = r.installed === null ? null : { number: r.installed.view.number, nonce: r.installed.view.nonce }
   const known = r.known ?? r.installed?.view ?? null
@@ -22,6 +22,9 @@ export function reportOf(r: Replica): Report {
     level: r.level,
     silent: silentPeers(r),
     hears: [...r.hears.keys()].sort(),
+    ...(r.installed !== null && { record: r.installed.view }),
+    ...(known !== null && known.number !== installed?.number && { pending: known }),
+    ...(r.refused !== null && { refused: r.refused }),
   }
 }
 

@@ -11,6 +11,9 @@ import { eventAt, oldest, roughBytes } from '../writes/origin-events.ts'
 const SILENT_MS = 1000
 /** An idle member sends an ack every 500 ms. */
 const UNHEARD_MS = 1500
+/** After these times without the promise, or without any message, a server begins to worry, ms. */
+const WORRIED_MS = 250
+const WORRIED_UNHEARD_MS = 750
 
 /** Updates since when each member has kept this server waiting. */
 export function watchPeers(r: Replica): void {
@@ -34,6 +37,14 @@ export function reportSilence(r: Replica): void {
   if (silent === r.told.silent) return
   r.told.silent = silent
   r.effects.push({ type: 'report' })
+}
+
+/** Whether a view may soon be needed. Then the server sends more heartbeats, to find out in time if `ref` is there. */
+export function isWorried(r: Replica): boolean {
+  if (r.origin === null) return false
+  return [...r.peers.values()].some(({ isLost, waitingSince, heardAt }) => {
+    return isLost || (waitingSince !== 0 && r.now - waitingSince > WORRIED_MS) || r.now - heardAt > WORRIED_UNHEARD_MS
+  })
 }
 
 /** The members to report as silent. */

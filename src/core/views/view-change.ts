@@ -25,6 +25,7 @@ import { failWaiters } from '../writes/answers.ts'
 import { startCheckpoint } from '../writes/checkpoint.ts'
 import { releaseEvents, updateStable } from '../writes/ordering.ts'
 import { createOriginEvents, cutAt } from '../writes/origin-events.ts'
+import { mayInstall, mayTake } from './basis.ts'
 import { decide } from './decision.ts'
 import { areSame } from './sameness.ts'
 
@@ -42,14 +43,16 @@ export function hearOfView(r: Replica, number: number, from: Instance): void {
   r.effects.push({ type: 'report' }, { type: 'send', to: from, message: stamp(r, { type: 'behind' }) })
 }
 
-/**
- * Takes a view that `ref` has issued, even if another server passed it on. Ignored unless it is newer than the known
- * one.
- */
+/** Takes a view, from its issuer or from another server. V1: it is ignored unless it is newer than the known one. */
 export function learnView(r: Replica, view: View): void {
   if (r.known !== null && view.number <= r.known.number) return
   if (r.cluster === NO_CLUSTER) r.cluster = view.cluster
   if (view.cluster !== r.cluster) return
+  if (!mayTake(r, view)) {
+    if (!sameView(r.refused, view)) r.effects.push({ type: 'report' })
+    r.refused = { number: view.number, nonce: view.nonce }
+    return
+  }
   const before = r.origin
   r.known = view
   r.active = false
@@ -111,7 +114,9 @@ export function takeFlush(r: Replica, flush: FlushMessage): void {
   hearOfView(r, flush.view.number, flush.instance)
   const peer = r.peers.get(flush.rank)
   if (peer === undefined || peer.member.instance !== flush.instance || !sameView(flush.view, r.known)) return
-  if (peer.flush === null) peer.flush = flush
+  // The sender may have dropped this server's flush, because it did not know the view yet.
+  if (peer.flush === null) r.flushedAt = 0
+  peer.flush ??= flush
   // The sender repeats its flush because it does not know yet that this server has installed the view.
   if (r.active) r.acks.due = true
 }
@@ -137,14 +142,14 @@ export function progressChange(r: Replica): void {
     change.commitId = startCheckpoint(r)
     change.phase = 'checkpoint'
   }
+  if (change.phase === 'ready' && mayInstall(r)) recordInstall(r)
   if (change.phase === 'record' && r.journal.committed >= change.commitId) install(r)
 }
 
-/** Called when the checkpoint of a view change is done. Journals the record that the view is installed. */
-export function recordInstall(r: Replica): void {
-  const change = r.change
-  if (change === null || r.known === null) return
-  const installed: Installed = { view: r.known, position: r.position, seals: openSeals(r) }
+/** Journals the record that the view is installed. */
+function recordInstall(r: Replica): void {
+  const change = r.change!
+  const installed: Installed = { view: r.known!, position: r.position, seals: openSeals(r) }
   change.commitId = journal(r, installedRecord(installed))
   change.phase = 'record'
 }

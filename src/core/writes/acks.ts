@@ -6,6 +6,7 @@ import { type AckMessage, type Origin, type Seqs, sameView } from '../../protoco
 import { showDigest } from '../hash.ts'
 import { merge } from '../lamport.ts'
 import { type OtherMember, promisingView, type Replica, say, stamp } from '../state.ts'
+import { isOnTrial } from '../views/basis.ts'
 import { hearOfView } from '../views/view-change.ts'
 import { nextOrigin, updateStable } from './ordering.ts'
 import { lacksEvents, noteGaps } from './repair.ts'
@@ -33,7 +34,7 @@ export function sendAck(r: Replica): void {
   r.acks.sentAt = r.now
   const have: Seqs = {}
   const held: Seqs = {}
-  for (const { origin, committed, held: all, refusals } of r.origins.values()) {
+  for (const { origin, committed, held: all, refusals } of isOnTrial(r) ? [] : r.origins.values()) {
     have[origin] = committed
     if (refusals.size > 0 && all > committed) held[origin] = all
   }

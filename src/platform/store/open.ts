@@ -42,6 +42,9 @@ export async function openStore(options: StoreOptions): Promise<{ store: Store; 
   }
 }
 
+/** If it is unknown after this time whether there are other servers, the whole directory is checked at once, ms. */
+const ASK_MS = 1000
+
 /** A flat directory that cannot be repaired is refused before anything in it moves. */
 async function checkFlat({ directory, rank, app, others }: StoreOptions): Promise<void> {
   if (!(await isFlat(directory, SAVED_FILE)) || (await others.areThere())) return
@@ -52,7 +55,7 @@ async function checkFlat({ directory, rank, app, others }: StoreOptions): Promis
 
 async function loadWhole(options: StoreOptions): Promise<Loaded & { recovery: NonNullable<Loaded['recovery']> }> {
   const { directory, rank, app, others, checkedAtOnce = CHECKED_AT_ONCE } = options
-  const isQuick = !existsSync(suspectPath(directory)) && (await others.areThere())
+  const isQuick = !existsSync(suspectPath(directory)) && (await others.areThere(ASK_MS))
   for (let atOnce = isQuick ? checkedAtOnce : Number.POSITIVE_INFINITY; ; atOnce = Number.POSITIVE_INFINITY) {
     const loaded = await loadDirectory(directory, rank, app, atOnce)
     const { damages, recovery } = loaded

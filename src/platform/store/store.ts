@@ -175,8 +175,8 @@ export type StoreOptions = WriterOptions & {
 
 /** The other servers, as needed to repair a damaged directory. */
 export type Others = {
-  /** Whether there is any other server that may have the lost data. */
-  areThere(): Promise<boolean>
+  /** Whether there is any other server that may have the lost data. False if that is unknown after `limitMs`. */
+  areThere(limitMs?: number): Promise<boolean>
   /**
    * Runs `work`, which can ask the other servers for public files. In the meantime, the others can read this server's
    * undamaged blocks.

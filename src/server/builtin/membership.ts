@@ -1,15 +1,27 @@
 /**
- * Sends heartbeats to ref, which report this server's state. Passes ref's views to the replica, and the servers'
- * endpoints to the sockets.
+ * Runs this server's deputy, and sends the heartbeats that report this server's state to ref and to the other deputies.
+ * Passes views to the replica, and the servers' endpoints to the sockets.
  */
+import { randomUUID } from 'node:crypto'
+import { createDeputy, type DeputyEffect, type DeputyInput, deputyStep, pauseOfDeputy } from '../../core/ref/deputy.ts'
+import { statusOf } from '../../core/ref/ref.ts'
 import type { Replica } from '../../core/replica.ts'
+import { stamp } from '../../core/state.ts'
 import type { Input } from '../../core/types.ts'
 import { reportOf } from '../../core/views/report.ts'
+import { isWorried } from '../../core/views/silence.ts'
 import { everySecond } from '../../platform/base/every-second.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
-import { type Endpoint, type Instance, isEndpoint, isView, sameView } from '../../protocol/replica.ts'
-import type { ListedServer, RefStatus } from '../../protocol/status.ts'
+import {
+  type Endpoint,
+  type Instance,
+  isEndpoint,
+  isView,
+  type ReplicaMessage,
+  sameView,
+} from '../../protocol/replica.ts'
+import type { RefStatus } from '../../protocol/status.ts'
 import type { ServerContext } from '../context.ts'
 import type { Peers } from '../peers/peers.ts'
 import type { PeerLink } from '../ref/asking.ts'
@@ -20,6 +32,7 @@ import { otherCluster } from '../ref/rank.ts'
  * stops, and asks for a new rank when it is started again.
  */
 const RIVAL_MS = 5000
+const NONCE_LENGTH = 12
 
 export type MembershipOptions = {
   replica: Replica
@@ -34,8 +47,12 @@ export type MembershipOptions = {
 }
 
 export type Membership = {
-  /** Sends a heartbeat to ref, at most one per turn of the event loop. */
+  /** Sends a heartbeat, at most one per turn of the event loop. */
   report(): void
+  /** Gives an input to the deputy. */
+  post(input: DeputyInput): void
+  /** The longest time until the deputy's next tick, ms. */
+  pause(): number
   /** Handles the data of an answer from ref, or of a view that ref sent. */
   take(data: Data): void
   /** What ref would answer to `status`, as far as this server knows. */
@@ -43,19 +60,44 @@ export type Membership = {
   stop(): void
 }
 
-export function createMembership({ name }: ServerContext, options: MembershipOptions): Membership {
+export function createMembership({ name, logger, messages }: ServerContext, options: MembershipOptions): Membership {
   const { replica, directory, refUrl, endpoint, ref, peers, post } = options
   let scheduled = false
   let stopped = false
   let servers: Data[] = []
   let rivalSince: number | null = null
 
+  const deputy = createDeputy(replica.instance, name, endpoint, performance.now())
+  const own = { report: () => reportOf(replica), isWorried: () => isWorried(replica) }
+
+  const step = (input: DeputyInput): void => {
+    if (stopped) return
+    const effects = deputyStep(deputy, performance.now(), randomUUID().slice(-NONCE_LENGTH), own, input)
+    if (effects.length > 0 || input.type === 'report') update([])
+    for (const effect of effects) carryOut(effect)
+  }
+  const carryOut = (effect: DeputyEffect): void => {
+    if (effect.type === 'log') return logger[effect.level](effect.fields, effect.text)
+    if (effect.type === 'heartbeat') ref.tell('heartbeat', { user: name, ...effect.beat.report, endpoint })
+    else if (effect.to.includes(replica.instance)) takeView(effect.view)
+    const others = effect.to.filter((to) => to !== replica.instance)
+    if (others.length === 0) return
+    const body =
+      effect.type === 'push'
+        ? { type: 'view' as const, view: effect.view }
+        : { type: 'report' as const, ...effect.beat }
+    send(stamp(replica, body), others)
+  }
+  const send = (message: ReplicaMessage, others: readonly Instance[]): void => {
+    messages?.sent(`server>server ${message.type}`, message.instance, message.clock)
+    for (const to of others) peers.send(to, message)
+  }
   const heartbeat = (): void => {
     scheduled = false
-    if (stopped) return
-    ref.tell('heartbeat', { user: name, ...reportOf(replica), endpoint })
+    step({ type: 'beat' })
   }
   const stopBeating = everySecond(heartbeat)
+  ref.onLost(() => step({ type: 'ref closed' }))
 
   const takeView = (view: unknown): void => {
     // Every answer contains the view, so most are already known.
@@ -74,7 +116,8 @@ export function createMembership({ name }: ServerContext, options: MembershipOpt
   }
   const update = (members: readonly { instance: Instance; endpoint: Endpoint }[]): void => {
     const endpoints = new Map<Instance, Endpoint>()
-    for (const one of [...servers, ...members, ...(replica.known?.members ?? [])]) {
+    const heard = [...deputy.issuer.servers].map(([instance, { endpoint }]) => ({ instance, endpoint }))
+    for (const one of [...servers, ...heard, ...members, ...(replica.known?.members ?? [])]) {
       if (one.instance === replica.instance || !isEndpoint(one.endpoint)) continue
       endpoints.set(one.instance as Instance, one.endpoint)
     }
@@ -87,18 +130,17 @@ export function createMembership({ name }: ServerContext, options: MembershipOpt
       scheduled = true
       setImmediate(heartbeat)
     },
+    post: step,
+    pause: () => pauseOfDeputy(deputy, performance.now()),
     take(data) {
       if (stopped) return
+      step({ type: 'ref answered' })
       checkPlace(data)
       if (Array.isArray(data.servers)) servers = data.servers.filter(isMap)
       update([])
       takeView(data.view)
     },
-    roster() {
-      const { cluster, known: view } = replica
-      const ranks = view?.members.map(({ rank }) => rank) ?? []
-      return { cluster, view, total: ranks.length, ranks, servers: servers as ListedServer[] }
-    },
+    roster: () => statusOf(deputy.issuer),
     stop() {
       stopped = true
       stopBeating()

@@ -43,10 +43,11 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
   const membership = createMembership(context, { replica, directory, refUrl, endpoint, ref, peers, post, stop: fatal })
   const clocks = createTimekeeping(context, { replica, peers, publisher })
   const ticker = createTicker(
-    () => (clocks.isAsking ? ASKING_TICK_MS : pauseOf(replica)),
+    () => Math.min(clocks.isAsking ? ASKING_TICK_MS : pauseOf(replica), membership.pause()),
     () => {
       post({ type: 'tick' })
       clocks.tick()
+      membership.post({ type: 'tick' })
     },
   )
   const mark = createMark(directory, name)
@@ -82,7 +83,10 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
     },
     onRequests: steps.request,
     onRef: membership.take,
-    onReach: (server, isReached) => post({ type: 'reach', server, isReached }),
+    onReach(server, isReached) {
+      post({ type: 'reach', server, isReached })
+      membership.post({ type: 'reach', server, isReached })
+    },
     onDisk: (full) => post({ type: 'disk', full }),
     onExchange: clocks.exchanged,
     onTimekeeping: clocks.take,
@@ -98,7 +102,8 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
       }
       hear(replica, message)
       messages?.received(`server>server ${message.type}`, message.instance, message.clock, clock.now)
-      post({ type: 'message', message })
+      if (message.type === 'report') membership.post({ type: 'report', beat: message })
+      else post({ type: 'message', message })
     },
     async stop() {
       await stopServer({ replica, steps, intake, membership, ref, store, name, logger })

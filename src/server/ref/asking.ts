@@ -29,6 +29,8 @@ export type PeerLink = {
    * after `limitMs`.
    */
   ask(service: string, data: Data, limitMs?: number): Promise<Data | null>
+  /** Sets the function that is called when an open connection ends. */
+  onLost(listener: () => void): void
   close(): void
 }
 
@@ -61,6 +63,7 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
     else if (service === 'heartbeat' || service === 'view') onAnswer?.(data)
   })
   let waiting: Frames[] = []
+  let onLost = (): void => {}
   const connection = dial(url, {
     ...withClusterKey(context, url),
     identity,
@@ -68,6 +71,7 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
     // A connection that was diverted to the broker brings the requests of clients. They have more frames (K5).
     onMessage: (frames) =>
       frames.length === 2 ? receive(frames[1]!) : complain(`dropped a message that does not come from ${peer}`),
+    onLost: () => onLost(),
     onOpen() {
       for (const frames of waiting) connection.send(frames)
       waiting = []
@@ -109,6 +113,9 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
       } finally {
         asked.delete(id)
       }
+    },
+    onLost(listener) {
+      onLost = listener
     },
     close: () => connection.close(LINGER_MS),
   }

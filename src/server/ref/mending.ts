@@ -51,6 +51,7 @@ export function createMending(context: ServerContext, ref: PeerLink): Mending {
       level: false,
       silent: [],
       hears: [],
+      deputy: null,
     }
     ref.tell('heartbeat', { user: name, ...report, endpoint })
   }
@@ -64,9 +65,10 @@ export function createMending(context: ServerContext, ref: PeerLink): Mending {
     },
     servers: () => servers,
     of: (damaged) => ({
-      async areThere() {
-        const status = await ref.ask('status', { instance })
-        return !Array.isArray(status?.ranks) || status.ranks.some((other) => other !== damaged.rank)
+      async areThere(limitMs) {
+        const status = await ref.ask('status', { instance }, limitMs)
+        if (status === null) return false
+        return !Array.isArray(status.ranks) || status.ranks.some((other) => other !== damaged.rank)
       },
       async lend(standing, work) {
         repair = { damaged, standing }

@@ -1,7 +1,7 @@
 /**
  * Finds this server's rank, and with it its directory. The rank belongs to the disk: the server tells ref which
  * directories `server-<rank>` exist, and ref says which one to use. The server has the rank once it has locked the
- * directory.
+ * directory. While ref is away, a server takes the directory that has its name.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,7 +15,7 @@ import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import { SAVED_FILE } from '../../platform/store/format.ts'
 import { hasCheckpoint } from '../../platform/store/layout.ts'
-import { isMap } from '../../protocol/envelope.ts'
+import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type Cluster, isCluster, isCount, NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
 import type { PeerLink } from './asking.ts'
 
@@ -25,6 +25,8 @@ import type { PeerLink } from './asking.ts'
  */
 const PATIENCE_MS = 6000
 const RETRY_MS = 250
+/** How long a server that has a directory waits for ref. */
+const ANSWER_MS = 1000
 
 export type Place = { rank: Rank; directory: string; lock: DirectoryLock }
 
@@ -40,9 +42,11 @@ export async function findPlace(
   const exclude: Rank[] = []
   for (;;) {
     const disks = findDisks(config.dataDir)
-    const answer = await ref.ask('rank', { user: config.name, exclude, disks })
-    if (answer === null || !isCount(answer.rank) || answer.rank < 1)
-      throw new StartError(`ref gave no rank for ${config.name}: ${String(answer?.description ?? 'no reason')}`)
+    const own = disks.filter(({ name, rank }) => name === config.name && !exclude.includes(rank))
+    const limitMs = own.length === 1 ? ANSWER_MS : undefined
+    const answer: Data = (await ref.ask('rank', { user: config.name, exclude, disks }, limitMs)) ?? own[0]!
+    if (!isCount(answer.rank) || answer.rank < 1)
+      throw new StartError(`ref gave no rank for ${config.name}: ${String(answer.description ?? 'no reason')}`)
     const rank = answer.rank as Rank
     const directory = join(config.dataDir, `server-${rank}`)
     checkClusters(config, disks, rank, answer.cluster)

@@ -1,0 +1,92 @@
+/** A simulated server's heartbeats and its real deputy, as in server/builtin/membership.ts, and closed connections. */
+import { createDeputy, type DeputyEffect, type DeputyInput, deputyStep } from '../../src/core/ref/deputy.ts'
+import { reportOf } from '../../src/core/views/report.ts'
+import { isWorried } from '../../src/core/views/silence.ts'
+import type { Beat, Instance, View } from '../../src/protocol/replica.ts'
+import { carry } from '../weather/network.ts'
+import { countFault, note, type World } from '../world.ts'
+import { feed } from './server.ts'
+import { type Cluster, monotonic, type SimServer } from './types.ts'
+
+/** The probability that the others notice the end of a process. They do not if its whole host has gone. */
+const NOTICED = 0.6
+
+export function startDeputy(world: World, server: SimServer): void {
+  const state = createDeputy(server.replica!.instance, server.name, { peer: server.name }, monotonic(server, world))
+  const isOld = world.weather.old > 0 && world.random.chance(world.weather.old)
+  if (isOld) countFault(world, 'server of an older version')
+  server.deputy = { state, isOld }
+}
+
+/** Gives an input to a server's deputy. A paused process takes messages afterwards, and its timers do not fire. */
+export function feedDeputy(cluster: Cluster, server: SimServer, input: DeputyInput): void {
+  const { world } = cluster
+  const { replica, deputy, life, pausedUntil } = server
+  if (replica === null || deputy === null || (deputy.isOld && input.type !== 'beat')) return
+  if (pausedUntil > world.schedule.now) {
+    if (input.type === 'tick' || input.type === 'beat') return
+    const later = (): unknown => server.life === life && feedDeputy(cluster, server, input)
+    return world.schedule.after(pausedUntil - world.schedule.now, later)
+  }
+  const own = { report: () => reportOf(replica), isWorried: () => isWorried(replica) }
+  if (deputy.isOld) {
+    const { record: _record, pending: _pending, refused: _refused, ...report } = own.report()
+    return tellRef(cluster, server, { name: server.name, endpoint: deputy.state.endpoint, report })
+  }
+  const nonce = `${server.name}.${life}.${world.schedule.now}.${deputy.state.issuer.view?.number}`
+  for (const effect of deputyStep(deputy.state, monotonic(server, world), nonce, own, input))
+    if (server.life === life) carryOut(cluster, server, effect)
+}
+
+function carryOut(cluster: Cluster, server: SimServer, effect: DeputyEffect): void {
+  const { world } = cluster
+  if (effect.type === 'log') {
+    countFault(world, 'view of a deputy')
+    return note(world, server.name, `as deputy: ${effect.text} ${JSON.stringify(effect.fields)}`)
+  }
+  if (effect.type === 'heartbeat') tellRef(cluster, server, naming(world, effect.beat, null))
+  // Servers keep their addresses, so a message for an earlier process reaches the present one.
+  for (const to of cluster.servers.filter(({ rank }) =>
+    effect.to.some((instance) => instance.startsWith(`i${rank}-`)),
+  )) {
+    const arrive = (): void => {
+      if (effect.type === 'push') return feed(cluster, to, { type: 'view', view: effect.view })
+      if (to.replica?.cluster !== effect.beat.report.cluster) return
+      feedDeputy(cluster, to, { type: 'report', beat: naming(world, effect.beat, to.replica.instance) })
+    }
+    if (to === server) world.schedule.after(0, arrive)
+    else carry(world, server.name, to.name, 'direct', arrive, effect.type === 'push' ? 'view' : 'report')
+  }
+}
+
+/** In careless weather, every issuer believes that it is in charge. */
+const naming = ({ weather, raging }: World, beat: Beat, deputy: Instance | null): Beat =>
+  weather.careless && raging ? { ...beat, report: { ...beat.report, deputy } } : beat
+
+function tellRef(cluster: Cluster, server: SimServer, beat: Beat): void {
+  const { world, ref } = cluster
+  const { life } = server
+  const arrive = (view: View | null): void => {
+    if (server.life !== life) return
+    feedDeputy(cluster, server, { type: 'ref answered' })
+    if (view !== null) feed(cluster, server, { type: 'view', view })
+  }
+  const answer = (view: View | null): void => carry(world, 'ref', server.name, 'direct', () => arrive(view))
+  carry(world, server.name, 'ref', 'direct', () => ref.heartbeat(beat, answer))
+}
+
+/** Lets the servers notice, most of the time, that a process has ended. */
+export function closeConnections(cluster: Cluster, of: string, input: DeputyInput): void {
+  const { world } = cluster
+  if (!world.random.chance(NOTICED)) return
+  countFault(world, 'closed connection')
+  for (const server of cluster.servers) {
+    const { life, name } = server
+    if (name !== of) carry(world, of, name, 'direct', () => server.life === life && tellReach(cluster, server, input))
+  }
+}
+
+export function tellReach(cluster: Cluster, server: SimServer, input: DeputyInput): void {
+  feedDeputy(cluster, server, input)
+  if (input.type === 'reach' && server.deputy?.isOld === false) feed(cluster, server, input)
+}

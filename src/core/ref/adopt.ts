@@ -1,0 +1,80 @@
+/**
+ * V9: an issuer continues from the highest view in any report, whoever issued it. So `ref` and the deputies can take
+ * turns, and a `ref` that has lost its state needs no new view.
+ */
+import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
+import { NO_CLUSTER, type Report, sameView, type View } from '../../protocol/replica.ts'
+import { commonCluster, mayBeSame } from './ranks.ts'
+import { noteInstalled, quorumOf, type RefState, reportsOf } from './state.ts'
+
+/** Takes the newest installed view as the base, and the highest known one as the newest. */
+export function adopt(state: RefState, now: number, effects: { push(effect: LogEffect): void }): void {
+  const cluster = clusterOf(state)
+  if (cluster === NO_CLUSTER) return
+  const reports = reportsOf(state).filter((report) => report.cluster === cluster)
+  const before = state.view
+  for (const { record, pending, installed } of reports) {
+    // A server of an older version only names the view that it has installed.
+    const its = record ?? (sameView(installed, state.view) ? state.view! : undefined)
+    if (its !== undefined && its.number > (state.base?.number ?? 0)) state.base = its
+    // An installed view outweighs its rivals.
+    if (record?.ranks !== undefined && record.number >= (state.view?.number ?? 0) && !sameView(record, state.view))
+      state.view = record
+    if (pending?.ranks !== undefined && pending.number > (state.view?.number ?? 0)) state.view = pending
+  }
+  if (state.view !== before) {
+    state.cluster = cluster
+    continueFrom(state, before, state.view!, now)
+    effects.push(logEffect('info', "adopted the servers' view", { view: state.view!.number }))
+  }
+  for (const { record } of reports) if (record !== undefined) takeMarks(state, record)
+}
+
+/** A `ref` without a state believes only a quorum, because the first server to report may be of another cluster. */
+function clusterOf(state: RefState): string {
+  if (state.cluster !== NO_CLUSTER) return state.cluster
+  const common = commonCluster([...state.servers.values()]) ?? NO_CLUSTER
+  const fitting = reportsOf(state).filter(({ cluster }) => mayBeSame(cluster, common))
+  return fitting.length >= quorumOf(state.ranks.length) ? common : NO_CLUSTER
+}
+
+function continueFrom(state: RefState, before: View | null, view: View, now: number): void {
+  state.ranks = view.ranks!
+  state.behind = false
+  state.stalledSince = null
+  state.installedBy.clear()
+  for (const [instance, server] of state.servers) {
+    if (mayBeSame(server.heard.report.cluster, state.cluster)) noteInstalled(state, server)
+    else state.servers.delete(instance)
+  }
+  for (const { rank } of before?.members ?? []) state.away.set(rank, { since: now, position: null })
+  for (const { rank } of view.members) state.away.delete(rank)
+}
+
+function takeMarks({ ranks, installed }: RefState, { marks }: View): void {
+  for (const rank of ranks) {
+    const mark = marks?.[rank] ?? 0
+    if (mark > (installed.get(rank) ?? 0)) installed.set(rank, mark)
+  }
+}
+
+/** Whether a server has refused the newest view, or holds a rival of it. */
+export function isAgainst({ view }: RefState, { known, refused }: Report): boolean {
+  if (view === null || sameView(known, view)) return false
+  return known?.number === view.number || sameView(refused ?? null, view)
+}
+
+/**
+ * The servers for whose sake another view is needed. While the newest view is not installed, only its members matter:
+ * the others cannot keep it from being installed.
+ */
+export function objectors(state: RefState): Report[] {
+  const { view, base } = state
+  const against = reportsOf(state).filter((report) => isAgainst(state, report))
+  if (sameView(view, base)) return against
+  return against.filter(({ instance }) => view!.members.some((member) => member.instance === instance))
+}
+
+/** If an objector knows a view above the base, only a view in which all origins are new is sure to pass V3. */
+export const needsNewOrigins = (state: RefState): boolean =>
+  objectors(state).some(({ known }) => (known?.number ?? 0) > (state.base?.number ?? 0))

@@ -1,0 +1,142 @@
+/**
+ * A server's deputy: a copy of the decisions of `ref`, without a file. It hears the heartbeats of all servers, and
+ * issues views while a quorum has lost `ref` and names it. Nothing here matters for safety: the servers check each view
+ * (V1 to V4), however many issuers act at once.
+ */
+import type { LogEffect } from '../../protocol/log-messages.ts'
+import type { Beat, Endpoint, Instance, Report, View } from '../../protocol/replica.ts'
+import { type RefInput, refStep } from './ref.ts'
+import { createRefState, isInCharge, quorumOf, type RefState, ranksOf, reportsOf } from './state.ts'
+
+/** A server has lost `ref` if a heartbeat is unanswered for this long, ms. */
+const ANSWER_MS = 250
+/** It returns to `ref` after timely answers for this long, ms. Otherwise a slow `ref` and a deputy would duel. */
+const TRUST_MS = 3000
+/** A server is named only if it has reported within this time, ms. */
+const CANDIDATE_MS = 500
+/** The time between two heartbeats of a server that has lost `ref`, or that may soon need a view, ms. */
+const HURRY_MS = 100
+
+export type Deputy = {
+  readonly issuer: RefState
+  readonly name: string
+  readonly endpoint: Endpoint
+  /** The server that this one named in its last heartbeat. */
+  named: Instance | null
+  /** When the oldest heartbeat without an answer was sent. */
+  askedAt: number | null
+  isRefClosed: boolean
+  /** When `ref` was last found to be lost. */
+  lostAt: number
+  /** The servers whose connections have closed. */
+  readonly closed: Set<Instance>
+  beatAt: number
+}
+
+/** What the deputy needs to know of its own server. */
+export type Own = { report(): Report; isWorried(): boolean }
+
+export type DeputyInput =
+  /** A heartbeat is due: a second is over, or the server has news. */
+  | { type: 'beat' }
+  | { type: 'tick' }
+  | { type: 'report'; beat: Beat }
+  | { type: 'reach'; server: Instance; isReached: boolean }
+  | { type: 'ref answered' }
+  | { type: 'ref closed' }
+
+export type DeputyEffect =
+  /** Sends a heartbeat to `ref`, and to the deputies of these servers. */
+  | { type: 'heartbeat'; beat: Beat; to: Instance[] }
+  /** Sends a view to these servers. The deputy's own server may be among them. */
+  | { type: 'push'; view: View; to: Instance[] }
+  | LogEffect
+
+export const createDeputy = (self: Instance, name: string, endpoint: Endpoint, now: number): Deputy => ({
+  issuer: { ...createRefState(null, 1, now), self },
+  name,
+  endpoint,
+  named: null,
+  askedAt: null,
+  isRefClosed: false,
+  lostAt: Number.NEGATIVE_INFINITY,
+  closed: new Set(),
+  beatAt: Number.NEGATIVE_INFINITY,
+})
+
+const hasLostRef = (deputy: Deputy, now: number): boolean => now - deputy.lostAt < TRUST_MS
+
+/** The longest time until the next tick, ms. Ticks must also come at least twice a second. */
+export const pauseOfDeputy = (deputy: Deputy, now: number): number =>
+  hasLostRef(deputy, now) ? HURRY_MS / 2 : Number.POSITIVE_INFINITY
+
+/** @param nonce random text for the view that this step may issue */
+export function deputyStep(deputy: Deputy, now: number, nonce: string, own: Own, input: DeputyInput): DeputyEffect[] {
+  const effects: DeputyEffect[] = []
+  const decide = (one: RefInput): void => {
+    for (const effect of refStep(deputy.issuer, now, nonce, one)) {
+      if (effect.type === 'push' || (effect.type === 'log' && effect.text === 'new view')) effects.push(effect)
+    }
+  }
+  note(deputy, now, input)
+  if (input.type === 'report') decide({ ...input.beat, type: 'heartbeat' })
+  else if (input.type === 'tick' && now - deputy.issuer.steppedAt >= HURRY_MS) decide(input)
+  if (input.type === 'report' && effects.length === 0) remind(deputy.issuer, input.beat.report, effects)
+  const named = choose(deputy, now)
+  const isHurried =
+    input.type === 'tick' && now - deputy.beatAt >= HURRY_MS && (hasLostRef(deputy, now) || own.isWorried())
+  if (input.type !== 'beat' && named === deputy.named && !isHurried) return effects
+  const report = { ...own.report(), deputy: named }
+  const beat = { name: deputy.name, endpoint: deputy.endpoint, report }
+  Object.assign(deputy, { named, beatAt: now, askedAt: deputy.askedAt ?? now })
+  effects.push({ type: 'heartbeat', beat, to: audience(deputy.issuer, report) })
+  decide({ type: 'heartbeat', ...beat })
+  if (effects.length === 1) remind(deputy.issuer, report, effects)
+  return effects
+}
+
+function note(deputy: Deputy, now: number, input: DeputyInput): void {
+  const { closed, askedAt, issuer } = deputy
+  if (input.type === 'ref closed') deputy.isRefClosed = true
+  if (deputy.isRefClosed || (askedAt !== null && now - askedAt >= ANSWER_MS)) deputy.lostAt = now
+  if (input.type === 'ref answered') Object.assign(deputy, { askedAt: null, isRefClosed: false })
+  if (input.type === 'reach' && input.isReached) closed.delete(input.server)
+  if (input.type === 'reach' && !input.isReached) closed.add(input.server)
+  for (const server of closed) if (!issuer.servers.has(server)) closed.delete(server)
+}
+
+/**
+ * The lowest rank that has lost `ref` too and is heard here. A server that hears no quorum names nobody, and so is not
+ * named. Silence says nothing here, because a healthy server that waits for another is silent too.
+ */
+function choose(deputy: Deputy, now: number): Instance | null {
+  const { issuer, closed } = deputy
+  if (!hasLostRef(deputy, now) || issuer.base?.ranks === undefined) return null
+  const ranks = ranksOf(issuer)
+  const heard = [...issuer.servers.values()].filter(({ heard: { report } }) => ranks.includes(report.rank))
+  if (heard.length < quorumOf(ranks.length)) return null
+  let best: Report | null = null
+  for (const {
+    heard: { report, at },
+  } of heard) {
+    const isRecent = issuer.steppedAt - issuer.stoodStill - at < CANDIDATE_MS && !closed.has(report.instance)
+    const isCandidate = report.instance === issuer.self || (isRecent && Boolean(report.deputy))
+    if (isCandidate && (best === null || report.rank < best.rank)) best = report
+  }
+  return best?.instance ?? null
+}
+
+/** Sends the newest view again to a server that lacks it, as `ref` does in its answers. */
+function remind(issuer: RefState, { instance, known }: Report, effects: DeputyEffect[]): void {
+  const { view } = issuer
+  if (view !== null && view.number > (known?.number ?? 0) && isInCharge(issuer))
+    effects.push({ type: 'push', view, to: [instance] })
+}
+
+/** The servers that get this one's reports. Under a view without `ranks` there are none: some may not know the message. */
+function audience(issuer: RefState, { instance, pending, record }: Report): Instance[] {
+  const known = pending ?? record
+  if (known?.ranks === undefined) return []
+  const all = new Set([...known.members, ...reportsOf(issuer)].map((server) => server.instance))
+  return [...all].filter((server) => server !== instance)
+}

@@ -1,0 +1,68 @@
+/** Makes a view of given members: what it builds on (V5), and which members keep their origins (V6). */
+import { type Basis, type Member, makeOrigin, type Rank, readOrigin, type View } from '../../protocol/replica.ts'
+import { needsNewOrigins } from './adopt.ts'
+import { isFresh, isOld, markOf, quorumOf, type RefState, type Registered, ranksOf, reportsOf } from './state.ts'
+
+/** The number of the first view. Before it there was nothing to lose. */
+export const FIRST_VIEW = 1
+
+export type NextView = { view: View; ranks: Rank[] }
+
+/** Whether the next view lets deputies act. It does not while a server of an older version is heard. */
+export const allowsDeputies = (state: RefState): boolean => state.self !== null || !reportsOf(state).some(isOld)
+
+/** @param nonce random text; it also becomes the cluster's identity if there is none yet */
+export function makeView(
+  state: RefState,
+  members: readonly Member[],
+  ranks: Rank[],
+  nonce: string,
+  number = state.view!.number + 1,
+): NextView {
+  const basis = basisOf(state, ranks)
+  const placed = members.map((member) => (basis.after === undefined ? member : place(state, member, number)))
+  const sorted = placed.sort((a, b) => a.rank - b.rank)
+  const reported = members.map(({ instance }) => state.servers.get(instance)?.heard.report.cluster)
+  const cluster = state.cluster || reported.find((one) => one) || nonce
+  return { view: { number, nonce, cluster, quorum: quorumOf(ranks.length), members: sorted, ...basis }, ranks }
+}
+
+/** The view that switches the deputies off still has `after`, because one of them may be issuing a rival. */
+function basisOf(state: RefState, ranks: Rank[]): Basis {
+  const after = state.base?.number ?? 0
+  if (!allowsDeputies(state)) return state.base?.ranks === undefined ? {} : { after }
+  return { after, ranks, marks: Object.fromEntries(ranks.map((rank) => [rank, markOf(state, rank)])) }
+}
+
+/** V6: a member keeps its origin if `after` has it, or if it is newer than `after`. */
+function place(state: RefState, member: Member, number: number): Member {
+  const { rank, origin, instance, endpoint } = member
+  const { number: after = 0, members = [] } = state.base ?? {}
+  const isOpen = members.some((one) => one.origin === origin && one.instance === instance)
+  const stays = (isOpen || readOrigin(origin)!.incarnation > after) && !needsNewOrigins(state)
+  const placed = { rank, origin: stays ? origin : makeOrigin(rank, number), instance, endpoint }
+  return after === 0 || hasKeptDisk(state, member) ? placed : { ...placed, fresh: true }
+}
+
+/**
+ * Members of the very first view count as long as they run. They may not have installed any view yet, but they have
+ * lost nothing either.
+ */
+function hasKeptDisk(state: RefState, { instance, origin }: Member): boolean {
+  const server = state.servers.get(instance)
+  return server === undefined || !isFresh(state, server.heard.report) || readOrigin(origin)!.incarnation === FIRST_VIEW
+}
+
+/** How many members count for a quorum: those whose ranks count, and that kept their disks. */
+export const countsFor = (state: RefState, members: readonly Member[]): number =>
+  members.filter((member) => ranksOf(state).includes(member.rank) && hasKeptDisk(state, member)).length
+
+export const memberOf = (server: Registered, number: number): Member => ({
+  rank: server.heard.report.rank,
+  origin: makeOrigin(server.heard.report.rank, number),
+  instance: server.heard.report.instance,
+  endpoint: server.endpoint,
+})
+
+export const byRank = (servers: readonly Registered[]): Registered[] =>
+  [...servers].sort((a, b) => a.heard.report.rank - b.heard.report.rank)
