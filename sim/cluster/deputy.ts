@@ -10,6 +10,7 @@ import { type Cluster, monotonic, type SimServer } from './types.ts'
 
 /** The probability that the others notice the end of a process. They do not if its whole host has gone. */
 const NOTICED = 0.6
+const TURN_MS = 1500
 
 export function startDeputy(world: World, server: SimServer): void {
   const state = createDeputy(server.replica!.instance, server.name, { peer: server.name }, monotonic(server, world))
@@ -44,7 +45,7 @@ function carryOut(cluster: Cluster, server: SimServer, effect: DeputyEffect): vo
     countFault(world, 'view of a deputy')
     return note(world, server.name, `as deputy: ${effect.text} ${JSON.stringify(effect.fields)}`)
   }
-  if (effect.type === 'heartbeat') tellRef(cluster, server, naming(world, effect.beat, null))
+  if (effect.type === 'heartbeat') tellRef(cluster, server, naming(world, effect.beat, null, 0))
   // Servers keep their addresses, so a message for an earlier process reaches the present one.
   for (const to of cluster.servers.filter(({ rank }) =>
     effect.to.some((instance) => instance.startsWith(`i${rank}-`)),
@@ -52,16 +53,22 @@ function carryOut(cluster: Cluster, server: SimServer, effect: DeputyEffect): vo
     const arrive = (): void => {
       if (effect.type === 'push') return feed(cluster, to, { type: 'view', view: effect.view })
       if (to.replica?.cluster !== effect.beat.report.cluster) return
-      feedDeputy(cluster, to, { type: 'report', beat: naming(world, effect.beat, to.replica.instance) })
+      feedDeputy(cluster, to, { type: 'report', beat: naming(world, effect.beat, to.replica.instance, to.rank) })
     }
     if (to === server) world.schedule.after(0, arrive)
     else carry(world, server.name, to.name, 'direct', arrive, effect.type === 'push' ? 'view' : 'report')
   }
 }
 
-/** In careless weather, every issuer believes that it is in charge. */
-const naming = ({ weather, raging }: World, beat: Beat, deputy: Instance | null): Beat =>
-  weather.careless && raging ? { ...beat, report: { ...beat.report, deputy } } : beat
+/**
+ * In careless weather, the issuers take turns in believing that they are in charge, about three at a time. If all did
+ * so all the time, they would seldom let a view be installed.
+ */
+function naming({ weather, raging, schedule }: World, beat: Beat, deputy: Instance | null, rank: number): Beat {
+  const turn = Math.floor(schedule.now / TURN_MS) + rank
+  if (!weather.careless || !raging || (deputy !== null && turn % weather.servers > 1)) return beat
+  return { ...beat, report: { ...beat.report, deputy } }
+}
 
 function tellRef(cluster: Cluster, server: SimServer, beat: Beat): void {
   const { world, ref } = cluster

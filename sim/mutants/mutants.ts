@@ -3,6 +3,7 @@
  * not find a similar mistake either. `find` must occur exactly once in the compiled file.
  */
 import { DISK_MUTANTS } from './disk.ts'
+import { ISSUER_MUTANTS } from './issuers.ts'
 import type { Mutant } from './mutant.ts'
 import { REFUSAL_MUTANTS } from './refusals.ts'
 import { TIME_MUTANTS } from './time.ts'
@@ -192,7 +193,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'half is a quorum',
-    file: 'core/ref/next-view.js',
+    file: 'core/ref/state.js',
     find: 'Math.floor(total / 2) + 1',
     replace: 'Math.max(1, Math.floor(total / 2))',
     profile: 'partitions',
@@ -201,7 +202,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'R3: an empty disk counts',
     file: 'core/ref/state.js',
-    find: 'fresh || recorded < (state.installed.get(rank) ?? 0)',
+    find: 'fresh || recorded < markOf(state, rank)',
     replace: 'false',
     profile: 'lost disks',
     seeds: 300,
@@ -209,7 +210,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'R3: a disk that was set back counts',
     file: 'core/ref/state.js',
-    find: 'fresh || recorded < (state.installed.get(rank) ?? 0)',
+    find: 'fresh || recorded < markOf(state, rank)',
     replace: 'fresh',
     profile: 'old backups',
     seeds: 300,
@@ -242,8 +243,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'ref throws out whom it has not heard because it stood still',
     file: 'core/ref/ref.js',
-    find: 'if (gap > STOOD_STILL_MS)',
-    replace: 'if (false)',
+    find: 'state.stoodStill += gap;',
+    replace: ';',
     profile: 'one at a time',
     seeds: 10,
   },
@@ -265,7 +266,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'incarnation kept over a restart',
-    file: 'core/ref/next-view.js',
+    file: 'core/ref/make-view.js',
     find: 'origin: makeOrigin(server.heard.report.rank, number)',
     replace: 'origin: makeOrigin(server.heard.report.rank, 1)',
     profile: 'crashes',
@@ -304,6 +305,7 @@ export const MUTANTS: readonly Mutant[] = [
     profile: 'laggards',
     seeds: 60,
   },
+  ...ISSUER_MUTANTS,
   ...REFUSAL_MUTANTS,
   ...DISK_MUTANTS,
   ...TIME_MUTANTS,

@@ -82,7 +82,17 @@ function keepBackup(server: SimServer, power: boolean): void {
 function maySuspect(cluster: Cluster, server: SimServer): boolean {
   const servers = wanted(cluster)
   const others = servers.filter((other) => other !== server && other.suspect).length
+  // While N changes, only a cluster in which every rank that may count is well can spare a disk.
+  if (cluster.world.weather.scaling > 0) return others === 0 && !missesRank(cluster)
   return others + 1 <= Math.floor((servers.length - 1) / 2)
+}
+
+/** Whether a server that was taken away may still count. */
+function missesRank({ servers }: Cluster): boolean {
+  const gone = servers.filter((server) => !server.wanted).map(({ rank }) => rank)
+  return servers.some(({ wanted: isWanted, replica }) => {
+    return isWanted && (!replica?.active || replica.known!.ranks!.some((rank) => gone.includes(rank)))
+  })
 }
 
 /** Ends a process and damages its disk, if that disk may lose data. */

@@ -47,13 +47,17 @@ function comeAndGo(
       note(world, server.name, 'is added')
       server.wanted = true
       startServer(cluster, server)
-      world.schedule.after(world.random.between(...stays), () => {
+      const go = (): void => {
+        // The loss of a disk and of two servers would leave no quorum.
+        if (world.weather.careless && cluster.servers.some(({ wanted, suspect }) => wanted && suspect))
+          return world.schedule.after(FORGET_AGAIN_MS, go)
         countFault(world, 'server taken away')
         server.wanted = false
         takeAway(cluster, server, () => {
           if (--left === 0) done()
         })
-      })
+      }
+      world.schedule.after(world.random.between(...stays), go)
     })
   }
 }

@@ -66,6 +66,7 @@ export function learnView(r: Replica, view: View): void {
     failWaiters(r, 'expelled', 'this server was left out of the cluster for a moment; try again')
   }
   setPeers(r, view)
+  dropUnused(r, view)
   const members = view.members.map((member) => member.rank)
   const fields = { view: view.number, members, quorum: view.quorum }
   if (r.origin === null) tell(r, 'info', 'view without this server', fields)
@@ -79,6 +80,14 @@ export function learnView(r: Replica, view: View): void {
   // Seals from a view change that was never completed do not count.
   for (const events of r.origins.values()) events.seal = r.installed?.seals[events.origin] ?? Number.POSITIVE_INFINITY
   r.change = { phase: 'freeze', commitId, startedAt: r.now, target: 0, givers: [], seals: {}, targets: new Map() }
+}
+
+/** Forgets origins without events, of views that were never installed here. Rival issuers can make many of those. */
+function dropUnused(r: Replica, { members }: View): void {
+  for (const { origin, incarnation, held } of r.origins.values()) {
+    const isUnused = held === 0 && incarnation > (r.installed?.view.number ?? 0)
+    if (isUnused && !members.some((member) => member.origin === origin)) r.origins.delete(origin)
+  }
 }
 
 /** Starts anew with the other members of a view. These are the servers to hear and to copy from. */
