@@ -1,7 +1,10 @@
 /** `compasso forget`: removes a server that is gone for good, so that it no longer counts for the quorum. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type Command, InvalidArgumentError } from 'commander'
 import { loadConfig } from '../../platform/config/config.ts'
 import { ask } from '../../platform/net/ask.ts'
+import type { Rank } from '../../protocol/replica.ts'
+import { readRefStatus } from '../../protocol/status.ts'
 import { requireProcess } from '../cluster/down.ts'
 import { findClusterKey } from '../cluster/keys.ts'
 import { print, printJson } from '../terminal/output.ts'
@@ -15,6 +18,9 @@ Examples:
   ./compasso forget 5 --json
 `
 
+const LOOK_MS = 100
+const LIMIT_MS = 15_000
+
 export function addForget(program: Command): void {
   program
     .command('forget')
@@ -26,10 +32,26 @@ export function addForget(program: Command): void {
       const config = loadConfig()
       await requireProcess('ref', config)
       const ref = { url: config.refUrl, credentials: (await findClusterKey(config)).credentials }
-      const { ranks } = await ask(ref, 'forget', { rank })
+      const ranks = await forget(ref, rank)
       if (json === true) printJson({ rank, ranks })
       else print(`server ${rank} has been removed`)
     })
+}
+
+/**
+ * Waits until the servers have installed the view without the rank. If a fault replaces that view first, the rank
+ * counts again (V7), and ref is asked once more.
+ * @returns the ranks that still count
+ */
+async function forget(ref: Parameters<typeof ask>[0], rank: number): Promise<Rank[]> {
+  await ask(ref, 'forget', { rank })
+  for (const until = performance.now() + LIMIT_MS; performance.now() < until; await sleep(LOOK_MS)) {
+    const status = readRefStatus(await ask(ref, 'status', {}))
+    if (status === null || status.settled === false) continue
+    if (!status.ranks.includes(rank as Rank)) return status.ranks
+    await ask(ref, 'forget', { rank })
+  }
+  throw new Error(`the servers have not installed the view without server ${rank}, so it may still count; see status`)
 }
 
 function readRank(text: string): number {
