@@ -20,7 +20,17 @@ export const askEtcd = <Answer>(address: string, path: string, body: object = {}
     .then((response) => (response.ok ? (response.json() as Promise<Answer>) : null))
     .catch(() => null)
 
-export async function startEtcd(count = 1): Promise<Etcd> {
+/** How clients reach etcd. */
+export type EtcdAccess = {
+  scheme: 'http' | 'https'
+  /** Further variables for etcd. */
+  env: Record<string, string>
+  ask(address: string, path: string, body: object): Promise<unknown>
+}
+
+export const startEtcd = (count = 1): Promise<Etcd> => startEtcdWith(count, { scheme: 'http', env: {}, ask: askEtcd })
+
+export async function startEtcdWith(count: number, { scheme, env: more, ask }: EtcdAccess): Promise<Etcd> {
   const folder = mkdtempSync(join(tmpdir(), 'compasso-etcd-'))
   const ports = await freePorts(2 * count)
   const peers = ports.slice(count).map((port) => `http://127.0.0.1:${port}`)
@@ -31,11 +41,12 @@ export async function startEtcd(count = 1): Promise<Etcd> {
       PATH: process.env.PATH,
       ETCD_NAME: `node${index}`,
       ETCD_DATA_DIR: dataDir,
-      ETCD_LISTEN_CLIENT_URLS: `http://127.0.0.1:${port}`,
-      ETCD_ADVERTISE_CLIENT_URLS: `http://127.0.0.1:${port}`,
+      ETCD_LISTEN_CLIENT_URLS: `${scheme}://127.0.0.1:${port}`,
+      ETCD_ADVERTISE_CLIENT_URLS: `${scheme}://127.0.0.1:${port}`,
       ETCD_LISTEN_PEER_URLS: peer,
       ETCD_INITIAL_ADVERTISE_PEER_URLS: peer,
       ETCD_INITIAL_CLUSTER: peers.map((url, other) => `node${other}=${url}`).join(),
+      ...more,
     }
     let child: ChildProcess | null = null
     const start = (): void => {
@@ -51,10 +62,10 @@ export async function startEtcd(count = 1): Promise<Etcd> {
   const addresses = nodes.map(({ port }) => `127.0.0.1:${port}`)
   try {
     for (const address of addresses)
-      await waitFor(() => askEtcd(address, 'kv/range', { key: 'AA==' }), `etcd at ${address}`, 60_000)
+      await waitFor(() => ask(address, 'kv/range', { key: 'AA==' }), `etcd at ${address}`, 60_000)
   } catch (error) {
     await stop()
     throw error
   }
-  return { nodes, url: `etcd://${addresses.join()}`, stop }
+  return { nodes, url: `${scheme === 'https' ? 'etcds' : 'etcd'}://${addresses.join()}`, stop }
 }

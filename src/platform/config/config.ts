@@ -14,6 +14,7 @@ import { hasReplacedBytes, NOT_UTF8 } from '../text/replaced.ts'
 import { type EnvFile, type Names, readEnvFile } from './env-file.ts'
 import { type LogAddress, readLogUrl } from './log-url.ts'
 import { type PerRank, perRank } from './per-rank.ts'
+import type { TlsFiles } from './tls.ts'
 import { demand, itemsOf, matching, type Variable, variable, WrongValue, withLowerScheme } from './variable.ts'
 
 export type Config = {
@@ -49,6 +50,8 @@ export type Config = {
   httpRate: number
   /** The RabbitMQ server whose queues the AMQP gateway answers; null if there is none. */
   amqpUrl: string | null
+  /** Null unless that URL begins with `amqps`. */
+  amqpTls: TlsFiles | null
   brokerUrls: string[]
   brokerBackUrls: string[]
   proxyInUrls: string[]
@@ -272,6 +275,9 @@ const VARIABLES = {
   HTTP_TRUSTED_PROXY: ipAddress,
   HTTP_RATE: whole(0, 1_000_000, 500),
   AMQP_URL: amqpUrl,
+  AMQP_CA_FILE: path,
+  AMQP_CERT_FILE: path,
+  AMQP_KEY_FILE: path,
   BROKER_URL: urls,
   BROKER_BACK_URL: urls,
   PROXY_IN_URL: urls,
@@ -283,6 +289,9 @@ const VARIABLES = {
   PUBLICATION_ENVELOPE: flag('0'),
   PUBLICATION_SECONDS: flag('0'),
   LOG_URL: variable(readLogUrl, null),
+  LOG_CA_FILE: path,
+  LOG_CERT_FILE: path,
+  LOG_KEY_FILE: path,
   REPLICAS: whole(1, 99, 3),
   BOTS: whole(0, 99, 2),
   BOT_RATE: rate,
@@ -309,7 +318,7 @@ export const VARIABLE_NAMES: readonly string[] = Object.keys(VARIABLES)
 
 const NAMES: Names = {
   own: VARIABLE_NAMES,
-  paths: ['DATA_DIR', 'KEYS_DIR', 'KEY_FILE', 'LAB_DIR', 'SERVICES_DIR'],
+  paths: VARIABLE_NAMES.filter((name) => /_(DIR|FILE)$/.test(name)),
   secrets: ['AMQP_URL', 'LOG_URL'],
 }
 
@@ -323,6 +332,7 @@ function assemble(given: Given): Config {
   const proxyOutPort = at('PROXY_OUT_PORT')
   const refPort = at('REF_PORT')
   const mayHaveLab = given.LAB === '1' && given.ACCESS !== 'keys' && given.HTTP_HOSTS.length === 0
+  const logTls = tlsFiles(given, 'LOG', given.LOG_URL?.shown ?? null)
   return {
     portOffset: given.PORT_OFFSET,
     bindHost: given.BIND_HOST,
@@ -345,6 +355,7 @@ function assemble(given: Given): Config {
     httpTrustedProxy: given.HTTP_TRUSTED_PROXY,
     httpRate: given.HTTP_RATE,
     amqpUrl: given.AMQP_URL,
+    amqpTls: tlsFiles(given, 'AMQP', given.AMQP_URL),
     brokerUrls: given.BROKER_URL ?? given.KEY_FILE?.broker ?? [local(brokerPort)],
     brokerBackUrls: given.BROKER_BACK_URL ?? [local(brokerBackPort)],
     proxyInUrls: given.PROXY_IN_URL ?? [local(proxyInPort)],
@@ -360,7 +371,7 @@ function assemble(given: Given): Config {
     requestTimeoutMs: given.REQUEST_TIMEOUT_MS,
     publicationEnvelope: given.PUBLICATION_ENVELOPE === '1',
     publicationSeconds: given.PUBLICATION_SECONDS === '1',
-    logAddress: given.LOG_URL,
+    logAddress: given.LOG_URL && logTls ? { ...given.LOG_URL, tls: logTls } : given.LOG_URL,
     replicas: given.REPLICAS,
     bots: given.BOTS,
     botRate: given.BOT_RATE,
@@ -376,6 +387,22 @@ function assemble(given: Given): Config {
     logLevel: given.LOG_LEVEL,
     logFormat: given.LOG_FORMAT ?? (process.stdout.isTTY ? 'pretty' : 'json'),
   }
+}
+
+/** @returns null if there is no URL, or if it is one without TLS */
+function tlsFiles(given: Given, prefix: TlsFiles['prefix'], url: string | null): TlsFiles | null {
+  if (url === null) return null
+  const names = [`${prefix}_CA_FILE`, `${prefix}_CERT_FILE`, `${prefix}_KEY_FILE`] as const
+  const scheme = url.slice(0, url.indexOf(':'))
+  if (!scheme.endsWith('s')) {
+    // Whoever sets one of these believes that the connection is encrypted.
+    const unused = names.find((name) => given[name] !== undefined)
+    if (unused === undefined) return null
+    throw new ConfigError(`${prefix}_URL must be ${scheme}s://…, because ${unused} is set; ${scheme}:// has no TLS`)
+  }
+  const [ca = null, cert = null, key = null] = names.map((name) => given[name] && resolve(given[name]))
+  if (cert === null && key !== null) throw new ConfigError(`${names[1]} must be set, because ${names[2]} is`)
+  return { prefix, ca, cert, key }
 }
 
 /** A port plus the offset. 0 stays 0, "any free port". */

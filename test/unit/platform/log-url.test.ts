@@ -26,7 +26,8 @@ test('a wrong LOG_URL gets one line, without its password', () => {
     'etcd://a,',
     'etcd://a:70000',
     'etcd://a/b',
-    'etcd://ana:secret@a',
+    'etcd://ana:secret@a/b',
+    'etcds://secret@a',
     'amqp://ana:secret%@a',
   ]
   for (const LOG_URL of wrong)

@@ -3,6 +3,7 @@ import type { Entry, FollowerInput, Place } from '../../../core/log-engine/state
 import { StartError } from '../../../platform/base/start-error.ts'
 import type { LogAddress } from '../../../platform/config/log-url.ts'
 import type { Logger } from '../../../platform/logger/logger.ts'
+import { TlsFileError } from '../../../platform/net/tls-files.ts'
 import { openEtcd } from './etcd.ts'
 import type { Log, OpenLog } from './log.ts'
 import { openStream } from './stream.ts'
@@ -35,6 +36,7 @@ export function connectLog({ address, first, logger, from, post, fatal }: Connec
   const toldAt = new Map<string, number>()
   let turn = first
   let log: Log | null = null
+  let hasWorked = false
   let attempt = new AbortController()
   let timer = setTimeout(open)
   const currentNode = () => address.nodes[turn % address.nodes.length]!
@@ -57,6 +59,7 @@ export function connectLog({ address, first, logger, from, post, fatal }: Connec
       if (signal.aborted) return
       clearTimeout(timer)
       log = opened
+      hasWorked = true
       post({ type: 'connected' })
       for (const entry of early.splice(0)) onEntry(entry)
     }, onFailure)
@@ -73,7 +76,9 @@ export function connectLog({ address, first, logger, from, post, fatal }: Connec
     close()
     const { host, port } = currentNode()
     const problem = `the log at ${host}:${port} (LOG_URL) cannot be used: ${error.message || error.code}`
-    if (error instanceof StartError) return fatal(problem)
+    // Files that have worked may be in the middle of their renewal.
+    const mayPass = hasWorked && error instanceof TlsFileError
+    if (error instanceof StartError && !mayPass) return fatal(problem)
     const now = performance.now()
     for (const [told, at] of toldAt) if (now - at >= REMIND_MS) toldAt.delete(told)
     if (!toldAt.has(problem)) {

@@ -19,6 +19,10 @@ const RESULT = z.object({
   compact_revision: COUNT,
 })
 const WATCHED = z.object({ result: RESULT.partial(), error: z.object({ message: z.string() }) }).partial()
+const LOGIN = z.object({ token: z.string().regex(/^[!-~]+$/, 'must be printable') })
+
+/** @throws {MalformedError} if the text is not the reply to `auth/authenticate` */
+export const readToken = (text: string): string => read(LOGIN, text).token
 
 /** @throws {MalformedError} if the text is not the reply to `kv/range` */
 export const readRange = (text: string): z.output<typeof RANGE> => read(RANGE, text)

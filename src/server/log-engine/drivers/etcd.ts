@@ -2,30 +2,17 @@
  * The log on etcd, through its JSON gateway. The log is the history of one key: an append is a put, an entry's offset is
  * the key's version, and its cursor is etcd's revision.
  */
-import { once } from 'node:events'
-import { Agent, type IncomingMessage, request } from 'node:http'
 import { createInterface } from 'node:readline'
 import { text } from 'node:stream/consumers'
+import { connectGateway, explain } from './etcd-gateway.ts'
 import { entryOf, readRange, readWatched } from './etcd-replies.ts'
 import { LOG_NAME, type OpenLog } from './log.ts'
 
 const key = Buffer.from(LOG_NAME).toString('base64')
-/** With this header, a node that has no leader says so instead of waiting. */
-const headers = { 'grpc-metadata-hasleader': 'true' }
 
-export const openEtcd: OpenLog = async ({ node, from, onEntry, onFailure, signal }) => {
-  const agent = new Agent({ keepAlive: true, noDelay: true })
-  signal.addEventListener('abort', () => agent.destroy())
-
-  const post = async (path: string, body: object): Promise<IncomingMessage> => {
-    signal.throwIfAborted()
-    const sent = request({ ...node, path: `/v3/${path}`, method: 'POST', agent, headers })
-    sent.on('error', onFailure).end(JSON.stringify(body))
-    const [response] = (await once(sent, 'response')) as [IncomingMessage]
-    if (response.statusCode === 200) return response
-    const said = /"message":\s*"([^"]*)"/.exec(await text(response))?.[1]
-    throw new Error(said === undefined ? explainStatus(response.statusCode) : explain(said))
-  }
+export const openEtcd: OpenLog = async (reading) => {
+  const { from, onEntry, onFailure } = reading
+  const post = connectGateway(reading)
   const call = async (path: string, body: object): Promise<string> => text(await post(path, body))
 
   /** Delivers the key's value at a revision, and all later ones. */
@@ -57,12 +44,3 @@ function unlessCompacted(error: Error): null {
   if (error.message.includes('has been compacted')) return null
   throw error
 }
-
-/** etcd 3.4 has its JSON gateway off if it is started with a configuration file that does not mention it. */
-const explainStatus = (status: number | undefined): string =>
-  status === 404
-    ? 'it answers with HTTP status 404; if it is etcd, its JSON gateway is off: set "enable-grpc-gateway: true" in its configuration file'
-    : `it answers with HTTP status ${status}, so it may not be etcd`
-
-const explain = (said: string): string =>
-  said.includes('no leader') ? 'it has no leader, so its cluster may have no quorum' : said

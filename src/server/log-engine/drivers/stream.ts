@@ -2,6 +2,8 @@
 import { type ConsumeMessage, connect } from 'amqplib'
 import type { Place } from '../../../core/log-engine/state.ts'
 import { StartError } from '../../../platform/base/start-error.ts'
+import { explainOpening } from '../../../platform/net/tls-errors.ts'
+import { readTlsFiles } from '../../../platform/net/tls-files.ts'
 import { LOG_NAME, type Log, type OpenLog, type Reading } from './log.ts'
 
 /** How many entries RabbitMQ sends ahead. */
@@ -14,6 +16,10 @@ const MAX_NOTES = 100
 
 export const openStream: OpenLog = (reading) =>
   open(reading).catch((error: Error) => {
+    if (/ACCESS.REFUSED - access to/.test(error.message))
+      throw new StartError(
+        `it refuses the user ${reading.address.username}, who needs the permissions to configure, write and read ${LOG_NAME}`,
+      )
     if (/ACCESS.REFUSED/.test(error.message))
       throw new StartError(`it refuses the user ${reading.address.username}; check password and permissions`)
     if (/PRECONDITION.FAILED - inequivalent/.test(error.message))
@@ -25,12 +31,16 @@ export const openStream: OpenLog = (reading) =>
   })
 
 async function open({ address, node, from, onEntry, onFailure, signal }: Reading): Promise<Log> {
-  const { username, password, vhost } = address
-  const socketOptions = { noDelay: true, signal }
+  const { username, password, vhost, tls } = address
+  const protocol = tls === undefined ? 'amqp' : 'amqps'
+  const socketOptions = { noDelay: true, signal, ...(tls && readTlsFiles(tls)) }
   const connection = await connect(
-    { hostname: node.host, port: node.port, username, password, vhost: encodeURIComponent(vhost) },
+    { protocol, hostname: node.host, port: node.port, username, password, vhost: encodeURIComponent(vhost) },
     socketOptions,
-  )
+  ).catch((error: Error) => {
+    const cause = explainOpening(error, 'amqp', tls)
+    throw cause === null ? error : new Error(cause)
+  })
   connection.on('error', onFailure).on('close', () => onFailure(new Error('it has closed the connection')))
   connection.on('blocked', (reason) => onFailure(new Error(`it takes no messages: ${reason}`)))
   // RabbitMQ passes unconfirmed messages on to a stream's new leader.
