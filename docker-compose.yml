@@ -74,6 +74,9 @@ x-environment: &environment
   DATA_DIR: /data
   DATA_MODE: ${DATA_MODE:-}
   LOG_URL: ${LOG_URL:-}
+  LOG_CA_FILE: ${LOG_CA_FILE:+/tls/ca.pem}
+  LOG_CERT_FILE: ${LOG_CERT_FILE:+/tls/cert.pem}
+  LOG_KEY_FILE: ${LOG_KEY_FILE:+/tls/key.pem}
   REQUEST_TIMEOUT_MS: ${REQUEST_TIMEOUT_MS:-}
   REDISPATCH_MS: ${REDISPATCH_MS:-}
   BROKER_ROUTES: ${BROKER_ROUTES:-}
@@ -111,6 +114,23 @@ x-plugins: &plugins
   bind:
     create_host_path: false
 
+# The files for a LOG_URL with TLS: docs/engines.md. The owner of the data folder must be able to read them.
+x-log-ca: &log-ca
+  type: bind
+  source: ${LOG_CA_FILE:-/dev/null}
+  target: /tls/ca.pem
+  read_only: true
+  bind:
+    create_host_path: false
+x-log-cert: &log-cert
+  <<: *log-ca
+  source: ${LOG_CERT_FILE:-/dev/null}
+  target: /tls/cert.pem
+x-log-key: &log-key
+  <<: *log-ca
+  source: ${LOG_KEY_FILE:-/dev/null}
+  target: /tls/key.pem
+
 services:
   ref:
     <<: *process
@@ -125,7 +145,7 @@ services:
     environment: &locking
       <<: *environment
       TMPDIR: /locks
-    volumes: [*keys, *locks, *data, *checkout, *plugins]
+    volumes: [*keys, *locks, *data, *checkout, *plugins, *log-ca, *log-cert, *log-key]
     # CHOWN: to give away a data folder that Docker has created.
     cap_add: [SETUID, SETGID, KILL, CHOWN]
 
@@ -161,7 +181,7 @@ services:
     <<: *process
     command: [server]
     environment: *locking
-    volumes: [*keys, *locks, *data, *checkout, *plugins, *lab-orders]
+    volumes: [*keys, *locks, *data, *checkout, *plugins, *lab-orders, *log-ca, *log-cert, *log-key]
     depends_on: [ref]
     deploy:
       replicas: ${REPLICAS:-3}

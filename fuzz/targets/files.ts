@@ -1,5 +1,6 @@
 /** What is read from a disk or from the log. Checksums are made after the mutation, so that inputs get past them. */
 import assert from 'node:assert/strict'
+import { validateHeaderValue } from 'node:http'
 import { crc32 } from 'node:zlib'
 import { readRecord } from '../../src/core/log-engine/record.ts'
 import { makeGroup, readSegment } from '../../src/core/records/journal.ts'
@@ -14,7 +15,7 @@ import { MalformedError } from '../../src/protocol/codec.ts'
 import { isLogName } from '../../src/protocol/names.ts'
 import { isCount, type Origin } from '../../src/protocol/replica.ts'
 import { readSaved as readFollower } from '../../src/server/log-engine/directory.ts'
-import { entryOf, readRange, readWatched } from '../../src/server/log-engine/drivers/etcd-replies.ts'
+import { entryOf, readRange, readToken, readWatched } from '../../src/server/log-engine/drivers/etcd-replies.ts'
 import { BYTES, JSON_TEXT } from '../formats.ts'
 import { type Target, type Targets, unless } from '../target.ts'
 import { json, ORIGIN, SENDER, VIEW } from './samples.ts'
@@ -83,6 +84,8 @@ export const FILES: Targets = {
       ],
       read(input) {
         const text = input.toString()
+        const token = unless(MalformedError, () => readToken(text))
+        if (token !== undefined) validateHeaderValue('authorization', token)
         const pairs = unless(MalformedError, () =>
           text.includes('header') ? readRange(text).kvs : readWatched(text).result?.events?.map(({ kv }) => kv),
         )

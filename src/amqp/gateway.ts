@@ -1,12 +1,14 @@
 /** Keeps a connection to RabbitMQ, and on it a consumer for each queue and the copying of events. Each is retried by itself. */
-import { type ChannelModel, connect } from 'amqplib'
+import type { ChannelModel } from 'amqplib'
 import type { Client } from '../client/client.ts'
 import { endedBy, pause } from '../platform/base/waiting.ts'
 import { withoutPassword } from '../platform/config/config.ts'
+import type { TlsFiles } from '../platform/config/tls.ts'
 import { createComplaints } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import type { Methods } from '../rpc/methods.ts'
 import { reasonOf, whileOpen } from './channels.ts'
+import { connectRabbit } from './connect.ts'
 import { consume } from './consumer.ts'
 import { declareQueue, demandsDurable } from './declare.ts'
 import { createDialectHandlers } from './dialects/handlers.ts'
@@ -16,6 +18,7 @@ import { createRpcHandler, RPC_QUEUE } from './rpc-handler.ts'
 
 export type AmqpGatewayOptions = {
   url: string
+  tls: TlsFiles | undefined
   /** For the ids of requests. It is the same in all AMQP gateways. */
   idSecret: Buffer
   client: Client
@@ -26,9 +29,6 @@ export type AmqpGatewayOptions = {
   setProblem(part: string, problem: string | null): void
 }
 
-const CONNECTION = { noDelay: true, timeout: 10_000, clientProperties: { connection_name: 'compasso' } }
-/** RabbitMQ gives the requests of a frozen AMQP gateway to another after two or three of these intervals. */
-const HEARTBEAT_SECONDS = 10
 const LONGEST_PAUSE_MS = 5000
 /**
  * The pause for a part that has just worked, and for a closed port: after a restart of RabbitMQ, requests vanish
@@ -61,7 +61,7 @@ export function runAmqpGateway(options: AmqpGatewayOptions): Promise<void> {
 
   const part = `RabbitMQ at ${url}`
   return keepRunning(options, part, stopping, async (onReady) => {
-    const connection = await connect(withHeartbeat(options.url), CONNECTION)
+    const connection = await connectRabbit(options.url, options.tls)
     logger.tell('info', 'connected to RabbitMQ', { url, version: connection.connection.serverProperties.version })
     connection.on('blocked', (reason) => {
       const problem = `RabbitMQ takes no messages, so replies wait: ${reason}`
@@ -113,10 +113,4 @@ async function keepRunning(
     await pause(pauseMs, ended)
     pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)
   }
-}
-
-function withHeartbeat(text: string): string {
-  const url = new URL(text)
-  if (!url.searchParams.has('heartbeat')) url.searchParams.set('heartbeat', String(HEARTBEAT_SECONDS))
-  return url.href
 }

@@ -2,6 +2,7 @@
 import { connect } from '../client/client.ts'
 import { watchCluster } from '../client/readiness.ts'
 import { isDoneWithin } from '../platform/base/done-within.ts'
+import { readTlsFiles } from '../platform/net/tls-files.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import { runRole } from '../platform/process/role.ts'
 import { createMethods } from '../rpc/methods.ts'
@@ -13,6 +14,9 @@ const GRACE_MS = 1000
 
 runRole('amqp', async ({ config, logger, clientKey, clusterKey, onStop, setHealth, setClock, fatal }) => {
   const url = config.amqpUrl ?? fatal('AMQP_URL must be set, for example to amqp://guest:guest@127.0.0.1:5672')
+  const tls = config.amqpTls
+  // A wrong file stops the start. Later it only fails a connection, because it may be in the middle of its renewal.
+  if (tls !== undefined) readTlsFiles(tls)
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
   const client = connect({ broker: config.brokerUrls, key: clientKey, log: logger })
   setClock(() => client.clock)
@@ -26,7 +30,7 @@ runRole('amqp', async ({ config, logger, clientKey, clusterKey, onStop, setHealt
   const stopping = new AbortController()
   const methods = createMethods(app.services)
   const idSecret = clusterKey.secretFor('amqp ids')
-  const gateway = runAmqpGateway({ url, idSecret, client, methods, logger, stopping: stopping.signal, setProblem })
+  const gateway = runAmqpGateway({ url, tls, idSecret, client, methods, logger, stopping: stopping.signal, setProblem })
   setProblem('cluster', 'the cluster has not been asked yet')
   void watchCluster(client, stopping.signal, (_, why) => setProblem('cluster', why ?? null))
 

@@ -27,6 +27,9 @@ test('every variable of .env.example reaches the containers, or is marked as not
   const isUsed = (name: string): boolean => {
     // Compose itself uses the ports on the host, and mounts the folders.
     const isOfCompose = !VARIABLE_NAMES.includes(name) || name.endsWith('_DIR')
+    // A file is mounted, and its variable names the place in the container.
+    const place = new RegExp(`^ +${name}: \\$\\{${name}:\\+(.*)\\}$`, 'm').exec(yaml)?.[1]
+    if (place !== undefined) return yaml.includes(`source: \${${name}:-/dev/null}\n  target: ${place}\n`)
     return new RegExp(`${isOfCompose ? '' : `^ +${name}: .*`}\\$\\{${name}:-`, 'm').test(yaml)
   }
   assert.deepEqual(

@@ -50,8 +50,8 @@ export type Config = {
   httpRate: number
   /** The RabbitMQ server whose queues the AMQP gateway answers; null if there is none. */
   amqpUrl: string | null
-  /** Null unless that URL begins with `amqps`. */
-  amqpTls: TlsFiles | null
+  /** Undefined unless that URL begins with `amqps`. */
+  amqpTls: TlsFiles | undefined
   brokerUrls: string[]
   brokerBackUrls: string[]
   proxyInUrls: string[]
@@ -389,15 +389,15 @@ function assemble(given: Given): Config {
   }
 }
 
-/** @returns null if there is no URL, or if it is one without TLS */
-function tlsFiles(given: Given, prefix: TlsFiles['prefix'], url: string | null): TlsFiles | null {
-  if (url === null) return null
+/** @returns undefined if there is no URL, or if it is one without TLS */
+function tlsFiles(given: Given, prefix: TlsFiles['prefix'], url: string | null): TlsFiles | undefined {
+  if (url === null) return undefined
   const names = [`${prefix}_CA_FILE`, `${prefix}_CERT_FILE`, `${prefix}_KEY_FILE`] as const
   const scheme = url.slice(0, url.indexOf(':'))
   if (!scheme.endsWith('s')) {
     // Whoever sets one of these believes that the connection is encrypted.
     const unused = names.find((name) => given[name] !== undefined)
-    if (unused === undefined) return null
+    if (unused === undefined) return undefined
     throw new ConfigError(`${prefix}_URL must be ${scheme}s://…, because ${unused} is set; ${scheme}:// has no TLS`)
   }
   const [ca = null, cert = null, key = null] = names.map((name) => given[name] && resolve(given[name]))

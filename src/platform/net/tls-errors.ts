@@ -11,9 +11,14 @@ const CLOSED = /ECONNRESET|EPIPE|socket hang up|Socket closed abruptly/
  * @param error of the first exchange on a connection
  * @param scheme of the URL, without the `s` for TLS
  * @param tls undefined for a plain connection
- * @returns null if the error has nothing to do with TLS
+ * @returns the same error if it has nothing to do with TLS
  */
-export function explainOpening(error: Error, scheme: string, tls: TlsFiles | undefined): string | null {
+export function explainOpening(error: Error, scheme: string, tls: TlsFiles | undefined): Error {
+  const cause = causeOf(error, scheme, tls)
+  return cause === null ? error : new Error(cause)
+}
+
+function causeOf(error: Error, scheme: string, tls: TlsFiles | undefined): string | null {
   const { code = '', message, host, cert } = error as NodeJS.ErrnoException & { host?: string; cert?: PeerCertificate }
   if (tls === undefined)
     return CLOSED.test(message) ? `it has closed the connection at once; if it expects TLS, use ${scheme}s://` : null

@@ -7,6 +7,7 @@ import { everySecond } from '../../platform/base/every-second.ts'
 import type { LogAddress } from '../../platform/config/log-url.ts'
 import type { CheckedFile } from '../../platform/files/check.ts'
 import { measure } from '../../platform/metrics/measure.ts'
+import { readTlsFiles } from '../../platform/net/tls-files.ts'
 import { NO_CLUSTER } from '../../protocol/replica.ts'
 import type { ServerState } from '../../protocol/status.ts'
 import type { ChatState } from '../../services/chat/state.ts'
@@ -30,6 +31,8 @@ const LEASE_MARGIN_MS = 50
 export async function startLogEngine(context: ServerContext, parts: ServerParts, address: LogAddress): Promise<Engine> {
   const { name, instance, logger, clock } = context
   const { rank, disk, intake } = parts
+  // A wrong file stops the server before it has written anything.
+  if (address.tls !== undefined) readTlsFiles(address.tls)
   const before = await loadSaved(disk)
   /** Null while the directory is being loaded or copied. */
   let session: Session | null = null

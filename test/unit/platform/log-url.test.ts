@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { resolve } from 'node:path'
 import { test } from 'node:test'
 import { loadConfig } from '../../../src/platform/config/config.ts'
 
@@ -16,6 +17,30 @@ test('LOG_URL names several nodes, and for RabbitMQ a user and a virtual host', 
     password: 'p@ss',
     vhost: 'chat',
   })
+})
+
+test('LOG_URL may ask for TLS, and name a user of etcd', () => {
+  assert.deepEqual(loadConfig({ LOG_URL: 'ETCDS://ana:p%40%C3%A7@a', LOG_CA_FILE: 'ca.pem' }).logAddress, {
+    kind: 'etcd',
+    nodes: [{ host: 'a', port: 2379 }],
+    shown: 'etcds://a',
+    username: 'ana',
+    password: 'p@ç',
+    vhost: '/',
+    tls: { prefix: 'LOG', ca: resolve('ca.pem'), cert: null, key: null },
+  })
+  assert.equal(loadConfig({ LOG_URL: 'etcd://a' }).logAddress?.username, '')
+  assert.equal(loadConfig({ LOG_URL: 'etcd://ana:secret@a' }).logAddress?.password, 'secret')
+  assert.deepEqual(loadConfig({ LOG_URL: 'amqps://a' }).logAddress?.nodes, [{ host: 'a', port: 5671 }])
+})
+
+test('files for TLS are refused with a URL that has no TLS, and so is a key without a certificate', () => {
+  const cases = [
+    [{ LOG_URL: 'etcd://ana:secret@a', LOG_CA_FILE: 'ca' }, /^LOG_URL must be etcds:..…, because LOG_CA_FILE is set;/],
+    [{ AMQP_URL: 'amqp://ana:secret@a', AMQP_CERT_FILE: 'c' }, /^AMQP_URL must be amqps:..…, because AMQP_CERT_FILE/],
+    [{ LOG_URL: 'amqps://a', LOG_KEY_FILE: 'key' }, /^LOG_CERT_FILE must be set, because LOG_KEY_FILE is$/],
+  ] as const
+  for (const [env, message] of cases) assert.throws(() => loadConfig(env), { message })
 })
 
 test('a wrong LOG_URL gets one line, without its password', () => {

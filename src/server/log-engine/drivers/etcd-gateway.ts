@@ -4,6 +4,7 @@ import { Agent, type IncomingMessage, request } from 'node:http'
 import { Agent as TlsAgent } from 'node:https'
 import { text } from 'node:stream/consumers'
 import { StartError } from '../../../platform/base/start-error.ts'
+import type { LogAddress } from '../../../platform/config/log-url.ts'
 import { explainOpening } from '../../../platform/net/tls-errors.ts'
 import { readTlsFiles } from '../../../platform/net/tls-files.ts'
 import { readToken } from './etcd-replies.ts'
@@ -20,6 +21,7 @@ const HEADERS = {
 }
 /** The token has expired, the node has forgotten it, users or roles have changed, or logins have been switched on. */
 const NEEDS_LOGIN = /invalid auth token|revision (of auth store|in header) is old|user name is empty/
+const OF_GRPC = /^connection (closed|error)|SubConns|remote error: tls|broken pipe|connection reset/
 
 /** etcd's own words for an error. */
 class Refusal extends Error {}
@@ -32,10 +34,7 @@ export function connectGateway({ address, node, onFailure, signal }: Reading): P
   signal.addEventListener('abort', () => agent.destroy())
 
   let hasAnswered = false
-  const explained = (error: Error): Error => {
-    const cause = hasAnswered ? null : explainOpening(error, 'etcd', tls)
-    return cause === null ? error : new Error(cause)
-  }
+  const explained = (error: Error): Error => (hasAnswered ? error : explainOpening(error, 'etcd', tls))
   const send = async (path: string, body: object, token: string | null): Promise<IncomingMessage> => {
     signal.throwIfAborted()
     const headers = token === null ? HEADERS : { ...HEADERS, authorization: token }
@@ -77,7 +76,7 @@ export function connectGateway({ address, node, onFailure, signal }: Reading): P
   }
   return (path, body) =>
     post(path, body).catch((error: Error) => {
-      throw error instanceof Refusal ? explainRefusal(error.message, path, username) : error
+      throw error instanceof Refusal ? explainRefusal(error.message, path, address) : error
     })
 }
 
@@ -95,7 +94,7 @@ function explainStatus(status: number | undefined, page: string): Error {
   return new Error(`it answers with HTTP status ${status}, so it may not be etcd`)
 }
 
-function explainRefusal(said: string, path: string, username: string): Error {
+function explainRefusal(said: string, path: string, { username, tls }: LogAddress): Error {
   if (said.includes('invalid user ID or password'))
     return new StartError(`it refuses the user ${username}: the name or the password is wrong`)
   if (username === '' && /user name is empty|permission denied/.test(said))
@@ -105,6 +104,11 @@ function explainRefusal(said: string, path: string, username: string): Error {
     return new Error(`the user ${username} has no permission to compact it; grant the role root`)
   if (said.includes('permission denied'))
     return new StartError(`the user ${username} has no permission for the key ${LOG_NAME}; grant readwrite on it`)
+  // The gateway is a client of its own node, and shows it the node's certificate.
+  if (tls !== undefined && OF_GRPC.test(said))
+    return new Error(
+      `its JSON gateway cannot reach its own node (${said}); the node's certificate needs the usage clientAuth, and a CA that the node trusts`,
+    )
   return new Error(explain(said))
 }
 

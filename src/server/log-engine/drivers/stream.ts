@@ -16,7 +16,7 @@ const MAX_NOTES = 100
 
 export const openStream: OpenLog = (reading) =>
   open(reading).catch((error: Error) => {
-    if (/ACCESS.REFUSED - access to/.test(error.message))
+    if (/ACCESS.REFUSED - (\w+ )?access to/.test(error.message))
       throw new StartError(
         `it refuses the user ${reading.address.username}, who needs the permissions to configure, write and read ${LOG_NAME}`,
       )
@@ -38,8 +38,7 @@ async function open({ address, node, from, onEntry, onFailure, signal }: Reading
     { protocol, hostname: node.host, port: node.port, username, password, vhost: encodeURIComponent(vhost) },
     socketOptions,
   ).catch((error: Error) => {
-    const cause = explainOpening(error, 'amqp', tls)
-    throw cause === null ? error : new Error(cause)
+    throw explainOpening(error, 'amqp', tls)
   })
   connection.on('error', onFailure).on('close', () => onFailure(new Error('it has closed the connection')))
   connection.on('blocked', (reason) => onFailure(new Error(`it takes no messages: ${reason}`)))
