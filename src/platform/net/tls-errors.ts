@@ -1,4 +1,4 @@
-/** Says in plain words why a connection to etcd or RabbitMQ could not be made, if TLS or its absence may be the cause. */
+/** Says in plain words why a connection to etcd or RabbitMQ has failed, if TLS or its absence may be the cause. */
 import type { PeerCertificate } from 'node:tls'
 import type { TlsFiles } from '../config/tls.ts'
 
