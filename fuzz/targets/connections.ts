@@ -32,6 +32,7 @@ const TRAFFIC = Buffer.concat([commandFrame(PING), message(Buffer.alloc(0), Buff
 const SERVER = makePair(secret(1))
 const CREDENTIALS = { ...makePair(secret(2)), serverKey: SERVER.publicKey }
 const GATE: Gate = {
+  port: 'ref',
   onRefused() {},
   pair: SERVER,
   hasGuests: true,
@@ -110,7 +111,7 @@ export const CONNECTIONS: Targets = {
     format: BYTES,
     samples: [0, 1, 2, 3, 4, 5].map((turn) => Buffer.of(turn, 0, 1, 0, 40, 0, 100, 0, 150, 0, 250, 0)),
     read(input) {
-      const client = openPeer({ kind: 'DEALER', credentials: CREDENTIALS })
+      const client = openPeer({ kind: 'DEALER', port: 'ref', credentials: CREDENTIALS })
       const server = openPeer({ kind: 'ROUTER', gate: { ...GATE, hasGuests: false } })
       const [damagedTurn = 0, shorter = 0] = input
       const turns = [client, server, client, server, client, server]

@@ -51,7 +51,7 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
   }
   const front = await createFront({
     url: `tcp://${config.bindHost}:${config.brokerPort}`,
-    gate: clientGate(context, 'the port for clients'),
+    gate: clientGate(context, 'clients'),
     log: createPortLog(logger, 'the port for clients'),
     isOpen: () => !stopping && !traffic.full,
     onMessage(frames) {
@@ -116,10 +116,10 @@ async function startBackEnds(
     traffic.outlets.push(backEnd)
     backEnds.push(backEnd)
   }
-  await start('servers', config.brokerBackPort, clusterGate(context, 'the port for servers'), onMainWorkers)
+  await start('servers', config.brokerBackPort, clusterGate(context, 'servers'), onMainWorkers)
   for (const [service, port] of config.brokerRoutes) {
     traffic.routes.set(service, traffic.outlets.length)
-    await start(service, port, clientGate(context, `the port for ${service}`, service))
+    await start(service, port, clientGate(context, 'workers', service))
   }
   return backEnds
 }

@@ -62,6 +62,7 @@ export function connectBroker(url: string, { credentials, onHandshake, isWanted,
     bytes += one.body.length
   }
   const connection = dial(url, {
+    port: 'clients',
     credentials,
     heartbeats: true,
     onOpen: () => onHandshake?.(null),

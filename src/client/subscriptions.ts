@@ -61,7 +61,11 @@ export function createSubscriptions(
   const confirmations = socket === null ? null : createConfirmations(socket, closed.signal)
   if (socket !== null) {
     if (credentials !== undefined)
-      retryWhenRefused(socket, urls, (proxy) => complain('a proxy refused the key', { proxy }))
+      retryWhenRefused(
+        socket,
+        () => urls,
+        (proxy) => complain('a proxy refused the key', { proxy }),
+      )
     connectSocket(socket, urls, credentials)
     void readLoop(socket, receive)
   }

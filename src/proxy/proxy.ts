@@ -38,7 +38,7 @@ export async function startProxy(context: RoleContext): Promise<Proxy> {
   let onPublishers = (_count: number): void => {}
   const publishers = await bindGuarded('xsub', {
     url: `tcp://${config.bindHost}:${config.proxyInPort}`,
-    gate: clusterGate(context, 'the port for publishers'),
+    gate: clusterGate(context, 'publishers'),
     receiveHighWaterMark: READ_AHEAD,
     maxMessageSize: PUBLICATION_BYTES,
     onPeers(count) {
@@ -51,7 +51,7 @@ export async function startProxy(context: RoleContext): Promise<Proxy> {
   // any memory.
   const subscribers = await bindGuarded('xpub', {
     url: `tcp://${config.bindHost}:${config.proxyOutPort}`,
-    gate: clientGate(context, 'the port for subscribers'),
+    gate: clientGate(context, 'subscribers'),
     log: createPortLog(logger, 'the port for subscribers'),
     sendHighWaterMark: SUBSCRIBER_QUEUE,
     maxMessageSize: SUBSCRIPTION_BYTES,

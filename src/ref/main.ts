@@ -61,7 +61,7 @@ runRole('ref', async ({ config, logger, clusterKey, audit, onStop, setHealth, se
   const front = await createFront({
     url: `tcp://${config.bindHost}:${config.refPort}`,
     // Course servers (◆) have no key. requests.ts limits what they can ask.
-    gate: { ...clusterGate({ clusterKey, audit }, 'the port of ref'), hasGuests: config.access !== 'keys' },
+    gate: { ...clusterGate({ clusterKey, audit }, 'ref'), hasGuests: config.access !== 'keys' },
     log: createPortLog(logger, 'the port of ref'),
     onMessage(frames, hasKey) {
       ref.receive(frames, performance.now(), hasKey)

@@ -5,6 +5,7 @@ import type { Audit } from '../platform/logger/audit.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import type { MessageLog } from '../platform/logger/message-log.ts'
+import { isMismatch, PORT_NAMES, type Port } from '../platform/net/ports.ts'
 import type { Instance } from '../protocol/replica.ts'
 import type { ClusterTime } from './time.ts'
 
@@ -22,10 +23,14 @@ export type ServerContext = {
   readonly time: ClusterTime
 }
 
+const WRONG_PORT = 'an address leads to the wrong port'
+const WRONG_KEY = 'another process refused this one; all need the same keys/cluster.json'
+
 /** The options of `dial` for a connection to another process of the cluster. */
-export const withClusterKey = ({ clusterKey, complain }: ServerContext, url: string) => ({
+export const withClusterKey = ({ clusterKey, complain }: ServerContext, url: string, port: Port) => ({
+  port,
   credentials: clusterKey.credentials,
-  onRefused: (why: string) =>
-    complain('another process refused this one; all need the same keys/cluster.json', { url, why }),
+  onRefused: (why: string) => complain(isMismatch(why) ? WRONG_PORT : WRONG_KEY, { url, why }),
+  onStray: () => complain(`dropped a message that does not come from ${PORT_NAMES[port]}`, { url }),
   onFailed: (why: string) => complain(`closed a connection to another process: ${why}`, { url }),
 })

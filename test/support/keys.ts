@@ -16,9 +16,9 @@ export const TEST_KEY = new ClusterKey(SECRET)
 /** The options that make a socket of ZeroMQ's library a part of the cluster. */
 export const INSIDER = curveOptions(TEST_KEY.credentials)
 
-/** Sends one request to ref or to a server. */
+/** Sends one request to ref or to a server. Like a plain ZeroMQ program, it names no port. */
 export const ask = (url: string, service: string, data?: Data): Promise<Data> =>
-  askWith({ url, credentials: TEST_KEY.credentials }, service, data)
+  askWith({ url, port: undefined, credentials: TEST_KEY.credentials }, service, data)
 
 /** Puts the key into a folder that has none. */
 export function plantKey(keysDir: string): void {

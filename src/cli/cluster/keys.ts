@@ -19,7 +19,7 @@ export const findClusterKey = async (config: Config): Promise<ClusterKey> => rea
 async function findKeysDir({ refUrl, access, keysDir }: Config): Promise<string> {
   if (access === 'keys' || !isLocal(refUrl)) return keysDir
   try {
-    const { directory } = await ask({ url: refUrl }, 'keys')
+    const { directory } = await ask({ url: refUrl, port: 'ref' }, 'keys')
     return typeof directory === 'string' ? directory : keysDir
   } catch (error) {
     if (error instanceof AskError && error.code !== 'timeout') return keysDir

@@ -25,8 +25,8 @@ export function addForget(program: Command): void {
     .action(async (rank: number, { json }: { json?: true }) => {
       const config = loadConfig()
       await requireProcess('ref', config)
-      const ref = { url: config.refUrl, credentials: (await findClusterKey(config)).credentials }
-      const { ranks } = await ask(ref, 'forget', { rank })
+      const { credentials } = await findClusterKey(config)
+      const { ranks } = await ask({ url: config.refUrl, port: 'ref', credentials }, 'forget', { rank })
       if (json === true) printJson({ rank, ranks })
       else print(`server ${rank} has been removed`)
     })

@@ -66,6 +66,7 @@ function isUp(url: string, credentials: Credentials | undefined): Promise<boolea
     }
     const timer = setTimeout(end, LIMIT_MS, false)
     const connection = dial(url, {
+      port: 'clients',
       credentials,
       heartbeats: false,
       onMessage() {},

@@ -16,8 +16,8 @@ export function askWith(credentials: Credentials): void {
   connections = createExchanges(credentials)
 }
 
-/** Whom to ask: ref, or a server's peer port. The request has this process's key, and uses its connections. */
-export const at = (url: string, limitMs = LIMIT_MS): Asked => ({ url, limitMs, kept: connections })
+/** Whom to ask: a server's peer port. The request has this process's key, and uses its connections. */
+export const at = (url: string, limitMs = LIMIT_MS): Asked => ({ url, port: 'peers', limitMs, kept: connections })
 
 export type Roster = {
   view: { number: number; quorum: number } | null
@@ -27,7 +27,7 @@ export type Roster = {
 
 /** All servers that run or count for the quorum. @throws if ref does not answer with a status */
 export async function readRoster(refUrl: string, limitMs = LIMIT_MS): Promise<Roster> {
-  const ref = await askRefStatus(at(refUrl, limitMs))
+  const ref = await askRefStatus({ ...at(refUrl, limitMs), port: 'ref' })
   const servers = everyServer(ref).map(({ rank, alive, endpoint }) => ({ rank, alive, peer: endpoint?.peer ?? null }))
   return { view: ref.view && { number: ref.view.number, quorum: ref.view.quorum }, servers }
 }

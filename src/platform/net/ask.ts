@@ -2,13 +2,18 @@
 import { createClock } from '../../core/lamport.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type RefStatus, readRefStatus, readServerStatus, type ServerReply } from '../../protocol/status.ts'
+import type { Port } from './ports.ts'
 import type { createExchanges, Destination } from './zmtp/exchange.ts'
 
 /** The Lamport clock of a process that asks: it sends and receives messages, so it keeps one like every other. */
 export const ownClock = createClock()
 
 /** With `kept`, the request uses those connections and their key; otherwise it makes a connection of its own. */
-export type Asked = Destination & { limitMs?: number; kept?: ReturnType<typeof createExchanges> }
+export type Asked = Destination & {
+  port: Port | undefined
+  limitMs?: number
+  kept?: ReturnType<typeof createExchanges>
+}
 
 /** A request failed. `code` is that of the refusal, `timeout` if no answer came in time, or else `internal`. */
 export class AskError extends Error {
@@ -28,7 +33,7 @@ export async function ask(to: Asked, service: string, data: Data = {}): Promise<
   const { decode, encode } = await import('../../protocol/codec.ts')
   const request = encode({ service, data: { ...data, timestamp: Date.now(), clock: ownClock.tick() } })
   try {
-    const body = await (kept?.(url, request, limitMs) ?? exchange(to, request, limitMs))
+    const body = await (kept?.(to, request, limitMs) ?? exchange(to, request, limitMs))
     if (body === null) throw new AskError('timeout', `no answer from ${url} within ${limitMs / 1000} s`)
     const reply = decode(body)
     if (!isMap(reply) || !isMap(reply.data))

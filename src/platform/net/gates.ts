@@ -5,8 +5,8 @@
  * - K2: the decision depends on the key alone, never on the address of the other side.
  * - K3: whatever fails while a key is checked, the gate stays closed.
  * - K4: a key that is removed loses its open connections too.
- * - K5: a handshake proves that a port belongs to the cluster, but not which port it is. The broker passes on what clients
- *   write, always after a route and a stamp. So whoever connects to ref or to a server must count the frames it gets.
+ * - K5: if both sides name a kind of port, a connection opens only if they name the same. The cluster's processes
+ *   name it, so their connections cannot be relayed from one kind to another. See ports.ts.
  */
 import { everySecond } from '../base/every-second.ts'
 import type { Config } from '../config/config.ts'
@@ -14,8 +14,10 @@ import { type ClientKey, findClientKey, listClientKeys, listPublicKeys } from '.
 import type { ClusterKey } from '../keys/cluster-key.ts'
 import { fingerprint, type KeyPair } from '../keys/pair.ts'
 import type { Audit } from '../logger/audit.ts'
+import { PORT_NAMES, type Port } from './ports.ts'
 
 export type Gate = {
+  port: Port
   /** The pair with which the port proves that it belongs to the cluster. */
   pair: KeyPair
   /** Whether connections without a key are accepted too. The owner of the port must then limit what they can do. */
@@ -30,14 +32,15 @@ export type Gate = {
 
 type Owner = { clusterKey: ClusterKey; audit: Audit }
 
-/** The gate of a port between the cluster's processes. @param port its name in the log */
-export function clusterGate({ clusterKey, audit }: Owner, port: string): Gate {
+/** The gate of a port between the cluster's processes. @param name the port's name in the log */
+export function clusterGate({ clusterKey, audit }: Owner, port: Port, name: string = PORT_NAMES[port]): Gate {
   const pair = clusterKey.credentials
   return {
+    port,
     pair,
     check: (publicKey) =>
       publicKey.equals(pair.publicKey) ? null : `key ${fingerprint(publicKey)} is not the cluster's`,
-    onRefused: (why, address) => audit('key_refused', `refused ${address ?? 'a connection'} at ${port}: ${why}`),
+    onRefused: (why, address) => audit('key_refused', `refused ${address ?? 'a connection'} at ${name}: ${why}`),
   }
 }
 
@@ -47,12 +50,12 @@ export function clusterGate({ clusterKey, audit }: Owner, port: string): Gate {
  */
 export function clientGate(
   owner: Owner & { config: Pick<Config, 'access' | 'keysDir'> },
-  port: string,
+  port: 'clients' | 'subscribers' | 'workers',
   worker: string | null = null,
 ): Gate | undefined {
   const { config, audit } = owner
   if (config.access !== 'keys') return undefined
-  const gate = clusterGate(owner, port)
+  const gate = clusterGate(owner, port, worker === null ? undefined : `the port for ${worker}`)
   const ownClient = owner.clusterKey.clientCredentials.publicKey
   const listeners: ((publicKey: Buffer) => void)[] = []
   /** The list as it was last seen, by public key. */

@@ -121,7 +121,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   }
   const openLink = (url: string): Link => {
     const connection: Connection = dial(url, {
-      ...withClusterKey(context, url),
+      ...withClusterKey(context, url, 'servers'),
       // A server that is full stops reading for a while. Heartbeats would then cut it off.
       heartbeats: false,
       isOpen,

@@ -4,6 +4,7 @@
  */
 
 import { trace } from '../../platform/logger/trace.ts'
+import { retryWhenRefused } from '../../platform/net/libzmq/retry.ts'
 import { connectSocket, connectTo, createSocket, readLoop, SocketWriter } from '../../platform/net/libzmq/sockets.ts'
 import { lastClock, setLastClock, WIDE } from '../../protocol/carried.ts'
 import { encode } from '../../protocol/codec.ts'
@@ -20,6 +21,9 @@ const LONGEST_FRAME = 1024
  */
 const QUEUE = 4000
 const LINGER_MS = 500
+/** ZeroMQ's library does not say which of the two it is. The other side's log does. */
+const REFUSED =
+  'a connection for publications was refused: it did not reach the port for publishers, or the keys differ'
 /**
  * If one batch of a client has at least this many publications for a topic, they are sent together, as an array. The
  * course's subscribers do not understand arrays, and its clients send no batches.
@@ -58,8 +62,13 @@ export function createPublisher(
   const gathered = new Map<string, Run[]>()
   // The pauses between attempts do not grow, so a proxy that starts has its servers before it confirms subscriptions.
   socket.reconnectMaxInterval = 0
-  connectSocket(socket, proxyUrls, clusterKey.credentials)
   let connected = proxyUrls
+  retryWhenRefused(
+    socket,
+    () => connected,
+    (url) => complain(REFUSED, { url }),
+  )
+  connectSocket(socket, proxyUrls, clusterKey.credentials)
   const publish = (topic: string, body: Uint8Array): void => {
     if (!writer.send([topic, body])) complain('dropped a publication: the queue is full')
   }

@@ -55,15 +55,13 @@ type Channel = { url: string; connection: Connection }
 export async function createPeers(context: ServerContext, options: PeersOptions): Promise<Peers> {
   const { instance, time, complain } = context
   const receiveBody = overNetwork((body) => receiveMessage(body, options, complain))
-  /** A connection that was diverted to the broker brings the requests of clients. They have more frames (K5). */
-  const receive = (frames: Buffer[]): void =>
-    frames.length === 1 ? receiveBody(frames[0]!) : complain('dropped a message that does not come from a server')
+  const receive = (frames: Buffer[]): void => receiveBody(frames[0]!)
   /** The connections made by others, by identity, and those of them that want broadcasts. */
   const callers = new Map<string, Peer>()
   const listeners = new Set<Peer>()
   const listener = await listen(options.url, {
     kind: 'ROUTER',
-    gate: clusterGate(context, 'the peer channel'),
+    gate: clusterGate(context, 'peers'),
     log: createPortLog(context.logger, 'the peer channel'),
     frameBytes: MESSAGE_BYTES,
     onOpen: (peer) => callers.set(peer.identity.toString(), peer),
@@ -82,7 +80,7 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
   const channels = new Map<Instance, Channel>()
   const open = (to: Instance, url: string): Channel => {
     const connection: Connection = dial(url, {
-      ...withClusterKey(context, url),
+      ...withClusterKey(context, url, 'peers'),
       identity: instance,
       heartbeats: true,
       frameBytes: MESSAGE_BYTES,

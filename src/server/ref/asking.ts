@@ -62,12 +62,10 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
   })
   let waiting: Frames[] = []
   const connection = dial(url, {
-    ...withClusterKey(context, url),
+    ...withClusterKey(context, url, peer === 'ref' ? 'ref' : 'peers'),
     identity,
     heartbeats: true,
-    // A connection that was diverted to the broker brings the requests of clients. They have more frames (K5).
-    onMessage: (frames) =>
-      frames.length === 2 ? receive(frames[1]!) : complain(`dropped a message that does not come from ${peer}`),
+    onMessage: (frames) => receive(frames.at(-1)!),
     onOpen() {
       for (const frames of waiting) connection.send(frames)
       waiting = []

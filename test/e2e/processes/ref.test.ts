@@ -18,7 +18,7 @@ async function newPlace(): Promise<{ env: Record<string, string | number>; url: 
 async function insist(url: string, service: string, data: Data = {}): Promise<Data> {
   let answer: Data | null = null
   await until(async () => {
-    answer = await ask({ url }, service, data).catch((error: unknown) => {
+    answer = await ask({ url, port: 'ref' }, service, data).catch((error: unknown) => {
       if (error instanceof AskError) return null
       throw error
     })

@@ -97,7 +97,7 @@ test('a removed key loses its open connections, and the others go on', async (t)
 test('each port accepts only the keys that are meant for it', async () => {
   const { config } = cluster
   const { credentials, clientCredentials } = readClusterKey(config.keysDir)
-  const { members } = (await ask({ url: config.refUrl, credentials }, 'status')).view as View
+  const { members } = (await ask({ url: config.refUrl, port: 'ref', credentials }, 'status')).view as View
   const of = (name: string) => readKeyFile(fileOf(name))
   const keys = {
     cluster: credentials,

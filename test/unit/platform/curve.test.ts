@@ -23,7 +23,7 @@ import { waitFor } from '../../support/wait.ts'
 
 const clusterKey = new ClusterKey()
 const { credentials } = clusterKey
-const gate = clusterGate({ clusterKey, audit() {} }, 'the test')
+const gate = clusterGate({ clusterKey, audit() {} }, 'ref')
 const url = 'tcp://127.0.0.1:*'
 const SIZES = [0, 1, 222, 223, 255, 256, 70_000, 1 << 20, 3]
 const echoServer = () => listen(url, { kind: 'ROUTER', gate, onMessage: (frames, peer) => peer.send(frames) })
@@ -89,7 +89,7 @@ test('requests share a connection, but never one on which a reply is still due',
   t.after(() => server.close())
   const exchanges = createExchanges(credentials)
   const ask = async (text: string, limitMs = 30_000) =>
-    (await exchanges(server.endpoint, Buffer.from(text), limitMs))?.toString()
+    (await exchanges({ url: server.endpoint }, Buffer.from(text), limitMs))?.toString()
   const replies = [await ask('a'), await ask('b'), await ask('ignored', 1), await ask('c')]
   assert.deepEqual(replies, ['connection 1', 'connection 1', undefined, 'connection 2'])
 })

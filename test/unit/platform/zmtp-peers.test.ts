@@ -31,7 +31,7 @@ async function startEcho(t: TestContext, gate?: Partial<Gate>) {
   const record = (_: unknown, text?: string): void => void lines.push(text!)
   const front = await createFront({
     url: 'tcp://127.0.0.1:*',
-    gate: gate && { ...clusterGate({ clusterKey, audit: record }, 'the port'), ...gate },
+    gate: gate && { ...clusterGate({ clusterKey, audit: record }, 'ref', 'the port'), ...gate },
     log: createPortLog({ info: record, warn: record }, 'the port'),
     onMessage(frames) {
       identities.push(frames[0]!.toString('hex'))

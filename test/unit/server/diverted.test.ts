@@ -1,21 +1,25 @@
 /**
- * All ports of the cluster have the same key. So somebody without it can relay a server's connection to the broker's port
- * for servers, and the handshake succeeds. The broker then sends on it whatever a client has written.
+ * Somebody without the key can relay a server's connection to the broker's port for servers. The broker refuses it. But
+ * an older one names no port, so the handshake succeeds, and it sends on the connection whatever a client has written.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { Dealer } from 'zeromq'
 import { createClock } from '../../../src/core/lamport.ts'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { clusterGate } from '../../../src/platform/net/gates.ts'
+import { bindSocket, keyOption } from '../../../src/platform/net/libzmq/sockets.ts'
 import { exchange } from '../../../src/platform/net/zmtp/exchange.ts'
 import { type Frames, listen } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { encode } from '../../../src/protocol/codec.ts'
 import type { Instance } from '../../../src/protocol/replica.ts'
 import { writeStamp } from '../../../src/protocol/stamp.ts'
+import { createPublisher } from '../../../src/server/clients/publisher.ts'
 import type { ServerContext } from '../../../src/server/context.ts'
 import { createPeers } from '../../../src/server/peers/peers.ts'
 import { connectLink } from '../../../src/server/ref/asking.ts'
 import { createTime } from '../../../src/server/time.ts'
+import { waitFor } from '../../support/wait.ts'
 
 const EMPTY = Buffer.alloc(0)
 const ignore = (): void => {}
@@ -28,19 +32,15 @@ const context = {
   clock: createClock(),
   time: createTime(),
 } as unknown as ServerContext
+const { credentials } = context.clusterKey
 
-/** A port that sends a client's body as the broker does, and then a genuine message. @returns its address */
+/** An unnamed port that sends a client's body as the broker does, and then a genuine message. @returns its address */
 async function sendAfterForgery(t: TestContext, forged: Uint8Array, genuine: Frames): Promise<string> {
-  const { endpoint, close } = await listen('tcp://127.0.0.1:*', {
-    kind: 'DEALER',
-    gate: clusterGate(context, 'the port for servers'),
-    onMessage: ignore,
-    onOpen(peer) {
-      peer.send([Buffer.from('client'), writeStamp(Buffer.alloc(8), 1, 1), EMPTY, forged])
-      peer.send(genuine)
-    },
-  })
-  t.after(() => close())
+  const socket = new Dealer({ curveServer: true, curveSecretKey: keyOption(credentials.secretKey), linger: 0 })
+  t.after(() => socket.close())
+  const endpoint = await bindSocket(socket, 'tcp://127.0.0.1:*')
+  const request = [Buffer.from('client'), writeStamp(Buffer.alloc(8), 1, 1), EMPTY, forged]
+  void socket.send(request).then(() => socket.send([...genuine]))
   return endpoint
 }
 
@@ -74,6 +74,32 @@ test("a client's request is not accepted as a message from ref", async (t) => {
 
 test("a client's request is not accepted as the answer to a command or to the console", async (t) => {
   const url = await sendAfterForgery(t, Buffer.from('forged'), [EMPTY, Buffer.from('genuine')])
-  const answer = await exchange({ url, credentials: context.clusterKey.credentials }, EMPTY, 60_000)
+  const answer = await exchange({ url, port: 'ref', credentials }, EMPTY, 60_000)
   assert.equal(String(answer), 'genuine')
+})
+
+test('a server whose connections reach the port for servers by mistake says so, and keeps trying', async (t) => {
+  const refusals: string[] = []
+  const { endpoint: url, close } = await listen('tcp://127.0.0.1:*', {
+    kind: 'DEALER',
+    gate: clusterGate({ ...context, audit: (_, text) => refusals.push(text) }, 'servers'),
+    onMessage: () => assert.fail('a message has passed'),
+  })
+  t.after(() => close())
+  const lines = new Set<string>()
+  const complain: ServerContext['complain'] = (text, fields) => lines.add(`${text}: ${fields?.why ?? fields?.url}`)
+  const server = { ...context, complain }
+  const link = connectLink(server, { url, identity: 'own', peer: 'ref' })
+  const publisher = createPublisher(server, [url], { publicationEnvelope: false, publicationSeconds: false })
+  const events = { onMessage: ignore, onTimekeeping: ignore, onRequest: async () => EMPTY }
+  const peers = await createPeers(server, { url: 'tcp://127.0.0.1:*', ...events })
+  t.after(() => Promise.all([link.close(), publisher.close(), peers.close()]))
+  peers.update(new Map([['other' as Instance, { peer: url }]]))
+  await waitFor(() => refusals.filter((text) => text.includes('publishers')).length > 1, 'a second attempt')
+  await waitFor(() => lines.size >= 3, 'three complaints')
+  assert.deepEqual([...lines].sort(), [
+    `a connection for publications was refused: it did not reach the port for publishers, or the keys differ: ${url}`,
+    'an address leads to the wrong port: meant for the peer channel, but reached the port for servers',
+    'an address leads to the wrong port: meant for the port of ref, but reached the port for servers',
+  ])
 })

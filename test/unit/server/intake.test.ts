@@ -41,7 +41,7 @@ test('a quick request that needs no replica is answered on arrival, and still ad
   const owner = { clusterKey: new ClusterKey(), audit() {} }
   const broker = await listen('tcp://127.0.0.1:*', {
     kind: 'DEALER',
-    gate: clusterGate(owner, 'the broker'),
+    gate: clusterGate(owner, 'servers'),
     onOpen(peer) {
       server = peer
     },

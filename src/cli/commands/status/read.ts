@@ -17,7 +17,7 @@ export async function readRef(config: Config): Promise<{ ref: RefStatus & Data; 
     throw new Failure("this needs the cluster's own key — run it on the cluster's machine, without KEY_FILE")
   await requireProcess('ref', config)
   const { credentials } = await findClusterKey(config)
-  return { ref: await askRefStatus({ url: config.refUrl, credentials }), credentials }
+  return { ref: await askRefStatus({ url: config.refUrl, port: 'ref', credentials }), credentials }
 }
 
 /** Asks ref, then all servers. @param data goes with each request to a server @throws like `readRef` */
@@ -25,7 +25,10 @@ export async function readStatus(config: Config, data?: Data): Promise<{ ref: Re
   const { ref, credentials } = await readRef(config)
   const rows = everyServer(ref).map(async (listed): Promise<Row> => {
     const url = listed.alive ? listed.endpoint?.peer : undefined
-    return { ...listed, status: url === undefined ? null : await askServerStatus({ url, credentials }, data) }
+    return {
+      ...listed,
+      status: url === undefined ? null : await askServerStatus({ url, port: 'peers', credentials }, data),
+    }
   })
   return { ref, rows: await Promise.all(rows) }
 }

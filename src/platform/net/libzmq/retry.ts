@@ -8,11 +8,16 @@ const PAUSE_MS = 1000
 /**
  * After a refused handshake, the library gives up that address for ever. But the key may only not have reached that
  * machine yet. This makes a socket try again, without disturbing its other connections. Call it before connecting.
+ * @param urls returns the addresses to which the socket is connected
  */
-export function retryWhenRefused(socket: Socket, urls: readonly string[], onRefused: (address: string) => void): void {
+export function retryWhenRefused(
+  socket: Socket,
+  urls: () => readonly string[],
+  onRefused: (address: string) => void,
+): void {
   const connectAgain = async (address: string): Promise<void> => {
-    for (const url of urls) {
-      if (!(await leadsTo(url, address)) || socket.closed) continue
+    for (const url of urls()) {
+      if (!(await leadsTo(url, address)) || socket.closed || !urls().includes(url)) continue
       socket.disconnect(url)
       connectTo(socket, url)
     }

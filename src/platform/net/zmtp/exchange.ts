@@ -1,9 +1,10 @@
 import type { Credentials } from '../../keys/pair.ts'
+import type { Port } from '../ports.ts'
 import { KeyRefusal } from './handshake.ts'
 import { type Connection, dial, type Frames } from './zmtp.ts'
 
-/** A port, and the key for it if it needs one. */
-export type Destination = { url: string; credentials?: Credentials | undefined }
+/** A port, its kind, and the key for it if it needs one. */
+export type Destination = { url: string; port?: Port | undefined; credentials?: Credentials | undefined }
 
 /** A connection for one request at a time. */
 class Conversation {
@@ -11,15 +12,13 @@ class Conversation {
   #unanswered: Frames | null = null
   #settle: (outcome: Buffer | KeyRefusal | null) => void = () => {}
 
-  constructor({ url, credentials }: Destination) {
+  constructor({ url, port, credentials }: Destination) {
     this.connection = dial(url, {
+      port,
       credentials,
       heartbeats: false,
       onOpen: () => this.#send(),
-      onMessage: (frames) => {
-        // A connection that was diverted to the broker brings the requests of clients. They have more frames (K5).
-        if (frames.length === 2) this.#settle(frames[1]!)
-      },
+      onMessage: (frames) => this.#settle(frames.at(-1)!),
       onRefused: (why) => this.#settle(new KeyRefusal(why)),
     })
   }
@@ -59,20 +58,21 @@ const KEEP_MS = 2000
 /** Like `exchange`, but keeps one connection to each port for a while, because a handshake costs more than a request. */
 export function createExchanges(credentials: Credentials | undefined) {
   const kept = new Map<string, { conversation: Conversation; timer: NodeJS.Timeout }>()
-  const take = (url: string): Conversation | undefined => {
-    const found = kept.get(url)
-    kept.delete(url)
+  const take = (name: string): Conversation | undefined => {
+    const found = kept.get(name)
+    kept.delete(name)
     clearTimeout(found?.timer)
     return found?.conversation
   }
-  const discard = (url: string): void => take(url)?.connection.close()
-  return async (url: string, body: Uint8Array, limitMs: number): Promise<Buffer | null> => {
-    if (!kept.get(url)?.conversation.connection.isOpen) discard(url)
-    const conversation = take(url) ?? new Conversation({ url, credentials })
+  const discard = (name: string): void => take(name)?.connection.close()
+  return async ({ url, port }: Destination, body: Uint8Array, limitMs: number): Promise<Buffer | null> => {
+    const name = `${port} ${url}`
+    if (!kept.get(name)?.conversation.connection.isOpen) discard(name)
+    const conversation = take(name) ?? new Conversation({ url, port, credentials })
     const reply = await conversation.ask(body, limitMs)
     if (reply === null) return null
-    discard(url)
-    kept.set(url, { conversation, timer: setTimeout(discard, KEEP_MS, url) })
+    discard(name)
+    kept.set(name, { conversation, timer: setTimeout(discard, KEEP_MS, name) })
     return reply
   }
 }

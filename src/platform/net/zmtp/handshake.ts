@@ -9,10 +9,13 @@
  *     WELCOME   ←  the server's short-term key, in a box that only the real server can make
  *     INITIATE  →  the client's permanent key, and a box in which that key vouches for the short-term one
  *     READY     ←  if the gate lets the permanent key in; otherwise ERROR
+ *
+ * The boxes of INITIATE and READY also hold each side's properties, among them the kind of port (ports.ts).
  */
 import { randomBytes } from 'node:crypto'
 import { type Credentials, KEY_BYTES, makePair } from '../../keys/pair.ts'
 import type { Gate } from '../gates.ts'
+import { mismatchOf, type Port, portMeantBy } from '../ports.ts'
 import { seal, sharedKey, TAG_BYTES, unseal } from './box.ts'
 import { Direction, EncryptedFraming } from './encrypted.ts'
 import { beginsVersion1, Version1Framing } from './version-1.ts'
@@ -48,16 +51,18 @@ export type Side = {
   identity?: string | undefined
   gate?: Gate | undefined
   credentials?: Credentials | undefined
+  /** The kind of port that a side with credentials means to reach. */
+  port?: Port | undefined
 }
 
 export type Transport = { inlet: Inlet; write(bytes: Buffer): void }
 
-/** `identity` and `publicKey` are those of the other side. */
-type Agreement = { framing: Framing; identity: Buffer; publicKey: Buffer | null }
+/** `identity` and `publicKey` are those of the other side. For `namesPort`, see `Peer`. */
+type Agreement = { framing: Framing; identity: Buffer; publicKey: Buffer | null; namesPort?: boolean }
 export type Steps<T> = Generator<void, T>
 export type Handshake = Steps<Agreement & { knowsPing: boolean }>
 
-/** The two sides disagree about keys. The message says how, and is safe to print. */
+/** The two sides disagree about keys, or about the kind of port. The message says how, and is safe to print. */
 export class KeyRefusal extends Error {}
 
 /** The maximum size of a command. The longest ones have properties, to which a program may add its own. */
@@ -158,7 +163,7 @@ function requireFit(transport: Transport, { type }: Properties, kind: Kind): voi
   if (misfit !== null) fail(transport, misfit)
 }
 
-function* asClient(transport: Transport, { kind, identity }: Side, credentials: Credentials): Steps<Agreement> {
+function* asClient(transport: Transport, { kind, identity, port }: Side, credentials: Credentials): Steps<Agreement> {
   const { serverKey, publicKey, secretKey } = credentials
   const own = makePair()
   const firstKey = sharedKey(serverKey, own.secretKey)
@@ -168,11 +173,13 @@ function* asClient(transport: Transport, { kind, identity }: Side, credentials: 
   const [theirKey, cookie] = split(welcome, KEY_BYTES)
   const key = sharedKey(theirKey, own.secretKey)
   const vouch = box('VOUCH---', randomBytes(16), sharedKey(theirKey, secretKey), own.publicKey, serverKey)
-  const properties = writeProperties(kind, identity, true)
+  const properties = writeProperties(kind, identity, true, port)
   send(transport, 'INITIATE', cookie, box('CurveZMQINITIATE', numbered(2), key, publicKey, vouch, properties))
 
   const ready = yield* receive(transport, 'READY', true)
   const theirs = readProperties(open('CurveZMQREADY---', ready, key))
+  const mismatch = mismatchOf(port ?? null, theirs.port)
+  if (mismatch !== null) throw new KeyRefusal(mismatch)
   const misfit = misfitOf(theirs.type, kind)
   if (misfit !== null) throw new Error(misfit)
   const cipher = {
@@ -181,12 +188,13 @@ function* asClient(transport: Transport, { kind, identity }: Side, credentials: 
     sending: new Direction('C', 2),
     receiving: new Direction('S', numberOf(ready)),
   }
-  return { framing: new EncryptedFraming(transport.inlet, cipher), identity: theirs.identity, publicKey: serverKey }
+  const framing = new EncryptedFraming(transport.inlet, cipher)
+  return { framing, identity: theirs.identity, publicKey: serverKey, namesPort: theirs.port !== null }
 }
 
 function* asServer(transport: Transport, { kind, identity }: Side, gate: Gate): Steps<Agreement> {
-  const refuse = (why: string, readsWords = false): never => {
-    send(transport, 'ERROR', text(readsWords ? why : DENIED))
+  const refuse = (why: string, readsWords = false, words = why): never => {
+    send(transport, 'ERROR', text(readsWords ? words : DENIED))
     throw new KeyRefusal(why)
   }
   const [start, hello] = split(yield* receive(transport, 'HELLO'), HELLO_START.length)
@@ -208,9 +216,12 @@ function* asServer(transport: Transport, { kind, identity }: Side, gate: Gate): 
   if (!vouched?.equals(Buffer.concat([theirKey, gate.pair.publicKey])))
     refuse('the secret key does not fit the public key', theirs.isBulk)
   const why = gate.check(publicKey)
+  const mismatch = mismatchOf(portMeantBy(theirs), gate.port)
+  // At the wrong port, a good key may be refused too. The other side learns the cause, and the audit log both reasons.
+  if (mismatch !== null) refuse(why === null ? mismatch : `${mismatch}; ${why}`, theirs.isBulk, mismatch)
   if (why !== null) refuse(why, theirs.isBulk)
   requireFit(transport, theirs, kind)
-  send(transport, 'READY', box('CurveZMQREADY---', numbered(1), key, writeProperties(kind, identity, true)))
+  send(transport, 'READY', box('CurveZMQREADY---', numbered(1), key, writeProperties(kind, identity, true, gate.port)))
   const cipher = {
     key,
     isBulk: theirs.isBulk,

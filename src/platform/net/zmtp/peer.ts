@@ -21,7 +21,7 @@ export type OnFailed = (why: string, address: string | null) => void
 export type PeerEvents = {
   /** The handshake has succeeded. */
   onOpen(peer: Peer): void
-  /** The handshake has failed because of keys, on this side or the other. */
+  /** The handshake has failed because of keys or the kind of port, on this side or the other. */
   onRefused?: ((why: string, address: string | null) => void) | undefined
   /** This side ends the connection for a cause that the other side has given, unless `onRefused` hears of it. */
   onFailed?: OnFailed | undefined
@@ -78,6 +78,8 @@ export class Peer {
   identity: Buffer = Buffer.alloc(0)
   /** The key that the other side has proved to have; null on a connection without keys. */
   publicKey: Buffer | null = null
+  /** Whether the port that this side has called has named its kind, which is then the one that was meant. */
+  namesPort = false
   isOpen = false
   /** Bytes that the kernel has not taken yet. */
   unsent = 0
@@ -246,6 +248,7 @@ export class Peer {
       this.#knowsPing = value.knowsPing
       this.identity = value.identity
       this.publicKey = value.publicKey
+      this.namesPort = value.namesPort === true
     } catch (error) {
       const { onRefused, onFailed } = this.#events
       const report = error instanceof KeyRefusal ? (onRefused ?? onFailed) : onFailed

@@ -9,6 +9,7 @@ import { connect, createServer, type Socket } from 'node:net'
 import { everySecond } from '../../base/every-second.ts'
 import type { Credentials } from '../../keys/pair.ts'
 import type { Gate } from '../gates.ts'
+import { isStray, PORT_NAMES, type Port } from '../ports.ts'
 import { readUrl, routeTo } from './address.ts'
 import { type OnFailed, Peer, type PeerOptions } from './peer.ts'
 import type { PortLog } from './port-log.ts'
@@ -133,7 +134,11 @@ export type DialOptions = Reading & {
   identity?: string
   /** With credentials, the connection is encrypted, or does not open at all. */
   credentials?: Credentials | undefined
-  /** An attempt to connect has failed because of keys. Further attempts follow. */
+  /** The kind of port that `url` must lead to. Only a connection with credentials names it to the other side. */
+  port?: Port | undefined
+  /** A message was dropped, because it cannot come from that kind of port. See `isStray`. */
+  onStray?(): void
+  /** An attempt to connect has failed because of keys or the kind of port. Further attempts follow. */
   onRefused?(why: string): void
   /** The other side is not a socket that this one can talk to, or has broken the protocol. Further attempts follow. */
   onFailed?: OnFailed
@@ -167,6 +172,8 @@ export type Connection = {
 
 const FIRST_PAUSE_MS = 100
 const LONGEST_PAUSE_MS = 1000
+/** A process that ends may abandon a handshake or two. One that abandons this many in a row refuses them. */
+const MAX_ABANDONED = 3
 
 /** Connects as a DEALER, and reconnects whenever the connection ends. The other side need not be there yet. */
 export function dial(
@@ -174,6 +181,7 @@ export function dial(
   {
     identity,
     credentials,
+    port,
     frameBytes,
     heartbeats,
     onOpen,
@@ -181,20 +189,27 @@ export function dial(
     onRoom,
     onRefused,
     onFailed,
+    onStray,
+    onMessage,
     ...reading
   }: DialOptions,
 ): Connection {
-  const reader = new Reader(reading)
-  const options: PeerOptions = { kind: 'DEALER', identity, credentials, frameBytes }
+  const reader = new Reader({
+    ...reading,
+    onMessage: (frames, from) => (!from.namesPort && isStray(port, frames) ? onStray?.() : onMessage(frames, from)),
+  })
+  const options: PeerOptions = { kind: 'DEALER', identity, credentials, port, frameBytes }
   let timer: NodeJS.Timeout | null = null
   let pause = FIRST_PAUSE_MS
   let peer: Peer
   let closed = false
   let wasOpen = false
+  let abandoned = 0
   const events = {
     onOpen() {
       pause = FIRST_PAUSE_MS
       wasOpen = true
+      abandoned = 0
       if (heartbeats) peer.beat()
       onOpen?.()
       onRoom?.()
@@ -203,6 +218,11 @@ export function dial(
     onDrained: onRoom,
     onRefused,
     onFailed,
+    onAbandoned() {
+      // ZeroMQ's library hangs up on a wrong socket type, and gives no reason.
+      if (port !== undefined && ++abandoned >= MAX_ABANDONED)
+        onFailed?.(`meant for ${PORT_NAMES[port]}, but it hangs up in every handshake, as the proxy's ports do`, null)
+    },
     onClose() {
       if (closed) return
       if (wasOpen) onLost?.()
