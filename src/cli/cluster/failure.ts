@@ -2,6 +2,7 @@
 
 import { CallError } from '../../client/error.ts'
 import { commandName } from '../../platform/base/installation.ts'
+import { isMismatch } from '../../platform/net/ports.ts'
 
 /** The exit codes. docs/cli.md and `--help` list them too. */
 export const EXIT = {
@@ -62,5 +63,8 @@ export class Unanswered extends CallError {
   }
 }
 
-export const hintFor = (error: CallError): string | undefined =>
-  error instanceof Unanswered ? `a write may still take effect; ${error.advice}` : HINTS[error.code]
+export function hintFor(error: CallError): string | undefined {
+  if (error instanceof Unanswered) return `a write may still take effect; ${error.advice}`
+  if (error.code === 'key_refused' && isMismatch(error.message)) return 'check BROKER_URL, or the addresses in KEY_FILE'
+  return HINTS[error.code]
+}

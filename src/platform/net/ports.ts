@@ -32,16 +32,14 @@ export const portMeantBy = ({ port, type }: { port: string | null; type: string 
 const nameOf = (port: string): string =>
   Object.hasOwn(PORT_NAMES, port) ? PORT_NAMES[port as Port] : 'an unknown port'
 
-const MEANT = 'meant for '
-
 /** Why a connection must not open; null if both sides name the same port, or one names none. */
 export function mismatchOf(meant: string | null, reached: string | null): string | null {
   if (meant === null || reached === null || meant === reached) return null
-  return `${MEANT}${nameOf(meant)}, but reached ${nameOf(reached)}`
+  return `meant for ${nameOf(meant)}, but reached ${nameOf(reached)}`
 }
 
-/** Whether the reason for a refusal is one of `mismatchOf`. */
-export const isMismatch = (why: string): boolean => why.startsWith(MEANT)
+/** Whether the text of a refusal has a reason from `mismatchOf`. */
+export const isMismatch = (why: string): boolean => why.includes(', but reached ')
 
 /**
  * Whether a message from a port that has not named itself cannot come from the port that was meant. The port may be an

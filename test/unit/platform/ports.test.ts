@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, connect as open, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { Dealer } from 'zeromq'
+import { hintFor } from '../../../src/cli/cluster/failure.ts'
 import { connect } from '../../../src/client/client.ts'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { clusterGate } from '../../../src/platform/net/gates.ts'
@@ -138,6 +139,8 @@ test("a client at the port for servers is told so, and the audit log still names
   const client = connect({ broker: url, key: clusterKey.clientCredentials })
   t.after(() => client.close(0))
   const why = mismatch('clients', 'servers')
-  await assert.rejects(client.call('users', {}), { code: 'key_refused', description: `${url}: ${why}` })
+  const call = client.call('users', {})
+  await assert.rejects(call, { code: 'key_refused', description: `${url}: ${why}` })
+  assert.equal(await call.catch(hintFor), 'check BROKER_URL, or the addresses in KEY_FILE')
   assert.match(await waitFor(() => seen.refusals[0], 'the line'), new RegExp(`${why}; key \\w+ is not the cluster's$`))
 })
