@@ -11,6 +11,7 @@ import { TextError } from '../platform/text/decode.ts'
 import { findGarbled, NOT_UTF8 } from '../platform/text/replaced.ts'
 import { runInDocker } from './cluster/docker.ts'
 import { EXIT, Failure, fileError, hintFor } from './cluster/failure.ts'
+import { withPublishedPorts } from './cluster/published.ts'
 import { explainGuess } from './guesses.ts'
 import { createProgram, fullHelp } from './program.ts'
 import { say } from './terminal/output.ts'
@@ -29,9 +30,11 @@ export async function runCommand(words: readonly string[]): Promise<void> {
     const guess = explainGuess(words)
     if (guess !== null) throw new Failure(guess, EXIT.usage)
     if (!UNWARNED.has(words[0] ?? '')) warnOnce()
-    // A container cannot see `.env`, so `doctor` has not examined it there.
-    if (await runInDocker(words)) warnOnce()
-    else await program.parseAsync(words, { from: 'user' })
+    await withPublishedPorts(words, async () => {
+      // A container cannot see `.env`, so `doctor` has not examined it there.
+      if (await runInDocker(words)) warnOnce()
+      else await program.parseAsync(words, { from: 'user' })
+    })
   } catch (error) {
     const { line, exitCode } = explain(error, typedCommand(program, words))
     if (line !== '') for (const one of line.split('\n')) say(one)

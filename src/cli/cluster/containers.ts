@@ -5,8 +5,8 @@ import type { Config } from '../../platform/config/config.ts'
 const LABEL = 'com.docker.compose'
 const LIMIT_MS = 10_000
 
-/** `state` is Docker's: running, paused, restarting, exited … */
-export type Container = Record<'name' | 'project' | 'service' | 'ports' | 'state', string>
+/** `state` is Docker's: running, paused, restarting, exited … `folder` is where Compose has started the project. */
+export type Container = Record<'name' | 'project' | 'service' | 'ports' | 'state' | 'folder', string>
 
 export const isRunning = ({ state }: Container): boolean => state === 'running'
 
@@ -28,11 +28,14 @@ export async function findContainers({ brokerUrls, proxyOutUrls }: Config): Prom
   return ofProxy.some((one) => one.service === 'broker' && isRunning(one)) ? [] : ofProxy
 }
 
-function listContainers(): Promise<Container[] | null> {
-  const format = `{{.Names}}\t{{.Label "${LABEL}.project"}}\t{{.Label "${LABEL}.service"}}\t{{.Ports}}\t{{.State}}`
+/** All containers of this machine; null if this user may not ask Docker. */
+export function listContainers(): Promise<Container[] | null> {
+  const label = (name: string): string => `.Label "${LABEL}.${name}"`
+  const columns = ['.Names', label('project'), label('service'), '.Ports', '.State', label('project.working_dir')]
+  const format = columns.map((column) => `{{${column}}}`).join('\t')
   const read = (line: string): Container => {
-    const [name = '', project = '', service = '', ports = '', state = ''] = line.split('\t')
-    return { name, project, service, ports, state }
+    const [name = '', project = '', service = '', ports = '', state = '', folder = ''] = line.split('\t')
+    return { name, project, service, ports, state, folder }
   }
   return new Promise((resolve) => {
     execFile('docker', ['ps', '--all', '--format', format], { timeout: LIMIT_MS }, (_, out, errors) =>
