@@ -11,14 +11,15 @@ type Variables = Record<string, string>
 
 /** With any of these, the user has said which cluster is meant. No other may take its place, even if it is down. */
 const CHOICES = 'BROKER_URL PROXY_OUT_URL REF_URL KEY_FILE PORT_OFFSET BROKER_PORT PROXY_OUT_PORT REF_PORT HTTP_PORT'
-/** These commands ask no running cluster, or act on the one that `npm start` runs. */
-const LOCAL = 'start reset keys verify logs lamport completion version help'
+/** These commands ask no running cluster, are given its address, or act on the one that `npm start` runs. */
+const LOCAL = 'start reset keys verify logs lamport conformance completion version help'
 
 /** Whether a command should look for its cluster among the containers. */
 export function maySearch(words: readonly string[], env: Record<string, string | undefined>): boolean {
   const [command = 'help'] = words
   if (LOCAL.split(' ').includes(command) || command.startsWith('-')) return false
-  return !words.includes('--help') && !words.includes('-h') && CHOICES.split(' ').every((name) => !env[name])
+  if (words.some((word) => /^(--help$|-h$|--url(=|$))/.test(word))) return false
+  return CHOICES.split(' ').every((name) => !env[name])
 }
 
 /** Runs a command with the variables that lead to the published ports. The prompt's next command looks again. */

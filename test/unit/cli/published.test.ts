@@ -80,5 +80,6 @@ test('a process of another cluster at a usual port keeps commands with that clus
 test('does not search if the user has chosen a cluster, or the command needs none', () => {
   assert.ok(maySearch(['publish', 'samba', 'oi'], { BROKER_URL: '', BROKER_HOST_PORT: '5570-5579' }))
   for (const name of ['BROKER_URL', 'PORT_OFFSET', 'KEY_FILE']) assert.ok(!maySearch(['users'], { [name]: '0' }), name)
-  for (const words of [[], ['start'], ['reset'], ['--version'], ['users', '--help']]) assert.ok(!maySearch(words, {}))
+  for (const words of [[], ['start'], ['reset'], ['--version'], ['users', '--help'], ['top', '--url', 'x']])
+    assert.ok(!maySearch(words, {}))
 })
