@@ -23,7 +23,7 @@ import { createDisk } from './disk.ts'
 import { carryOut } from './effects.ts'
 import { createProxy } from './proxy.ts'
 import { createRef } from './ref.ts'
-import { startServer } from './server.ts'
+import { feed, startServer } from './server.ts'
 import { CLOCKS_PROFILE, createTimes } from './timekeeping.ts'
 import type { Cluster, SimServer } from './types.ts'
 
@@ -116,6 +116,7 @@ function createCluster(world: World, seed: number): Whole {
     }),
     proxy: createProxy(world),
     times: createTimes(world, seed, get),
+    feed: (server, input) => feed(cluster, server, input),
     carryOut: (server, effect) => carryOut(cluster, server, effect),
   }
   return cluster

@@ -5,7 +5,6 @@ import { isWorried } from '../../src/core/views/silence.ts'
 import type { Beat, Instance, View } from '../../src/protocol/replica.ts'
 import { carry } from '../weather/network.ts'
 import { countFault, note, type World } from '../world.ts'
-import { feed } from './server.ts'
 import { type Cluster, monotonic, type SimServer } from './types.ts'
 
 /** The probability that the others notice the end of a process. They do not if its whole host has gone. */
@@ -51,7 +50,7 @@ function carryOut(cluster: Cluster, server: SimServer, effect: DeputyEffect): vo
     effect.to.some((instance) => instance.startsWith(`i${rank}-`)),
   )) {
     const arrive = (): void => {
-      if (effect.type === 'push') return feed(cluster, to, { type: 'view', view: effect.view })
+      if (effect.type === 'push') return cluster.feed(to, { type: 'view', view: effect.view })
       if (to.replica?.cluster !== effect.beat.report.cluster) return
       feedDeputy(cluster, to, { type: 'report', beat: naming(world, effect.beat, to.replica.instance, to.rank) })
     }
@@ -76,7 +75,7 @@ function tellRef(cluster: Cluster, server: SimServer, beat: Beat): void {
   const arrive = (view: View | null): void => {
     if (server.life !== life) return
     feedDeputy(cluster, server, { type: 'ref answered' })
-    if (view !== null) feed(cluster, server, { type: 'view', view })
+    if (view !== null) cluster.feed(server, { type: 'view', view })
   }
   const answer = (view: View | null): void => carry(world, 'ref', server.name, 'direct', () => arrive(view))
   carry(world, server.name, 'ref', 'direct', () => ref.heartbeat(beat, answer))
@@ -95,5 +94,5 @@ export function closeConnections(cluster: Cluster, of: string, input: DeputyInpu
 
 export function tellReach(cluster: Cluster, server: SimServer, input: DeputyInput): void {
   feedDeputy(cluster, server, input)
-  if (input.type === 'reach' && server.deputy?.isOld === false) feed(cluster, server, input)
+  if (input.type === 'reach' && server.deputy?.isOld === false) cluster.feed(server, input)
 }

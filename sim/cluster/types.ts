@@ -46,6 +46,8 @@ export type Cluster = {
   proxy: SimProxy
   check: Check
   times: SimTimes
+  /** Gives an input to a server's replica. */
+  feed(server: SimServer, input: Input): void
   /** Carries out an effect of a server's replica. */
   carryOut(server: SimServer, effect: Effect): void
 }

@@ -133,7 +133,7 @@ function remind(issuer: RefState, { instance, known }: Report, effects: DeputyEf
     effects.push({ type: 'push', view, to: [instance] })
 }
 
-/** The servers that get this one's reports. Under a view without `ranks` there are none: some may not know the message. */
+/** The servers that get this one's reports. Under a view without `ranks`, some may not know the message. */
 function audience(issuer: RefState, { instance, pending, record }: Report): Instance[] {
   const known = pending ?? record
   if (known?.ranks === undefined) return []

@@ -8,7 +8,7 @@ import { readText, TextError } from '../text/decode.ts'
 /** The message begins with the variable that names the file. */
 export class TlsFileError extends StartError {}
 
-export type TlsOptions = { secureContext: SecureContext; rejectUnauthorized: true }
+export type TlsOptions = { secureContext: SecureContext; rejectUnauthorized?: true }
 
 type Block = { label: string; body: string }
 type PemFile = { blocks: Block[]; refuse(cause: string): never }
@@ -41,8 +41,10 @@ export function readTlsFiles({ prefix, ca, cert, key }: TlsFiles): TlsOptions {
     options.key = privateKey.export({ type: 'pkcs8', format: 'pem' })
   }
   try {
-    // Without `rejectUnauthorized`, NODE_TLS_REJECT_UNAUTHORIZED could switch the verification off.
-    return { secureContext: createSecureContext(options), rejectUnauthorized: true }
+    const secureContext = createSecureContext(options)
+    // Only an AMQP gateway without a CA of its own lets NODE_TLS_REJECT_UNAUTHORIZED switch the verification off,
+    // because installations may rely on that.
+    return prefix === 'AMQP' && ca === null ? { secureContext } : { secureContext, rejectUnauthorized: true }
   } catch (error) {
     const { reason, message } = error as Error & { reason?: string }
     throw new TlsFileError(`${prefix}_CERT_FILE: ${cert} is refused by OpenSSL: ${reason ?? message}`)

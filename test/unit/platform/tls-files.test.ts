@@ -115,3 +115,7 @@ suite('the files for TLS', { skip: isMissing('openssl') }, () => {
     assert.match(await (await serving('no-server', CLIENT))(files), /^its certificate is not for servers/)
   })
 })
+
+test("the AMQP gateway leaves the verification to Node's setting if it has no CA of its own", () => {
+  assert.equal(readTlsFiles({ prefix: 'AMQP', ca: null, cert: null, key: null }).rejectUnauthorized, undefined)
+})
