@@ -30,8 +30,9 @@ import { pageFiles } from './page-files.ts'
 import { addPastRoute } from './past/route.ts'
 import { createOutageLog } from './watch/outage.ts'
 import { findProcesses } from './watch/processes.ts'
+import { keepRoster } from './watch/roster.ts'
 import { addLineRoute, addLiveRoute } from './watch/routes.ts'
-import { askWith, keepRoster } from './watch/servers.ts'
+import { askWith } from './watch/servers.ts'
 
 /** When the process stops, calls in flight get GRACE_MS, and their answers LEAVE_MS. The launcher waits for 1.5 s in total. */
 const GRACE_MS = 1000
@@ -50,7 +51,7 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
   let why: string | undefined = 'the cluster has not been asked yet'
   const processes = findProcesses(config.healthAddresses, monitoringToken(clusterKey))
   askWith(clusterKey.credentials)
-  const roster = keepRoster(config.refUrl)
+  const roster = keepRoster(config.refUrl, processes)
   const watched = { processes, roster, logs: [...app.logs, SKIPPED] }
   const access = createAccess({ config, clusterKey, audit }, app, client)
   const gateway = createGateway({
@@ -90,7 +91,7 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
   })
   const where = { host: config.bindHost, port, brokers: config.brokerUrls }
   logger.tell('info', 'listening; waiting for a server to answer', where)
-  const logOutage = createOutageLog(logger, config, clientKey)
+  const logOutage = createOutageLog(logger, config, clientKey, processes)
   void watchCluster(client, stopping.signal, (nowReady, reason) => {
     if (nowReady !== ready) {
       // A process can be reported as down only if it has been seen once.

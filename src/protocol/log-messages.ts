@@ -29,7 +29,7 @@ export type LogFields = {
   stopped: { position?: number; quiet?: boolean; left?: boolean; ms?: number }
   'fault begins': { fault: FaultKind; server: number; seconds: number; ms: number | undefined }
   'fault healed': { fault: FaultKind; server: number }
-  // ref
+  // ref, and a server that stands in for it
   'taking heartbeats': { endpoint: string; state: string; view: number }
   heartbeats: { heard: Rank[]; silent: Rank[] }
   'new view': View & Change & { restarted?: boolean }
@@ -44,6 +44,8 @@ export type LogFields = {
   'ref is back': { away_ms: number }
   'ref does not answer': { ref: string; silent: unknown }
   'ref answers again': { away_ms: number }
+  'the order stands still': { silent: Rank[] }
+  'the order goes on': { stalled_ms: number }
   'view without this server': View
   'installed view': { view: number; members: Rank[]; position: number; origin: string | null }
   'following the log': { rank: Rank; log: string; position: number }

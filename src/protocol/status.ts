@@ -2,7 +2,16 @@
 import { type FileChange, readChanges } from './changes.ts'
 import { type ClockStatus, readClockStatus } from './clock-status.ts'
 import { type Data, isMap, readClock } from './envelope.ts'
-import type { Cluster, Endpoint, Instance, Origin, Rank, View } from './replica.ts'
+import {
+  type Cluster,
+  type Endpoint,
+  type Instance,
+  isEndpoint,
+  isRank,
+  type Origin,
+  type Rank,
+  type View,
+} from './replica.ts'
 
 /** `installed`: in a view, and answering. `frozen`: a newer view is known but not installed. `learner`: in no view. */
 export type BuiltinState = 'installed' | 'frozen' | 'learner'
@@ -10,8 +19,16 @@ export type LogEngineState = 'following' | 'catching-up' | 'cut-off'
 /** `loading`: it reads its files. `repairing`: it replaces damaged files before its engine starts. */
 export type ServerState = BuiltinState | LogEngineState | 'loading' | 'repairing'
 
+/** What a server with an engine says about its surroundings, in `status` and under `/healthz`. */
+export type Outlook = {
+  /** ref has not answered its last heartbeats. */
+  refAway: boolean
+  /** How long the order has stood still on this server; 0 unless it has waited for 5 s. */
+  stalledMs: number
+}
+
 /** A server that has no engine yet lacks the optional fields, and may not know its rank and name. */
-export type ServerStatus = {
+export type ServerStatus = Partial<Outlook> & {
   rank: Rank | null
   name: string | null
   origin: Origin | null
@@ -34,7 +51,22 @@ export type ServerStatus = {
 /** A status with what the peer port adds to it. */
 export type ServerReply = ServerStatus & { time: ClockStatus | null; changes: FileChange[]; clock: number }
 
-export type ListedServer = { name: string; rank: Rank; endpoint?: Endpoint; alive: boolean; member: boolean }
+export type ListedServer = {
+  name: string
+  rank: Rank
+  instance?: Instance
+  endpoint?: Endpoint
+  alive: boolean
+  member: boolean
+}
+
+/** What a server's health port answers to `GET /peer`, so that tools can find it without ref. */
+export type Whereabouts = Required<Omit<ListedServer, 'alive' | 'member'>> & {
+  /** Its REF_URL. */
+  ref: string
+  /** The folder of the cluster's key, as ref answers to `keys`. */
+  keys: string | null
+}
 
 export type RefStatus = {
   /** `log` if the servers follow a log. Then there are no views. */
@@ -64,6 +96,13 @@ export function readServerStatus(data: Data): ServerReply | null {
   const { origin = null, view = null, digest = null, unordered = 0, ...rest } = data as ServerReply
   const added = { time: readClockStatus(data.time), changes: readChanges(data.changes) }
   return { ...rest, origin, view, digest, unordered, ...added, clock: readClock(data.clock) ?? 0 }
+}
+
+export function readWhereabouts(value: unknown): Whereabouts | null {
+  if (!isMap(value) || !isRank(value.rank) || !isEndpoint(value.endpoint)) return null
+  const { name, instance, ref, keys } = value
+  const texts = [name, instance, ref, keys === null ? '' : keys]
+  return texts.every((text) => typeof text === 'string') ? (value as Whereabouts) : null
 }
 
 export function readRefStatus(data: Data): (RefStatus & Data) | null {

@@ -31,7 +31,7 @@ export type ServerParts = Pick<RoleContext, 'config' | 'setHealth' | 'fatal'> & 
 }
 
 /** A running engine. The optional methods are for engines whose servers exchange messages. */
-export type Engine = Tools &
+export type Engine = Required<Tools> &
   Partial<Receivers> & {
     /** Null while the directory is being loaded. */
     state(): ChatState | null

@@ -1,16 +1,18 @@
 /** Keeps this server connected to the brokers exactly while it can answer requests, and updates the health server. */
+import { measure } from '../platform/metrics/measure.ts'
 import type { Data } from '../protocol/envelope.ts'
+import type { Outlook } from '../protocol/status.ts'
+import type { ServerContext } from './context.ts'
 import type { ServerParts } from './engine.ts'
+import { type Order, watchStandstill } from './standstill.ts'
 
 /** The interval between updates of the details while the state does not change. */
 const UPDATE_MS = 500
 
 /** What an engine says about itself. */
-export type Condition = {
+export type Condition = Order & {
   /** Whether brokers should send requests to this server. */
   takesRequests(): boolean
-  /** Whether these requests would succeed now. */
-  isActive(): boolean
   state(): string
   /** The details for the health server. */
   detail(): Data
@@ -19,22 +21,34 @@ export type Condition = {
 export type Readiness = {
   /** Call this after every step. @param now monotonic, ms */
   update(now: number): void
+  outlook(): Outlook
 }
 
-export function createReadiness({ intake, setHealth }: ServerParts, condition: Condition): Readiness {
+export function createReadiness(
+  { logger }: ServerContext,
+  { intake, ref, setHealth }: ServerParts,
+  condition: Condition,
+): Readiness {
+  const standstill = watchStandstill(logger, condition)
+  const outlook = (): Outlook => ({ refAway: ref.isAway(), stalledMs: standstill.stalledMs })
+  measure(() => ({ ref_away: Number(ref.isAway()), order_stalled_seconds: standstill.stalledMs / 1000 }))
   let told = ''
   let toldAt = Number.NEGATIVE_INFINITY
   return {
+    outlook,
     update(now) {
       const takesRequests = condition.takesRequests()
       if (takesRequests && !intake.connected) intake.connect()
       if (!takesRequests && intake.connected) void intake.disconnect()
-      const ready = condition.isActive() && intake.connected
+      standstill.update(now)
+      // The server stays connected while the order stands still: it can still make events durable, and say why it cannot.
+      const isStalled = standstill.stalledMs > 0
+      const ready = condition.isActive() && intake.connected && !isStalled
       const state = condition.state()
       if (`${ready} ${state}` === told && now - toldAt < UPDATE_MS) return
       told = `${ready} ${state}`
       toldAt = now
-      setHealth(ready, condition.detail())
+      setHealth(ready, { ...condition.detail(), ...outlook(), ...(isStalled && { why: 'the order stands still' }) })
     },
   }
 }

@@ -9,6 +9,7 @@ import { createComplaints } from '../platform/logger/complaints.ts'
 import { trace } from '../platform/logger/trace.ts'
 import { measure } from '../platform/metrics/measure.ts'
 import { describeHost } from '../platform/process/host.ts'
+import { isLoopback } from '../platform/process/open-ports.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import type { RoleContext } from '../platform/process/role.ts'
 import { createChanges } from '../platform/store/changes.ts'
@@ -52,6 +53,7 @@ export async function startServer({
   audit,
   onStop,
   setHealth,
+  setWhereabouts,
   setClock,
   fatal,
 }: RoleContext): Promise<void> {
@@ -133,6 +135,8 @@ export async function startServer({
     onRequest: (body) => answerTool(context, body, tools, files),
   })
   const endpoint: Endpoint = { peer: advertised(peers.endpoint) }
+  const keys = isLoopback(config.bindHost) ? config.keysDir : null
+  setWhereabouts({ name, rank, instance, endpoint, ref: config.refUrl, keys })
 
   const intake = createIntake(context, {
     urls: isComposed ? [] : config.brokerBackUrls,

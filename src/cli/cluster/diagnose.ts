@@ -11,7 +11,6 @@ import { isLocal } from './probe.ts'
 
 /** Refusals that a missing process does not explain. */
 const OWN_CAUSE = /disk|^too many (?!events)|^back end "(?!servers")/
-const NO_QUORUM = /^no quorum/
 
 /** @param said the description of the last refusal or of the timeout; it is the cause if no better one is found */
 export async function diagnose(said: string, config: Config): Promise<Cause> {
@@ -26,11 +25,13 @@ export async function diagnose(said: string, config: Config): Promise<Cause> {
   }
   // With a client's key, or with REF_URL left as it is for a broker elsewhere, ref cannot be asked.
   if (config.keyFile !== null || isLocal(config.refUrl) !== isLocal(config.brokerUrls[0]!)) return plain
-  if (ref === 'there') return (await askRef(config, plain.advice)) ?? plain
-  if (ref === 'silent') return { what: `${plain.what}; ref does not answer`, advice: `see ${commandName()} doctor` }
-  const down = await whyDown('ref', ref, config)
-  if (down !== null) return NO_QUORUM.test(said) ? { ...down, what: `${plain.what}, and ref is down` } : down
-  return (ref === 'refused' && isLocal(config.refUrl) ? await countContainers(config) : null) ?? plain
+  // In Docker, only containers can reach ref and the servers.
+  const isHidden = ref === 'refused' && isLocal(config.refUrl)
+  const what = (await askCluster(config)) ?? plain.what
+  const cause = (isHidden && what === plain.what ? await countContainers(config) : null) ?? { ...plain, what }
+  // The servers go on without ref, so its absence is never the whole cause.
+  if (ref === 'silent') return { what: `${cause.what}; ref does not answer`, advice: `see ${commandName()} doctor` }
+  return (await whyDown('ref', ref, config)) === null ? cause : { ...cause, what: `${cause.what}, and ref is down` }
 }
 
 const tooFew = (running: number, total: number): string =>
@@ -38,12 +39,13 @@ const tooFew = (running: number, total: number): string =>
     ? 'no server is running'
     : `no majority: only ${running} of ${total} servers ${running === 1 ? 'is' : 'are'} running`
 
-async function askRef(config: Config, advice: string): Promise<Cause | null> {
-  const { lacksMajority, readRef } = await import('../commands/status/read.ts')
+/** @returns what ref or the servers know to be wrong, or null */
+async function askCluster(config: Config): Promise<string | null> {
+  const { describeStandstill, lacksMajority, readStatus } = await import('../commands/status/read.ts')
   try {
-    const { ref } = await readRef(config)
+    const { ref, rows } = await readStatus(config)
     const running = ref.servers.filter(({ alive }) => alive).length
-    return lacksMajority(ref) ? { what: tooFew(running, ref.total), advice } : null
+    return lacksMajority(ref) ? tooFew(running, ref.total) : (describeStandstill(rows)?.text ?? null)
   } catch (error) {
     // The user may not have the cluster's key.
     if (error instanceof Failure || error instanceof StartError || error instanceof AskError) return null

@@ -1,6 +1,6 @@
 /**
  * Under Docker, only the ports for clients are open to the host. A command that needs ref and the servers therefore runs in
- * ref's container.
+ * ref's container, or in a server's if ref is down.
  */
 
 import { ConfigError, loadConfig } from '../../platform/config/config.ts'
@@ -12,12 +12,17 @@ import { findContainers, isRunning } from './containers.ts'
 import { EXIT, Failure } from './failure.ts'
 import { isLocal, probe } from './probe.ts'
 
-const NEED_REF: ReadonlySet<string> = new Set(['status', 'clocks', 'doctor', 'forget', 'monitoring-token'])
+/** For each such command, the services in whose containers it can run, the best first. */
+const PLACES = new Map<string, readonly string[]>([
+  ...['status', 'clocks', 'doctor', 'monitoring-token'].map((command) => [command, ['ref', 'server']] as const),
+  ['forget', ['ref']],
+])
 
-/** Runs a command in ref's container if that is needed, and sets `process.exitCode`. @returns whether it has */
+/** Runs a command in a container if that is needed, and sets `process.exitCode`. @returns whether it has */
 export async function runInDocker(words: readonly string[]): Promise<boolean> {
-  if (!NEED_REF.has(words[0] ?? '') || words.includes('--help') || words.includes('-h')) return false
-  const container = await findRef().catch((error: unknown) => {
+  const services = PLACES.get(words[0] ?? '')
+  if (services === undefined || words.includes('--help') || words.includes('-h')) return false
+  const container = await findContainer(services).catch((error: unknown) => {
     // The command reports an invalid variable itself.
     if (error instanceof ConfigError) return null
     throw error
@@ -33,12 +38,13 @@ export async function runInDocker(words: readonly string[]): Promise<boolean> {
   return true
 }
 
-/** The running container of ref in the cluster's Compose project; null if ref is down or elsewhere. */
-async function findRef(): Promise<string | null> {
+/** A running container of one of these services; null if there is none, or the cluster is not in Docker. */
+async function findContainer(services: readonly string[]): Promise<string | null> {
   const config = loadConfig()
   const { refUrl, refPort, brokerUrls, proxyOutUrls } = config
   if (refUrl !== `tcp://127.0.0.1:${refPort}` || !isLocal(brokerUrls[0]!)) return null
   if ((await probe(refUrl)) !== 'refused') return null
   if ((await probe(brokerUrls[0]!)) !== 'there' && (await probe(proxyOutUrls[0]!)) !== 'there') return null
-  return (await findContainers(config))?.find((one) => one.service === 'ref' && isRunning(one))?.name ?? null
+  const running = (await findContainers(config))?.filter(isRunning) ?? []
+  return services.flatMap((service) => running.filter((one) => one.service === service))[0]?.name ?? null
 }

@@ -11,7 +11,7 @@ export type Cause = { what: string; advice: string }
 const PROCESSES = {
   broker: { variable: 'BROKER_URL', what: 'the broker is down: no request reaches the servers' },
   proxy: { variable: 'PROXY_OUT_URL', what: 'the proxy is down: subscribers hear nothing' },
-  ref: { variable: 'REF_URL', what: 'ref is down: nothing is ordered while a server is missing too' },
+  ref: { variable: 'REF_URL', what: 'ref is down: no new server can join' },
 }
 const IN_A_CONTAINER = 'with Docker, run the command in a container: docker compose exec server compasso status'
 

@@ -4,7 +4,8 @@ import { type ClusterKey, readClusterKey } from '../../platform/keys/cluster-key
 import { readKeyFile } from '../../platform/keys/key-file.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { AskError, ask } from '../../platform/net/ask.ts'
-import { isLocal } from './probe.ts'
+import type { Whereabouts } from '../../protocol/status.ts'
+import { isLocal, probe } from './probe.ts'
 
 /** For the broker and the proxy. Undefined if they are expected to be open. */
 export function clientCredentials({ keyFile, access, keysDir }: Config): Credentials | undefined {
@@ -12,17 +13,31 @@ export function clientCredentials({ keyFile, access, keysDir }: Config): Credent
   return access === 'keys' ? readClusterKey(keysDir).clientCredentials : undefined
 }
 
-/** The key of the cluster that the commands talk to. @throws {StartError} if this user cannot read it */
-export const findClusterKey = async (config: Config): Promise<ClusterKey> => readClusterKey(await findKeysDir(config))
+/**
+ * The key of the cluster that the commands talk to. A ref on this machine says where its key is, and so do the servers.
+ * Therefore PORT_OFFSET alone is enough to select a cluster.
+ * @throws {StartError} if this user cannot read the key
+ */
+export async function findClusterKey(config: Config): Promise<ClusterKey> {
+  if (!isToldWhere(config) || (await probe(config.refUrl)) === 'there') return keyOfRef(config)
+  return keyOfServers(config, await (await import('./servers.ts')).findServers(config))
+}
 
-/** A ref on this machine says where its key is, so PORT_OFFSET alone is enough to select a cluster. */
-async function findKeysDir({ refUrl, access, keysDir }: Config): Promise<string> {
-  if (access === 'keys' || !isLocal(refUrl)) return keysDir
-  try {
-    const { directory } = await ask({ url: refUrl }, 'keys')
-    return typeof directory === 'string' ? directory : keysDir
-  } catch (error) {
-    if (error instanceof AskError && error.code !== 'timeout') return keysDir
+const isToldWhere = ({ refUrl, access }: Config): boolean => access !== 'keys' && isLocal(refUrl)
+
+/** For a caller that knows that ref is there. */
+export async function keyOfRef(config: Config): Promise<ClusterKey> {
+  const { refUrl, keysDir } = config
+  if (!isToldWhere(config)) return readClusterKey(keysDir)
+  const { directory } = await ask({ url: refUrl }, 'keys').catch((error: unknown) => {
+    if (error instanceof AskError && error.code !== 'timeout') return { directory: null }
     throw error
-  }
+  })
+  return readClusterKey(typeof directory === 'string' ? directory : keysDir)
+}
+
+/** For a caller that has found the servers. */
+export function keyOfServers(config: Config, found: readonly Whereabouts[]): ClusterKey {
+  const told = isToldWhere(config) ? found.find(({ keys }) => keys !== null)?.keys : null
+  return readClusterKey(told ?? config.keysDir)
 }

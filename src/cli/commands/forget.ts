@@ -1,14 +1,15 @@
 /** `compasso forget`: removes a server that is gone for good, so that it no longer counts for the quorum. */
 import { type Command, InvalidArgumentError } from 'commander'
-import { loadConfig } from '../../platform/config/config.ts'
+import { type Config, loadConfig } from '../../platform/config/config.ts'
 import { ask } from '../../platform/net/ask.ts'
-import { requireProcess } from '../cluster/down.ts'
-import { findClusterKey } from '../cluster/keys.ts'
+import { describeAbsence, presenceOf, whyDown } from '../cluster/down.ts'
+import { EXIT, Failure } from '../cluster/failure.ts'
+import { keyOfRef } from '../cluster/keys.ts'
 import { print, printJson } from '../terminal/output.ts'
 
 const HELP = `
 The majority is counted over all servers that have ever joined. If a server is gone for good, remove it, so that it
-no longer counts. ref refuses to remove a server that is running.
+no longer counts. Only ref can do this, and it refuses to remove a server that is running.
 
 Examples:
   ./compasso forget 5
@@ -24,12 +25,21 @@ export function addForget(program: Command): void {
     .addHelpText('after', HELP)
     .action(async (rank: number, { json }: { json?: true }) => {
       const config = loadConfig()
-      await requireProcess('ref', config)
-      const ref = { url: config.refUrl, credentials: (await findClusterKey(config)).credentials }
+      await requireRef(config)
+      const ref = { url: config.refUrl, credentials: (await keyOfRef(config)).credentials }
       const { ranks } = await ask(ref, 'forget', { rank })
       if (json === true) printJson({ rank, ranks })
       else print(`server ${rank} has been removed`)
     })
+}
+
+/** The servers can leave one of them out without ref, but cannot change which of them count. */
+async function requireRef(config: Config): Promise<void> {
+  const presence = await presenceOf('ref', config)
+  if (presence === 'there') return
+  const down = await whyDown('ref', presence, config)
+  const why = down === null ? `: ${await describeAbsence('ref', presence, config)}` : `, which is down — ${down.advice}`
+  throw new Failure(`forget needs ref${why}`, EXIT.unreachable)
 }
 
 function readRank(text: string): number {

@@ -31,7 +31,7 @@ export async function beginExperiment(
   signal: AbortSignal,
   observe: (observation: Observation) => void,
 ) {
-  const { config, client, processes, breaker, files } = surroundings
+  const { client, processes, roster, breaker, files } = surroundings
   const servers = surroundings.servers()
   /** The ids of all requests begin with this name. */
   const name = `lab-${randomBytes(4).toString('hex')}`
@@ -39,7 +39,7 @@ export async function beginExperiment(
   const follow = (file: string, among: readonly number[] = servers) => followCopies(files, among, file, name)
   const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal })
   const look = (among: readonly number[] = servers): Promise<LabServer[]> =>
-    until('the servers to answer', () => readServers(config.refUrl, among))
+    until('the servers to answer', async () => readServers(await roster.refresh(), among))
 
   /** Tries something until it gives a result. @param what completes "waiting for …" */
   async function until<T>(what: string, attempt: () => Promise<T | false | undefined>): Promise<T> {

@@ -13,7 +13,7 @@ const RETRY_MS = 200
 export function remoteFiles({ roster, logs }: Pick<Watched, 'roster' | 'logs'>, breaker: Breaker): Files {
   const peerOf = (server: number): string => {
     const peer = roster.last.servers.find(({ rank }) => rank === server)?.peer
-    if (!peer) throw new Error(`ref does not know where server ${server} is`)
+    if (!peer) throw new Error(`nobody knows where server ${server} is`)
     return peer
   }
   const patiently = async <T>(read: () => Promise<T>): Promise<T> => {

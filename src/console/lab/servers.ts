@@ -3,7 +3,8 @@ import { askServerStatus } from '../../platform/net/ask.ts'
 import { isListening } from '../../platform/net/listening.ts'
 import type { Symptoms } from '../../protocol/console/lab.ts'
 import { isStarting, type ServerReply } from '../../protocol/status.ts'
-import { at, readRoster } from '../watch/servers.ts'
+import type { Roster } from '../watch/roster.ts'
+import { at } from '../watch/servers.ts'
 
 /** `isWorking`: the server takes part in the newest view. */
 export type LabServer = ServerReply & { url: string; isWorking: boolean }
@@ -14,9 +15,8 @@ export async function readStatus(url: string): Promise<ServerReply | undefined> 
   return status === null || isStarting(status.state) ? undefined : status
 }
 
-/** Undefined unless ref and all of these servers answer. */
-export async function readServers(refUrl: string, ranks: readonly number[]): Promise<LabServer[] | undefined> {
-  const roster = await readRoster(refUrl).catch(() => undefined)
+/** Undefined unless all of these servers answer. */
+export async function readServers(roster: Roster | null, ranks: readonly number[]): Promise<LabServer[] | undefined> {
   const statuses: LabServer[] = []
   for (const rank of ranks) {
     const url = roster?.servers.find((server) => server.rank === rank && server.alive)?.peer

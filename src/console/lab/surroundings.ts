@@ -6,6 +6,7 @@ import type { Config } from '../../platform/config/config.ts'
 import { openOrders } from '../../platform/lab/orders.ts'
 import type { RoleContext } from '../../platform/process/role.ts'
 import type { Processes } from '../watch/processes.ts'
+import type { KeptRoster } from '../watch/roster.ts'
 import type { Watched } from '../watch/watcher.ts'
 import { type Breaker, connectLauncher, orderFaults } from './breaker.ts'
 import { diskFiles, type Files } from './files.ts'
@@ -17,6 +18,7 @@ export type Surroundings = {
   config: Config
   client: Client
   processes: Processes
+  roster: KeptRoster
   breaker: Breaker
   files: Files
   /** The numbers of all servers, from 1. */
@@ -33,7 +35,8 @@ const upTo = (count: number): number[] => Array.from({ length: count }, (_, inde
 /** Null if there is no Lab. Its faults and lessons need the built-in engine. */
 export function findSurroundings({ config, logger, clusterKey, client, watched }: LabContext): Surroundings | null {
   if (config.logAddress !== null) return null
-  const shared = { config, client, processes: watched.processes }
+  const { processes, roster } = watched
+  const shared = { config, client, processes, roster }
   if (process.connected && config.lab)
     return {
       ...shared,
@@ -51,7 +54,6 @@ export function findSurroundings({ config, logger, clusterKey, client, watched }
     logger.warn(`there is no Lab, because LAB_DIR cannot be written: ${(error as Error).message}`)
     return null
   }
-  const { roster } = watched
   return {
     ...shared,
     breaker,

@@ -24,7 +24,14 @@ export async function gatherMetrics(processes: Processes): Promise<Measured[]> {
     const answer = await readFrom(process, '/metrics.json')
     return { ...process, readings: isMap(answer) ? { ...answer, up: 1 } : { up: 0 } }
   }
-  return withRoster(await Promise.all((await processes.list()).map(read)))
+  return withRoster(withRef(await Promise.all((await processes.list()).map(read))))
+}
+
+/** A console that has started while ref was away has never seen it. The servers say that it is missing. */
+function withRef(all: Measured[]): Measured[] {
+  const said = all.flatMap(({ readings }) => readings.ref_away ?? [])
+  if (said.length === 0 || said.includes(0) || all.some(({ role }) => role === 'ref')) return all
+  return [{ name: 'ref', role: 'ref', state: 'down', readings: { up: 0 } }, ...all]
 }
 
 /** ref knows which servers should run. This adds those that the console has never seen, and drops forgotten ones. */

@@ -143,6 +143,7 @@ function troubleOfServer({ trouble, behind, fsync, cpu }: ServerSummary, reading
   const [state = ''] = Object.keys(readings.state ?? {})
   if (readings.disk_full === 1) return 'disk_full'
   if (readings.hears_quorum === 0) return 'no_majority'
+  if ((readings.order_stalled_seconds ?? 0) > 0 && state !== 'cut-off') return 'stalled'
   if (trouble !== null || !behind) return TROUBLE_OF_STATE[state] ?? trouble
   if ((fsync?.p99 ?? 0) >= SLOW_FSYNC_MS) return 'slow_disk'
   return (cpu ?? 0) >= BUSY_CPU ? 'busy' : 'late'

@@ -17,24 +17,40 @@ function filesThatAre(wanted: FileChange['state'], servers: readonly LiveServer[
 
 const UNABLE: readonly LiveServer['state'][] = ['cut-off', 'full', 'loading', 'repairing']
 
-function judge({ servers, view, comparison, processes }: LiveStatus): Judgement {
+/** The servers go on without ref, so whatever is wrong with them comes first. */
+function judge(status: LiveStatus): Judgement {
+  const [mood, text] = judgeServers(status)
+  if (!status.refAway) return [mood, text]
+  if (mood === 'bad' || mood === 'warn') return [mood, `${text}; ${t('ref is away', 'o ref está ausente')}`]
+  return ['warn', t('The servers go on while ref is away', 'Os servidores seguem sem o ref')]
+}
+
+function judgeServers({ servers, view, comparison, processes, refAway }: LiveStatus): Judgement {
   if (filesThatAre('lost', servers).length > 0)
     return ['bad', t('A file has no good copy', 'Um arquivo não tem cópia boa')]
   if (comparison?.differences.length || filesThatAre('repairing', servers).length > 0)
     return ['bad', t('The files differ', 'Os arquivos diferem')]
   if (servers.length === 0) return ['warn', t('No server is known yet', 'Ainda não há servidores')]
   const able = servers.filter((server) => isAnswering(server) && !UNABLE.includes(server.state))
+  const stalled = servers.filter(({ stalledMs }) => stalledMs !== undefined)
+  const standsStill = stalled.length > 0 && servers.filter(isServing).every((server) => stalled.includes(server))
   if (able.length < (view?.quorum ?? 1) || servers.some(isSurvivor))
-    return ['bad', t('No majority: writes wait', 'Sem maioria: as escritas esperam')]
+    return standsStill
+      ? ['bad', t('No majority: the order stands still', 'Sem maioria: a ordem está parada')]
+      : ['bad', t('No majority: writes wait', 'Sem maioria: as escritas esperam')]
+  if (standsStill) return ['bad', t('The order stands still', 'A ordem está parada')]
   const troubled = servers.find((server) => !isAnswering(server)) ?? servers.find((server) => !isServing(server))
   if (troubled !== undefined) {
     const ranks = servers.filter(({ state }) => state === troubled.state).map(({ rank }) => rank)
     const verb = ranks.length === 1 ? t('is', 'está') : t('are', 'estão')
     return ['warn', `${capitalised(serversNamed(...ranks))} ${verb} ${stateNamed(troubled.state)}`]
   }
-  const down = processes.filter(
-    ({ role, state }) => (state === 'down' || state === 'silent') && role !== 'client' && role !== 'server',
-  )
+  if (stalled.length > 0) {
+    const where = serversNamed(...stalled.map(({ rank }) => rank))
+    return ['warn', t(`The order stands still on ${where}`, `A ordem está parada: ${where}`)]
+  }
+  const named = ['client', 'server', ...(refAway ? ['ref'] : [])]
+  const down = processes.filter(({ role, state }) => (state === 'down' || state === 'silent') && !named.includes(role))
   if (down.length > 0) return ['warn', `${t('No answer', 'Sem resposta')}: ${list(down.map(({ name }) => name))}`]
   if (comparison?.ranks.length !== servers.length)
     return ['faint', t('Comparing the files…', 'Comparando os arquivos…')]

@@ -4,7 +4,8 @@ import type { Credentials } from '../../platform/keys/pair.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import { dial } from '../../platform/net/zmtp/zmtp.ts'
 import type { Cause } from '../../protocol/log-messages.ts'
-import { readRoster } from './servers.ts'
+import type { Processes } from './processes.ts'
+import { rosterFromRef, rosterFromServers } from './roster.ts'
 
 /** Long enough for a process on a busy machine, which must not be called down. */
 const LIMIT_MS = 6000
@@ -18,6 +19,7 @@ export function createOutageLog(
   logger: Logger,
   config: Addresses,
   key: Credentials | undefined,
+  processes: Processes,
 ): (why: string | undefined) => void {
   let quietUntil = performance.now() + START_MS
   let isAnswering = false
@@ -34,7 +36,7 @@ export function createOutageLog(
     isAnswering = false
     if (isLooking || performance.now() < quietUntil) return
     isLooking = true
-    void findCause(config, key).then((cause) => {
+    void findCause(config, key, processes).then((cause) => {
       isLooking = false
       // When a missing process is back, the servers need a moment. That is no new cause.
       if (isAnswering || cause === told || (cause === 'slow' && told !== null)) return
@@ -44,9 +46,13 @@ export function createOutageLog(
   }
 }
 
-async function findCause({ brokerUrls, refUrl }: Addresses, key: Credentials | undefined): Promise<Cause> {
+async function findCause(
+  { brokerUrls, refUrl }: Addresses,
+  key: Credentials | undefined,
+  processes: Processes,
+): Promise<Cause> {
   const [roster, ...brokers] = await Promise.all([
-    readRoster(refUrl, LIMIT_MS).catch(() => null),
+    rosterFromRef(refUrl, LIMIT_MS).then((fromRef) => fromRef ?? rosterFromServers(processes, LIMIT_MS)),
     ...brokerUrls.map((url) => isUp(url, key)),
   ])
   if (!brokers.includes(true)) return 'broker'

@@ -2,11 +2,11 @@
  * Finds the processes of the cluster. `HEALTH_ADDRESSES` names their health ports. A host name stands for all its
  * addresses, so a service of Docker Compose can be scaled. Each process says under `/healthz` what it is.
  */
-import { lookup } from 'node:dns/promises'
 import { get, type IncomingMessage } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { z } from 'zod'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
+import { healthUrlsOf } from '../../platform/net/roster.ts'
 import { bearer } from '../../platform/process/http-guard.ts'
 import type { LiveProcess } from '../../protocol/console/live.ts'
 
@@ -18,7 +18,7 @@ export type Processes = {
   list(): Promise<Process[]>
   /** The addresses at which no process has answered any `list` so far. */
   unseen(): string[]
-  /** Opens `/trace` and `/logs` on their health ports. */
+  /** Opens `/trace`, `/logs` and `/peer` on their health ports. */
   readonly token: string
 }
 
@@ -33,6 +33,9 @@ const HEALTH = z.object({
   rank: z.number().optional(),
   name: z.string().optional(),
 })
+
+/** @param state undefined if the process's health port is not known */
+export const mayAnswer = (state: Process['state'] | undefined): boolean => state !== 'down' && state !== 'silent'
 
 /** @param addresses `host:port` of each health port */
 export function findProcesses(addresses: readonly string[], token: string): Processes {
@@ -49,7 +52,7 @@ export function findProcesses(addresses: readonly string[], token: string): Proc
   }
   const resolved = new Map<string, string[]>()
   const visit = async (address: string, known: Map<string, Process>): Promise<void> => {
-    await attempt(address, async () => void resolved.set(address, await urlsOf(address)))
+    await attempt(address, async () => void resolved.set(address, await healthUrlsOf(address)))
     const urls = resolved.get(address) ?? []
     const mark = (url: string, state: Process['state']): void => {
       const before = known.get(url)
@@ -82,12 +85,6 @@ export function findProcesses(addresses: readonly string[], token: string): Proc
       return withUniqueNames([...found.values()].flatMap((known) => [...known.values()]))
     },
   }
-}
-
-async function urlsOf(address: string): Promise<string[]> {
-  const [host, port] = address.split(':')
-  const all = await lookup(host!, { all: true, family: 4 }).catch(() => [])
-  return all.map(({ address }) => `http://${address}:${port}`).sort()
 }
 
 /** @throws if nothing answers there, or a server that has no rank yet */

@@ -1,13 +1,11 @@
-/** Asks ref which servers there are, and the servers for their status and their files. */
+/** The console's connections to ref and to the servers' peer ports, and the servers' files. */
 import { z } from 'zod'
 import type { Readable } from '../../platform/files/lines.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
-import { AskError, type Asked, ask, askRefStatus } from '../../platform/net/ask.ts'
+import { AskError, type Asked, ask } from '../../platform/net/ask.ts'
 import { createExchanges } from '../../platform/net/zmtp/exchange.ts'
-import { everyServer } from '../../protocol/status.ts'
 
 const LIMIT_MS = 3000
-const ROSTER_MS = 1500
 
 let connections = createExchanges(undefined)
 
@@ -18,33 +16,6 @@ export function askWith(credentials: Credentials): void {
 
 /** Whom to ask: ref, or a server's peer port. The request has this process's key, and uses its connections. */
 export const at = (url: string, limitMs = LIMIT_MS): Asked => ({ url, limitMs, kept: connections })
-
-export type Roster = {
-  view: { number: number; quorum: number } | null
-  /** Sorted by rank. `alive`: ref hears its heartbeats. `peer` is its peer port; null if ref does not know it. */
-  servers: { rank: number; alive: boolean; peer: string | null }[]
-}
-
-/** All servers that run or count for the quorum. @throws if ref does not answer with a status */
-export async function readRoster(refUrl: string, limitMs = LIMIT_MS): Promise<Roster> {
-  const ref = await askRefStatus(at(refUrl, limitMs))
-  const servers = everyServer(ref).map(({ rank, alive, endpoint }) => ({ rank, alive, peer: endpoint?.peer ?? null }))
-  return { view: ref.view && { number: ref.view.number, quorum: ref.view.quorum }, servers }
-}
-
-/** The servers go on without ref. So while ref does not answer, the last roster stays in use. */
-export type KeptRoster = { last: Roster; refresh(): Promise<Roster> }
-
-export function keepRoster(refUrl: string): KeptRoster {
-  const kept: KeptRoster = {
-    last: { view: null, servers: [] },
-    async refresh() {
-      kept.last = await readRoster(refUrl, ROSTER_MS).catch(() => kept.last)
-      return kept.last
-    },
-  }
-  return kept
-}
 
 const PIECE = z.object({ length: z.number(), bytes: z.instanceof(Uint8Array) })
 

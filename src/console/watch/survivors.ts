@@ -1,12 +1,12 @@
 /** Tells a server that is cut off from a healthy one that has lost the others. Neither of them hears a quorum. */
 import type { LiveServer, LiveState } from '../../protocol/console/live.ts'
-import type { Roster } from './servers.ts'
+import type { Roster } from './roster.ts'
 
 const WORKING: LiveState[] = ['installed', 'frozen', 'full']
 const SURVIVING: LiveState[] = ['alone', 'minority']
 
 /**
- * A server is a survivor if ref hears it, and no majority works without it.
+ * A server is a survivor if the roster has it as alive, and no majority works without it.
  * @param before the previous result: a survivor stays one while the others come back
  */
 export function nameSurvivors(

@@ -5,8 +5,9 @@ import { askServerStatus } from '../../platform/net/ask.ts'
 import type { Comparison, LiveServer, LiveState, LiveStatus } from '../../protocol/console/live.ts'
 import { isStarting, type ServerStatus } from '../../protocol/status.ts'
 import { compareChecksums } from './comparison.ts'
-import { httpGet, type Process, type Processes } from './processes.ts'
-import { at, type KeptRoster, type Roster } from './servers.ts'
+import { httpGet, mayAnswer, type Process, type Processes } from './processes.ts'
+import type { KeptRoster, Roster } from './roster.ts'
+import { at } from './servers.ts'
 import { nameSurvivors } from './survivors.ts'
 
 const ROUND_MS = 900
@@ -68,7 +69,7 @@ export async function watch({ processes, roster, logs }: Watched, listener: List
     const all = await processes.list()
     const stateOf = (name: string) => all.find((process) => process.name === name)?.state
     for (const process of all) if (mayAnswer(process.state) && !traced.has(process.url)) void follow(process)
-    const known = mayAnswer(stateOf('ref')) ? await roster.refresh() : roster.last
+    const known = await roster.refresh(mayAnswer(stateOf('ref')))
     const answers = await Promise.all(
       known.servers.map((listed) => {
         const before = servers.find(({ rank }) => rank === listed.rank)
@@ -80,15 +81,19 @@ export async function watch({ processes, roster, logs }: Watched, listener: List
     if (signal.aborted) return
     if (performance.now() >= compareAt) void compare(known.servers)
     const shown = all.map(({ url: _, ...process }) => process)
-    listener.status({ at: Date.now(), view: known.view, servers, processes: shown, comparison })
+    listener.status({
+      at: Date.now(),
+      refAway: roster.isRefAway,
+      view: known.view,
+      servers,
+      processes: shown,
+      comparison,
+    })
     await bell.wait(ROUND_MS)
   }
 }
 
 const hasFiles = (state: LiveState): boolean => state !== 'down' && state !== 'unreachable' && !isStarting(state)
-
-/** @param state undefined if the process's health port is not known */
-const mayAnswer = (state: Process['state'] | undefined): boolean => state !== 'down' && state !== 'silent'
 
 /** @param ended aborted if the server may have died since `health` was read */
 async function readServer(
@@ -103,11 +108,12 @@ async function readServer(
     // The next round begins at once, and finds out what has happened.
     if (answer === null && ended.aborted && before !== undefined) return before
     if (answer !== null) {
-      const { position, digest, time, changes } = answer
-      return { rank, state: liveStateOf(answer), position, digest, time, ...(changes.length > 0 && { changes }) }
+      const { position, digest, time, changes, stalledMs = 0 } = answer
+      const troubles = { ...(changes.length > 0 && { changes }), ...(stalledMs > 0 && { stalledMs }) }
+      return { rank, state: liveStateOf(answer), position, digest, time, ...troubles }
     }
   }
-  const { changes: _, ...last } = before ?? {}
+  const { changes: _, stalledMs: __, ...last } = before ?? {}
   return { position: null, digest: null, time: null, ...last, rank, state: isDown ? 'down' : 'unreachable' }
 }
 

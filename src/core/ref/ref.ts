@@ -132,7 +132,7 @@ function answerWith(state: RefState, input: RefInput, data: Data): RefEffect {
   servers.sort((a, b) => a.rank - b.rank)
   if (input.type === 'list') return { type: 'reply', data: { list: servers } }
   const { cluster, view, ranks } = state
-  const engine = followsLog(state) && { engine: 'log' as const, log: state.log }
+  const engine = followsLog(state) && { engine: 'log' as const, log: state.log, ranks }
   if (input.type === 'heartbeat') return { type: 'reply', data: { ...engine, cluster, view, servers, ...data } }
   const status: RefStatus = { ...engine, cluster, view, total: ranks.length, ranks, servers }
   return { type: 'reply', data: input.type === 'status' ? status : data }

@@ -45,7 +45,7 @@ const FAULTS: Readonly<Record<FaultKind, string>> = {
 
 const CAUSES: Readonly<Record<Cause, string>> = {
   broker: 'the broker is down: no request reaches the servers',
-  ref: 'ref is down: requests may have to wait until it is back',
+  ref: 'ref is down, and no server can be found without it',
   servers: 'no server is running',
   majority: 'no majority: too few servers are running',
   slow: 'the servers are running, but a read has waited for 3 s',
@@ -121,7 +121,7 @@ export class Story {
       return []
     },
     stopped: ({ role }) => (role === 'cluster' ? 'all processes have stopped' : []),
-    // If it was a server, ref says what that means.
+    // If it was a server, the next view says what that means.
     'ended unexpectedly': ({ child, signal, code }) =>
       child.startsWith('server-') ? [] : `${child} died (${signal ?? `exit code ${code}`}) and is being started again`,
     'fault begins': ({ server, fault, seconds }) => `Lab: server ${server} ${FAULTS[fault]} for ${seconds} s`,
@@ -129,7 +129,10 @@ export class Story {
     'new view': (record) => {
       // A server that has left must not count among those that have the next events.
       this.#positions.clear()
-      return this.#isStopping ? [] : tellView(record)
+      if (this.#isStopping) return []
+      const issuer =
+        record.role === 'server' ? [calm(`this server stands in for ref and issues view ${record.view}`)] : []
+      return [...issuer, ...tellView(record)]
     },
     'no majority': ({ quorum, total }) => {
       this.#isStalled = true
@@ -156,6 +159,11 @@ export class Story {
     'ref is back': ({ away_ms }) => this.#tellOfRef(null, `ref is back after ${seconds(away_ms)}`),
     'ref does not answer': () => 'ref does not answer: it is stuck, or this server is cut off',
     'ref answers again': () => 'ref answers this server again',
+    'the order stands still': ({ silent }) => {
+      const cause = isList(silent) ? `, which waits for ${servers(silent)}` : ''
+      return this.#isStopping ? [] : `the order stands still on this server${cause}`
+    },
+    'the order goes on': ({ stalled_ms }) => `the order goes on after ${seconds(stalled_ms)}`,
     'no worker': ({ backEnd }) => {
       if (backEnd !== 'servers') return `no worker for ${backEnd} is connected: its requests fail`
       return this.#isStalled ? [] : 'no server is connected to the broker: requests fail'
@@ -234,9 +242,8 @@ function tellView({ members, quorum, left_out, stopped, back, joined, restarted 
 
 /** A server that is still starting knows no other servers, silent or not. */
 function tellRefDown({ ref, silent }: Told<'ref is down'>): string {
-  if (silent === undefined) return `ref is down: no server can start without it (${ref})`
-  if (isList(silent)) return `ref is down: nothing is ordered, as ${servers(silent)} ${are(silent)} gone too`
-  return 'ref is down: the servers go on, but none can join or leave'
+  if (silent === undefined) return `ref is down: this server needs it to start (${ref})`
+  return 'ref is down: the servers go on, but no new one can join'
 }
 
 function tellMessage({ user, channel, to, text, event_clock }: Told<'said'>, columns: number): string {

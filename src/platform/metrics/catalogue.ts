@@ -36,6 +36,8 @@ export const METRICS = {
   position: { type: 'gauge', help: 'Events that the server has ordered.' },
   lag_events: { type: 'gauge', help: 'Events that another member has ordered and this server has not.' },
   hears_quorum: { type: 'gauge', help: '1 if the member hears enough servers to take writes.' },
+  ref_away: { type: 'gauge', help: '1 while ref does not answer the server.' },
+  order_stalled_seconds: { type: 'gauge', help: 'How long the order has stood still; 0 until it has waited for 5 s.' },
   fsync_seconds: { type: 'histogram', help: 'Time for one fsync of the journal.' },
   files_bytes: { type: 'gauge', help: 'Size of the public files.' },
   disk_free_bytes: { type: 'gauge', help: 'Free space on the disk of the server.' },

@@ -2,10 +2,12 @@
  * The health check `GET /healthz`: 200 if requests would succeed now, 503 if not. The body describes the process and
  * its state. It also shows the process's Lamport clock, like a log line does: the check is not a message of the system,
  * so it does not advance the clock. The same port serves `GET /trace` (trace.ts), `/logs` (recent-log.ts), and the
- * metrics: `/metrics` for Prometheus, `/metrics.json` for the console.
+ * metrics: `/metrics` for Prometheus, `/metrics.json` for the console. A server also has `/peer`, where tools learn
+ * its peer port while ref is away.
  */
 
 import { createServer, type Server, type ServerResponse } from 'node:http'
+import type { Whereabouts } from '../../protocol/status.ts'
 import { isSameSecret } from '../keys/tokens.ts'
 import { recentLog } from '../logger/recent-log.ts'
 import { trace } from '../logger/trace.ts'
@@ -13,8 +15,8 @@ import { processReadings, type Readings, readMetrics } from '../metrics/measure.
 import { toPrometheus } from '../metrics/prometheus.ts'
 import { isOwnHost } from './http-guard.ts'
 
-/** These paths say what users do. Web pages must not read them by DNS rebinding, so they need an address as Host. */
-const PRIVATE = ['/trace', '/logs']
+/** These paths are for operators. Web pages must not read them by DNS rebinding, so they need an address as Host. */
+const PRIVATE = ['/trace', '/logs', '/peer']
 /** Readers of the trace stay connected, and must leave connections for the health check. */
 const MAX_TRACE_READERS = 16
 
@@ -23,6 +25,8 @@ export type Health = { set(ready: boolean, detail?: Record<string, unknown>): vo
 export type HealthServer = Health & {
   /** The port that it listens on. */
   port: number
+  /** Adds the route `/peer`. */
+  setWhereabouts(whereabouts: Whereabouts): void
   close(): Promise<void>
 }
 
@@ -30,7 +34,7 @@ export type HealthServer = Health & {
  * Starts the health server. It reports "not ready" until `set` is called.
  * @param port 0 for any free port
  * @param clock reads the process's Lamport clock
- * @param token if given, `/trace` and `/logs` need it as a bearer token
+ * @param token if given, `/trace`, `/logs` and `/peer` need it as a bearer token
  * @throws any error from listening: EADDRINUSE, EACCES, EADDRNOTAVAIL
  */
 export async function startHealth(
@@ -88,6 +92,7 @@ export async function startHealth(
       ready = nowReady
       detail = nowDetail
     },
+    setWhereabouts: (whereabouts) => void routes.set('/peer', (response) => sendJson(response, 200, whereabouts)),
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve())

@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto'
 import { setFlagsFromString } from 'node:v8'
 import { PluginError } from '../../protocol/plugin.ts'
+import type { Whereabouts } from '../../protocol/status.ts'
 import { StartError } from '../base/start-error.ts'
 import { type Config, ConfigError, envWarnings, loadConfig } from '../config/config.ts'
 import { type ClusterKey, makeClusterKey, readClusterKey } from '../keys/cluster-key.ts'
@@ -33,6 +34,8 @@ export type RoleContext = {
   onStop(stopper: () => Promise<void> | void): void
   /** Sets whether requests would succeed now. A process is not ready until it calls this. */
   setHealth(ready: boolean, detail?: Record<string, unknown>): void
+  /** For a server: sets what its health port answers to `GET /peer`. */
+  setWhereabouts(whereabouts: Whereabouts): void
   /**
    * Sets the function that reads the process's Lamport clock, for log records and `/healthz`. Until then, they show 0.
    */
@@ -111,6 +114,7 @@ export function runRole(role: Role, start: (context: RoleContext) => Promise<voi
         health.set(ready, detail)
         tellLauncher(ready, readClock())
       },
+      setWhereabouts: health.setWhereabouts,
       setClock(read) {
         readClock = read
       },

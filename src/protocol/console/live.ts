@@ -29,6 +29,8 @@ export type LiveServer = {
   time: ClockStatus | null
   /** Its public files that are damaged or were repaired lately; missing if there are none. */
   changes?: FileChange[]
+  /** How long its order has stood still; missing unless it has waited for 5 s. */
+  stalledMs?: number
 }
 
 /** A public file whose first `bytes` bytes are not the same on all servers. */
@@ -48,6 +50,8 @@ export type Comparison = { ranks: number[]; bytes: number; differences: Differen
 export type LiveStatus = {
   /** The console's time, ms since 1970. */
   at: number
+  /** ref does not answer the console. The view is then the newest that a server knows. */
+  refAway: boolean
   view: { number: number; quorum: number } | null
   servers: LiveServer[]
   processes: LiveProcess[]

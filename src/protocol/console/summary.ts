@@ -19,6 +19,7 @@ export type Trouble =
   | 'disk_full'
   | 'no_majority'
   | 'cut_off'
+  | 'stalled'
   | 'copying'
   | 'changing_view'
   | 'slow_disk'

@@ -37,7 +37,7 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
 
   // Create everything that surrounds the replica.
   const post = (input: Input): void => steps.post(input)
-  const readiness = createReadiness(parts, conditionOf(replica))
+  const readiness = createReadiness(context, parts, conditionOf(replica))
   measure(() => readingsOf(replica))
   const { refUrl } = config
   const membership = createMembership(context, { replica, directory, refUrl, endpoint, ref, peers, post, stop: fatal })
@@ -72,7 +72,8 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
   membership.report()
   logger.info({ rank, ...endpoint }, 'waiting for a view')
   return {
-    status: () => statusOf(replica, name, clocks.status()),
+    status: () => ({ ...statusOf(replica, name, clocks.status()), ...readiness.outlook() }),
+    roster: () => membership.roster(),
     readable: (log) => store.readable(log),
     state: () => replica.state as ChatState,
     isCurrent: () => replica.own !== null,

@@ -2,11 +2,16 @@
 
 import { showDigest } from '../../core/hash.ts'
 import type { Replica } from '../../core/replica.ts'
+import { silentPeers } from '../../core/views/silence.ts'
+import { nextOrigin } from '../../core/writes/ordering.ts'
 import { hearsQuorum } from '../../core/writes/requests.ts'
 import type { Readings } from '../../platform/metrics/measure.ts'
 import type { ClockStatus } from '../../protocol/clock-status.ts'
 import type { BuiltinState, ServerStatus } from '../../protocol/status.ts'
 import type { Condition } from '../readiness.ts'
+
+/** An idle member is heard twice in this time. */
+const LATE_MS = 1000
 
 export const stateOf = (replica: Replica): BuiltinState =>
   replica.origin === null ? 'learner' : replica.active ? 'installed' : 'frozen'
@@ -47,11 +52,27 @@ export function readingsOf(replica: Replica): Readings {
   }
 }
 
+/**
+ * The order needs a promise from every member. So it waits for one that is silent even while nobody writes: it is the
+ * next write that would show it. A server that is in no view cannot know how the order fares.
+ */
+function isWaiting(replica: Replica): boolean {
+  if (replica.origin === null) return false
+  if (!replica.active || nextOrigin(replica) !== null) return true
+  const { now, peers } = replica
+  for (const { heardAt, waitingSince } of peers.values())
+    if (now - heardAt > LATE_MS || (waitingSince !== 0 && now - waitingSince > LATE_MS)) return true
+  return false
+}
+
 export const conditionOf = (replica: Replica): Condition => ({
   // True from the first installed view until the server is left out. During a view change, requests are still
   // accepted, but nothing is ordered.
   takesRequests: () => replica.own !== null && replica.origin !== null,
   isActive: () => replica.active,
+  progress: () => replica.position,
+  isWaiting: () => isWaiting(replica),
+  silent: () => silentPeers(replica),
   state: () => stateOf(replica),
   detail() {
     const { rank, origin, known, position, clock } = replica

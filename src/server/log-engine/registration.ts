@@ -3,8 +3,9 @@
  * request depends on ref.
  */
 import { everySecond } from '../../platform/base/every-second.ts'
-import type { Data } from '../../protocol/envelope.ts'
-import { type Cluster, isCluster, NO_CLUSTER, type Report } from '../../protocol/replica.ts'
+import { type Data, isMap } from '../../protocol/envelope.ts'
+import { type Cluster, isCluster, isRank, NO_CLUSTER, type Report } from '../../protocol/replica.ts'
+import type { ListedServer, RefStatus } from '../../protocol/status.ts'
 import type { ServerContext } from '../context.ts'
 import type { ServerParts } from '../engine.ts'
 import { readServers, type Server } from '../ref/mending.ts'
@@ -29,6 +30,8 @@ export type Registration = {
   /** Resolves when ref has accepted this server and knows the cluster. */
   readonly cluster: Promise<Cluster>
   others(): Server[]
+  /** The cluster as ref has described it last. Followers do not hear each other. */
+  roster(): RefStatus
   /** Whether ref has confirmed that this server reads the cluster's log (L8). */
   isConfirmed(): boolean
   /** Sends a heartbeat now. */
@@ -48,6 +51,8 @@ export function register(
   let cluster = known
   let isConfirmed = false
   let others: Server[] = []
+  let servers: ListedServer[] = []
+  let ranks = [rank]
   let onNamed: (cluster: Cluster) => void
   const report = (): void => {
     const own: Report = { ...NO_VIEWS, ...progress(), cluster, rank, instance }
@@ -60,6 +65,15 @@ export function register(
       onNamed = resolve
     }),
     others: () => others,
+    roster: () => ({
+      engine: 'log',
+      log: progress().log || null,
+      cluster,
+      view: null,
+      total: ranks.length,
+      ranks,
+      servers,
+    }),
     isConfirmed: () => isConfirmed,
     report,
     take(data) {
@@ -70,7 +84,12 @@ export function register(
         if (log !== data.log) fatal(OTHER_LOG)
         isConfirmed = true
       }
-      if (Array.isArray(data.servers)) others = readServers(data.servers, instance)
+      if (Array.isArray(data.servers)) {
+        others = readServers(data.servers, instance)
+        servers = data.servers.filter(isMap) as ListedServer[]
+        // An older ref does not send the ranks.
+        ranks = Array.isArray(data.ranks) ? data.ranks.filter(isRank) : servers.map((server) => server.rank)
+      }
       if (!isCluster(data.cluster) || data.cluster === NO_CLUSTER) return
       cluster = data.cluster
       onNamed(cluster)

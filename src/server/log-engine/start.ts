@@ -51,7 +51,18 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     position: position(),
     clock: clock.now,
   })
-  const readiness = createReadiness(parts, { takesRequests: isFollowing, isActive: isFollowing, state, detail })
+  const readiness = createReadiness(context, parts, {
+    takesRequests: isFollowing,
+    isActive: isFollowing,
+    progress: () => session?.follower.ledger.last.offset ?? 0,
+    isWaiting() {
+      const follower = session?.follower
+      if (follower === undefined || follower.origin === null || follower.hasEnded) return false
+      return follower.batch !== null || follower.connection === null
+    },
+    state,
+    detail,
+  })
   const logIdentity = (): string => session?.follower.ledger.identity ?? before?.checkpoint.ledger.identity ?? ''
   const registration = register(context, parts, before?.checkpoint.cluster ?? NO_CLUSTER, () => ({
     position: position(),
@@ -130,6 +141,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
       const follower = session?.follower
       return {
         ...detail(),
+        ...readiness.outlook(),
         name,
         instance,
         cluster: follower?.cluster ?? NO_CLUSTER,
@@ -141,6 +153,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
         memory: process.memoryUsage().rss,
       }
     },
+    roster: registration.roster,
     readable(fileName) {
       const file = undamaged?.get(fileName)
       return file?.sums.readable(fileName, file.handle.fd) ?? session?.readable(fileName) ?? null

@@ -7,13 +7,15 @@ import type { FileChange } from '../../protocol/changes.ts'
 import { decodeRequest, encode } from '../../protocol/codec.ts'
 import { type Data, errorReply, type Request, readBody, replyEnvelope } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
-import type { ServerStatus } from '../../protocol/status.ts'
+import type { RefStatus, ServerStatus } from '../../protocol/status.ts'
 import type { ServerContext } from '../context.ts'
 import type { ClusterTime } from '../time.ts'
 
 /** The part of a server that answers: the engine, or a stand-in while the server is still loading. */
 export type Tools = {
   status(): ServerStatus
+  /** What ref would answer to `status`, as far as this server knows. Only an engine knows that. */
+  roster?(): RefStatus
   /** The readable part of a public file; null if there is no such file. */
   readable(log: string): Readable | null
 }
@@ -74,6 +76,11 @@ async function answer(
     if (data.look === true && !batch) await files.look(LOOK_MS)
     return { ...tools.status(), changes: files.changes() }
   }
+  if (service === 'roster' || service === 'list') {
+    const roster = tools.roster?.()
+    if (roster === undefined) return refuse('unavailable', 'this server is still loading its files; ask another one')
+    return service === 'list' ? { list: roster.servers } : roster
+  }
   if (service === 'file' || service === 'line' || service === 'checksums')
     return batch ? refuse('bad_request', `${service} must not be in a batch`) : files[service](data)
   // The services `clock` and `election` of the course's protocol, for servers in other languages.
@@ -81,6 +88,6 @@ async function answer(
   if (service === 'election') return { election: 'OK' }
   return refuse(
     'unknown_service',
-    `unknown service ${quote(service)}; there are checksums, clock, election, file, line, status`,
+    `unknown service ${quote(service)}; there are checksums, clock, election, file, line, list, roster, status`,
   )
 }

@@ -29,6 +29,8 @@ export type PeerLink = {
    * after `limitMs`.
    */
   ask(service: string, data: Data, limitMs?: number): Promise<Data | null>
+  /** Whether the other side is ref, and has not answered for some seconds. */
+  isAway(): boolean
   close(): void
 }
 
@@ -110,6 +112,7 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
         asked.delete(id)
       }
     },
+    isAway: () => contact?.isAway() ?? false,
     close: () => connection.close(LINGER_MS),
   }
 }

@@ -20,6 +20,8 @@ export type Contact = {
   asked(isConnected: boolean, now: number): void
   /** Call this for each message from ref. */
   heard(now: number): void
+  /** True from a warning until the next message from ref. */
+  isAway(): boolean
 }
 
 export function createContact(logger: Pick<Logger, 'tell'>, url: string): Contact {
@@ -29,12 +31,14 @@ export function createContact(logger: Pick<Logger, 'tell'>, url: string): Contac
   let missedAt = Number.NEGATIVE_INFINITY
   let heardAt: number | null = null
   /** The last warning, while ref does not answer. */
-  let warned: { text: Warning; silent: string } | null = null
+  let warned: { text: Warning; isStarting: boolean } | null = null
   const warn = (text: Warning, silent?: unknown): void => {
-    if (warned?.text !== text || warned.silent !== `${silent}`) logger.tell('warn', text, { ref: url, silent })
-    warned = { text, silent: `${silent}` }
+    const isStarting = silent === undefined
+    if (warned?.text !== text || warned.isStarting !== isStarting) logger.tell('warn', text, { ref: url, silent })
+    warned = { text, isStarting }
   }
   return {
+    isAway: () => warned !== null,
     sent({ rank, position, silent = [] }, isConnected, now) {
       heardAt ??= now
       if (now - missedAt >= APART_MS) {
@@ -49,7 +53,7 @@ export function createContact(logger: Pick<Logger, 'tell'>, url: string): Contac
     },
     asked(isConnected, now) {
       heardAt ??= now
-      if (!isConnected && ++missed > ABSENT_AFTER) warn('ref is down')
+      if (!isConnected && ++missed > ABSENT_AFTER && warned === null) warn('ref is down')
     },
     heard(now) {
       if (warned !== null) {

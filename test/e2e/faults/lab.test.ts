@@ -4,6 +4,7 @@ import { rmSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { probe, readServers, readStatus } from '../../../src/console/lab/servers.ts'
+import { rosterFromRef } from '../../../src/console/watch/roster.ts'
 import { askWith } from '../../../src/console/watch/servers.ts'
 import { areEqual, type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { TEST_KEY } from '../../support/keys.ts'
@@ -34,7 +35,7 @@ const refusal = (deadlineMs: number): Promise<string> => login(deadlineMs).then(
 /** Waits until all servers work. @returns their peer ports */
 const whole = (): Promise<string[]> =>
   waitFor(async () => {
-    const servers = await readServers(cluster.config.refUrl, ALL)
+    const servers = await readServers(await rosterFromRef(cluster.config.refUrl, 3000), ALL)
     return servers?.every(({ isWorking }) => isWorking) && servers.map(({ url }) => url)
   }, 'all servers to work')
 
@@ -68,7 +69,10 @@ test('a server that is cut off still answers, but writes nothing', async () => {
   await breakServers('cut', [1])
   await login()
   await login()
-  const [other] = await waitFor(() => readServers(cluster.config.refUrl, [2]), 'server 2')
+  const [other] = await waitFor(
+    async () => readServers(await rosterFromRef(cluster.config.refUrl, 3000), [2]),
+    'server 2',
+  )
   await login()
   assert.ok((await waitFor(() => readStatus(url!), 'server 1')).position <= other!.position)
   assert.ok(!areEqual(cluster.publicFiles()))
@@ -131,7 +135,10 @@ test('a paused server does not outlive a launcher that is killed', async (t) => 
     rmSync(own.dataDir, { recursive: true })
   })
   await own.ready
-  const [server] = await waitFor(() => readServers(own.config.refUrl, [1]), 'the server')
+  const [server] = await waitFor(
+    async () => readServers(await rosterFromRef(own.config.refUrl, 3000), [1]),
+    'the server',
+  )
   assert.match(await (await postLab(own, '/lesson', { number: 1 })).text(), /need 3 servers/)
   await useLab(own, '/faults', { kind: 'pause', servers: [1], seconds: 60 })
   process.kill(own.launcherPid, 'SIGKILL')

@@ -25,7 +25,7 @@ test('a server that dies while it is asked for its status is shown as down witho
   const last = { view: null, servers: [{ rank: 1, alive: true, peer: `tcp://${await listen(peer)}` }] }
   const watched = {
     processes: { token: '', unseen: () => [], list: async () => [{ ...server }] },
-    roster: { last, refresh: async () => last },
+    roster: { last, isRefAway: false, refresh: async () => last },
     logs: [],
   }
   const watching = new AbortController()
@@ -68,7 +68,7 @@ test('a server that repairs its files is shown so, although its status has no ti
   const watching = new AbortController()
   let state: string | undefined
   await watch(
-    { processes, roster: { last, refresh: async () => last }, logs: [] },
+    { processes, roster: { last, isRefAway: false, refresh: async () => last }, logs: [] },
     {
       status({ servers }) {
         state = servers[0]!.state

@@ -211,8 +211,7 @@ test('the common log leaves out routine work, and says once that ref is down and
   assert.deepEqual(
     lines.map((line) => line.slice(20)),
     [
-      'WARN ref is down: the servers go on, but none can join or leave',
-      'WARN ref is down: nothing is ordered, as server 2 is gone too',
+      'WARN ref is down: the servers go on, but no new one can join',
       'ref is back after 9.0 s',
       'WARN no worker for mean is connected: its requests fail',
     ],

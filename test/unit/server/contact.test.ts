@@ -19,12 +19,14 @@ test('a server logs one heartbeat in ten seconds', () => {
   assert.deepEqual(told, Array(4).fill('heartbeat'))
 })
 
-test('a server warns once that ref is down, again if a server is gone too, and says when ref is back', () => {
+test('a server warns once that ref is down, even if a server goes too, and says when ref is back', () => {
   const { contact, told } = watch()
   for (let second = 0; second < 9; second++) contact.sent({ silent: second < 6 ? [] : [2] }, false, second * 1000)
+  assert.equal(contact.isAway(), true)
   contact.heard(9000)
+  assert.equal(contact.isAway(), false)
   contact.heard(9001)
-  assert.deepEqual(told, ['heartbeat', 'ref is down', 'ref is down', 'ref is back'])
+  assert.deepEqual(told, ['heartbeat', 'ref is down', 'ref is back'])
 })
 
 test('a server that was paused, or sends many heartbeats at once, does not blame ref', () => {

@@ -44,7 +44,7 @@ export function addClocks(program: Command): void {
 type Seen = Clocks | { error: string }
 const asJson = ({ refUrl }: Config, seen: Seen): Record<string, unknown> => ({ ref: refUrl, ...seen })
 
-/** Fails if ref does not answer at first. If it stops answering later, the command waits for it. */
+/** Fails if the cluster does not answer at first. If it stops answering later, the command waits for it. */
 async function watchClocks(config: Config, seconds: number, json: boolean): Promise<never> {
   let first: Clocks | null = await readClocks(config)
   const courses = new Map<string, Course>()

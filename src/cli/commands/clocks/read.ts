@@ -34,7 +34,7 @@ export type Clocks = {
   processes: ProcessClocks[]
 }
 
-/** Asks all processes. @throws {Failure} if ref does not answer */
+/** Asks all processes. @throws {Failure} if neither ref nor a server answers */
 export async function readClocks(config: Config): Promise<Clocks> {
   const { ref, rows } = await readStatus(config)
   const others = await readOthers({ ...config, replicas: Math.min(99, Math.max(config.replicas, ref.total)) })

@@ -7,13 +7,13 @@ import { version } from '../../../platform/base/version.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
 import { isMap } from '../../../protocol/envelope.ts'
-import type { RefStatus } from '../../../protocol/status.ts'
 import { type Process, whyDown } from '../../cluster/down.ts'
+import { Failure } from '../../cluster/failure.ts'
 import { gatewayUrl, getJson } from '../../cluster/http.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
 import { describePresence, isLocal, type Presence, probe } from '../../cluster/probe.ts'
-import { lacksMajority, type Row, readStatus, stateOf } from '../status/read.ts'
+import { describeStandstill, lacksMajority, readStatus, type Status, stateOf } from '../status/read.ts'
 import { checkOwnClock, checkServerClock } from './clocks.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
 
@@ -71,7 +71,7 @@ async function probeHttp(url: string): Promise<Presence> {
 
 /** @param present the processes that can be reached; the others have been reported and are not asked */
 export async function checkCluster(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
-  const { servers, clocks } = present.has('ref') ? await askServers(config) : { servers: [], clocks: [] }
+  const { servers, clocks } = config.keyFile === null ? await askServers(config, present) : { servers: [], clocks: [] }
   if (!present.has('broker')) return servers
   const client = connect({ broker: config.brokerUrls, key: clientCredentials(config) })
   try {
@@ -81,19 +81,27 @@ export async function checkCluster(config: Config, present: ReadonlySet<string>)
   }
 }
 
-async function askServers(config: Config): Promise<{ servers: Finding[]; clocks: ClockStatus[] }> {
+async function askServers(
+  config: Config,
+  present: ReadonlySet<string>,
+): Promise<{ servers: Finding[]; clocks: ClockStatus[] }> {
   try {
     const status = await readStatus(config)
     const clocks = status.rows.flatMap((row) => row.status?.time ?? [])
     return { servers: checkServers(status), clocks }
   } catch (error) {
+    if (error instanceof Failure && !present.has('ref')) {
+      const next = 'start ref; if servers are running, set HEALTH_ADDRESSES to their health ports'
+      const finding = warning('servers', 'not checked: none was found without ref', next)
+      return { servers: present.size === 0 ? [] : [finding], clocks: [] }
+    }
     if (!(error instanceof StartError)) throw error
     const finding = warning('servers', `not checked: ${error.message}`, 'run this as the user who runs the cluster')
     return { servers: [finding], clocks: [] }
   }
 }
 
-export function checkServers({ ref, rows }: { ref: RefStatus; rows: Row[] }): Finding[] {
+export function checkServers({ ref, rows, isRefAway }: Status): Finding[] {
   const followsLog = ref.engine === 'log'
   const members = ref.view?.members.length ?? rows.filter(({ member }) => member).length
   const counted = followsLog
@@ -120,7 +128,14 @@ export function checkServers({ ref, rows }: { ref: RefStatus; rows: Row[] }): Fi
         `start the missing servers; ${commandName()} status lists them`,
       ),
     )
+  const standstill = describeStandstill(rows)
+  if (standstill !== null) {
+    const next = followsLog ? 'check that the servers reach the log' : 'check that the servers run and reach each other'
+    findings.push((standstill.isEverywhere ? wrong : warning)('order', standstill.text, next))
+  }
   for (const row of rows) {
+    if (row.status?.refAway === true && isRefAway !== true)
+      findings.push(warning(`server ${row.rank}`, 'gets no answer from ref', 'check its REF_URL and its network'))
     const state = stateOf(row)
     if (state !== 'installed' && state !== 'following')
       findings.push(warning(`server ${row.rank}`, `is ${state}`, `${commandName()} status --help explains the states`))

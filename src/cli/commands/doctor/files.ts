@@ -17,7 +17,7 @@ type Answer = { rank: number; changes: FileChange[] }
 /** A server that has loaded its files knows best. The folders of all others are read here. */
 export async function checkFiles(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
   // The other checks say why the servers cannot be asked.
-  const answers = present.has('ref') ? await askServers(config).catch(() => []) : []
+  const answers = present.size > 0 ? await askServers(config).catch(() => []) : []
   const folders = await serversIn(config.dataDir)
   const unasked = folders.filter((name) => !answers.some(({ rank }) => name === `server-${rank}`))
   const read = (await findChangedFiles(config.dataDir, unasked, READ_BYTES)).map(({ server, log, isLost }): Answer => {

@@ -1,34 +1,77 @@
-/** Reads the state of the cluster: ref reports which servers there are, and each server reports its own state. */
+/**
+ * Reads the state of the cluster: ref reports which servers there are, and each server reports its own state. While ref
+ * is away, the servers do both.
+ */
 import type { Config } from '../../../platform/config/config.ts'
 import type { Credentials } from '../../../platform/keys/pair.ts'
+import { servers as serversNamed } from '../../../platform/logger/phrases.ts'
 import { askRefStatus, askServerStatus } from '../../../platform/net/ask.ts'
+import { askRoster } from '../../../platform/net/roster.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import { everyServer, type ListedServer, type RefStatus, type ServerReply } from '../../../protocol/status.ts'
-import { requireProcess } from '../../cluster/down.ts'
-import { Failure } from '../../cluster/failure.ts'
-import { findClusterKey } from '../../cluster/keys.ts'
+import { describeAbsence, presenceOf } from '../../cluster/down.ts'
+import { EXIT, Failure } from '../../cluster/failure.ts'
+import { keyOfRef, keyOfServers } from '../../cluster/keys.ts'
 
 /** A server as ref describes it, and its own status; null if it does not answer. */
 export type Row = ListedServer & { status: ServerReply | null }
 
-/** Asks ref. @returns its answer, and the key that it took @throws {Failure | AskError} if ref does not answer */
-export async function readRef(config: Config): Promise<{ ref: RefStatus & Data; credentials: Credentials }> {
-  if (config.keyFile !== null)
-    throw new Failure("this needs the cluster's own key — run it on the cluster's machine, without KEY_FILE")
-  await requireProcess('ref', config)
-  const { credentials } = await findClusterKey(config)
-  return { ref: await askRefStatus({ url: config.refUrl, credentials }), credentials }
-}
+/** With `isRefAway`, `ref` is what the servers say in its place. */
+export type Status = { ref: RefStatus & Data; rows: Row[]; isRefAway?: boolean }
 
-/** Asks ref, then all servers. @param data goes with each request to a server @throws like `readRef` */
-export async function readStatus(config: Config, data?: Data): Promise<{ ref: RefStatus & Data; rows: Row[] }> {
-  const { ref, credentials } = await readRef(config)
-  const rows = everyServer(ref).map(async (listed): Promise<Row> => {
+/**
+ * Asks ref, then all servers.
+ * @param data goes with each request to a server
+ * @throws {Failure | AskError} if neither ref nor a server answers
+ */
+export async function readStatus(config: Config, data?: Data): Promise<Status> {
+  const { ref, credentials, isRefAway } = await readRoster(config)
+  const read = async (listed: ListedServer): Promise<Row> => {
     const url = listed.alive ? listed.endpoint?.peer : undefined
     return { ...listed, status: url === undefined ? null : await askServerStatus({ url, credentials }, data) }
-  })
-  return { ref, rows: await Promise.all(rows) }
+  }
+  const rows = await Promise.all(everyServer(ref).map(read))
+  return isRefAway ? asFound(ref, rows) : { ref, rows, isRefAway }
 }
+
+async function readRoster(config: Config): Promise<{ ref: RefStatus; credentials: Credentials; isRefAway: boolean }> {
+  if (config.keyFile !== null)
+    throw new Failure("this needs the cluster's own key — run it on the cluster's machine, without KEY_FILE")
+  const presence = await presenceOf('ref', config)
+  if (presence === 'there') {
+    const { credentials } = await keyOfRef(config)
+    return { ref: await askRefStatus({ url: config.refUrl, credentials }), credentials, isRefAway: false }
+  }
+  const found = await (await import('../../cluster/servers.ts')).findServers(config)
+  if (found.length > 0) {
+    const { credentials } = keyOfServers(config, found)
+    const ref = await askRoster(found, (url) => ({ url, credentials }))
+    if (ref !== null) return { ref, credentials, isRefAway: true }
+  }
+  throw new Failure(await describeAbsence('ref', presence, config), EXIT.unreachable)
+}
+
+/** What the servers know of each other may be old. So a server counts as running only if it has answered. */
+function asFound(roster: RefStatus, asked: readonly Row[]): Status {
+  const rows = asked.map((row): Row => {
+    const member = roster.engine === 'log' ? row.status?.state === 'following' : row.member && row.status !== null
+    return { ...row, alive: row.status !== null, member }
+  })
+  const servers = rows.filter(({ alive }) => alive).map(({ status: _, ...listed }) => listed)
+  return { ref: { ...roster, servers }, rows, isRefAway: true }
+}
+
+/** Says where the order stands still, and for how long; null if it does nowhere. */
+export function describeStandstill(rows: readonly Row[]): { text: string; isEverywhere: boolean } | null {
+  const stalled = rows.filter(isStalled)
+  if (stalled.length === 0) return null
+  const isEverywhere = !rows.some((row) => !isStalled(row) && ['installed', 'following'].includes(stateOf(row)))
+  const seconds = Math.floor(Math.min(...stalled.map(({ status }) => status!.stalledMs!)) / 1000)
+  const where = isEverywhere ? '' : ` on ${serversNamed(stalled.map(({ rank }) => rank))}`
+  return { text: `the order stands still${where}: nothing has been ordered for ${seconds} s`, isEverywhere }
+}
+
+export const isStalled = ({ status }: Row): boolean => (status?.stalledMs ?? 0) > 0
 
 /** One of the states that `status --help` explains. */
 export const stateOf = ({ status, alive }: Row): string => status?.state ?? (alive ? 'unreachable' : 'down')

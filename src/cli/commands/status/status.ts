@@ -6,13 +6,23 @@ import { readInterval } from '../../cluster/numbers.ts'
 import { print, printJson, tableOf } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
 import { type AuditCounts, describeAudit, readAudit } from './audit.ts'
-import { furthest, lacksMajority, type Row, readStatus, stateOf } from './read.ts'
+import {
+  describeStandstill,
+  furthest,
+  isStalled,
+  lacksMajority,
+  type Row,
+  readStatus,
+  type Status,
+  stateOf,
+} from './read.ts'
 
 type Options = { watch?: number | true; json?: true }
 
 const HELP = `
 States:
   serving      is healthy: a member that takes requests and orders events (in JSON: installed)
+  stalled      is a member, but its order has waited for 5 s (in JSON: stalledMs is not 0)
   frozen       changes to a new view
   learner      copies files, to become a member
   following    with LOG_URL: follows the log and takes requests
@@ -25,7 +35,8 @@ States:
 
 "behind" is the number of events that the server still has to order to reach the highest position.
 A last line counts refused keys, failed logins and similar events, if there were any: see docs/security.md.
-If ref does not answer, the exit code is 3; with --watch, the command waits for it. REF_URL or PORT_OFFSET set its address.
+REF_URL or PORT_OFFSET set the address of ref. If ref is away, the command says so, and asks the servers, which it finds
+at their health ports. If none answers either, the exit code is 3; with --watch, the command waits.
 
 Examples:
   ./compasso status
@@ -51,7 +62,7 @@ export function addStatus(program: Command): void {
     })
 }
 
-type Seen = { ref: RefStatus; rows: Row[]; security: AuditCounts | null }
+type Seen = Status & { security: AuditCounts | null }
 
 async function look(config: Config): Promise<Seen> {
   const [status, security] = await Promise.all([readStatus(config), readAudit(config)])
@@ -66,7 +77,7 @@ const watchStatus = (config: Config, seconds: number, json: boolean): Promise<ne
     json: (seen) => ('error' in seen ? { ref: config.refUrl, ...seen } : asJson(config.refUrl, seen)),
   })
 
-function asJson(refUrl: string, { ref, rows, security }: Seen): Record<string, unknown> {
+function asJson(refUrl: string, { ref, rows, isRefAway = false, security }: Seen): Record<string, unknown> {
   const most = furthest(rows)
   const servers = rows.map(({ status, ...listed }) => ({
     ...listed,
@@ -74,33 +85,43 @@ function asJson(refUrl: string, { ref, rows, security }: Seen): Record<string, u
     state: stateOf({ ...listed, status }),
     behind: status === null ? null : most - status.position,
   }))
-  return { ref: refUrl, view: ref.view, total: ref.total, servers, security }
+  const stalled = describeStandstill(rows)?.isEverywhere ?? false
+  return { ref: refUrl, refAway: isRefAway, stalled, view: ref.view, total: ref.total, servers, security }
 }
 
 /** Enough digits to see whether two digests differ. --json has all. */
 const DIGEST_SHOWN = 8
-const inPlainWords = (state: string): string => (state === 'installed' ? 'serving' : state)
+function inPlainWords(row: Row): string {
+  const state = stateOf(row)
+  if (isStalled(row) && (state === 'installed' || state === 'following')) return 'stalled'
+  return state === 'installed' ? 'serving' : state
+}
+
 const HEAD = ['rank', 'name', 'origin', 'view', 'state', 'position', 'behind', 'clock', 'digest']
 
-export function describeStatus(refUrl: string, { ref, rows, security }: Seen): string[] {
+export function describeStatus(refUrl: string, { ref, rows, isRefAway, security }: Seen): string[] {
   const most = furthest(rows)
   const cells = rows.map((row) => {
     const { status } = row
     const known = [status?.position ?? '-', status === null ? '-' : most - status.position]
     const marks = [status?.clock ?? '-', status?.digest?.slice(0, DIGEST_SHOWN) ?? '-']
     const view = String(status?.view?.number ?? '-')
-    return [row.rank, row.name, status?.origin ?? '-', view, inPlainWords(stateOf(row)), ...known, ...marks]
+    return [row.rank, row.name, status?.origin ?? '-', view, inPlainWords(row), ...known, ...marks]
   })
-  const stalled = lacksMajority(ref)
-    ? [`no majority: writes wait until ${ref.view?.quorum} of ${ref.total} servers are there`]
-    : []
-  return [summary(refUrl, ref), ...tableOf(HEAD, cells), ...stalled, ...describeAudit(security)]
+  const troubles = [
+    isRefAway &&
+      `ref is away: until it is back, no ${ref.engine === 'log' ? 'server can start' : 'new server can join'}`,
+    lacksMajority(ref) && `no majority: writes wait until ${ref.view?.quorum} of ${ref.total} servers are there`,
+    describeStandstill(rows)?.text,
+  ].filter((line) => typeof line === 'string')
+  const head = `ref ${refUrl}${isRefAway ? ' is away; the servers say' : ''}: ${summary(ref)}`
+  return [head, ...tableOf(HEAD, cells), ...troubles, ...describeAudit(security)]
 }
 
-function summary(refUrl: string, { view, total, engine, servers }: RefStatus): string {
+function summary({ view, total, engine, servers }: RefStatus): string {
   const of = `of ${total} servers`
-  if (engine === 'log') return `ref ${refUrl}: ${servers.filter(({ member }) => member).length} ${of} follow the log`
-  if (view === null) return `ref ${refUrl}: no view yet, a majority ${of} must be running first`
+  if (engine === 'log') return `${servers.filter(({ member }) => member).length} ${of} follow the log`
+  if (view === null) return `no view yet, a majority ${of} must be running first`
   const members = view.members.map(({ rank }) => rank).sort((a, b) => a - b)
-  return `ref ${refUrl}: view ${view.number}, members ${members.join(', ')} ${of}, quorum ${view.quorum}`
+  return `view ${view.number}, members ${members.join(', ')} ${of}, quorum ${view.quorum}`
 }

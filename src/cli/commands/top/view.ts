@@ -12,6 +12,7 @@ const TROUBLES: Readonly<Record<Trouble, string>> = {
   repairing: 'replaces damaged files',
   disk_full: 'refuses writes: its disk is full',
   no_majority: 'refuses writes: it hears no majority',
+  stalled: 'has ordered nothing for 5 s: the order stands still',
   cut_off: 'refuses writes: it cannot reach the log',
   copying: 'catches up with the others before it takes requests',
   changing_view: 'changes to a new view',

@@ -68,6 +68,8 @@ function headlineOf({ servers, others }: Summary): string {
   const isStalled = servers.every(({ trouble }) => trouble !== null)
   if (isStalled && servers.some(({ trouble }) => trouble === 'no_majority'))
     return t('No majority: writes wait', 'Sem maioria: as escritas esperam')
+  if (isStalled && servers.some(({ trouble }) => trouble === 'stalled'))
+    return t('The order stands still', 'A ordem está parada')
   // The lesser troubles usually follow from the grave ones.
   const grave = troubled.filter(({ trouble }) => toneOf(trouble) === 'bad')
   const named = grave.length > 0 ? grave : troubled

@@ -38,6 +38,7 @@ export function troubleNamed(trouble: Trouble): string {
     disk_full: t('refuses writes: its disk is full', 'recusa escritas: o disco está cheio'),
     no_majority: t('refuses writes: it hears no majority', 'recusa escritas: não ouve a maioria'),
     cut_off: t('refuses writes: it cannot reach the log', 'recusa escritas: não alcança o log'),
+    stalled: t('waits: the order stands still', 'espera: a ordem está parada'),
     copying: t('is catching up with the others', 'está alcançando os outros'),
     changing_view: t('is changing to a new view', 'está mudando para uma nova visão'),
     slow_disk: t('is behind: its disk is slow', 'está atrasado: o disco está lento'),
@@ -48,7 +49,7 @@ export function troubleNamed(trouble: Trouble): string {
 
 export function toneOf(trouble: Trouble | null): string {
   if (trouble === null) return 'good'
-  return ['down', 'silent', 'disk_full', 'no_majority', 'cut_off'].includes(trouble) ? 'bad' : 'warn'
+  return ['down', 'silent', 'disk_full', 'no_majority', 'cut_off', 'stalled'].includes(trouble) ? 'bad' : 'warn'
 }
 
 /** What the processes of a role are for. */
