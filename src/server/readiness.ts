@@ -41,7 +41,7 @@ export function createReadiness(
       if (takesRequests && !intake.connected) intake.connect()
       if (!takesRequests && intake.connected) void intake.disconnect()
       standstill.update(now)
-      // The server stays connected while the order stands still: it can still make events durable, and say why it cannot.
+      // A stalled server stays connected to the brokers: it may still make events durable, or say why it cannot.
       const isStalled = standstill.stalledMs > 0
       const ready = condition.isActive() && intake.connected && !isStalled
       const state = condition.state()

@@ -29,7 +29,7 @@ export const startBrowser = (): Promise<Browser> =>
     args: ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'],
   })
 
-export const consoleUrl = (cluster: Cluster): string => `http://127.0.0.1:${cluster.config.httpPort}`
+export const consoleUrl = (cluster: Pick<Cluster, 'config'>): string => `http://127.0.0.1:${cluster.config.httpPort}`
 
 /**
  * Opens the console until the end of a test. The test fails if the page throws, breaks its Content-Security-Policy, or
@@ -39,7 +39,7 @@ export const consoleUrl = (cluster: Cluster): string => `http://127.0.0.1:${clus
 export async function openConsole(
   t: TestContext,
   browser: Browser,
-  cluster: Cluster,
+  cluster: Pick<Cluster, 'config'>,
   view: string,
   options: BrowserContextOptions = {},
 ): Promise<Page> {

@@ -10,8 +10,8 @@ import { codeOf, isRecorded, SUCCESS } from './window.ts'
 
 export const UNAVAILABLE = (why: string): Outcome => ({ refusal: refuse('unavailable', `${why}; try again`) })
 
-/** Without a quorum, the retry is told so. With one, a silent member holds writes up until ref acts. */
-const LATE = UNAVAILABLE('the write was not finished in time: a server is slow or down, and ref may be down too')
+/** Without a quorum, the retry is told so. With one, a silent member holds writes up until a view leaves it out. */
+const LATE = UNAVAILABLE('the write was not finished in time: a server is slow or down')
 
 /** Answers waiters of `durable` services whose events are on a quorum's disks, and notifies the subscribers. */
 export function answerDurable(r: Replica): void {

@@ -1,6 +1,6 @@
 /**
- * Learns from the servers what ref would say about the cluster. A tool needs this while ref is away. It finds the servers
- * at their health ports, which answer even if no broker runs and no server is in a view.
+ * Learns from the servers what ref would say about the cluster. A tool needs this while ref is away. It finds the
+ * servers at their health ports, which answer even if no broker runs and no server is in a view.
  */
 import { lookup } from 'node:dns/promises'
 import { type ListedServer, type RefStatus, readRefStatus, type Whereabouts } from '../../protocol/status.ts'

@@ -69,15 +69,21 @@ test('the command "who" lists users who logged in or wrote, and the library sugg
 
 test('an unserved route is reported', () => fails('call mean 1 2', /^compasso: unavailable: no worker for mean — /))
 
-test('the error names a missing ref, even if a server is missing too', async () => {
-  await lose('ref', 'server-2')
+test('the error names a missing ref, even if the servers are missing too', async () => {
+  await lose('ref', 'server-1', 'server-2', 'server-3')
   await Promise.all([
-    fails('status', /^compasso: ref is down: nothing is ordered .* or check REF_URL\n$/),
+    fails('status', /^compasso: ref is down: no new server can join .* or check REF_URL\n$/),
     fails('call login newbie --deadline 2', /^compasso: \w+: (?!.*majority).*ref is down/),
   ])
   showContainers(['broker', 'running', cluster.config.brokerPort], ['ref', 'exited'])
   await fails('status', /^compasso: ref is down: .* — run docker start c-ref-1\n$/)
   assert.match((await run('doctor')).out, /ref is down[^→]*→ run docker start c-ref-1\n/)
+})
+
+test("while the container of ref is down, status runs in a server's, and forget says that it needs ref", async () => {
+  showContainers(['broker', 'running', cluster.config.brokerPort], ['ref', 'exited'], ['server', 'running'])
+  assert.equal((await run('status')).out, 'docker exec c-server-2 compasso status\n')
+  await fails('forget 2', /^compasso: forget needs ref, which is down — run docker start c-ref-1\n$/)
 })
 
 test('the error names a missing broker, and status still finds the container of ref', async () => {

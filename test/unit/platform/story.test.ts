@@ -218,6 +218,24 @@ test('the common log leaves out routine work, and says once that ref is down and
   )
 })
 
+test('a view that a server issues says so, and each server says when its order stands still', () => {
+  const view = { view: 5, members: [1, 3], quorum: 2, left_out: [2], stopped: [], back: [], joined: [] }
+  const lines = tell([
+    [0, 'server-1', 'new view', { level: 40, role: 'server', ...view }],
+    [9, 'server-1', 'the order stands still', { level: 40, silent: [3] }],
+    [20, 'server-1', 'the order goes on', { stalled_ms: 16_000 }],
+  ])
+  assert.deepEqual(
+    lines.map((line) => line.slice(10)),
+    [
+      'server-1  this server stands in for ref and issues view 5',
+      'server-1  WARN server 2 is gone; servers 1 and 3 go on',
+      'server-1  WARN the order stands still on this server, which waits for server 3',
+      'server-1  the order goes on after 16.0 s',
+    ],
+  )
+})
+
 test('neither a joining server nor a start that still lacks a server causes a warning', () => {
   const change = { level: 40, ...view([1, 2], { left_out: [3], joined: [1] }) }
   assert.deepEqual(

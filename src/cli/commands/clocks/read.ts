@@ -36,9 +36,9 @@ export type Clocks = {
 
 /** Asks all processes. @throws {Failure} if neither ref nor a server answers */
 export async function readClocks(config: Config): Promise<Clocks> {
-  const { ref, rows } = await readStatus(config)
+  const { ref, rows, isRefAway } = await readStatus(config)
   const others = await readOthers({ ...config, replicas: Math.min(99, Math.max(config.replicas, ref.total)) })
-  const refClock: ProcessClocks = { name: 'ref', role: 'ref', clock: readClock(ref.clock) }
+  const refClock: ProcessClocks = { name: 'ref', role: 'ref', clock: isRefAway ? null : readClock(ref.clock) }
   const own: ProcessClocks = { name: 'this command', role: 'tool', clock: ownClock.now }
   return summarise([refClock, ...others, ...rows.map(serverClocks), own])
 }

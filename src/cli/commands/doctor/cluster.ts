@@ -103,7 +103,9 @@ async function askServers(
 
 export function checkServers({ ref, rows, isRefAway }: Status): Finding[] {
   const followsLog = ref.engine === 'log'
-  const members = ref.view?.members.length ?? rows.filter(({ member }) => member).length
+  // Without a majority, the last view still has the servers that are gone.
+  const view = lacksMajority(ref) ? null : ref.view
+  const members = view?.members.length ?? rows.filter(({ member }) => member).length
   const counted = followsLog
     ? `${members} of ${ref.total} servers follow the log`
     : `${members} of ${ref.total} servers are members, ${ref.view?.quorum ?? 'a majority'} needed`
