@@ -27,7 +27,7 @@ export async function diagnose(said: string, config: Config): Promise<Cause> {
   if (config.keyFile !== null || isLocal(config.refUrl) !== isLocal(config.brokerUrls[0]!)) return plain
   // In Docker, only containers can reach ref and the servers.
   const isHidden = ref === 'refused' && isLocal(config.refUrl)
-  const what = (await askCluster(config)) ?? plain.what
+  const what = (await askCluster(config, ref === 'there')) ?? plain.what
   const cause = (isHidden && what === plain.what ? await countContainers(config) : null) ?? { ...plain, what }
   // The servers go on without ref, so its absence is never the whole cause.
   if (ref === 'silent') return { what: `${cause.what}; ref does not answer`, advice: `see ${commandName()} doctor` }
@@ -40,10 +40,11 @@ const tooFew = (running: number, total: number): string =>
     : `no majority: only ${running} of ${total} servers ${running === 1 ? 'is' : 'are'} running`
 
 /** @returns what ref or the servers know to be wrong, or null */
-async function askCluster(config: Config): Promise<string | null> {
-  const { describeStandstill, lacksMajority, readStatus } = await import('../commands/status/read.ts')
+async function askCluster(config: Config, hasRef: boolean): Promise<string | null> {
+  const { describeStandstill, lacksMajority, readRoster, readStatus } = await import('../commands/status/read.ts')
   try {
-    const { ref, rows } = await readStatus(config)
+    // Somebody waits for this, and a server may be slow to answer. But without ref, only that shows which ones run.
+    const { ref, rows } = hasRef ? { ...(await readRoster(config)), rows: [] } : await readStatus(config)
     const running = ref.servers.filter(({ alive }) => alive).length
     return lacksMajority(ref) ? tooFew(running, ref.total) : (describeStandstill(rows)?.text ?? null)
   } catch (error) {

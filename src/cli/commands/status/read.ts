@@ -34,7 +34,10 @@ export async function readStatus(config: Config, data?: Data): Promise<Status> {
   return isRefAway ? asFound(ref, rows) : { ref, rows, isRefAway }
 }
 
-async function readRoster(config: Config): Promise<{ ref: RefStatus; credentials: Credentials; isRefAway: boolean }> {
+/** Which servers there are, without their own states. @throws like `readStatus` */
+export async function readRoster(
+  config: Config,
+): Promise<{ ref: RefStatus; credentials: Credentials; isRefAway: boolean }> {
   if (config.keyFile !== null)
     throw new Failure("this needs the cluster's own key — run it on the cluster's machine, without KEY_FILE")
   const presence = await presenceOf('ref', config)
