@@ -21,7 +21,7 @@ import {
   type ReplicaMessage,
   sameView,
 } from '../../protocol/replica.ts'
-import type { RefStatus } from '../../protocol/status.ts'
+import type { ListedServer, RefStatus } from '../../protocol/status.ts'
 import type { ServerContext } from '../context.ts'
 import type { Peers } from '../peers/peers.ts'
 import type { PeerLink } from '../ref/asking.ts'
@@ -140,7 +140,14 @@ export function createMembership({ name, logger, messages }: ServerContext, opti
       update([])
       takeView(data.view)
     },
-    roster: () => statusOf(deputy.issuer),
+    roster() {
+      const { cluster, known: view } = replica
+      if (view?.ranks !== undefined && deputy.issuer.view !== null) return statusOf(deputy.issuer)
+      // Under a view without `ranks` the deputy hears no other server, so ref's last list is all that is known.
+      const listed = servers as ListedServer[]
+      const ranks = [...new Set([...(view?.members ?? []), ...listed].map(({ rank }) => rank))].sort((a, b) => a - b)
+      return { cluster, view, total: ranks.length, ranks, servers: listed }
+    },
     stop() {
       stopped = true
       stopBeating()
