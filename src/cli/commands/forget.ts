@@ -1,7 +1,10 @@
 /** `compasso forget`: removes a server that is gone for good, so that it no longer counts for the quorum. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type Command, InvalidArgumentError } from 'commander'
 import { type Config, loadConfig } from '../../platform/config/config.ts'
 import { ask } from '../../platform/net/ask.ts'
+import type { Rank } from '../../protocol/replica.ts'
+import { readRefStatus } from '../../protocol/status.ts'
 import { describeAbsence, presenceOf, whyDown } from '../cluster/down.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
 import { keyOfRef } from '../cluster/keys.ts'
@@ -16,6 +19,9 @@ Examples:
   ./compasso forget 5 --json
 `
 
+const LOOK_MS = 100
+const LIMIT_MS = 15_000
+
 export function addForget(program: Command): void {
   program
     .command('forget')
@@ -27,7 +33,7 @@ export function addForget(program: Command): void {
       const config = loadConfig()
       await requireRef(config)
       const ref = { url: config.refUrl, credentials: (await keyOfRef(config)).credentials }
-      const { ranks } = await ask(ref, 'forget', { rank })
+      const ranks = await forget(ref, rank)
       if (json === true) printJson({ rank, ranks })
       else print(`server ${rank} has been removed`)
     })
@@ -40,6 +46,22 @@ async function requireRef(config: Config): Promise<void> {
   const down = await whyDown('ref', presence, config)
   const why = down === null ? `: ${await describeAbsence('ref', presence, config)}` : `, which is down — ${down.advice}`
   throw new Failure(`forget needs ref${why}`, EXIT.unreachable)
+}
+
+/**
+ * Waits until the servers have installed the view without the rank. If a fault replaces that view first, the rank
+ * counts again (V7), and ref is asked once more.
+ * @returns the ranks that still count
+ */
+async function forget(ref: Parameters<typeof ask>[0], rank: number): Promise<Rank[]> {
+  await ask(ref, 'forget', { rank })
+  for (const until = performance.now() + LIMIT_MS; performance.now() < until; await sleep(LOOK_MS)) {
+    const status = readRefStatus(await ask(ref, 'status', {}))
+    if (status === null || status.settled === false) continue
+    if (!status.ranks.includes(rank as Rank)) return status.ranks
+    await ask(ref, 'forget', { rank })
+  }
+  throw new Error(`the servers have not installed the view without server ${rank}, so it may still count; see status`)
 }
 
 function readRank(text: string): number {
