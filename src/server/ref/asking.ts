@@ -29,6 +29,8 @@ export type PeerLink = {
    * after `limitMs`.
    */
   ask(service: string, data: Data, limitMs?: number): Promise<Data | null>
+  /** Whether the other side is ref, and has not answered for some seconds. */
+  isAway(): boolean
   /** Sets the function that is called when an open connection ends. */
   onLost(listener: () => void): void
   close(): void
@@ -112,6 +114,7 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
         asked.delete(id)
       }
     },
+    isAway: () => contact?.isAway() ?? false,
     onLost(listener) {
       onLost = listener
     },
