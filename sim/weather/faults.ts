@@ -136,7 +136,7 @@ function resetConnections(cluster: Cluster): void {
 }
 
 /**
- * Whether it can be noticed that a disk was set back to a view. `ref` notices it if it knows that the disk has installed
+ * Whether it can be noticed that a disk was set back to a view. `ref` does if it knows that the disk has installed
  * a newer one. If anybody may issue views, every other disk must know that too.
  */
 function canTell(cluster: Cluster, { rank }: SimServer, view: number): boolean {

@@ -144,8 +144,9 @@ function answerWith(state: RefState, input: RefInput, data: Data): RefEffect {
   const status = statusOf(state)
   if (input.type === 'list') return { type: 'reply', data: { list: status.servers } }
   if (input.type !== 'heartbeat') return { type: 'reply', data: input.type === 'status' ? status : data }
-  const { total: _total, ranks: _ranks, settled: _settled, ...answer } = status
-  return { type: 'reply', data: { ...answer, ...data } }
+  const { total: _total, ranks, settled: _settled, ...answer } = status
+  // Followers of a log have no view from which to learn the ranks.
+  return { type: 'reply', data: { ...answer, ...(followsLog(state) && { ranks }), ...data } }
 }
 
 /** The answer to `status`. */

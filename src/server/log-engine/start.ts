@@ -7,6 +7,7 @@ import { everySecond } from '../../platform/base/every-second.ts'
 import type { LogAddress } from '../../platform/config/log-url.ts'
 import type { CheckedFile } from '../../platform/files/check.ts'
 import { measure } from '../../platform/metrics/measure.ts'
+import { readTlsFiles } from '../../platform/net/tls-files.ts'
 import { NO_CLUSTER } from '../../protocol/replica.ts'
 import type { ServerState } from '../../protocol/status.ts'
 import type { ChatState } from '../../services/chat/state.ts'
@@ -30,6 +31,8 @@ const LEASE_MARGIN_MS = 50
 export async function startLogEngine(context: ServerContext, parts: ServerParts, address: LogAddress): Promise<Engine> {
   const { name, instance, logger, clock } = context
   const { rank, disk, intake } = parts
+  // A wrong file stops the server before it has written anything.
+  if (address.tls !== undefined) readTlsFiles(address.tls)
   const before = await loadSaved(disk)
   /** Null while the directory is being loaded or copied. */
   let session: Session | null = null
@@ -51,7 +54,18 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     position: position(),
     clock: clock.now,
   })
-  const readiness = createReadiness(parts, { takesRequests: isFollowing, isActive: isFollowing, state, detail })
+  const readiness = createReadiness(context, parts, {
+    takesRequests: isFollowing,
+    isActive: isFollowing,
+    progress: () => session?.follower.ledger.last.offset ?? 0,
+    isWaiting() {
+      const follower = session?.follower
+      if (follower === undefined || follower.origin === null || follower.hasEnded) return false
+      return follower.batch !== null || follower.connection === null
+    },
+    state,
+    detail,
+  })
   const logIdentity = (): string => session?.follower.ledger.identity ?? before?.checkpoint.ledger.identity ?? ''
   const registration = register(context, parts, before?.checkpoint.cluster ?? NO_CLUSTER, () => ({
     position: position(),
@@ -130,6 +144,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
       const follower = session?.follower
       return {
         ...detail(),
+        ...readiness.outlook(),
         name,
         instance,
         cluster: follower?.cluster ?? NO_CLUSTER,
@@ -141,6 +156,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
         memory: process.memoryUsage().rss,
       }
     },
+    roster: registration.roster,
     readable(fileName) {
       const file = undamaged?.get(fileName)
       return file?.sums.readable(fileName, file.handle.fd) ?? session?.readable(fileName) ?? null

@@ -71,6 +71,7 @@ type Channel = { url: string; connection: Connection }
 export async function createPeers(context: ServerContext, options: PeersOptions): Promise<Peers> {
   const { instance, time, complain } = context
   const receiveBody = overNetwork((body) => receiveMessage(body, options, complain))
+  const receive = (frames: Buffer[]): void => receiveBody(frames[0]!)
   const isOnlyRoute = options.proxies?.isOnlyRoute ?? false
   const isDirect = (): boolean => !isOnlyRoute && !hasNoLinks()
   const route = createRoute(context, {
@@ -80,15 +81,12 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
     onReach: (server, isReached) => options.onReach?.(server, isReached),
     onBody: overNetwork((body) => trace.throughProxy(() => receiveMessage(body, options, complain))),
   })
-  /** A connection that was diverted to the broker brings the requests of clients. They have more frames (K5). */
-  const receive = (frames: Buffer[]): void =>
-    frames.length === 1 ? receiveBody(frames[0]!) : complain('dropped a message that does not come from a server')
   /** The connections made by others, by identity, and those of them that want broadcasts. */
   const callers = new Map<string, Peer>()
   const listeners = new Set<Peer>()
   const listener = await listen(options.url, {
     kind: 'ROUTER',
-    gate: clusterGate(context, 'the peer channel'),
+    gate: clusterGate(context, 'peers'),
     log: createPortLog(context.logger, 'the peer channel'),
     frameBytes: MESSAGE_BYTES,
     onOpen: (peer) => callers.set(peer.identity.toString(), peer),
@@ -110,7 +108,7 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
   const channels = new Map<Instance, Channel>()
   const open = (to: Instance, url: string): Channel => {
     const connection: Connection = dial(url, {
-      ...withClusterKey(context, url),
+      ...withClusterKey(context, url, 'peers'),
       identity: instance,
       heartbeats: true,
       frameBytes: MESSAGE_BYTES,

@@ -29,6 +29,8 @@ export type PeerLink = {
    * after `limitMs`.
    */
   ask(service: string, data: Data, limitMs?: number): Promise<Data | null>
+  /** Whether the other side is ref, and has not answered for some seconds. */
+  isAway(): boolean
   /** Sets the function that is called when an open connection ends. */
   onLost(listener: () => void): void
   close(): void
@@ -65,12 +67,10 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
   let waiting: Frames[] = []
   let onLost = (): void => {}
   const connection = dial(url, {
-    ...withClusterKey(context, url),
+    ...withClusterKey(context, url, peer === 'ref' ? 'ref' : 'peers'),
     identity,
     heartbeats: true,
-    // A connection that was diverted to the broker brings the requests of clients. They have more frames (K5).
-    onMessage: (frames) =>
-      frames.length === 2 ? receive(frames[1]!) : complain(`dropped a message that does not come from ${peer}`),
+    onMessage: (frames) => receive(frames.at(-1)!),
     onLost: () => onLost(),
     onOpen() {
       for (const frames of waiting) connection.send(frames)
@@ -114,6 +114,7 @@ export function connectLink(context: ServerContext, { url, identity, peer, onAns
         asked.delete(id)
       }
     },
+    isAway: () => contact?.isAway() ?? false,
     onLost(listener) {
       onLost = listener
     },

@@ -222,10 +222,27 @@ test('the common log leaves out routine work, and says once that ref is down and
   assert.deepEqual(
     lines.map((line) => line.slice(20)),
     [
-      'WARN ref is down: the servers go on, but none can join or leave',
-      'WARN ref is down: nothing is ordered, as server 2 is gone too',
+      'WARN ref is down: the servers go on, but no new one can join',
       'ref is back after 9.0 s',
       'WARN no worker for mean is connected: its requests fail',
+    ],
+  )
+})
+
+test('a view that a server issues says so, and each server says when its order stands still', () => {
+  const view = { view: 5, members: [1, 3], quorum: 2, left_out: [2], stopped: [], back: [], joined: [] }
+  const lines = tell([
+    [0, 'server-1', 'new view', { level: 40, role: 'server', ...view }],
+    [9, 'server-1', 'the order stands still', { level: 40, silent: [3] }],
+    [20, 'server-1', 'the order goes on', { stalled_ms: 16_000 }],
+  ])
+  assert.deepEqual(
+    lines.map((line) => line.slice(10)),
+    [
+      'server-1  this server stands in for ref and issues view 5',
+      'server-1  WARN server 2 is gone; servers 1 and 3 go on',
+      'server-1  WARN the order stands still on this server, which waits for server 3',
+      'server-1  the order goes on after 16.0 s',
     ],
   )
 })
