@@ -26,7 +26,7 @@ function rosterOf(status: RefStatus): Roster {
 
 /** All servers that run or count for the quorum; null if ref does not answer with a status. */
 export const rosterFromRef = (refUrl: string, limitMs = ROSTER_MS): Promise<Roster | null> =>
-  askRefStatus(at(refUrl, limitMs)).then(rosterOf, () => null)
+  askRefStatus({ ...at(refUrl, limitMs), port: 'ref' }).then(rosterOf, () => null)
 
 /** The same from the servers whose health ports answer; null if none of them knows it. */
 export async function rosterFromServers(processes: Processes, limitMs = ROSTER_MS): Promise<Roster | null> {
