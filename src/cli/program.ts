@@ -58,6 +58,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     one('verify', async () => (await import('./commands/verify.ts')).addVerify),
     one('forget', async () => (await import('./commands/forget.ts')).addForget),
     one('reset', async () => (await import('./commands/reset/reset.ts')).addReset),
+    one('new-log', async () => (await import('./commands/new-log/new-log.ts')).addNewLog),
     one('keys', async () => (await import('./commands/keys.ts')).addKeys),
     one('doctor', async () => (await import('./commands/doctor/doctor.ts')).addDoctor),
     one('logs', async () => (await import('./commands/logs/logs.ts')).addLogs),

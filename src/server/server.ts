@@ -1,10 +1,12 @@
 /** Starts a server: creates its parts in the order in which they need each other, and connects them. */
 
 import { randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { createClock, merge } from '../core/lamport.ts'
 import { rawAt } from '../core/time/physical.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { readCompose } from '../platform/config/compose.ts'
+import type { Config } from '../platform/config/config.ts'
 import { createComplaints } from '../platform/logger/complaints.ts'
 import { trace } from '../platform/logger/trace.ts'
 import { measure } from '../platform/metrics/measure.ts'
@@ -14,7 +16,7 @@ import type { RoleContext } from '../platform/process/role.ts'
 import { createChanges } from '../platform/store/changes.ts'
 import { applyDataMode } from '../platform/store/data-mode.ts'
 import { watchSpace } from '../platform/store/disk-full.ts'
-import { FOLLOWER_FILE, SAVED_FILE } from '../platform/store/format.ts'
+import { FOLLOWER_FILE, planPath, SAVED_FILE } from '../platform/store/format.ts'
 import { type Guard, guardFiles } from '../platform/store/guard.ts'
 import { hasCheckpoint } from '../platform/store/layout.ts'
 import type { StoreOptions } from '../platform/store/store.ts'
@@ -42,7 +44,12 @@ import { findPlace } from './ref/rank.ts'
 import { keepRegistry } from './registry.ts'
 import { createTime } from './time.ts'
 
-const ONE_ENGINE = 'a cluster cannot change its engine, so correct LOG_URL, or start a new cluster in another DATA_DIR'
+const TO_LOG = 'to move the cluster to this log, stop it and run compasso new-log'
+const LEFT_BEHIND = 'if the cluster has moved to a log without this server, move its directory away'
+
+/** What to do if LOG_URL does not fit the cluster or the directory. */
+const engineAdvice = ({ logAddress }: Config): string =>
+  logAddress === null ? `set LOG_URL as for the other servers; ${LEFT_BEHIND}` : `${TO_LOG}; ${LEFT_BEHIND}`
 
 export async function startServer({
   config,
@@ -82,7 +89,7 @@ export async function startServer({
     identity: instance,
     peer: 'ref',
     onAnswer(data) {
-      if (typeof data.unfit === 'string') fatal(`${data.unfit}; ${ONE_ENGINE}`)
+      if (typeof data.unfit === 'string') fatal(`${data.unfit}; ${engineAdvice(config)}`)
       engine?.onRef(data)
       mending.take(data)
     },
@@ -191,10 +198,18 @@ export async function startServer({
 }
 
 async function startEngine(context: ServerContext, parts: ServerParts): Promise<Engine> {
-  const { logAddress } = parts.config
+  const { logAddress, dataDir } = parts.config
   const { directory } = parts.disk
-  if (hasCheckpoint(directory, logAddress === null ? FOLLOWER_FILE : SAVED_FILE))
-    throw new StartError(`${directory} was written ${logAddress === null ? 'with' : 'without'} LOG_URL; ${ONE_ENGINE}`)
+  if (existsSync(planPath(dataDir)))
+    throw new StartError(
+      `the move of ${dataDir} to a new log is not finished; stop the cluster and run compasso new-log`,
+    )
+  if (logAddress === null && hasCheckpoint(directory, FOLLOWER_FILE))
+    throw new StartError(
+      `${directory} was written with LOG_URL; a cluster cannot return to the built-in engine, so set it`,
+    )
+  if (logAddress !== null && hasCheckpoint(directory, SAVED_FILE))
+    throw new StartError(`${directory} was written without LOG_URL; ${engineAdvice(parts.config)}`)
   if (logAddress === null) return startBuiltinEngine(context, parts)
   // The log engine and its AMQP library are loaded only if they are used.
   const { startLogEngine } = await import('./log-engine/start.ts')

@@ -26,7 +26,8 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
   amqp: ['platform', 'protocol', 'client', 'rpc', 'services'],
   cluster: BELOW,
   conformance: ['platform', 'protocol'],
-  cli: [...BELOW, 'client', 'services', 'cluster', 'conformance'],
+  'new-log': [...BELOW, 'server', 'ref'],
+  cli: [...BELOW, 'client', 'services', 'cluster', 'conformance', 'new-log'],
   // The broker's rules (broker/traffic.ts) take time and sockets as arguments, as the core does.
   sim: ['core', 'protocol', 'services', 'broker'],
 }

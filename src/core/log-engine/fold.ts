@@ -49,6 +49,10 @@ export function foldRecord(f: Follower, record: LogRecord): void {
     case 'newer':
       if (f.ledger.members[record.rank]?.session !== record.session) return
       return end(f, 'stop', `server ${record.rank} has a newer version, whose records this one cannot read; upgrade it`)
+    case 'start':
+      // A server whose checkpoint is at this entry does not fold it. Later copies of it have no effect.
+      if (f.ledger.last.offset === 0) end(f, 'behind', `the log begins after position ${record.position}`)
+      return
     case 'join':
       return foldJoin(f, record)
     case 'batch':

@@ -33,6 +33,11 @@ export type Content =
   | { type: 'join'; after: number; writes: readonly string[] }
   /** Events, or none. `number` counts the batches of a session from 1. */
   | { type: 'batch'; number: number; logs: Runs }
+  /**
+   * The first entry of a log that `compasso new-log` has begun. It stands for all events up to `position`, which only
+   * the servers' files have. Versions that do not know this type take it for another program's entry, and stop.
+   */
+  | { type: 'start'; position: number; digest: string }
 
 export type LogRecord = Sender & (Content | { type: 'newer' }) & { lines: Buffer }
 
@@ -53,8 +58,9 @@ export function readRecord(bytes: Buffer): LogRecord | null {
 const isSender = ({ cluster, rank, session, attempt, clock, saved }: Data): boolean =>
   isCluster(cluster) && isRank(rank) && isInstance(session) && [attempt, clock, saved].every(isCount)
 
-function isContent({ type, after, writes, number, logs }: Data): boolean {
+function isContent({ type, after, writes, number, logs, position, digest }: Data): boolean {
   if (type === 'join') return isCount(after) && Array.isArray(writes) && writes.every((one) => typeof one === 'string')
   if (type === 'batch') return isCount(number) && Array.isArray(logs) && (logs.length === 0 || isRuns(logs))
+  if (type === 'start') return isCount(position) && typeof digest === 'string'
   return type === 'probe'
 }

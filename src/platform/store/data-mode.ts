@@ -9,15 +9,20 @@ const READ = 0o444
 /** Such as set-group-ID, with which a folder passes its group on to new files. */
 const SPECIAL = 0o7000
 
+/** Whoever may read the files may enter the folders. */
+const folderModeOf = (dataMode: number): number => dataMode | ((dataMode & READ) >> 2)
+
+/** The umask with which new files get DATA_MODE. */
+export const maskOf = (dataMode: number): number => PERMISSIONS & ~folderModeOf(dataMode)
+
 /**
  * Gives DATA_MODE to a directory, to everything in it, and to all files that this process makes from now on. It leaves
  * the keys alone, and follows no link inside the directory. A failure is only a warning, because some file systems have
  * no modes.
  */
 export function applyDataMode(directory: string, { dataMode, keysDir }: Config, logger: Logger): void {
-  // Whoever may read the files may enter the folders.
-  const folderMode = dataMode | ((dataMode & READ) >> 2)
-  process.umask(PERMISSIONS & ~folderMode)
+  const folderMode = folderModeOf(dataMode)
+  process.umask(maskOf(dataMode))
   const failures: string[] = []
   const visit = (path: string): void => {
     if (path === keysDir) return

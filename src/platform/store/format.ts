@@ -61,6 +61,9 @@ export const savedPath = (directory: string): string => join(privateFolder(direc
 export const FOLLOWER_FILE = 'log.json'
 export const followerPath = (directory: string): string => join(privateFolder(directory), FOLLOWER_FILE)
 
+/** This file is in the data directory while `compasso new-log` changes the servers' directories. */
+export const planPath = (dataDir: string): string => join(dataDir, 'new-log.json')
+
 export type CheckpointFile = typeof SAVED_FILE | typeof FOLLOWER_FILE
 
 /**

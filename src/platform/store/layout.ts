@@ -80,15 +80,19 @@ export function arrange(options: LayoutOptions, file: CheckpointFile): Promise<v
     const other = file === SAVED_FILE ? FOLLOWER_FILE : SAVED_FILE
     if (hasMarker(directory, other) && !hasCheckpoint(directory, other)) await rm(join(directory, other))
     if (wasFlat) await takeCheckpoint(options, file)
-    if ((await readStated(directory, file))?.text !== MARKER) {
-      await replaceFile(join(inside, 'marker'), MARKER)
-      await rename(join(inside, 'marker'), join(directory, file))
-      await syncPath(directory)
-    }
+    if ((await readStated(directory, file))?.text !== MARKER) await putMarker(directory, file)
     await moveRest(options, isMoved)
     // A process that was killed may have left moves that are not durable.
     for (const folder of [inside, directory]) await syncPath(folder)
   }, onFull)
+}
+
+/** Writes the marker of an engine, durably. */
+export async function putMarker(directory: string, file: CheckpointFile): Promise<void> {
+  const written = join(privateFolder(directory), 'marker')
+  await replaceFile(written, MARKER)
+  await rename(written, join(directory, file))
+  await syncPath(directory)
 }
 
 /** Rules 1 and 2. */

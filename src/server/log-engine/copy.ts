@@ -43,6 +43,8 @@ export async function findCheckpoint(
       if (saved === null) continue
       const { cluster, ledger } = saved.checkpoint
       if (cluster !== own.cluster || ledger.last.offset <= own.ledger.last.offset) continue
+      // A server that was left on an earlier log has other offsets.
+      if (![ledger.identity, ''].includes(own.ledger.identity)) continue
       const status = answer && readServerStatus(answer)
       // With other services than a running member, this server would copy for ever.
       const isMember = Object.values(ledger.members).some(({ origin }) => origin === status?.origin)

@@ -51,12 +51,18 @@ const SAVED = z.object({
     }),
   }),
   files: z.record(z.string().refine(isLogName), z.object({ bytes: count, sums: z.string() }).refine(hasAllSums)),
+  stopped: z.boolean().optional(),
 })
 
 /** The content of `log.json`. */
-export type Saved = { checkpoint: FollowerCheckpoint; files: ReturnType<PublicFiles['mark']>['files'] }
+export type Saved = {
+  checkpoint: FollowerCheckpoint
+  files: ReturnType<PublicFiles['mark']>['files']
+  /** The server has stopped cleanly, so the files have every write that it has ever acknowledged. */
+  stopped?: boolean | undefined
+}
 
-const showSaved = (saved: Saved): string => showChecked({ format: FORMAT, ...saved })
+export const showSaved = (saved: Saved): string => showChecked({ format: FORMAT, ...saved })
 
 /** @throws an error that says what is wrong */
 export function readSaved(text: string): Saved {
@@ -83,7 +89,8 @@ export async function loadSaved(disk: LayoutOptions): Promise<Saved | null> {
   return readSavedFile(followerPath(directory))
 }
 
-async function readSavedFile(path: string): Promise<Saved | null> {
+/** @returns null if the file is missing */
+export async function readSavedFile(path: string): Promise<Saved | null> {
   try {
     return readSaved(await readFile(path, 'utf8'))
   } catch (error) {
@@ -102,7 +109,7 @@ export type Directory = {
   /** Appends lines, of which the file has the first `held` bytes already. */
   write(log: string, lines: Uint8Array, held: number): void
   /** Makes the lines that were written so far durable, and then the checkpoint. */
-  checkpoint(checkpoint: FollowerCheckpoint): Promise<void>
+  checkpoint(checkpoint: FollowerCheckpoint, stopped?: boolean): Promise<void>
   /** A public file, or `log.json` for a server that copies. */
   readable(log: string): Readable | null
 }
@@ -137,7 +144,8 @@ export async function openDirectory(
     files.readable().filter(({ log }) => app.folds.has(log)),
   )
 
-  let last = saved
+  let last: Saved = { checkpoint: saved.checkpoint, files: saved.files }
+  if (saved.stopped === true) await save(disk, last)
   let saving = Promise.resolve()
   const directory: Directory = {
     files,
@@ -145,14 +153,14 @@ export async function openDirectory(
       if (held > 0) checked.get(log)!.sums.update(lines.subarray(0, held))
       if (held < lines.length) files.append(log, lines.subarray(held))
     },
-    checkpoint(checkpoint) {
+    checkpoint(checkpoint, stopped = false) {
       const marked = files.mark()
       const next = { checkpoint, files: marked.files }
       saving = saving.then(async () => {
         await marked.sync()
         // The name of a new file must be durable before a checkpoint lists it.
         if (Object.keys(next.files).some((log) => !Object.hasOwn(last.files, log))) await syncPath(disk.directory)
-        await save(disk, next)
+        await save(disk, stopped ? { ...next, stopped } : next)
         last = next
       })
       return saving

@@ -12,7 +12,8 @@ import { otherCluster } from '../ref/rank.ts'
 
 const LEAVE_LIMIT_MS = 500
 const OTHER_LOG =
-  'LOG_URL leads to another log than the one that this cluster follows; all servers need the same LOG_URL, and its nodes must form one cluster'
+  'LOG_URL leads to another log than the one that this cluster follows; all servers need the same LOG_URL, and its ' +
+  'nodes must form one cluster. If the cluster has moved to a new log without this server, also move its directory away'
 const NO_VIEWS = {
   fresh: true,
   installed: null,

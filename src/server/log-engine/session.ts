@@ -124,7 +124,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
     steps.stop()
     connection?.close()
     await guard?.stop()
-    if (!space.isFull) await directory.checkpoint(checkpointOf(follower))
+    if (!space.isFull) await directory.checkpoint(checkpointOf(follower), follower.isLevel && !follower.hasEnded)
     directory.files.close()
   }
   return {

@@ -125,7 +125,7 @@ test('a second cluster, another engine and a truncated log are refused, and the 
   await assert.rejects((await start(t, url, 1, cluster)).ready, /the log has forgotten events/)
   await assert.rejects(
     (await start(t, '', 1, cluster)).ready,
-    /was written with LOG_URL; a cluster cannot change its engine/,
+    /was written with LOG_URL; a cluster cannot return to the built-in engine/,
   )
   assert.deepEqual(cluster.publicFiles(), files)
 })

@@ -25,7 +25,18 @@ const pathOf = (command: Command): string =>
   command.parent === null ? '' : `${pathOf(command.parent)} ${command.name()}`.trim()
 
 /** Those that print no data, or have a form of their own for programs. */
-const NO_JSON = new Set(['', 'start', 'menu', 'completion', 'logs', 'logs export', 'playlist', 'keys', 'reset'])
+const NO_JSON = new Set([
+  '',
+  'start',
+  'menu',
+  'completion',
+  'logs',
+  'logs export',
+  'playlist',
+  'keys',
+  'reset',
+  'new-log',
+])
 
 test('every command has a description and examples of its own', () => {
   for (const command of below(program)) {

@@ -7,6 +7,7 @@ import { type Config, loadConfig } from '../../../platform/config/config.ts'
 import { type DirectoryLock, holderOf, lockDirectory } from '../../../platform/disk/lock.ts'
 import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { loadServices } from '../../../platform/process/plugins.ts'
+import { planPath } from '../../../platform/store/format.ts'
 import { createApplication, NO_HOST } from '../../../services/index.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
 import { probe } from '../../cluster/probe.ts'
@@ -89,6 +90,8 @@ async function removeData(dataDir: string, logs: readonly string[]): Promise<voi
   try {
     for (const place of [dataDir, ...folders.map(({ path }) => path)]) locks.push(await lockDirectory(place))
     for (const folder of folders) await removeFiles(folder)
+    // The plan of an interrupted `compasso new-log` would keep a new cluster from starting.
+    for (const ending of ['', '.new']) await rm(planPath(dataDir) + ending, { force: true })
   } finally {
     for (const lock of locks) await lock.release()
   }

@@ -1,0 +1,93 @@
+/** Carries out a plan. Every step can be repeated, and none takes a line out of a public file (M2, M5). */
+import { constants } from 'node:fs'
+import { mkdir, open, readdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { crc32 } from 'node:zlib'
+import { firstCheckpoint } from '../core/log-engine/follower.ts'
+import { readRecord } from '../core/log-engine/record.ts'
+import type { Entry, FollowerCheckpoint } from '../core/log-engine/state.ts'
+import { StartError } from '../platform/base/start-error.ts'
+import { replaceFile, syncPath } from '../platform/disk/atomic.ts'
+import { privateFolder } from '../platform/disk/private-folder.ts'
+import { checkFiles, closeFiles } from '../platform/files/check.ts'
+import { publicPath } from '../platform/files/files.ts'
+import { readAt } from '../platform/files/lines.ts'
+import { FOLLOWER_FILE, followerPath, planPath, SAVED_FILE } from '../platform/store/format.ts'
+import { putMarker } from '../platform/store/layout.ts'
+import { saveState, stateFile } from '../ref/state-file.ts'
+import { showSaved } from '../server/log-engine/directory.ts'
+import { type Plan, savePlan } from './plan.ts'
+
+const CHUNK_BYTES = 4 << 20
+/** What only the built-in engine keeps in `private`. */
+const OF_BUILTIN = /^(?:journal-\d+\.(?:wal|free)|(?:journal\.free|server\.json|window|suspect)(?:\.new)?)$/
+
+/**
+ * @param first the first entry of the new log
+ * @param writes the write services that the servers are expected to have
+ * @throws {StartError} if a file was changed since the plan was made
+ */
+export async function applyPlan(dataDir: string, plan: Plan, first: Entry, writes: readonly string[]): Promise<void> {
+  await savePlan(dataDir, plan)
+  const checkpoint = checkpointAt(plan, first, writes)
+  const files = Object.fromEntries(Object.entries(plan.files).map(([log, { bytes, sums }]) => [log, { bytes, sums }]))
+  for (const { rank, has } of plan.servers) {
+    const directory = join(dataDir, `server-${rank}`)
+    for (const [log, file] of Object.entries(plan.files)) {
+      const donor = publicPath(join(dataDir, `server-${plan.donor}`), log)
+      await completeFile(publicPath(directory, log), has[log] ?? 0, donor, file)
+    }
+    await syncPath(directory)
+    const { whole, damaged } = await checkFiles(directory, files, Number.POSITIVE_INFINITY)
+    await closeFiles(whole)
+    if (damaged.length > 0)
+      throw new StartError(`in ${directory}, ${damaged[0]!.text}. Put the file back, and run the command again`)
+    await replaceFile(followerPath(directory), showSaved({ checkpoint, files, stopped: true }))
+    await putMarker(directory, FOLLOWER_FILE)
+    await removeBuiltin(directory)
+  }
+  const { ranks, names, withDisks } = plan.ref
+  const installed = Object.fromEntries(withDisks.map((rank) => [rank, 0]))
+  const { cluster, ledger } = checkpoint
+  await mkdir(join(dataDir, 'ref'), { recursive: true })
+  saveState(stateFile(join(dataDir, 'ref')), { cluster, ranks, names, view: null, installed, log: ledger.identity })
+  await syncPath(dataDir)
+  await rm(planPath(dataDir))
+  await syncPath(dataDir)
+}
+
+function checkpointAt({ start }: Plan, first: Entry, writes: readonly string[]): FollowerCheckpoint {
+  const { joins, ...reached } = start
+  const { offset, cursor, bytes } = first
+  const last = { offset, cursor, sum: crc32(bytes) }
+  const { ledger } = firstCheckpoint(start.cluster)
+  const identity = readRecord(bytes)!.session
+  return { ...reached, ledger: { ...ledger, identity, last, bytes: bytes.length, joins, writes } }
+}
+
+/** Writes a file from byte `has` on, over whatever a torn write has left there. */
+async function completeFile(path: string, has: number, donor: string, file: Plan['files'][string]): Promise<void> {
+  const lines = Buffer.from(file.lines, 'base64')
+  const from = file.bytes - lines.length
+  const handle = await open(path, constants.O_WRONLY | constants.O_CREAT)
+  try {
+    for (let at = has; at < file.bytes; ) {
+      const bytes = at < from ? await readAt(donor, at, Math.min(at + CHUNK_BYTES, from)) : lines.subarray(at - from)
+      if (bytes.length === 0)
+        throw new StartError(`${donor} ends at byte ${at}, too early. Put the file back, and run the command again`)
+      at += (await handle.write(bytes, 0, bytes.length, at)).bytesWritten
+    }
+    await handle.truncate(file.bytes)
+    await handle.sync()
+  } finally {
+    await handle.close()
+  }
+}
+
+/** The public files now have every event of the journal that counts. */
+async function removeBuiltin(directory: string): Promise<void> {
+  const inside = privateFolder(directory)
+  for (const name of await readdir(inside)) if (OF_BUILTIN.test(name)) await rm(join(inside, name))
+  await rm(join(directory, SAVED_FILE), { force: true })
+  for (const folder of [inside, directory]) await syncPath(folder)
+}
