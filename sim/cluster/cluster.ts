@@ -57,6 +57,8 @@ export type RunOptions = {
   rage?: number
   /** Keep the whole trace. */
   trace?: boolean
+  /** Receives the cluster before it runs, for a check that a test adds. */
+  watch?: (cluster: Whole) => void
 }
 
 export function runSeed(seed: number, options: RunOptions = {}): Outcome {
@@ -72,6 +74,7 @@ export function runSeed(seed: number, options: RunOptions = {}): Outcome {
   if (options.trace) world.recorder = recorder
   const { records, moments } = recorder
   let wholeAfterMs = -1
+  options.watch?.(cluster)
   try {
     wholeAfterMs = play(cluster)
   } catch (error) {
@@ -92,7 +95,7 @@ export function runSeed(seed: number, options: RunOptions = {}): Outcome {
   }
 }
 
-type Whole = Cluster & { clients: ReturnType<typeof createClients> }
+export type Whole = Cluster & { clients: ReturnType<typeof createClients> }
 
 function createCluster(world: World, seed: number): Whole {
   const { weather } = world

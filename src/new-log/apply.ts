@@ -11,14 +11,13 @@ import { replaceFile, syncPath } from '../platform/disk/atomic.ts'
 import { privateFolder } from '../platform/disk/private-folder.ts'
 import { checkFiles, closeFiles } from '../platform/files/check.ts'
 import { publicPath } from '../platform/files/files.ts'
-import { readAt } from '../platform/files/lines.ts'
 import { FOLLOWER_FILE, followerPath, planPath, SAVED_FILE } from '../platform/store/format.ts'
 import { putMarker } from '../platform/store/layout.ts'
 import { saveState, stateFile } from '../ref/state-file.ts'
 import { showSaved } from '../server/log-engine/directory.ts'
 import { type Plan, savePlan } from './plan.ts'
+import { PART_BYTES, readPart } from './read-part.ts'
 
-const CHUNK_BYTES = 4 << 20
 /** What only the built-in engine keeps in `private`. */
 const OF_BUILTIN = /^(?:journal-\d+\.(?:wal|free)|(?:journal\.free|server\.json|window|suspect)(?:\.new)?)$/
 
@@ -72,9 +71,7 @@ async function completeFile(path: string, has: number, donor: string, file: Plan
   const handle = await open(path, constants.O_WRONLY | constants.O_CREAT)
   try {
     for (let at = has; at < file.bytes; ) {
-      const bytes = at < from ? await readAt(donor, at, Math.min(at + CHUNK_BYTES, from)) : lines.subarray(at - from)
-      if (bytes.length === 0)
-        throw new StartError(`${donor} ends at byte ${at}, too early. Put the file back, and run the command again`)
+      const bytes = at < from ? await readPart(donor, at, Math.min(at + PART_BYTES, from)) : lines.subarray(at - from)
       at += (await handle.write(bytes, 0, bytes.length, at)).bytesWritten
     }
     await handle.truncate(file.bytes)

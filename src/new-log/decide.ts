@@ -3,16 +3,14 @@ import { join } from 'node:path'
 import { createRefState, type Persisted, persistedOf } from '../core/ref/state.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { publicPath } from '../platform/files/files.ts'
-import { readAt } from '../platform/files/lines.ts'
 import { BlockSums } from '../platform/files/sums.ts'
 import { NO_CLUSTER } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { loadState, stateFile } from '../ref/state-file.ts'
 import { type End, endOfBuiltin, endOfLog, requireCleanStop } from './ends.ts'
 import type { Plan } from './plan.ts'
+import { PART_BYTES, readPart } from './read-part.ts'
 import { type Disk, surveyDisks } from './survey.ts'
-
-const CHUNK_BYTES = 4 << 20
 
 export type Decided = {
   plan: Plan
@@ -103,10 +101,10 @@ async function requirePrefix(disk: Disk, log: string, { donor }: End, from: numb
         `repairs it; or give up those lines: keep a copy of the file, and cut it to ${file.whole} bytes`,
     )
   for (let at = disk === donor ? from : 0; at < file.whole; ) {
-    const to = Math.min(at + CHUNK_BYTES, file.whole, at < from ? from : Number.POSITIVE_INFINITY)
-    const own = await readAt(publicPath(disk.directory, log), at, to)
+    const to = Math.min(at + PART_BYTES, file.whole, at < from ? from : Number.POSITIVE_INFINITY)
+    const own = await readPart(publicPath(disk.directory, log), at, to)
     const wanted =
-      at < from ? await readAt(publicPath(donor.directory, log), at, to) : lines.subarray(at - from, to - from)
+      at < from ? await readPart(publicPath(donor.directory, log), at, to) : lines.subarray(at - from, to - from)
     if (!own.equals(wanted)) {
       const byte = at + own.findIndex((one, index) => one !== wanted[index])
       throw new StartError(

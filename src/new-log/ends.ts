@@ -6,10 +6,10 @@ import { settleOrder, Unsettled } from '../core/restart/settle.ts'
 import { type FoundLine, linesOf } from '../core/restart/tails.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { publicPath } from '../platform/files/files.ts'
-import { readAt } from '../platform/files/lines.ts'
 import { readOrigin } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import type { Plan } from './plan.ts'
+import { readPart } from './read-part.ts'
 import type { BuiltinDisk, Disk, LogDisk } from './survey.ts'
 
 /** Each public file is the donor's, as far as its checksums go, followed by `lines`. */
@@ -82,7 +82,7 @@ export async function endOfLog(disks: readonly LogDisk[]): Promise<End> {
     const wholeOf = ({ files }: LogDisk): number => files.get(log)?.whole ?? 0
     const longest = largest(disks, wholeOf)
     const from = donor.files.get(log)?.sums.length ?? 0
-    const tail = await readAt(publicPath(longest.directory, log), from, wholeOf(longest))
+    const tail = await readPart(publicPath(longest.directory, log), from, wholeOf(longest))
     lines.set(log, tail)
     for (const one of linesOf(log, tail)) found.push({ ...one, name: longest.name, at: from + one.start })
   }

@@ -4,6 +4,7 @@
  *
  * `<name>-stopped` comes from a clean stop. For `<name>-killed`, all processes were killed while a client wrote and a server
  * copied from the others, so its journals are needed. Both have keys and passwords. In `<name>-etcd`, the servers followed a log.
+ * `<name>-moved-etcd` is the killed cluster after `compasso new-log`.
  */
 import { execFileSync } from 'node:child_process'
 import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -15,6 +16,7 @@ import { createTokens } from '../../src/platform/keys/tokens.ts'
 import { CATALOGUE } from '../../src/services/music/tracks.ts'
 import { retrying, startWriter, type Writer } from './clients.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from './cluster.ts'
+import { compasso } from './command.ts'
 import { startEtcd } from './etcd.ts'
 import { type Answered, answer, connectTo, ETCD_FOLDER, KEY_FILE, type Known, packData } from './old-data.ts'
 
@@ -180,6 +182,22 @@ const killed = await withClient(second, async (_, writer) => {
   await second.killAll()
 })
 packData(`${name}-killed`, dataDir, { ...answers, last: killed })
+
+const newLog = await startEtcd()
+try {
+  const env = { ...WITH_KEYS, LOG_URL: newLog.url }
+  const { portOffset } = second
+  const moved = await compasso(['new-log', '--yes'], { ...env, DATA_DIR: dataDir, PORT_OFFSET: String(portOffset) })
+  if (moved.code !== 0) throw new Error(moved.errors)
+  const cluster = await startCluster({ dataDir, portOffset, env })
+  await cluster.ready
+  await cluster.stop({ keepData: true })
+  await newLog.nodes[0]!.kill()
+  cpSync(newLog.nodes[0]!.dataDir, join(dataDir, ETCD_FOLDER), { recursive: true })
+  packData(`${name}-moved-etcd`, dataDir, { ...answers, last: killed })
+} finally {
+  await newLog.stop()
+}
 rmSync(dataDir, { recursive: true })
 
 const etcd = await startEtcd()

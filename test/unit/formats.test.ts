@@ -129,7 +129,7 @@ test('the format of the file window has a fixture', async () => {
 test("the records in etcd's data are read, and every format of them has a fixture", () => {
   const heads = filesNamed('db').flatMap((path) => readFileSync(path, 'latin1').match(/\{"compasso":\d+,.*\n/g) ?? [])
   const records = heads.map((head) => readRecord(Buffer.from(head, 'latin1')))
-  assert.deepEqual(new Set(records.map((record) => record?.type)), new Set(['probe', 'join', 'batch']))
+  assert.deepEqual(new Set(records.map((record) => record?.type)), new Set(['probe', 'join', 'batch', 'start']))
   const formatOf = (head: string): number => JSON.parse(head).compasso
   const { cluster, rank, session, attempt, clock, saved } = records[0]!
   const written = makeRecord({ cluster, rank, session, attempt, clock, saved }, { type: 'probe' }, '')

@@ -1,0 +1,42 @@
+/** Moves stored data directories, with a first entry that no log has seen. */
+import { readdirSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { makeRecord } from '../../../src/core/log-engine/record.ts'
+import { applyPlan } from '../../../src/new-log/apply.ts'
+import { decidePlan } from '../../../src/new-log/decide.ts'
+import { loadPlan, type Plan } from '../../../src/new-log/plan.ts'
+import type { Application } from '../../../src/protocol/service.ts'
+import { createApplication } from '../../../src/services/index.ts'
+import { ETCD_FOLDER, type Known, unpackData } from '../../support/old-data.ts'
+import { copyOf, newDirectory } from '../platform/store-harness.ts'
+
+const app = createApplication() as Application
+export const IDENTITY = 'the-new-log'
+
+const unpacked = new Map<string, { folder: string; known: Known }>()
+
+/** A copy of a fixture, without the large files that no move reads. */
+export function unpack(name: string): { dataDir: string; known: Known; path(file: string): string } {
+  if (!unpacked.has(name)) {
+    const folder = newDirectory()
+    unpacked.set(name, { folder, known: unpackData(name, folder) })
+    for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }))
+      if (file === ETCD_FOLDER || file.endsWith('.free')) rmSync(join(folder, file), { recursive: true })
+  }
+  const { folder, known } = unpacked.get(name)!
+  const dataDir = copyOf(folder)
+  return { dataDir, known, path: (file) => join(dataDir, file) }
+}
+
+export const decide = async (dataDir: string, isLost = false): Promise<Plan> =>
+  (await decidePlan({ dataDir, app, replicas: 3, isLost })).plan
+
+/** Does to the files what the command does. */
+export async function move(dataDir: string, isLost = false): Promise<Plan> {
+  const plan = (await loadPlan(dataDir)) ?? (await decide(dataDir, isLost))
+  const { cluster, clock, position, digest } = plan.start
+  const sender = { cluster, rank: plan.donor, session: IDENTITY, attempt: 1, clock, saved: 0 }
+  const bytes = makeRecord(sender, { type: 'start', position, digest }, '')
+  await applyPlan(dataDir, plan, { offset: 1, cursor: 2, bytes }, app.writes)
+  return plan
+}
