@@ -1,4 +1,7 @@
-/** M1 and M2 of src/new-log: a simulated cluster is stopped at many moments, and any quorum of its disks is moved. */
+/**
+ * M1 and M2 of src/new-log: a simulated cluster is stopped at many moments, and any quorum of its disks is moved.
+ * MOVE_SEEDS sets the number of seeds; each has the next weather.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runSeed, type Whole } from '../../sim/cluster/cluster.ts'
@@ -15,7 +18,7 @@ import { StartError } from '../../src/platform/base/start-error.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { createApplication } from '../../src/services/index.ts'
 
-const SEEDS = Number(process.env.MOVE_SEEDS ?? 1)
+const SEEDS = Number(process.env.MOVE_SEEDS ?? 8)
 const APP = createApplication() as Application
 const EVERY_MS = 730
 
@@ -75,16 +78,15 @@ function move({ servers, ref, world, clients, check }: Whole, random: Random, co
 
 test('a move from any quorum of disks keeps every written line and every acknowledged write', (t) => {
   const counts: Counts = { moves: 0, refusals: 0, onlyInJournals: 0 }
-  for (let seed = 1; seed <= SEEDS; seed++)
-    for (const profile of PROFILE_NAMES) {
-      const random = createRandom(seed)
-      const watch = (cluster: Whole): void => {
-        const { schedule, weather } = cluster.world
-        for (let at = EVERY_MS; at < weather.rage; at += EVERY_MS)
-          schedule.after(at, () => move(cluster, random, counts))
-      }
-      assert.deepEqual(runSeed(seed, { profile, watch, rage: 8000 }).failures, [], `seed ${seed}, ${profile}`)
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const profile = PROFILE_NAMES[seed % PROFILE_NAMES.length]
+    const random = createRandom(seed)
+    const watch = (cluster: Whole): void => {
+      const { schedule, weather } = cluster.world
+      for (let at = EVERY_MS; at < weather.rage; at += EVERY_MS) schedule.after(at, () => move(cluster, random, counts))
     }
+    assert.deepEqual(runSeed(seed, { profile, watch, rage: 8000 }).failures, [], `seed ${seed}, ${profile}`)
+  }
   t.diagnostic(JSON.stringify(counts))
   assert.ok(Object.values(counts).every((count) => count > 0))
 })

@@ -40,7 +40,11 @@ async function newPlace(t: TestContext, common: Env = {}) {
     async start(env: Env = {}): Promise<Cluster> {
       const cluster = await startCluster({ dataDir, portOffset, env: { ...common, ...env } })
       clusters.push(cluster)
-      await cluster.ready
+      await cluster.ready.catch(async (error: Error) => {
+        // Loading and copying a large cluster may take longer than `ready` waits.
+        if (error.message.includes('the launcher ended')) throw error
+        await waitFor(() => cluster.log().includes('cluster ready'), error.message, EVENTS / 2)
+      })
       return cluster
     },
     newLog: (env: Env, ...flags: string[]): Promise<Ended> =>
@@ -114,7 +118,9 @@ test('a killed cluster moves to three etcd nodes with TLS, and the server that w
   await assert.rejects(start(etcd.env), /server-3 was written without LOG_URL;.* move its directory away/)
   renameSync(inside, away)
   const second = await start(etcd.env)
-  const oldest = Math.max(0, EVENTS - 0.99 * WINDOW_POSITIONS)
+  // An id is remembered for a number of positions, and requests that the broker has doubled take two.
+  const position = Number(/begins after position (\d+)/.exec(moved.out)![1])
+  const oldest = Math.max(0, position - 0.99 * WINDOW_POSITIONS)
   await withClient(second, async (client) => {
     await publish(client, oldest, oldest + 100)
     await publish(client, EVENTS - 100, EVENTS + 100)

@@ -77,7 +77,7 @@ test('every format of the plan has a fixture that is carried out, and a newer or
   const wanted = await moved(unpack('format-4-killed').dataDir)
   for (let format = 1; format <= PLAN_FORMAT; format++) {
     const { dataDir } = unpack('format-4-killed')
-    cpSync(join(VECTORS, `new-log-${format}.json`), planPath(dataDir))
+    cpSync(join(VECTORS, `new-log-${format}.plan`), planPath(dataDir))
     assert.notEqual(await loadPlan(dataDir), null)
     assert.deepEqual(await moved(dataDir), wanted)
   }
