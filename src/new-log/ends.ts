@@ -37,8 +37,8 @@ export function endOfBuiltin(app: Application, disks: readonly BuiltinDisk[], re
   if (kept.length < quorum) {
     const lacking = namesOf(ref.ranks.filter((rank) => !kept.includes(rank))) || 'the other servers'
     throw new StartError(
-      `the directories of ${quorum} servers are needed, or acknowledged writes could be lost, but those of ${lacking} ` +
-        `are missing, new or from a backup. Bring them here, or start and stop the cluster once; ${GATHER}`,
+      `the directories of ${quorum} servers are needed, or acknowledged writes could be lost, but those of ` +
+        `${lacking} are missing, new or from a backup. Bring them here, or start and stop the cluster once; ${GATHER}`,
     )
   }
   const donor = largest(disks, ({ position }) => position)

@@ -1,4 +1,4 @@
-/** The plan, `DATA_DIR/new-log.json`. It has everything that is needed to finish the work, however far that has come. */
+/** The plan, `DATA_DIR/new-log.json`. It has all that is needed to finish the work, however far that has come. */
 import { readFile } from 'node:fs/promises'
 import { z } from 'zod'
 import { StartError } from '../platform/base/start-error.ts'
