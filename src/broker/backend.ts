@@ -2,13 +2,13 @@
  * One back end of the broker: its workers, and the queue of requests for them.
  *
  * A request goes to the worker with the fewest unanswered requests; equals take turns. So a slow worker gets fewer
- * requests, and a stuck one soon gets none.
+ * requests, and a stuck one soon gets none. A request that is sent again goes to another worker, if one has room.
  */
 
 import type { Gate } from '../platform/net/gates.ts'
 import type { PortLog } from '../platform/net/zmtp/port-log.ts'
 import { listen, type Peer } from '../platform/net/zmtp/zmtp.ts'
-import { GIVE_UP_MS, type Request } from './dispatch.ts'
+import { GIVE_UP_MS, NO_WORKER, type Request } from './dispatch.ts'
 import type { Outlet } from './traffic.ts'
 
 export type BackEnd = Outlet & {
@@ -25,10 +25,12 @@ export type BackEndOptions = {
   /** Makes the frames of a request at the moment it is sent. */
   toFrames(request: Request): Buffer[]
   onReply(frames: Buffer[]): void
+  /** Called when the connection to a worker has closed, with the number that its requests have as `worker`. */
+  onClosed(worker: number): void
   onWorkers(count: number, before: number): void
 }
 
-type Worker = { peer: Peer; unanswered: number; isHeard: boolean }
+type Worker = { number: number; peer: Peer; unanswered: number; isHeard: boolean }
 
 /** A worker is full when more bytes than this are waiting to be sent to it. */
 const FULL_BYTES = 64 * 1024
@@ -40,30 +42,34 @@ export async function createBackEnd({
   log,
   toFrames,
   onReply,
+  onClosed,
   onWorkers,
 }: BackEndOptions): Promise<BackEnd> {
   const workers: Worker[] = []
   let last = 0
+  let lastNumber = NO_WORKER
   /**
    * The queue, in order: requests that found no worker, or only full ones. A request is stamped only when it is sent,
    * and never if it is done before that.
    */
   let waiting: Request[] = []
 
-  const next = (): Worker | null => {
+  const next = (except: number): Worker | null => {
     let best: Worker | null = null
     for (let i = 1; i <= workers.length; i++) {
       const worker = workers[(last + i) % workers.length]!
-      if (worker.peer.unsent < FULL_BYTES && worker.unanswered < (best?.unanswered ?? Infinity)) best = worker
+      if (worker.number === except || worker.peer.unsent >= FULL_BYTES) continue
+      if (worker.unanswered < (best?.unanswered ?? Infinity)) best = worker
     }
     if (best !== null) last = workers.indexOf(best)
     return best
   }
   /** @returns whether a worker took it */
   const give = (request: Request): boolean => {
-    const worker = next()
+    const worker = next(request.worker) ?? next(NO_WORKER)
     if (worker === null) return false
     worker.unanswered++
+    request.worker = worker.number
     worker.peer.send(toFrames(request))
     return true
   }
@@ -80,16 +86,15 @@ export async function createBackEnd({
     // Without this, each small request would cost the broker and the worker a system call of its own.
     gathers: true,
     onOpen(peer) {
-      workers.push({ peer, unanswered: 0, isHeard: true })
+      workers.push({ number: ++lastNumber, peer, unanswered: 0, isHeard: true })
       onWorkers(workers.length, workers.length - 1)
       goOn()
     },
     onClose(peer) {
-      workers.splice(
-        workers.findIndex((worker) => worker.peer === peer),
-        1,
-      )
+      const index = workers.findIndex((worker) => worker.peer === peer)
+      const [closed] = workers.splice(index, 1)
       onWorkers(workers.length, workers.length + 1)
+      onClosed(closed!.number)
     },
     onDrained: goOn,
     onMessage(frames, peer) {

@@ -107,6 +107,7 @@ async function startBackEnds(
       log: createPortLog(logger, `the port for ${name}`),
       toFrames: (request) => traffic.toFrames(request, performance.now()),
       onReply: (frames) => traffic.reply(frames, performance.now(), index),
+      onClosed: (worker) => traffic.workerClosed(index, worker),
       onWorkers(workers, before) {
         logger.tell('info', `a worker ${workers > before ? 'connected' : 'disconnected'}`, { backEnd: name, workers })
         onWorkers?.(workers)

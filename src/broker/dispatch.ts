@@ -9,7 +9,8 @@
  * is lost. Either it was *overtaken*: the same back end has answered another request that was first sent at least
  * OVERTAKEN_MS later. Or the back end is *silent*: it has sent no reply at all for `redispatchMs`. A long queue is not
  * evidence, so both times grow with the recent response times. With large messages and slow disks, replies come in
- * bursts seconds apart, and one worker may be seconds slower than another.
+ * bursts seconds apart, and one worker may be seconds slower than another. A closed connection is proof, and needs no
+ * waiting: see `lostWith`.
  *
  * Limits: a request is sent at most MAX_ATTEMPTS times and given up after GIVE_UP_MS. The table is also limited in
  * bytes and in requests, where each request of a batch counts, because the queue's length decides how long a new
@@ -36,6 +37,8 @@ export type Request = {
   /** When it was last sent to a worker, ms; valid once `attempts` > 0. */
   sentAt: number
   attempts: number
+  /** The worker that got it last and has not handed it back, by its number in the back end; otherwise NO_WORKER. */
+  worker: number
   /** How often a worker has handed the request back because it had too many others. */
   returned: number
   /** The request was answered or given up, and is no longer in the table. */
@@ -44,6 +47,7 @@ export type Request = {
 
 export type DispatchLimits = { redispatchMs: number; maxRequests: number; maxBytes: number }
 
+export const NO_WORKER = 0
 export const MAX_ATTEMPTS = 5
 /** More than a server's time limit (5 s), less than a client's (15 s), so that the client still receives the reason. */
 export const GIVE_UP_MS = 10_000
@@ -73,7 +77,7 @@ export class Dispatch {
   /** Adds a request to the table. The caller must still send it. */
   add(backEnd: number, route: readonly Buffer[], body: Buffer, count: number, now: number, isJson = false): Request {
     const number = ++this.#lastNumber
-    const unsent = { firstSentAt: 0, sentAt: 0, attempts: 0, returned: 0, done: false }
+    const unsent = { firstSentAt: 0, sentAt: 0, attempts: 0, worker: NO_WORKER, returned: 0, done: false }
     const request: Request = { number, backEnd, route, body, isJson, count, cameAt: now, ...unsent }
     this.#waiting.set(number, request)
     this.#bytes += sizeOf(request)
@@ -119,6 +123,7 @@ export class Dispatch {
     request.returned++
     // A request that was handed back has not used up an attempt.
     request.attempts--
+    request.worker = NO_WORKER
     return request
   }
 
@@ -156,6 +161,17 @@ export class Dispatch {
     }
     for (const request of givenUp) this.remove(request)
     return { again, givenUp }
+  }
+
+  /**
+   * The requests to send again at once, because the connection to the only worker that had them has closed. A request
+   * that was sent more than once waits for `sweep`: another worker may still have it, or it may be what kills workers.
+   */
+  lostWith(backEnd: number, worker: number): Request[] {
+    // With such a setting no request is ever repeated, and workers may rely on that.
+    if (this.#limits.redispatchMs >= GIVE_UP_MS) return []
+    const isLost = (one: Request): boolean => one.backEnd === backEnd && one.worker === worker && one.attempts === 1
+    return [...this.#waiting.values()].filter(isLost)
   }
 
   /** Whether the table has reached a limit, so no more requests should be read. */

@@ -233,15 +233,27 @@ export class Traffic {
   /** Sends lost requests again and refuses those that nobody answered. */
   sweep(now: number): void {
     const { again, givenUp } = this.#dispatch.sweep(now, (index) => this.outlets[index]!.open)
-    for (const request of again) {
-      this.counts.redispatched++
-      this.outlets[request.backEnd]!.send(request)
-    }
+    this.#sendAgain(again)
     for (const request of givenUp) {
       const { name, workers } = this.outlets[request.backEnd]!
       if (workers === 0) this.#complain(...noWorker(name))
       const absent = request.backEnd === MAIN ? 'no server is connected to the broker' : noWorkerFor(name)
       this.#refuse(request, workers === 0 ? absent : `back end "${name}" has not replied`, now)
+    }
+  }
+
+  /**
+   * Gives the requests of a server whose connection has closed to the others. The workers of single services do not
+   * recognise repeats, and may be restarted after a request has killed them, so their requests wait for `sweep`.
+   */
+  workerClosed(backEnd: number, worker: number): void {
+    if (backEnd === MAIN) this.#sendAgain(this.#dispatch.lostWith(backEnd, worker))
+  }
+
+  #sendAgain(requests: readonly Request[]): void {
+    for (const request of requests) {
+      this.counts.redispatched++
+      this.outlets[request.backEnd]!.send(request)
     }
   }
 

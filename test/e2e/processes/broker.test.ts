@@ -85,6 +85,23 @@ test('a request that a worker did not answer is given to another, with the same 
   })
 })
 
+test('the requests of a server whose connection closes go to another one without waiting', async () => {
+  await withCleanup(async (atEnd) => {
+    // The broker gives a request up after 10 s, so waiting for this long is the same as not sending it again.
+    const { ports } = await startBroker(atEnd, { REDISPATCH_MS: '9999' })
+    let taken = 0
+    const lost = dealerWorker(ports.back, atEnd, () => {
+      taken++
+      return null
+    })
+    const answer = plainClient(ports.front, atEnd)(request('sum'))
+    await until(() => taken === 1, 'the request')
+    dealerWorker(ports.back, atEnd, (frames) => echo(frames.at(-1)!))
+    lost.close()
+    assert.equal(((await answer) as { data: { status: string } }).data.status, 'OK')
+  })
+})
+
 test('no request is lost when workers are killed under load', async () => {
   await withCleanup(async (atEnd) => {
     const { ports } = await startBroker(atEnd)

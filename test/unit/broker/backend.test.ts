@@ -12,11 +12,13 @@ async function setUp(t: TestContext) {
   const url = `tcp://127.0.0.1:${port}`
   const table = new Dispatch({ redispatchMs: 500, maxRequests: 1000, maxBytes: 1 << 20 })
   const replies: string[] = []
+  const closed: number[] = []
   const backEnd = await createBackEnd({
     name: 'servers',
     url,
     toFrames: ({ body }) => [body],
     onReply: (frames) => replies.push(String(frames[0])),
+    onClosed: (worker) => closed.push(worker),
     onWorkers() {},
   })
   t.after(() => backEnd.close())
@@ -34,7 +36,7 @@ async function setUp(t: TestContext) {
     await waitFor(() => backEnd.workers > before && line.isOpen, 'the worker')
     return { got, answer: (text: string) => line.send([Buffer.from(text)]), close: () => line.close() }
   }
-  return { backEnd, port, replies, send, work }
+  return { backEnd, closed, port, replies, send, work }
 }
 
 test('requests wait for a worker in order, and finished ones are skipped', async (t) => {
@@ -79,4 +81,30 @@ test('a worker that answers gets more requests than one that hangs', async (t) =
     await waitFor(() => replies.length > answered, 'the answer')
   }
   assert.deepEqual([still.got.length, quick.got.length], [1, 19])
+})
+
+test('a closed worker is named by the number that its requests have', async (t) => {
+  const { closed, send, work } = await setUp(t)
+  const first = await work()
+  const kept = send('a')
+  const second = await work()
+  const lost = send('b')
+  await waitFor(() => first.got.length === 1 && second.got.length === 1, 'the requests')
+  second.close()
+  await waitFor(() => closed.length === 1, 'the worker to be gone')
+  assert.deepEqual(closed, [lost.worker])
+  await work()
+  assert.equal(new Set([kept.worker, lost.worker, send('c').worker]).size, 3, 'no number is used twice')
+})
+
+test('a request is repeated to another worker even if that is busier, and to the same one if it is alone', async (t) => {
+  const { backEnd, send, work } = await setUp(t)
+  const busy = await work()
+  const repeated = send('a')
+  backEnd.send(repeated)
+  send('b')
+  const paused = await work()
+  backEnd.send(send('c'))
+  await waitFor(() => busy.got.length + paused.got.length === 5, 'the requests')
+  assert.deepEqual([busy.got, paused.got], [['a', 'a', 'b', 'c'], ['c']])
 })

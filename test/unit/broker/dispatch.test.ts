@@ -254,3 +254,21 @@ test('every request has one outcome and at most five justified dispatches, and t
     { numRuns: 300 },
   )
 })
+
+test('a closed worker loses the unanswered requests that no other worker has had', () => {
+  const { dispatch, send } = start()
+  const sendTo = (worker: number, backEnd = 0): Request => Object.assign(send(0, backEnd), { worker })
+  const [lost, answered, repeated, returned] = [sendTo(1), sendTo(1), sendTo(2), sendTo(2)]
+  sendTo(2)
+  sendTo(1, 1)
+  dispatch.reply(answered.number, 1)
+  for (const request of [repeated, returned]) dispatch.sent(Object.assign(request, { worker: 1 }), 600)
+  dispatch.handedBack(returned.number, 601)
+  assert.deepEqual(dispatch.lostWith(0, 1), [lost])
+})
+
+test('a broker that is set to repeat nothing does not repeat the requests of a closed worker', () => {
+  const dispatch = new Dispatch({ ...LIMITS, redispatchMs: GIVE_UP_MS })
+  dispatch.sent(Object.assign(dispatch.add(0, ROUTE, BODY, 1, 0), { worker: 1 }), 0)
+  assert.deepEqual(dispatch.lostWith(0, 1), [])
+})

@@ -6,7 +6,7 @@ import { MAX_WAITING, type Outlet, Traffic } from '../../../src/broker/traffic.t
 import { withTell } from '../../../src/platform/logger/logger.ts'
 import { lastClock, setLastClock, WIDE } from '../../../src/protocol/carried.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
-import { mayHandBack, restamp, stampClock, stampNumber, writeStamp } from '../../../src/protocol/stamp.ts'
+import { mayHandBack, restamp, stampClock, stampId, stampNumber, writeStamp } from '../../../src/protocol/stamp.ts'
 
 const BOOT = Buffer.alloc(8, 1)
 const EMPTY = Buffer.alloc(0)
@@ -29,6 +29,7 @@ function start(): {
     const mine: Buffer[][] = []
     sent.push(mine)
     const send = (request: Request): void => {
+      request.worker = 1
       mine.push(traffic.toFrames(request, 0))
     }
     traffic.outlets.push({ name: 'servers', workers: 1, waiting: 0, open: true, send, ...state })
@@ -194,4 +195,25 @@ test('a route without a worker refuses the library at once, and keeps the reques
   assert.deepEqual([reasons(), queued.length], [['no worker for mean'], 1])
   traffic.sweep(10_000)
   assert.deepEqual(reasons(), ['no worker for mean', 'no worker for mean'])
+})
+
+test("a closed server's request is sent again at once under the same id, but only once", () => {
+  const { traffic, sent } = start()
+  traffic.request([Buffer.from('id'), EMPTY, Buffer.from(encode({ service: 'login', data: {} }))], 0)
+  traffic.workerClosed(0, 1)
+  traffic.workerClosed(0, 1)
+  const [first, second, ...more] = sent[0]!.map((frames) => stampId(frames[1]!, 0))
+  assert.deepEqual([second, more, traffic.counts.redispatched], [first, [], 1])
+})
+
+test("the request of a single service's closed worker waits for the usual time", () => {
+  const { traffic, sent, outlet } = start()
+  outlet({ name: 'mean' })
+  traffic.routes.set('mean', 1)
+  traffic.request([Buffer.from('id'), EMPTY, ask('mean')], 0)
+  traffic.workerClosed(1, 1)
+  traffic.sweep(499)
+  assert.equal(sent[1]!.length, 1)
+  traffic.sweep(500)
+  assert.equal(sent[1]!.length, 2)
 })
