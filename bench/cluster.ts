@@ -5,6 +5,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { compareServers, serversIn } from '../src/platform/files/compare.ts'
 import { PORTS } from '../src/protocol/ports.ts'
 import type { TestLog } from '../test/support/engines.ts'
@@ -12,6 +13,7 @@ import { freeOffset } from '../test/support/ports.ts'
 import { atEnd } from './cleanup.ts'
 import type { CompassoTarget } from './drivers/compasso.ts'
 import type { System } from './system.ts'
+import { until } from './until.ts'
 
 export type Cluster = System & {
   target: CompassoTarget
@@ -23,12 +25,18 @@ export type Cluster = System & {
   stop(): Promise<void>
   /** Whether the server is a member and takes requests. */
   isReady(server: string): Promise<boolean>
+  /** Resolves when `ref` answers and all servers are members. */
+  becomesWhole(): Promise<void>
+  /** The highest number of a view in the log so far. */
+  newestView(): number
   /** Whether the files of all servers are equal; waits up to 10 seconds for the last lines. */
   filesAreEqual(): Promise<boolean>
 }
 
-/** The offset of server-1's health port from PORTS.health. */
+/** The offsets of the health ports of ref and of server-1 from PORTS.health. */
+const REF = 0
 const FIRST_SERVER = 11
+const WAKE_MS = 500
 
 /**
  * @param root a compiled checkout of the version
@@ -49,6 +57,28 @@ export async function createCluster(name: string, root: string, servers: number,
     await once(launcher, 'exit')
   }
   atEnd(stop)
+  const pids = (): Record<string, number> =>
+    launcher === null ? {} : { ...childrenOf(launcher.pid!), ...nodes, launcher: launcher.pid! }
+  const isHealthy = (index: number): Promise<boolean> =>
+    fetch(`http://127.0.0.1:${PORTS.health + index + offset}/healthz`).then(
+      ({ ok }) => ok,
+      () => false,
+    )
+  const isReady = (server: string): Promise<boolean> => isHealthy(FIRST_SERVER + names.indexOf(server))
+  const becomesWhole = (): Promise<void> =>
+    until(
+      async () => (await Promise.all([isHealthy(REF), ...names.map(isReady)])).every(Boolean),
+      'the cluster did not become whole',
+    )
+  let newestView = 0
+  /** Processes that must stay down. The launcher replaces a killed one, so its successor is paused as it starts. */
+  let keptDown: readonly string[] = []
+  const readLog = (line: string): void => {
+    newestView = Math.max(newestView, Number(/"view":(\d+)/.exec(line)?.[1] ?? 0))
+    if (keptDown.length === 0 || !line.includes('"child_pid"')) return
+    const { child, child_pid } = JSON.parse(line) as { child: string; child_pid: number }
+    if (keptDown.includes(child)) process.kill(child_pid, 'SIGSTOP')
+  }
   return {
     name,
     driver: join(import.meta.dirname, 'drivers/compasso.js'),
@@ -61,37 +91,49 @@ export async function createCluster(name: string, root: string, servers: number,
     },
     dataDir,
     servers: names,
-    pids: () => (launcher === null ? {} : { ...childrenOf(launcher.pid!), ...nodes, launcher: launcher.pid! }),
+    pids,
     start() {
       launcher = spawn(process.execPath, [join(root, 'dist/src/cluster/main.js')], {
         env: { ...process.env, ...own, LOG_URL: log?.url ?? '', PORT_OFFSET: String(offset) },
         stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
       })
-      return ready(launcher)
+      return ready(launcher, readLog)
     },
     stop,
-    async isReady(server) {
-      const port = PORTS.health + FIRST_SERVER + names.indexOf(server) + offset
-      return fetch(`http://127.0.0.1:${port}/healthz`).then(
-        ({ ok }) => ok,
-        () => false,
-      )
+    isReady,
+    becomesWhole,
+    newestView: () => newestView,
+    async expose({ withRef }, server) {
+      await becomesWhole()
+      const struck = [...(withRef ? ['ref'] : []), names[server % servers]!]
+      const running = (): number[] =>
+        Object.entries(pids()).flatMap(([name, pid]) => (struck.includes(name) ? pid : []))
+      keptDown = struck
+      const repair = async (): Promise<void> => {
+        keptDown = []
+        for (const pid of running()) process.kill(pid, 'SIGCONT')
+        // A server that was paused believes for a moment that it is still a member.
+        await sleep(WAKE_MS)
+        await becomesWhole()
+      }
+      return { pids: running(), repair }
     },
     async filesAreEqual() {
       for (let attempt = 0; attempt < 100; attempt++) {
         const report = await compareServers(dataDir, await serversIn(dataDir))
         if (report.every((file) => file.servers.every((server) => server.sha256 === file.servers[0]?.sha256)))
           return true
-        await new Promise((resolve) => setTimeout(resolve, 100))
+        await sleep(100)
       }
       return false
     },
   }
 }
 
-function ready(launcher: ChildProcess): Promise<void> {
+function ready(launcher: ChildProcess, onLine: (line: string) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     createInterface({ input: launcher.stdout! }).on('line', (line) => {
+      onLine(line)
       if (line.includes('cluster ready')) resolve()
     })
     launcher.once('exit', (code) => reject(new Error(`the cluster ended with code ${code}`)))

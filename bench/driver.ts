@@ -12,8 +12,19 @@ export type Operation = 'publish' | 'spread' | 'sum' | 'users' | 'chat' | 'relay
 /** One client with its own connection. Each function makes the i-th call, and its promise settles when the call is answered. */
 export type Connection = Partial<Record<Operation, (i: number) => Promise<unknown>>>
 
+/** A client that writes durably during a failover. It is connected to a process that the fault spares. */
+export type Writer = {
+  /** The server that leads, counted from 0; null if none does. */
+  leader: number | null
+  write(i: number): Promise<unknown>
+  /** Whether the client repeats a write until it is confirmed. */
+  repeats?: boolean
+}
+
 export type Driver = {
   connect(): Promise<Connection>
+  /** Resolves when all servers hold what the writer writes to. */
+  connectWriter?(): Promise<Writer>
   /** Subscribes one more client to all publications; resolves when the subscription is in effect. */
   listen?(onMessage: () => void): Promise<void>
   /** Makes this process one of several workers that answer `sum`. */

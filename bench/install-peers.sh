@@ -1,8 +1,8 @@
-# Installs the Debian packages of the systems that `npm run bench -- --peers` compares with: RabbitMQ, NATS and Redis.
+# Installs the Debian packages of the peers in `npm run bench -- --peers`: RabbitMQ, NATS, Redis and etcd.
 # No service is started, now or at the next boot: the benchmark runs its own servers.
 set -euo pipefail
 
-packages=(rabbitmq-server nats-server redis-server)
+packages=(rabbitmq-server nats-server redis-server etcd-server)
 sudo=
 [[ $(id -u) == 0 ]] || sudo=sudo
 
@@ -16,6 +16,6 @@ fi
 $sudo apt-get -qq update
 DEBIAN_FRONTEND=noninteractive $sudo apt-get -qq install -y --no-install-recommends "${packages[@]}" >/dev/null
 if [[ -d /run/systemd/system ]]; then
-  $sudo systemctl disable --quiet "${packages[@]}"
+  $sudo systemctl disable --quiet "${packages[@]/etcd-server/etcd}"
 fi
 dpkg-query -W -f '${Package} ${Version}\n' "${packages[@]}"

@@ -4,10 +4,10 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Cluster } from './cluster.ts'
 import { cpuSeconds } from './cpu.ts'
+import { until } from './until.ts'
 
 const IDLE_SECONDS = 10
 const SETTLE_SECONDS = 60
-const LIMIT_MS = 300_000
 
 /** Stops the cluster cleanly and starts it again. @returns seconds until it is ready */
 export async function startUp(cluster: Cluster): Promise<number> {
@@ -76,9 +76,4 @@ async function secondsUntil(done: () => Promise<unknown>): Promise<number> {
   const begun = performance.now()
   await done()
   return (performance.now() - begun) / 1000
-}
-
-async function until(condition: () => Promise<boolean>, failure: string): Promise<void> {
-  for (const deadline = Date.now() + LIMIT_MS; !(await condition()); await sleep(20))
-    if (Date.now() > deadline) throw new Error(`${failure} within ${LIMIT_MS / 1000} s`)
 }

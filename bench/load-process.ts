@@ -3,8 +3,9 @@
  * module> <target as JSON> <length of a message>`.
  */
 import { pathToFileURL } from 'node:url'
-import type { Connection, Driver, OpenDriver, Operation } from './driver.ts'
+import type { Connection, Driver, OpenDriver, Operation, Writer } from './driver.ts'
 import { measureCalls, percentile } from './load.ts'
+import { type Outage, type OutageJob, timeOutage } from './outage.ts'
 
 /** Keeps `inFlight` calls under way for `seconds`, or until `calls` have been made, spread over `connections`. */
 export type LoadJob = {
@@ -15,7 +16,7 @@ export type LoadJob = {
   calls?: number
 }
 export type ListenJob = { listeners: number }
-export type Job = LoadJob | ListenJob | 'heard' | 'serve'
+export type Job = LoadJob | ListenJob | OutageJob | 'heard' | 'serve' | 'leader'
 
 /** Latencies in ms. */
 export type Load = {
@@ -35,12 +36,17 @@ const { open } = (await import(pathToFileURL(module!).href)) as { open: OpenDriv
 const driver: Driver = await open(JSON.parse(target!), Number(bytes))
 const connections: Connection[] = []
 let heard = 0
+let writer: Writer | null = null
 
-const run = async (job: Job): Promise<Load | number> => {
+const run = async (job: Job): Promise<Load | Outage | number | null> => {
   if (job === 'heard') return heard
   if (job === 'serve') {
     await driver.serve!()
     return 0
+  }
+  if (job === 'leader' || 'signal' in job) {
+    writer ??= await driver.connectWriter!()
+    return job === 'leader' ? writer.leader : timeOutage(writer, job)
   }
   if ('listeners' in job) {
     for (let i = 0; i < job.listeners; i++) await driver.listen!(() => heard++)

@@ -3,6 +3,7 @@ import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import type { Job, Load, LoadJob } from './load-process.ts'
+import type { Outage, OutageJob } from './outage.ts'
 import type { System } from './system.ts'
 
 export type Loader = {
@@ -14,6 +15,9 @@ export type Loader = {
   heard(): Promise<number>
   /** Makes the process a worker that answers `sum`. */
   serve(): Promise<void>
+  /** The server that leads, counted from 0; null if none does. */
+  findLeader(): Promise<number | null>
+  strike(job: OutageJob): Promise<Outage>
   stop(): Promise<void>
 }
 
@@ -59,6 +63,8 @@ export async function startLoader(
     async serve() {
       await ask('serve')
     },
+    findLeader: async () => (await ask('leader')) as number | null,
+    strike: async (job) => (await ask(job, job.calmMs + job.limitMs + PATIENCE_MS)) as Outage,
     stop,
   }
 }

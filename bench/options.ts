@@ -1,14 +1,15 @@
 /** The command line of `npm run bench`. */
 import { parseArgs } from 'node:util'
-import { WORKS } from './works.ts'
+import { FAILOVER_WORKS, WORKS } from './works.ts'
 
 export const USAGE = `usage: npm run bench -- [options]
 
   --work publish,sum-1,…   what to measure; by default everything:
-                           ${Object.keys(WORKS).join(', ')}
+                           ${Object.keys(WORKS).join(', ')};
+                           failover stands for ${FAILOVER_WORKS.join(', ')}
   --against REVISION       also measures another version of this repository, in turns; prints ratios
   --engines                also measures Compasso on three nodes of etcd and of RabbitMQ; prints ratios
-  --peers                  also measures RabbitMQ, NATS, Redis and Moleculer, if they are installed
+  --peers                  also measures RabbitMQ, NATS, Redis, Moleculer and etcd, if they are installed
                            (bench/install-peers.sh); prints ratios
   --servers 1,3,5          numbers of servers (3)
   --history 0,1,5          millions of events that exist before the measurement (0)
@@ -49,7 +50,8 @@ export function readOptions(args: string[]): Options {
     if (more.length === 0) return value!
     throw new UsageError(`--${limits[0]} takes one number`)
   }
-  const works = values.work?.split(',') ?? Object.keys(WORKS)
+  const named = values.work?.split(',') ?? Object.keys(WORKS)
+  const works = named.flatMap((key) => (key === 'failover' ? FAILOVER_WORKS : key))
   const unknown = works.find((key) => !(key in WORKS))
   if (unknown !== undefined)
     throw new UsageError(`there is no work ${JSON.stringify(unknown)}; one of ${Object.keys(WORKS).join(', ')}`)

@@ -7,10 +7,10 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Bar, drawBars, type Panel } from './chart.ts'
 import { PEER_NAMES } from './peers/peers.ts'
-import { figure, NOISE, type Row, type Setting } from './report.ts'
+import { figure, hasNoMedian, NO_ANSWER, NOISE, type Row, type Setting } from './report.ts'
 import { root } from './revision.ts'
 import { spreadOf } from './statistics.ts'
-import { WORKS } from './works.ts'
+import { FAILOVER_WORKS, WORKS } from './works.ts'
 
 type Name = keyof Setting
 
@@ -91,6 +91,17 @@ function besidePeers(groups: readonly Row[][]): string {
   return withRounds(table(['work', 'Compasso', ...PEER_NAMES], lines), groups.flat())
 }
 
+function failover(groups: readonly Row[][]): string {
+  const peers = [...new Set(groups.flat().map(({ system }) => system))].filter((name) => name !== 'this')
+  const cell = (row: Row | undefined): string => (row === undefined ? '' : hasNoMedian(row) ? NO_ANSWER : shown(row))
+  const lines = groups.map((group) => [
+    titled(group[0]!),
+    `**${cell(group[0])}**`,
+    ...peers.map((name) => cell(group.find(({ system }) => system === name))),
+  ])
+  return withRounds(table(['fault', 'Compasso', ...peers], lines), groups.flat())
+}
+
 function whereCpuGoes(groups: readonly Row[][]): string {
   const lines = groups.flatMap((group) => {
     const [row] = group
@@ -137,9 +148,11 @@ function draw(file: string, title: string, panels: readonly Panel[]): void {
 }
 
 const usual = usualRows()
-const compared = usual.filter((rows) => rows.some(isPeer))
+const isFailover = (rows: readonly Row[]): boolean => FAILOVER_WORKS.includes(rows[0]!.work)
+const compared = usual.filter((rows) => rows.some(isPeer) && !isFailover(rows))
 const sections = {
   peers: besidePeers(compared),
+  failover: failover(usual.filter(isFailover)),
   cpu: whereCpuGoes(usual),
   ...Object.fromEntries(NAMES.map((name) => [name, growth(name)])),
 }

@@ -1,4 +1,5 @@
 /** The results of a run: one row for each work and system. */
+import { OUTAGE_LIMIT_MS } from './failover.ts'
 import { type Sample, unitOf } from './rounds.ts'
 import { type Spread, spreadOf } from './statistics.ts'
 import type { Unit, Work } from './works.ts'
@@ -18,7 +19,7 @@ export type Row = Setting & {
   system: string
   unit: Unit
   value: Spread
-  /** How many times better the first system is than this one, compared round by round. */
+  /** How many times better the first system is than this one, compared round by round, if that can be said. */
   ratio?: Spread
   rounds: Sample[]
 }
@@ -27,6 +28,12 @@ export type Row = Setting & {
 export const NOISE = 0.2
 /** If subscribers received less than this share of the publications, they did not keep up. */
 const HEARD = 0.95
+export const NO_ANSWER = `no answer within ${OUTAGE_LIMIT_MS / 1000} s`
+
+const isUnanswered = ({ outage }: Sample): boolean => outage?.firstMs === null
+
+/** Whether the median is no measured time, because too many outages did not end. */
+export const hasNoMedian = ({ rounds }: Row): boolean => rounds.filter(isUnanswered).length * 2 >= rounds.length
 
 /** @param samples the samples of each system; all systems are compared with the first one */
 export function rowsOf(
@@ -45,7 +52,8 @@ export function rowsOf(
     })
     const value = spreadOf(rounds.map((sample) => sample.value))
     const row = { work: key, title: work.title, ...setting, system, unit, value, rounds }
-    return index === 0 ? row : { ...row, ratio: spreadOf(ratios) }
+    const isComparable = unit !== 'views' && ![...samples[0]!, ...rounds].some(isUnanswered)
+    return index === 0 || !isComparable ? row : { ...row, ratio: spreadOf(ratios) }
   })
 }
 
@@ -56,10 +64,23 @@ export function describe(rows: readonly Row[]): string {
     const { system, unit, value, ratio } = row
     const spread = `(${figure(value.low, unit)} to ${figure(value.high, unit)})`
     const compared = ratio && `  × ${ratio.median.toFixed(2)} (${ratio.low.toFixed(2)} to ${ratio.high.toFixed(2)})`
-    const costs = describeLoad(row).map((line) => `\n  ${' '.repeat(width)}  ${line}`)
-    return `  ${system.padEnd(width)}  ${figure(value.median, unit)} ${unit}  ${spread}${compared ?? ''}${costs.join('')}`
+    const result = hasNoMedian(row) ? NO_ANSWER : `${figure(value.median, unit)} ${unit}  ${spread}${compared ?? ''}`
+    const details = [...describeLoad(row), ...describeFailover(row)].map((line) => `\n  ${' '.repeat(width)}  ${line}`)
+    return `  ${system.padEnd(width)}  ${result}${details.join('')}`
   })
   return [rows[0]!.title, ...lines].join('\n')
+}
+
+export const describeSample = (sample: Sample, unit: Unit): string =>
+  isUnanswered(sample) ? NO_ANSWER : `${figure(sample.value, unit)} ${unit}`
+
+function describeFailover({ rounds, unit }: Row): string[] {
+  if (unit === 'views') return [`${sum(rounds.map(({ value }) => value))} in all rounds together`]
+  const unanswered = rounds.filter(isUnanswered).length
+  if (unanswered > 0) return [`${unanswered} of ${rounds.length} tries had no answer`]
+  const all = rounds.flatMap(({ outage }) => outage?.allMs ?? [])
+  if (all.length < rounds.length) return []
+  return [`all writes that were under way by then: ${figure(spreadOf(all).median, unit)} ${unit}`]
 }
 
 function describeLoad({ rounds, unit }: Row): string[] {
@@ -90,7 +111,8 @@ function describeLoad({ rounds, unit }: Row): string[] {
 }
 
 export function figure(value: number, unit: Unit): string {
-  if (unit === 'per second') return Math.round(value).toLocaleString('en')
+  if (unit === 'per second' || (unit === 'ms' && value >= 100)) return Math.round(value).toLocaleString('en')
+  if (unit === 'views') return String(value)
   return value.toFixed(unit === 'MB' ? 0 : unit === 'ms' ? 2 : 1)
 }
 

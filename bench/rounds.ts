@@ -1,11 +1,13 @@
 /** Measures one work on several systems in turns, so that other activity on the machine affects all of them alike. */
 import type { Cluster } from './cluster.ts'
+import { measureOutage, OUTAGE_LIMIT_MS } from './failover.ts'
 import { type LoadSample, startLoad } from './load-meter.ts'
+import type { Outage } from './outage.ts'
 import type { System } from './system.ts'
 import type { Unit, Work } from './works.ts'
 
-/** The result of a round: its main figure, and for load all other figures too. */
-export type Sample = { value: number; load?: LoadSample }
+/** The result of a round: its main figure, and the details. An outage that did not end has its limit as `value`. */
+export type Sample = { value: number; load?: LoadSample; outage?: Outage }
 
 export type RoundOptions = {
   rounds: number
@@ -23,7 +25,7 @@ export function unitOf(work: Work): Unit {
 }
 
 /**
- * @param systems for works other than load, only clusters of Compasso
+ * @param systems for works other than load and failover, only clusters of Compasso
  * @param bytes length of a message
  * @param progress called after each round
  * @returns the samples of each system, one per round
@@ -55,8 +57,14 @@ export async function measureWork(
 }
 
 async function startMeter(work: Work, system: System, bytes: number, options: RoundOptions): Promise<Meter> {
-  if ('measure' in work)
-    return { measure: async (round) => ({ value: await work.measure(system as Cluster, round) }), stop: async () => {} }
+  if (!('operation' in work)) {
+    const measure = async (round: number): Promise<Sample> => {
+      if ('measure' in work) return { value: await work.measure(system as Cluster, round, options.seconds) }
+      const outage = await measureOutage(system, work.fault, round, bytes)
+      return { value: outage.firstMs ?? OUTAGE_LIMIT_MS, outage }
+    }
+    return { measure, stop: async () => {} }
+  }
   const { measure, stop } = await startLoad(work, system, bytes)
   await measure(options.warmUpSeconds)
   return {

@@ -5,7 +5,7 @@ import { type Cluster, createCluster } from './cluster.ts'
 import { startLoader } from './loader.ts'
 import type { Options } from './options.ts'
 import { startPeers } from './peers/peers.ts'
-import { figure, type Row, rowsOf, type Setting } from './report.ts'
+import { describeSample, figure, type Row, rowsOf, type Setting } from './report.ts'
 import { buildRevision, root } from './revision.ts'
 import { measureWork, unitOf } from './rounds.ts'
 import type { System } from './system.ts'
@@ -94,8 +94,8 @@ async function measureOne(
   if ('leastServers' in work && setting.servers < work.leastServers!) return []
   const unit = unitOf(work)
   const systems = all.filter(({ works }) => works?.includes(key) ?? true)
-  const samples = await measureWork(work, systems, setting.bytes, options, ({ name }, round, { value }) =>
-    say(`${key}, ${name}, round ${round} of ${options.rounds}: ${figure(value, unit)} ${unit}`),
+  const samples = await measureWork(work, systems, setting.bytes, options, ({ name }, round, sample) =>
+    say(`${key}, ${name}, round ${round} of ${options.rounds}: ${describeSample(sample, unit)}`),
   )
   const names = systems.map(({ name }) => name)
   return rowsOf(key, work, setting, names, samples)

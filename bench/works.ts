@@ -1,9 +1,11 @@
 /** All works that can be measured, in the order of the report. */
 import type { Cluster } from './cluster.ts'
 import type { Operation } from './driver.ts'
+import { viewsUnderLoad } from './failover.ts'
 import { catchUp, idleCpu, memory, recover, startUp } from './life.ts'
+import type { Fault } from './system.ts'
 
-export type Unit = 'per second' | 'ms' | 's' | 'MB' | '% of a core'
+export type Unit = 'per second' | 'ms' | 's' | 'MB' | '% of a core' | 'views'
 
 /** Load from clients that send the next call as soon as one is answered. */
 export type LoadWork = {
@@ -21,12 +23,22 @@ export type LoadWork = {
 export type LifeWork = {
   title: string
   unit: Unit
-  /** @param round counts from 1 */
-  measure(cluster: Cluster, round: number): Promise<number>
+  /** @param round counts from 1  @param seconds the length of a round of load */
+  measure(cluster: Cluster, round: number, seconds: number): Promise<number>
   leastServers?: number
 }
 
-export type Work = LoadWork | LifeWork
+/** The time from a fault until a new write is confirmed. For Compasso, the write is a `login`. */
+export type FailoverWork = { title: string; unit: 'ms'; fault: Fault; leastServers: number }
+
+export type Work = LoadWork | LifeWork | FailoverWork
+
+const failover = (what: string, signal: Fault['signal'], withRef: boolean): FailoverWork => ({
+  title: `${what}, until a write is confirmed`,
+  unit: 'ms',
+  fault: { signal, withRef },
+  leastServers: 3,
+})
 
 export const WORKS: Readonly<Record<string, Work>> = {
   publish: { title: 'durable publish, 1,000 in flight', operation: 'publish', inFlight: 1000 },
@@ -62,4 +74,16 @@ export const WORKS: Readonly<Record<string, Work>> = {
     leastServers: 3,
   },
   start: { title: 'start of the cluster, until it is ready', unit: 's', measure: startUp },
+  kill: failover('kill -9 of a server', 'SIGKILL', false),
+  pause: failover('pause of a server', 'SIGSTOP', false),
+  'kill-ref': failover('kill -9 of ref and a server', 'SIGKILL', true),
+  'pause-ref': failover('pause of ref and a server', 'SIGSTOP', true),
+  views: {
+    title: 'new views without a fault, under full load on a busy machine',
+    unit: 'views',
+    measure: viewsUnderLoad,
+  },
 }
+
+/** The works that `--work failover` stands for. */
+export const FAILOVER_WORKS = Object.keys(WORKS).filter((key) => 'fault' in WORKS[key]!)

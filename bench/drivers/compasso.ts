@@ -85,6 +85,7 @@ export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, pr
         },
       }
     },
+    connectWriter: async () => ({ leader: null, write: () => first.call('login', { user }), repeats: true }),
     listen,
   }
 }

@@ -5,6 +5,7 @@ import { HeardBack, textsOf } from '../../dist/bench/driver.js'
 
 const KEPT = 'kept.messages'
 const RELAYED = 'relayed.messages'
+const FAILOVER = 'failover'
 const PATIENCE_MS = 30_000
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
@@ -14,7 +15,7 @@ export async function open({ server }, bytes) {
   const textOf = textsOf(bytes)
   // All clients use one of the three servers, so that no message has to be forwarded between servers without need.
   const join = () => connect({ servers: server, timeout: PATIENCE_MS })
-  await makeStream(await join())
+  await makeStream(await join(), 'bench', KEPT)
   return {
     async connect() {
       const connection = await join()
@@ -36,6 +37,13 @@ export async function open({ server }, bytes) {
         },
       }
     },
+    async connectWriter() {
+      await makeStream(await join(), FAILOVER, FAILOVER)
+      const connection = await join()
+      const stream = connection.jetstream({ timeout: PATIENCE_MS })
+      const leader = await findLeader(connection)
+      return { leader, write: (i) => stream.publish(FAILOVER, encoder.encode(textOf(i))) }
+    },
     async listen(onMessage) {
       const connection = await join()
       const callback = (_, { data }) => onMessage(decoder.decode(data))
@@ -54,9 +62,23 @@ export async function open({ server }, bytes) {
   }
 }
 
+/** Waits until all replicas of the stream are up to date, and its leader is not the first server, which clients use. */
+async function findLeader(connection) {
+  const ask = async (what) => (await connection.request(`$JS.API.STREAM.${what}.${FAILOVER}`)).json()
+  for (const deadline = Date.now() + PATIENCE_MS; Date.now() < deadline; await sleep(200)) {
+    const { cluster } = await ask('INFO').catch(() => ({}))
+    if (!cluster?.leader || cluster.replicas?.filter(({ current, offline }) => current && !offline).length !== 2)
+      continue
+    const leader = Number(cluster.leader.replace('bench', ''))
+    if (leader !== 0) return leader
+    await ask('LEADER.STEPDOWN').catch(() => {})
+  }
+  throw new Error(`the stream had no leader with two replicas within ${PATIENCE_MS / 1000} s`)
+}
+
 /** Creates a stream that is stored on the disks of three servers. It takes a while until they have elected a leader. */
-async function makeStream(connection) {
-  const stream = { name: 'bench', subjects: [KEPT], storage: StorageType.File, num_replicas: 3 }
+async function makeStream(connection, name, subject) {
+  const stream = { name, subjects: [subject], storage: StorageType.File, num_replicas: 3 }
   for (const deadline = Date.now() + PATIENCE_MS; ; await sleep(200)) {
     try {
       const manager = await connection.jetstreamManager({ timeout: 2000 })

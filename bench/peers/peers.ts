@@ -7,35 +7,47 @@ import { appendFileSync, existsSync, writeFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { root } from '../revision.ts'
 import type { System } from '../system.ts'
-import { freePorts, makeFolder, runServer } from './processes.ts'
+import { freePorts, makeFolder, runServer, type Server } from './processes.ts'
 import { startWorkers } from './workers.ts'
 
+type Started = Pick<System, 'target' | 'pids' | 'expose'>
+
 type Peer = {
+  /** Its first word is the name of its driver. */
   name: string
   /** The program that must be installed; null if the peer is a package in bench/package.json. */
   program: string | null
   works: readonly string[]
-  start(driver: string): Promise<Pick<System, 'target' | 'pids'>>
+  start(driver: string): Promise<Started>
 }
 
 const REQUESTS = ['sum', 'sum-1']
 const PUBLISHING = ['publish', 'publish-1', 'fanout-3', 'fanout-100', 'relay-3']
 const CONNECTIONS = ['clients-200', 'clients-2000']
+const FAILOVER = ['kill', 'pause']
 const THREE = [0, 1, 2]
 
 const PEERS: readonly Peer[] = [
   {
     name: 'RabbitMQ',
     program: '/usr/lib/rabbitmq/bin/rabbitmq-server',
-    works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS],
+    works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...FAILOVER],
     start: startRabbitmq,
   },
-  { name: 'NATS', program: 'nats-server', works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS], start: startNats },
+  {
+    name: 'NATS',
+    program: 'nats-server',
+    works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...FAILOVER],
+    start: startNats,
+  },
   { name: 'Redis', program: 'redis-server', works: PUBLISHING, start: startRedis },
   { name: 'Moleculer', program: null, works: REQUESTS, start: startMoleculer },
+  // With --engines, `etcd` is Compasso on etcd.
+  { name: 'etcd alone', program: 'etcd', works: FAILOVER, start: startEtcd },
 ]
 
-export const PEER_NAMES = PEERS.map(({ name }) => name)
+/** The peers that are measured under load. */
+export const PEER_NAMES = PEERS.filter(({ works }) => works !== FAILOVER).map(({ name }) => name)
 
 /**
  * Starts the peers that support any of the works.
@@ -50,7 +62,7 @@ export async function startPeers(works: readonly string[], say: (text: string) =
   const systems: System[] = []
   for (const { name, works, start } of there) {
     say(`starting ${name}`)
-    const driver = join(root, 'bench/peers', `${name.toLowerCase()}.mjs`)
+    const driver = join(root, 'bench/peers', `${name.split(' ')[0]!.toLowerCase()}.mjs`)
     systems.push({ name, driver, works, ...(await start(driver)) })
   }
   return systems
@@ -70,8 +82,17 @@ function installClients(say: (text: string) => void): void {
     throw new Error("the peers' clients could not be installed; see the output of npm above")
 }
 
+/** The processes of a peer whose servers can be struck by faults. */
+const processesOf = (servers: readonly Server[], workers: Record<string, number> = {}): Omit<Started, 'target'> => ({
+  pids: () => ({ ...Object.fromEntries(servers.map(({ pid }, i) => [`server-${i + 1}`, pid])), ...workers }),
+  async expose({ signal }, leader) {
+    const { pid, restart } = servers[leader]!
+    return { pids: [pid], repair: signal === 'SIGKILL' ? restart : async () => void process.kill(pid, 'SIGCONT') }
+  },
+})
+
 /** A quorum queue confirms a message when it is on the disks of a majority. */
-async function startRabbitmq(driver: string): Promise<Pick<System, 'target' | 'pids'>> {
+async function startRabbitmq(driver: string): Promise<Started> {
   const [mapper, ...ports] = (await freePorts(7)) as [number, ...number[]]
   const shared = makeFolder('rabbitmq')
   const loopback = { ERL_EPMD_PORT: String(mapper), ERL_EPMD_ADDRESS: '127.0.0.1' }
@@ -80,7 +101,7 @@ async function startRabbitmq(driver: string): Promise<Pick<System, 'target' | 'p
   writeFileSync(config, 'cluster_formation.peer_discovery_backend = classic_config\n')
   for (const i of THREE)
     appendFileSync(config, `cluster_formation.classic_config.nodes.${i + 1} = bench${i}@localhost\n`)
-  const pids: Record<string, number> = {}
+  const servers: Server[] = []
   for (const i of THREE) {
     const folder = makeFolder(`rabbitmq-${i}`)
     const server = await runServer('/usr/lib/rabbitmq/bin/rabbitmq-server', [], folder, ports[i]!, {
@@ -101,31 +122,43 @@ async function startRabbitmq(driver: string): Promise<Pick<System, 'target' | 'p
       RABBITMQ_ALLOW_INPUT: '1',
       RABBITMQ_SERVER_START_ARGS: '-noinput',
     })
-    pids[`server-${i + 1}`] = server.pid
+    servers.push(server)
   }
-  const target = { url: `amqp://guest:guest@127.0.0.1:${ports[0]}` }
-  const workers = await startWorkers(driver, [target, target, target])
-  return { target, pids: () => ({ ...pids, ...workers }) }
+  const target = { urls: THREE.map((i) => `amqp://guest:guest@127.0.0.1:${ports[i]}`) }
+  return { target, ...processesOf(servers, await startWorkers(driver, [target, target, target])) }
 }
 
 /** JetStream answers when a majority has received the message. This version cannot wait until it is on their disks. */
-async function startNats(driver: string): Promise<Pick<System, 'target' | 'pids'>> {
+async function startNats(driver: string): Promise<Started> {
   const ports = await freePorts(6)
   const routes = THREE.map((i) => `nats-route://127.0.0.1:${ports[i + 3]}`).join(',')
-  const servers = THREE.map((i) => {
+  const starting = THREE.map((i) => {
     const folder = makeFolder(`nats-${i}`)
     const client = ['--name', `bench${i}`, '--addr', '127.0.0.1', '--port', String(ports[i])]
     const cluster = ['--cluster_name', 'bench', '--cluster', `nats://127.0.0.1:${ports[i + 3]}`, '--routes', routes]
     return runServer('nats-server', [...client, ...cluster, '--jetstream', '--store_dir', folder], folder, ports[i]!)
   })
-  const pids = Object.fromEntries((await Promise.all(servers)).map(({ pid }, i) => [`server-${i + 1}`, pid]))
+  const servers = await Promise.all(starting)
   const target = { server: `127.0.0.1:${ports[0]}` }
-  const workers = await startWorkers(driver, [target, target, target])
-  return { target, pids: () => ({ ...pids, ...workers }) }
+  return { target, ...processesOf(servers, await startWorkers(driver, [target, target, target])) }
+}
+
+/** etcd answers when a write is on the disks of a majority. */
+async function startEtcd(): Promise<Started> {
+  const ports = await freePorts(6)
+  const urls = ports.map((port) => `http://127.0.0.1:${port}`)
+  const members = THREE.map((i) => `bench${i}=${urls[i + 3]}`).join(',')
+  const starting = THREE.map((i) => {
+    const [client, peer] = [urls[i]!, urls[i + 3]!]
+    const clients = ['--listen-client-urls', client, '--advertise-client-urls', client]
+    const peers = ['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', members]
+    return runServer('etcd', ['--name', `bench${i}`, ...clients, ...peers], makeFolder(`etcd-${i}`), ports[i]!)
+  })
+  return { target: { urls: urls.slice(0, 3) }, ...processesOf(await Promise.all(starting)) }
 }
 
 /** The master fsyncs before it answers; WAIT confirms that a replica has received the entry. */
-async function startRedis(): Promise<Pick<System, 'target' | 'pids'>> {
+async function startRedis(): Promise<Started> {
   const ports = await freePorts(3)
   const pids: Record<string, number> = {}
   for (const i of THREE) {
@@ -140,7 +173,7 @@ async function startRedis(): Promise<Pick<System, 'target' | 'pids'>> {
   return { target: { port: ports[0] }, pids: () => pids }
 }
 
-async function startMoleculer(driver: string): Promise<Pick<System, 'target' | 'pids'>> {
+async function startMoleculer(driver: string): Promise<Started> {
   const ports = await freePorts(3)
   const workers = ports.map((port, i) => `127.0.0.1:${port}/worker-${i + 1}`)
   const targets = ports.map((port, i) => ({ workers, port, nodeID: `worker-${i + 1}` }))

@@ -1,5 +1,5 @@
 /** Runs the peers' servers on loopback, with free ports and folders of their own, and removes everything at the end. */
-import { type SpawnOptions, spawn } from 'node:child_process'
+import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:net'
@@ -11,7 +11,11 @@ import { atEnd } from '../cleanup.ts'
 
 const START_LIMIT_MS = 120_000
 
-export type Server = { pid: number; stop(): Promise<void> }
+export type Server = {
+  pid: number
+  /** Starts the server again with its data, after it was killed. */
+  restart(): Promise<void>
+}
 
 /** A folder that is removed at the end. */
 export function makeFolder(name: string): string {
@@ -41,17 +45,40 @@ export async function runServer(
   port: number,
   env: NodeJS.ProcessEnv = {},
 ): Promise<Server> {
+  const start = (): Promise<ChildProcess> => startServer(command, args, folder, port, env)
+  let child = await start()
+  return {
+    get pid() {
+      return child.pid!
+    },
+    async restart() {
+      await kill(child)
+      child = await start()
+    },
+  }
+}
+
+const isOver = (child: ChildProcess): boolean => child.exitCode !== null || child.signalCode !== null
+
+async function kill(child: ChildProcess): Promise<void> {
+  if (isOver(child)) return
+  child.kill('SIGKILL')
+  await once(child, 'exit')
+}
+
+async function startServer(
+  command: string,
+  args: string[],
+  folder: string,
+  port: number,
+  env: NodeJS.ProcessEnv,
+): Promise<ChildProcess> {
   const log = join(folder, 'output.log')
   const output = openSync(log, 'a')
   const options: SpawnOptions = { cwd: folder, stdio: ['ignore', output, output], env: { ...process.env, ...env } }
   const child = spawn(command, args, options)
-  const isOver = () => child.exitCode !== null || child.signalCode !== null
-  const stop = async (): Promise<void> => {
-    if (isOver()) return
-    // The data is deleted anyway, so a clean stop is not needed.
-    child.kill('SIGKILL')
-    await once(child, 'exit')
-  }
+  // The data is deleted anyway, so a clean stop is not needed.
+  const stop = (): Promise<void> => kill(child)
   atEnd(stop)
   await once(child, 'spawn')
   for (
@@ -59,9 +86,9 @@ export async function runServer(
     !(await isListening(`tcp://127.0.0.1:${port}`));
     await sleep(100)
   ) {
-    if (!isOver() && Date.now() < deadline) continue
+    if (!isOver(child) && Date.now() < deadline) continue
     await stop()
     throw new Error(`${command} did not start:\n${readFileSync(log, 'utf8').slice(-2000)}`)
   }
-  return { pid: child.pid!, stop }
+  return child
 }

@@ -5,9 +5,11 @@ import { HeardBack, textsOf } from '../../dist/bench/driver.js'
 const KEPT = 'kept'
 const RELAYED = 'relayed'
 const REPLIES = 'amq.rabbitmq.reply-to'
+const QUORUM = { durable: true, arguments: { 'x-queue-type': 'quorum' } }
 
-/** @type {import('../driver.ts').OpenDriver<{ url: string }>} */
-export async function open({ url }, bytes) {
+/** @type {import('../driver.ts').OpenDriver<{ urls: string[] }>} */
+export async function open({ urls }, bytes) {
+  const [url] = urls
   const textOf = textsOf(bytes)
   await declare(url)
   return {
@@ -24,11 +26,7 @@ export async function open({ url }, bytes) {
       const back = new HeardBack()
       let relaying = null
       return {
-        publish: (i) =>
-          new Promise((resolve, reject) => {
-            const done = (error) => (error ? reject(error) : resolve())
-            confirmed.publish(KEPT, '', Buffer.from(textOf(i)), { persistent: true }, done)
-          }),
+        publish: (i) => publish(confirmed, KEPT, '', textOf(i)),
         sum: (i) =>
           new Promise((resolve) => {
             calls.set(String(i), resolve)
@@ -43,6 +41,16 @@ export async function open({ url }, bytes) {
           return heard
         },
       }
+    },
+    async connectWriter() {
+      // The server through which a quorum queue is declared becomes its leader. Clients use the first server.
+      const leader = 1
+      const queue = `failover-${process.pid}`
+      const declaring = await amqp.connect(urls[leader])
+      await (await declaring.createChannel()).assertQueue(queue, QUORUM)
+      await declaring.close()
+      const confirmed = await (await amqp.connect(url, { noDelay: true })).createConfirmChannel()
+      return { leader, write: (i) => publish(confirmed, '', queue, textOf(i)) }
     },
     async listen(onMessage) {
       const connection = await amqp.connect(url, { noDelay: true })
@@ -62,11 +70,18 @@ export async function open({ url }, bytes) {
   }
 }
 
+/** Resolves when the message is confirmed. */
+const publish = (channel, exchange, key, text) =>
+  new Promise((resolve, reject) => {
+    const done = (error) => (error ? reject(error) : resolve())
+    channel.publish(exchange, key, Buffer.from(text), { persistent: true }, done)
+  })
+
 /** Creates the queues and exchanges if they are missing. Publications go to the quorum queue and to subscribers. */
 async function declare(url) {
   const connection = await amqp.connect(url)
   const channel = await connection.createChannel()
-  await channel.assertQueue(KEPT, { durable: true, arguments: { 'x-queue-type': 'quorum' } })
+  await channel.assertQueue(KEPT, QUORUM)
   await channel.assertExchange(KEPT, 'fanout', { durable: true })
   await channel.bindQueue(KEPT, KEPT, '')
   await channel.assertExchange(RELAYED, 'fanout', { durable: false })

@@ -1,8 +1,9 @@
 /** How the benchmark summarises its rounds, and how it reports an invalid command line. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { OUTAGE_LIMIT_MS } from '../../../bench/failover.ts'
 import { readOptions } from '../../../bench/options.ts'
-import { rowsOf } from '../../../bench/report.ts'
+import { describe, rowsOf } from '../../../bench/report.ts'
 import { WORKS } from '../../../bench/works.ts'
 
 const SETTING = { servers: 3, history: 0, bytes: 100 }
@@ -23,4 +24,21 @@ test('an invalid command line is answered with the accepted values', () => {
   assert.throws(() => readOptions(['--rounds', '1,2']), /--rounds takes one number/)
   assert.throws(() => readOptions(['--work', 'publsh']), /there is no work "publsh"; one of publish, /)
   assert.throws(() => readOptions(['--fast']), /--fast/)
+})
+
+test('an outage that did not end is reported as such, and is compared with nothing', () => {
+  const ended = { value: 80, outage: { firstMs: 80, allMs: 120 } }
+  const endless = { value: OUTAGE_LIMIT_MS, outage: { firstMs: null } }
+  const rounds = [Array(3).fill(ended), [ended, endless, endless]]
+  assert.deepEqual(describe(rowsOf('kill-ref', WORKS['kill-ref']!, SETTING, ['new', 'old'], rounds)).split('\n'), [
+    'kill -9 of ref and a server, until a write is confirmed',
+    '  new  80.00 ms  (80.00 to 80.00)',
+    '       all writes that were under way by then: 120 ms',
+    '  old  no answer within 20 s',
+    '       2 of 3 tries had no answer',
+  ])
+})
+
+test('--work failover stands for the four faults', () => {
+  assert.deepEqual(readOptions(['--work', 'failover,views']).works, ['kill', 'pause', 'kill-ref', 'pause-ref', 'views'])
 })
