@@ -9,11 +9,14 @@ import type { Gate } from '../platform/net/gates.ts'
 import type { PortLog } from '../platform/net/zmtp/port-log.ts'
 import { listen, type Peer } from '../platform/net/zmtp/zmtp.ts'
 import { GIVE_UP_MS, NO_WORKER, type Request } from './dispatch.ts'
+import { Stall } from './stall.ts'
 import type { Outlet } from './traffic.ts'
 
 export type BackEnd = Outlet & {
   /** Removes given-up requests from the queue. */
   forgetDone(): void
+  /** The numbers of the workers that stand still (stall.ts). None while there is a queue: nobody could take over. */
+  findStalled(now: number, patienceMs: number): number[]
   close(): Promise<void>
 }
 
@@ -30,7 +33,7 @@ export type BackEndOptions = {
   onWorkers(count: number, before: number): void
 }
 
-type Worker = { number: number; peer: Peer; unanswered: number; isHeard: boolean }
+type Worker = { number: number; peer: Peer; unanswered: number; isHeard: boolean; stall: Stall }
 
 /** A worker is full when more bytes than this are waiting to be sent to it. */
 const FULL_BYTES = 64 * 1024
@@ -48,6 +51,7 @@ export async function createBackEnd({
   const workers: Worker[] = []
   let last = 0
   let lastNumber = NO_WORKER
+  let repliedAt = 0
   /**
    * The queue, in order: requests that found no worker, or only full ones. A request is stamped only when it is sent,
    * and never if it is done before that.
@@ -68,7 +72,7 @@ export async function createBackEnd({
   const give = (request: Request): boolean => {
     const worker = next(request.worker) ?? next(NO_WORKER)
     if (worker === null) return false
-    worker.unanswered++
+    if (worker.unanswered++ === 0) worker.stall.begin(performance.now())
     request.worker = worker.number
     worker.peer.send(toFrames(request))
     return true
@@ -86,7 +90,7 @@ export async function createBackEnd({
     // Without this, each small request would cost the broker and the worker a system call of its own.
     gathers: true,
     onOpen(peer) {
-      workers.push({ number: ++lastNumber, peer, unanswered: 0, isHeard: true })
+      workers.push({ number: ++lastNumber, peer, unanswered: 0, isHeard: true, stall: new Stall() })
       onWorkers(workers.length, workers.length - 1)
       goOn()
     },
@@ -102,6 +106,8 @@ export async function createBackEnd({
       if (worker !== undefined) {
         worker.unanswered = Math.max(0, worker.unanswered - 1)
         worker.isHeard = true
+        repliedAt = performance.now()
+        worker.stall.replied(repliedAt)
       }
       onReply(frames)
     },
@@ -130,6 +136,13 @@ export async function createBackEnd({
     },
     forgetDone() {
       waiting = waiting.filter(({ done }) => !done)
+    },
+    findStalled(now, patienceMs) {
+      if (waiting.length > 0) return []
+      const stalled = workers.filter(
+        ({ unanswered, stall }) => unanswered > 0 && stall.check(now, repliedAt, patienceMs),
+      )
+      return stalled.map(({ number }) => number)
     },
     close() {
       clearInterval(forgetter)

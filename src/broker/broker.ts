@@ -42,8 +42,12 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
   /** Runs only while requests are unanswered. */
   let sweeper: NodeJS.Timeout | null = null
   const sweep = (): void => {
-    traffic.sweep(performance.now())
-    for (const backEnd of backEnds) backEnd.forgetDone()
+    const now = performance.now()
+    traffic.sweep(now)
+    for (const [index, backEnd] of backEnds.entries()) {
+      backEnd.forgetDone()
+      for (const worker of backEnd.findStalled(now, config.redispatchMs)) traffic.workerLost(index, worker)
+    }
     front.resume()
     if (traffic.unanswered > 0) return
     clearInterval(sweeper!)
@@ -107,7 +111,7 @@ async function startBackEnds(
       log: createPortLog(logger, `the port for ${name}`),
       toFrames: (request) => traffic.toFrames(request, performance.now()),
       onReply: (frames) => traffic.reply(frames, performance.now(), index),
-      onClosed: (worker) => traffic.workerClosed(index, worker),
+      onClosed: (worker) => traffic.workerLost(index, worker),
       onWorkers(workers, before) {
         logger.tell('info', `a worker ${workers > before ? 'connected' : 'disconnected'}`, { backEnd: name, workers })
         onWorkers?.(workers)

@@ -9,8 +9,8 @@
  * is lost. Either it was *overtaken*: the same back end has answered another request that was first sent at least
  * OVERTAKEN_MS later. Or the back end is *silent*: it has sent no reply at all for `redispatchMs`. A long queue is not
  * evidence, so both times grow with the recent response times. With large messages and slow disks, replies come in
- * bursts seconds apart, and one worker may be seconds slower than another. A closed connection is proof, and needs no
- * waiting: see `lostWith`.
+ * bursts seconds apart, and one worker may be seconds slower than another. If the worker itself is known to be
+ * lost, there is no need to wait: see `lostWith`.
  *
  * Limits: a request is sent at most MAX_ATTEMPTS times and given up after GIVE_UP_MS. The table is also limited in
  * bytes and in requests, where each request of a batch counts, because the queue's length decides how long a new
@@ -164,8 +164,8 @@ export class Dispatch {
   }
 
   /**
-   * The requests to send again at once, because the connection to the only worker that had them has closed. A request
-   * that was sent more than once waits for `sweep`: another worker may still have it, or it may be what kills workers.
+   * The requests to send again at once, because the only worker that had them is lost. A request that was sent more
+   * than once waits for `sweep`: another worker may still have it, or it may be what kills workers.
    */
   lostWith(backEnd: number, worker: number): Request[] {
     // With such a setting no request is ever repeated, and workers may rely on that.

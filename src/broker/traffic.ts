@@ -243,10 +243,11 @@ export class Traffic {
   }
 
   /**
-   * Gives the requests of a server whose connection has closed to the others. The workers of single services do not
-   * recognise repeats, and may be restarted after a request has killed them, so their requests wait for `sweep`.
+   * Gives the others the requests of a server that has closed its connection or stands still. The workers of single
+   * services do not recognise repeats, and one request could kill them faster than they restart, so theirs wait for
+   * `sweep`.
    */
-  workerClosed(backEnd: number, worker: number): void {
+  workerLost(backEnd: number, worker: number): void {
     if (backEnd === MAIN) this.#sendAgain(this.#dispatch.lostWith(backEnd, worker))
   }
 
