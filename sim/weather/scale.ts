@@ -2,7 +2,7 @@
  * Scales a cluster from 3 to 5 servers and back under load, once or several times. Two servers are added, then leave or die,
  * and an operator makes ref forget them.
  */
-import type { RefState } from '../../src/core/ref/state.ts'
+import { isInstalledByAll, type RefState } from '../../src/core/ref/state.ts'
 import { isQuiet } from '../../src/core/views/report.ts'
 import type { Rank } from '../../src/protocol/replica.ts'
 import { checkpointLast } from '../cluster/effects.ts'
@@ -47,13 +47,17 @@ function comeAndGo(
       note(world, server.name, 'is added')
       server.wanted = true
       startServer(cluster, server)
-      world.schedule.after(world.random.between(...stays), () => {
+      const go = (): void => {
+        // The loss of a disk and of two servers would leave no quorum.
+        if (world.weather.careless && cluster.servers.some(({ wanted, suspect }) => wanted && suspect))
+          return world.schedule.after(FORGET_AGAIN_MS, go)
         countFault(world, 'server taken away')
         server.wanted = false
         takeAway(cluster, server, () => {
           if (--left === 0) done()
         })
-      })
+      }
+      world.schedule.after(world.random.between(...stays), go)
     })
   }
 }
@@ -67,8 +71,9 @@ function takeAway(cluster: Cluster, server: SimServer, done: () => void): void {
   const forget = (): void => {
     // ref may never have admitted the server. Then there is nothing to forget, once ref no longer thinks that the server is
     // alive.
-    if (ref.state !== null && ref.state.view !== null && !knows(ref.state, server.rank)) return done()
-    if (ref.forget(server.rank)) return done()
+    // A rank is forgotten once the view without it is installed.
+    if (ref.state !== null && isInstalledByAll(ref.state) && !knows(ref.state, server.rank)) return done()
+    ref.forget(server.rank)
     world.schedule.after(FORGET_AGAIN_MS, forget)
   }
   const stop = (): void => {
