@@ -97,7 +97,7 @@ test('a closed worker is named by the number that its requests have', async (t) 
   assert.equal(new Set([kept.worker, lost.worker, send('c').worker]).size, 3, 'no number is used twice')
 })
 
-test('a request is repeated to another worker even if that is busier, and to the same one if it is alone', async (t) => {
+test('a repeat goes to another worker even if that is busier, and to the same one if it is alone', async (t) => {
   const { backEnd, send, work } = await setUp(t)
   const busy = await work()
   const repeated = send('a')
