@@ -67,11 +67,13 @@ export class Journal {
   #touched = false
   #marked = true
   #closed = false
+  /** Whether a small group may be fsynced in the event loop. */
+  mayBlock = true
 
   /** @throws any error from creating a file */
   constructor(options: JournalOptions) {
     this.#options = options
-    this.#writer = createWriter(options)
+    this.#writer = createWriter(options, () => this.mayBlock)
     this.#segmentBytes = options.segmentBytes ?? SEGMENT_BYTES
     const { used, free, next } = options.found
     this.#older = [...used]

@@ -36,7 +36,8 @@ export type Writer = {
 
 type Write = { descriptor: number; bytes: Buffer; at: number; written: number; done: () => void }
 
-export function createWriter({ onFailure, onFull }: WriterOptions): Writer {
+/** @param mayBlock whether a small group may be fsynced in the event loop now */
+export function createWriter({ onFailure, onFull }: WriterOptions, mayBlock = (): boolean => true): Writer {
   /** The first group is being written, the others wait. */
   const queue: Write[] = []
   let waiting: (() => void)[] = []
@@ -100,7 +101,7 @@ export function createWriter({ onFailure, onFull }: WriterOptions): Writer {
       const group = { descriptor, bytes, at, written: 0, done }
       queue.push(group)
       if (queue.length > 1 || !copy(group)) return false
-      if (bytes.length < SYNC_BYTES) return syncNow(group)
+      if (bytes.length < SYNC_BYTES && mayBlock()) return syncNow(group)
       sync(group)
       return false
     },

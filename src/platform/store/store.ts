@@ -83,7 +83,11 @@ export class Store {
       forget: () => this.#journal.forget(number),
     }
     const run = async (): Promise<void> => {
+      // The steps take some fifteen turns of the event loop, and a view change waits for them. With a blocking fsync in
+      // each turn, they would take many times as long.
+      this.#journal.mayBlock = false
       for (const step of CHECKPOINT_STEPS) await steps[step]()
+      this.#journal.mayBlock = true
     }
     this.#checkpoint = run().then(done, onFailure)
   }
