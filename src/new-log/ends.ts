@@ -1,7 +1,7 @@
 /** Where the order ends, for each engine, and whether these directories are enough to know it (M1). */
 import { hashText, mixDigest, readDigest, showDigest } from '../core/hash.ts'
-import { quorumOf } from '../core/ref/next-view.ts'
 import type { Persisted } from '../core/ref/state.ts'
+import { quorumOf } from '../core/ref/state.ts'
 import { settleOrder, Unsettled } from '../core/restart/settle.ts'
 import { type FoundLine, linesOf } from '../core/restart/tails.ts'
 import { StartError } from '../platform/base/start-error.ts'
@@ -32,7 +32,8 @@ export function endOfBuiltin(app: Application, disks: readonly BuiltinDisk[], re
   // A disk that is new, or was set back to a backup, may lack what its rank has acknowledged.
   const kept = ref.ranks.filter((rank) => {
     const number = disks.find((disk) => disk.rank === rank)?.recovery.restored.installed?.view.number
-    return number !== undefined && number >= (ref.installed[rank] ?? 0)
+    const mark = Math.max(ref.installed[rank] ?? 0, ...installed.map(({ marks }) => marks?.[rank] ?? 0))
+    return number !== undefined && number >= mark
   })
   if (kept.length < quorum) {
     const lacking = namesOf(ref.ranks.filter((rank) => !kept.includes(rank))) || 'the other servers'

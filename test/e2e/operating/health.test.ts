@@ -77,9 +77,9 @@ suite('on the built-in engine', () => {
   test("a server lists the servers as ref would, but only for those who have the cluster's key", async () => {
     const { endpoint } = (await (await fetch(cluster.healthUrl('server-1', '/peer'))).json()) as Whereabouts
     const { credentials } = readClusterKey(cluster.config.keysDir)
-    const { list } = await ask({ url: endpoint.peer, credentials, limitMs: LIMIT_MS }, 'list')
+    const { list } = await ask({ url: endpoint.peer, port: 'peers', credentials, limitMs: LIMIT_MS }, 'list')
     assert.deepEqual((list as ListedServer[]).map(({ name }) => name).sort(), SERVERS)
-    await assert.rejects(ask({ url: endpoint.peer }, 'list'))
+    await assert.rejects(ask({ url: endpoint.peer, port: 'peers' }, 'list'))
   })
 
   test('status, doctor and clocks show the servers and say that ref is away', async () => {
@@ -168,7 +168,7 @@ suite('on a log, with ACCESS=keys', { skip: isMissing('etcd') }, () => {
     const key = readClusterKey(cluster.config.keysDir)
     const headers = { authorization: `Bearer ${monitoringToken(key)}` }
     const { endpoint } = (await (await fetch(cluster.healthUrl(name, '/peer'), { headers })).json()) as Whereabouts
-    return { url: endpoint.peer, credentials: key.credentials, limitMs: LIMIT_MS }
+    return { url: endpoint.peer, port: 'peers' as const, credentials: key.credentials, limitMs: LIMIT_MS }
   }
 
   test('status needs neither ref nor a broker, and a server tells its port only to those with the token', async () => {

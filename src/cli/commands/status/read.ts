@@ -28,7 +28,10 @@ export async function readStatus(config: Config, data?: Data): Promise<Status> {
   const { ref, credentials, isRefAway } = await readRoster(config)
   const read = async (listed: ListedServer): Promise<Row> => {
     const url = listed.alive ? listed.endpoint?.peer : undefined
-    return { ...listed, status: url === undefined ? null : await askServerStatus({ url, port: 'peers', credentials }, data) }
+    return {
+      ...listed,
+      status: url === undefined ? null : await askServerStatus({ url, port: 'peers', credentials }, data),
+    }
   }
   const rows = await Promise.all(everyServer(ref).map(read))
   return isRefAway ? asFound(ref, rows) : { ref, rows, isRefAway }
