@@ -8,11 +8,15 @@ import { after, before, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { type ProcessPlan, planCluster } from '../../../src/cluster/plan.ts'
 import { type Config, loadConfig } from '../../../src/platform/config/config.ts'
+import { cut } from '../../../src/platform/logger/phrases.ts'
 import type { LogLine } from '../../../src/protocol/console/summary.ts'
 import { endProcess, startProcess } from '../../support/child.ts'
 import { plantKey } from '../../support/keys.ts'
 import { freeOffset } from '../../support/ports.ts'
 import { waitFor } from '../../support/wait.ts'
+
+/** What is left of 100 columns after the prefix of Docker Compose and the time. */
+const OWN_COLUMNS = 72
 
 const dataDir = mkdtempSync(join(tmpdir(), 'compasso-logs-'))
 const running = new Map<string, ChildProcess>()
@@ -72,7 +76,12 @@ test("the console serves the sentences of a process's log beside the fields", as
   }, 'a message in the log')
   const { text } = said.sentences.at(-1)!
   assert.ok(text.startsWith(`clock ${said.fields.event_clock}  `), text)
-  await waitFor(() => logs.get('server-1')!.includes(text), `"${text}" in the server's own log`)
+  // A process's own log has less room than the console, and some of the bots' texts need more.
+  const own = `  ${cut(text, OWN_COLUMNS)}\n`
+  await waitFor(
+    () => logs.get('server-1')!.includes(own),
+    () => `"${own}" in the server's own log:\n${logs.get('server-1')}`,
+  )
 })
 
 test('the broker names the service that has no worker', async () => {
