@@ -16,6 +16,7 @@ import { HTTP_LIMITS } from './limits.ts'
 import { servedAt } from './openrpc-server.ts'
 import { decodeRequests } from './request-text.ts'
 import { addRpcRoute, type RpcRouteOptions } from './rpc-route.ts'
+import { closeSilent } from './silence.ts'
 
 export type GatewayOptions = {
   client: Client
@@ -107,6 +108,10 @@ const STREAMS = ['/events', '/live']
 /** The statuses of faults that will pass. */
 const PASSING = [429, 503]
 
+function noSchemas(): never {
+  throw new Error("routes cannot have Fastify's schemas")
+}
+
 function createApp(logger: Logger, trustedProxy: string | undefined): FastifyInstance {
   const { headersMs, requestMs, silenceMs, idleMs, connections } = HTTP_LIMITS
   const app = Fastify({
@@ -119,10 +124,13 @@ function createApp(logger: Logger, trustedProxy: string | undefined): FastifyIns
     requestTimeout: requestMs,
     keepAliveTimeout: idleMs,
     http: { headersTimeout: headersMs, connectionsCheckingInterval: 1000 },
+    // Routes check their input with zod. Fastify's own compilers of schemas would take a tenth of the console's start.
+    schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
     clientErrorHandler: refuseConnection,
     frameworkErrors: (error, _, reply) => sendError(reply, 400, error.message),
   })
   shareConnections(app.server, connections)
+  closeSilent(app.server)
   app.setErrorHandler((error: FastifyError, request, reply) => {
     // A client that closes the connection in the middle of a request causes an error too. That is not a fault of the gateway.
     const isGone = request.raw.destroyed && error.code === 'ECONNRESET'
