@@ -34,6 +34,8 @@ export type DirectoryLock = {
 const LOCK_NAME = /^lock-[0-9a-z]{9}-[0-9a-f]{8}$/
 /** How long an older candidate waits for younger ones to give up, before it gives up itself. */
 const CONTEST_MS = 1000
+/** It also looks this often. A disk that stalls all candidates for that long would otherwise make all of them give up. */
+const CONTEST_LOOKS = 10
 
 /**
  * Locks a directory for this process, and creates it if it is missing.
@@ -122,10 +124,10 @@ async function publishSocket(directory: string, name: string): Promise<Listener 
  */
 async function contest(directory: string, own: string): Promise<void> {
   const until = performance.now() + CONTEST_MS
-  for (;;) {
+  for (let looks = 1; ; looks++) {
     const alive = (await livingLocks(directory, { own, tidy: true }))[0]
     if (alive === undefined) return
-    if (alive.name < own || performance.now() > until)
+    if (alive.name < own || (looks >= CONTEST_LOOKS && performance.now() > until))
       throw new StartError(`${directory} is in use by another process (${alive.holder})`)
     await sleep(20)
   }
