@@ -23,6 +23,8 @@ function startServer(cluster: Cluster, name: string): { child: ChildProcess; log
       DATA_DIR: cluster.dataDir,
       PORT_OFFSET: String(cluster.portOffset),
     },
+    // Linux shares the processor among sessions. In that of the tests, this server could be silent for seconds.
+    detached: true,
     // The server ends when this channel closes, so it cannot outlive the test.
     stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
   })
