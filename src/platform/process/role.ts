@@ -4,7 +4,6 @@
  */
 
 import { randomUUID } from 'node:crypto'
-import { setFlagsFromString } from 'node:v8'
 import { PluginError } from '../../protocol/plugin.ts'
 import { StartError } from '../base/start-error.ts'
 import { type Config, ConfigError, envWarnings, loadConfig } from '../config/config.ts'
@@ -20,6 +19,7 @@ import { type Role, requireAccess, warnIfOpen } from './open-ports.ts'
 import { onParentGone } from './parent.ts'
 import { pluginWarnings } from './plugin-sources.ts'
 import { STOP_LIMIT_MS } from './stop-limits.ts'
+import { tuneV8 } from './v8.ts'
 
 export type RoleContext = {
   config: Config
@@ -42,23 +42,11 @@ export type RoleContext = {
 }
 
 /**
- * Turns off an optimization of V8 that harms servers. If objects of some kind once lived long, for example while the
- * disk was slow, V8 allocates all later ones in the old generation. Everything that they refer to then becomes old too.
- * With small requests, collecting this garbage took a third of a server's time.
- */
-setFlagsFromString('--no-allocation-site-pretenuring')
-/**
- * Makes V8 optimize functions sooner. By default, at a few hundred requests per second, it took 15 s until single
- * requests were answered as fast as possible.
- */
-const isOldV8 = Number.parseInt(process.versions.node, 10) < 22
-setFlagsFromString(isOldV8 ? '--interrupt-budget=10000' : '--invocation-count-for-turbofan=1000')
-
-/**
  * Runs a role until SIGTERM, SIGINT or the end of the process that started it, then exits with code 0. An error ends
  * the process with one line in the log output and exit code 1.
  */
 export function runRole(role: Role, start: (context: RoleContext) => Promise<void>): void {
+  tuneV8()
   let config: Config
   try {
     config = loadConfig()

@@ -1,7 +1,7 @@
 /** Hashes passwords with Argon2id on Node's thread pool. One hash runs at a time, so the disk keeps its threads. */
 import { promisify } from 'node:util'
-import sodium from 'sodium-native'
 import { createRate } from '../../platform/base/rate.ts'
+import { sodium } from '../../platform/keys/pair.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { Refused } from './ask.ts'
 
@@ -31,14 +31,14 @@ export function createHashing(): Hashing {
   const inTurn = <T>(isOperator: boolean, work: (stored: Buffer) => Promise<T>): Promise<T> => {
     if (!isOperator && waiting >= MAX_WAITING) throw new Refused(BUSY)
     waiting++
-    const result = last.then(() => work(Buffer.alloc(sodium.crypto_pwhash_STRBYTES))).finally(() => waiting--)
+    const result = last.then(() => work(Buffer.alloc(sodium().crypto_pwhash_STRBYTES))).finally(() => waiting--)
     last = result.catch(() => {})
     return result
   }
   return {
     hash: (password, isOperator) =>
       inTurn(isOperator, async (stored) => {
-        await promisify(sodium.crypto_pwhash_str_async)(stored, bytesOf(password), PASSES, MEMORY_BYTES)
+        await promisify(sodium().crypto_pwhash_str_async)(stored, bytesOf(password), PASSES, MEMORY_BYTES)
         return stored.toString('latin1', 0, stored.indexOf(0))
       }),
     matches: (hash, password, isOperator) =>
@@ -46,7 +46,7 @@ export function createHashing(): Hashing {
         if (!isOperator && !guesses.allows(hash)) throw new Refused(GUESSED)
         // The text must end with a zero byte.
         stored.write(hash, 0, stored.length - 1)
-        const isRight = await promisify(sodium.crypto_pwhash_str_verify_async)(stored, bytesOf(password))
+        const isRight = await promisify(sodium().crypto_pwhash_str_verify_async)(stored, bytesOf(password))
         if (!isRight && !isOperator) guesses.spend(hash)
         return isRight
       }),

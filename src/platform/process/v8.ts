@@ -1,0 +1,14 @@
+/** The settings of V8 for a process that runs for long. */
+import { setFlagsFromString } from 'node:v8'
+
+/** Call this after the modules are loaded. Otherwise V8 optimizes the code that loads them, for nothing. */
+export function tuneV8(): void {
+  // This optimization harms servers. If objects of some kind once lived long, for example while the disk was slow, V8
+  // allocates all later ones in the old generation. Everything that they refer to then becomes old too. With small
+  // requests, collecting this garbage took a third of a server's time.
+  setFlagsFromString('--no-allocation-site-pretenuring')
+  // Makes V8 optimize functions sooner. By default, at a few hundred requests per second, it took 15 s until single
+  // requests were answered as fast as possible.
+  const isOldV8 = Number.parseInt(process.versions.node, 10) < 22
+  setFlagsFromString(isOldV8 ? '--interrupt-budget=10000' : '--invocation-count-for-turbofan=1000')
+}
