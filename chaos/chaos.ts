@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { areEqual, type PublicFiles } from '../test/support/files.ts'
 import { type Hostile, startHostile } from '../test/support/hostile/hostile.ts'
 import { type Load, startLoad } from '../test/support/load.ts'
+import { atFullSpeed } from '../test/support/pace.ts'
 import { waitFor } from '../test/support/wait.ts'
 import { createChance } from './chance.ts'
 import type { Fault } from './fault.ts'
@@ -38,7 +39,9 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
   try {
     const load = await startLoad({ broker: hostile.brokerUrl, library: 4, plain: 4, seed, pauseMs: 20 })
     const until = begun + minutes * 60_000
-    const storm = await runStorm({ hostile, faults, chance: createChance(seed), until, signal: options.signal, log })
+    const storm = await atFullSpeed(
+      runStorm({ hostile, faults, chance: createChance(seed), until, signal: options.signal, log }),
+    )
     const failures = [...storm.failures, ...(await settle(hostile, load, log))]
     const files = hostile.cluster.publicFiles()
     const operations = load.operations()

@@ -3,6 +3,7 @@ import { Request } from 'zeromq'
 import { CallError, type Client, type Data } from '../../src/client/client.ts'
 import { decode, encode } from '../../src/protocol/codec.ts'
 import type { Operation } from './history.ts'
+import { atFullSpeed, nextTurn } from './pace.ts'
 import { waitFor } from './wait.ts'
 
 /** Sends a request. @returns the data of its reply, also of an error. @throws if there is no reply */
@@ -82,7 +83,7 @@ export type WriterOptions = {
   orderedWith?: string
 }
 
-/** Publishes messages one after the other, each with a unique text, until it is stopped. */
+/** Publishes messages one after the other, each with a unique text, until it is stopped. pace.ts says how fast. */
 export function startWriter({ ask, user, channel, to, orderedWith = user }: WriterOptions): Writer {
   const operations: Operation[] = []
   let stopping = false
@@ -109,7 +110,10 @@ export function startWriter({ ask, user, channel, to, orderedWith = user }: Writ
     note(result, performance.now(), result === 'ok' ? '' : `${reply.code}: ${reply.description}`)
   }
   const run = async (): Promise<void> => {
-    for (let number = 1; !stopping; number++) await write(number)
+    for (let number = 1; !stopping; number++) {
+      await write(number)
+      await nextTurn()
+    }
   }
   const running = run().catch((error) => {
     failure = error
@@ -120,7 +124,7 @@ export function startWriter({ ask, user, channel, to, orderedWith = user }: Writ
     async more(count) {
       const goal = okay + count
       const what = (): string => `${goal} answers to ${user}, has ${okay}; last: ${JSON.stringify(operations.at(-1))}`
-      await waitFor(() => failure !== null || okay >= goal, what)
+      await atFullSpeed(waitFor(() => failure !== null || okay >= goal, what))
       if (failure !== null) throw failure
     },
     longestWait: () => Math.round(Math.max(0, ...operations.map((one) => (one.answeredAt ?? 0) - one.invokedAt))),

@@ -8,6 +8,7 @@ import { type Ask, plainClient } from './clients.ts'
 import { random } from './garbage.ts'
 import type { Operation } from './history.ts'
 import { Reader } from './load-reads.ts'
+import { atFullSpeed, nextTurn } from './pace.ts'
 import { waitFor } from './wait.ts'
 
 export type LoadOptions = {
@@ -20,7 +21,7 @@ export type LoadOptions = {
   seed?: number
   /** Put in front of the clients' names, which must differ between two loads on one cluster. */
   prefix?: string
-  /** The pause after each request, ms. */
+  /** The least pause after each request, ms. pace.ts says when it is longer. */
   pauseMs?: number
 }
 
@@ -116,7 +117,9 @@ export async function startLoad(options: LoadOptions): Promise<Load> {
         () => `answers: ${has()}; last: ${JSON.stringify(operations.at(-1))}`,
         90_000,
       )
-      await Promise.race([reached, failed.then((error) => (error === null ? null : Promise.reject(error)))])
+      await atFullSpeed(
+        Promise.race([reached, failed.then((error) => (error === null ? null : Promise.reject(error)))]),
+      )
     },
     longestWithoutOkMs: () => Math.round(shared.longestGapMs),
     async stop() {
@@ -154,6 +157,7 @@ async function run(actor: Actor): Promise<void> {
   while (!shared.stopping) {
     await act(actor, next())
     if (shared.pauseMs > 0) await sleep(shared.pauseMs)
+    await nextTurn()
   }
 }
 

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { promisify } from 'node:util'
 import type { Operation } from './history.ts'
+import { atFullSpeed, nextTurn } from './pace.ts'
 import { waitFor } from './wait.ts'
 
 /** Debian's Python, which has python3-zmq; another one in the path may not. */
@@ -56,20 +57,18 @@ export function startPython(program: string, args: readonly string[], text?: str
 }
 
 /**
- * A client of the course, without retries. It publishes messages one after the other until its standard input ends, and prints
- * each with its answer and times.
+ * A client of the course, without retries. It publishes a message for each line of its standard input, and prints it with
+ * its answer and times.
  */
 const PUBLISHER = `
-import json, sys, threading, time, msgpack, zmq
+import json, sys, time, msgpack, zmq
 socket = zmq.Context().socket(zmq.REQ)
 socket.linger = 0
 socket.rcvtimeo = 20000
 socket.connect(sys.argv[1])
 user, channel = sys.argv[2], sys.argv[3]
-stop = threading.Event()
-threading.Thread(target=lambda: (sys.stdin.read(), stop.set()), daemon=True).start()
 number = clock = 0
-while not stop.is_set():
+for _ in sys.stdin:
     number += 1
     clock += 1
     text = f"{user} says {number}"
@@ -92,16 +91,25 @@ export type PythonPublisher = {
 export function startPythonPublisher(broker: string, user: string, channel: string): PythonPublisher {
   const program = startPython('the publisher', [broker, user, channel], PUBLISHER)
   const closed = once(program.child, 'close')
+  const input = program.child.stdin!.on('error', () => {})
+  // One line ahead, so that at full speed it never waits for this process.
+  input.write('\n\n')
+  void (async () => {
+    for await (const _ of createInterface({ input: program.child.stdout! })) {
+      await nextTurn()
+      if (input.writable) input.write('\n')
+    }
+  })()
   return {
     operations: () => program.lines.map((line) => readOperation(line, user)),
     async more(count) {
       const goal = program.lines.length + count
       const isThere = (): boolean => program.lines.length >= goal || program.child.exitCode !== null
-      await waitFor(isThere, () => `${goal} answers in Python, has ${program.lines.length}`)
+      await atFullSpeed(waitFor(isThere, () => `${goal} answers in Python, has ${program.lines.length}`))
       assert.equal(program.child.exitCode, null, program.lines.slice(-12).join('\n'))
     },
     async stop() {
-      program.child.stdin!.end()
+      input.end()
       const [code] = await closed
       assert.equal(code, 0, program.lines.slice(-12).join('\n'))
     },

@@ -56,6 +56,7 @@ test('readers that reconnect miss no event and get none twice while processes ar
   await waitFor(() => readers.every(({ received }) => received.length > 0), 'events to come')
 
   for (const name of ['server-2', 'proxy', 'broker', 'console', 'console']) {
+    await more(3)
     const starts = cluster.starts(name)
     cluster.kill(name)
     await more(10)

@@ -16,6 +16,7 @@ test('the cluster survives random kill -9 of servers, ref, broker and proxy', as
     const server = servers[Math.floor(next() * servers.length)]!
     const other = ['ref', 'broker', 'proxy'][round % 3]!
     const victims = round === 2 ? servers : [[server], [other], [server, other]][Math.floor(next() * 3)]!
+    await load.more(5)
     const starts = victims.map((name) => cluster.starts(name))
     for (const name of victims) {
       cluster.kill(name)

@@ -7,6 +7,7 @@ import { connect } from '../../../src/client/client.ts'
 import { prepareChat, retrying, startWriter } from '../../support/clients.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
 import { assertOrder, assertSettled } from '../../support/history.ts'
+import { atFullSpeed } from '../../support/pace.ts'
 
 const BOT_RATE = '20'
 
@@ -52,7 +53,9 @@ test('data deleted while the other servers run is copied again', async (t) => {
   // The server is stopped until the others have gone on without it: a stopped server is left out of the view.
   cluster.kill('server-3', 'SIGSTOP')
   const length = publications(cluster, 'server-3')
-  await waitFor(() => publications(cluster, 'server-1') > length + 100, 'the others to go on without server-3')
+  await atFullSpeed(
+    waitFor(() => publications(cluster, 'server-1') > length + 100, 'the others to go on without server-3'),
+  )
   const starts = cluster.starts('server-3')
   const pid = cluster.pid('server-3')!
   cluster.kill('server-3')

@@ -16,6 +16,7 @@ async function cutWhile(
   work: () => Promise<unknown> = () => load.more(20),
 ): Promise<number> {
   const { network } = hostile
+  await load.more(3)
   const before = network.held()
   network.cut(directions)
   await work()
