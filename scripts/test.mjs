@@ -14,9 +14,14 @@ import { filesBelow, root, setup } from './setup.mjs'
 
 /**
  * How many test files run at the same time: one more than there are cores, because tests also wait for disks and timers.
- * The e2e tests outside `npm test` put their clusters under heavy load, and docker tests share one Docker engine.
+ * An e2e test has many processes, and docker tests share one Docker engine.
  */
-const AT_ONCE = { unit: availableParallelism() + 1, sim: availableParallelism() + 1, e2e: 2, docker: 1 }
+const AT_ONCE = { unit: availableParallelism() + 1, sim: availableParallelism() + 1, e2e: 3, docker: 1 }
+/** These files take all the processor that they can get, and would starve the others. They run afterwards. */
+const HEAVY = /e2e\/(overload\/|clients\/(client-package|many-|gateway-streams)|commands\/bench|faults\/chaos)/
+const HEAVY_AT_ONCE = 2
+/** With this many e2e files, bundling the programs saves more time than it takes. */
+const WORTH_BUNDLING = 15
 const MINUTE_MS = 60_000
 /** The time limit for one test file. Only a file that hangs reaches it. */
 const LIMIT_MS = { unit: 10 * MINUTE_MS, sim: 20 * MINUTE_MS, e2e: 10 * MINUTE_MS, docker: 20 * MINUTE_MS }
@@ -33,8 +38,15 @@ const leftOut = given.includes('not-quick') ? QUICK.flatMap(testFiles) : []
 const files = suites.flatMap(testFiles).filter((path) => !leftOut.includes(path))
 if (files.length === 0) stop(`no test file matches ${filters.join(' ')}`)
 const lintFailed = suites.includes('unit') && filters.length === 0 && !lint()
-const status = run(files)
+if (files.filter((path) => path.includes(join('test', 'e2e'))).length >= WORTH_BUNDLING) bundle()
+const atOnce = process.argv.includes('quick')
+  ? AT_ONCE.unit
+  : Math.min(...suites.map((suite) => AT_ONCE[kindOf(suite)]))
+const heavy = files.filter((path) => HEAVY.test(path))
+const light = files.filter((path) => !heavy.includes(path))
+const status = Math.max(run(light, atOnce), run(heavy, HEAVY_AT_ONCE))
 if (lintFailed) stop("lint failed; biome's output is at the top")
+if (status !== 0 && light.length > 0 && heavy.length > 0) stop('tests failed; see both summaries above')
 process.exit(status)
 
 function kindOf(suite) {
@@ -59,10 +71,15 @@ function lint() {
   return done.status === 0
 }
 
-function run(files) {
-  const atOnce = process.argv.includes('quick')
-    ? AT_ONCE.unit
-    : Math.min(...suites.map((suite) => AT_ONCE[kindOf(suite)]))
+function bundle() {
+  const done = spawnSync(process.execPath, [join(root, 'dist', 'test', 'support', 'bundle-main.js')], {
+    stdio: 'inherit',
+  })
+  if (done.status !== 0) stop('the programs could not be bundled; the errors are above')
+}
+
+function run(files, atOnce) {
+  if (files.length === 0) return 0
   const limit = Math.max(...suites.map((suite) => LIMIT_MS[kindOf(suite)]))
   const runner = ['--test', '--test-reporter=spec', `--test-concurrency=${atOnce}`, `--test-timeout=${limit}`]
   const stuck = ['--import', pathToFileURL(join(root, 'scripts', 'stuck.mjs')).href]

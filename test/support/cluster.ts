@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -30,6 +30,8 @@ export type ClusterOptions = {
   preload?: string
   /** Whether the cluster makes its key itself, instead of getting the one of keys.ts. */
   ownKey?: boolean
+  /** Runs the files that users get, even if there are bundles. For tests of the start itself, and of memory. */
+  asShipped?: boolean
 }
 /** ref, broker, proxy, server-1 …, bot-1 … */
 export type ProcessName = string
@@ -74,6 +76,8 @@ export type Cluster = {
 }
 
 const LAUNCHER = join(import.meta.dirname, '..', '..', 'src', 'cluster', 'main.js')
+/** It starts sooner. scripts/test.mjs has bundle-main.ts make it before a long run. */
+const BUNDLED = join(import.meta.dirname, '..', '..', 'bundles', 'cluster', 'main.js')
 const READY_LIMIT_MS = 60_000
 const STOP_LIMIT_MS = 10_000
 /** After this time the launcher is considered to hang. */
@@ -89,7 +93,10 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   const config = loadConfig(env)
   if (options.ownKey !== true) plantKey(config.keysDir)
   const preloaded = options.preload === undefined ? [] : ['--import', options.preload]
-  const launcher = spawn(process.execPath, [...preloaded, LAUNCHER], {
+  // Plug-ins may import packages, and must share them with the server. Benchmarks and chaos runs are not tests.
+  const isShipped = options.asShipped === true || config.servicesDir !== null || !process.env.NODE_TEST_CONTEXT
+  const program = isShipped || !existsSync(BUNDLED) ? LAUNCHER : BUNDLED
+  const launcher = spawn(process.execPath, [...preloaded, program], {
     env: { ...process.env, ...env },
     // A process group of its own, so that Ctrl-C reaches only the test, which may have something to do first.
     detached: true,

@@ -28,7 +28,7 @@ export type Target = {
 
 /** Starts a cluster and uses it, garbage included, so that the memory for normal work does not count as growth. */
 export async function startTarget(): Promise<Target> {
-  const cluster = await startCluster()
+  const cluster = await startCluster({ asShipped: true })
   try {
     return await prepare(cluster)
   } catch (error) {

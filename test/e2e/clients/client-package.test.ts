@@ -51,7 +51,7 @@ before(async () => {
     writeFileSync(join(folder, 'package.json'), '{"private":true,"type":"module"}')
   }
   await Promise.all([installFromFile(), installFromGit()])
-  cluster = await startCluster()
+  cluster = await startCluster({ asShipped: true })
   await cluster.ready
 })
 after(async () => {

@@ -15,7 +15,7 @@ let cluster: Cluster
 let client: Client
 let base: string
 before(async () => {
-  cluster = await startCluster()
+  cluster = await startCluster({ asShipped: true })
   await cluster.ready
   client = connect({ broker: cluster.config.brokerUrls })
   base = `http://127.0.0.1:${cluster.config.httpPort}`

@@ -19,7 +19,7 @@ let proxy: string
 let writer: Client
 
 before(async () => {
-  cluster = await startCluster({ env: { PUBLICATION_ENVELOPE: '1', PUBLICATION_SECONDS: '1' } })
+  cluster = await startCluster({ asShipped: true, env: { PUBLICATION_ENVELOPE: '1', PUBLICATION_SECONDS: '1' } })
   await cluster.ready
   broker = cluster.config.brokerUrls[0]!
   proxy = cluster.config.proxyOutUrls[0]!

@@ -54,7 +54,7 @@ function askOver(port: number, signal: AbortSignal): Ask {
 type Reply = { result?: Record<string, unknown>; error?: { data?: { code: string; retriable: boolean } } }
 
 test('the gateway survives unread batch replies, endless bodies and unread streams', async (t) => {
-  const cluster = await startCluster()
+  const cluster = await startCluster({ asShipped: true })
   const { httpPort } = cluster.config
   const client = connect({ broker: cluster.config.brokerUrls })
   const sockets: Socket[] = []

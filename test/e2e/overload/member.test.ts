@@ -13,7 +13,7 @@ const BOUND_MIB = 512
 const STOPPED_MS = 10_000
 
 test('a server that is paused under load costs the others limited memory, and comes back', async (t) => {
-  const cluster = await startCluster()
+  const cluster = await startCluster({ asShipped: true })
   const broker = `tcp://127.0.0.1:${cluster.config.brokerPort}`
   const client = connect({ broker })
   const seconds = STOPPED_MS / 1000 + 4

@@ -23,7 +23,7 @@ type Load = Omit<FloodPlan, 'broker' | 'channel' | 'user'>
  * @returns how many requests of each flood were answered OK, and a summary in words
  */
 async function endure(loads: readonly Load[]): Promise<{ okay: number[]; told: string }> {
-  const cluster = await startCluster()
+  const cluster = await startCluster({ asShipped: true })
   const broker = `tcp://127.0.0.1:${cluster.config.brokerPort}`
   const client = connect({ broker })
   const floods: Flood[] = []

@@ -54,7 +54,7 @@ async function readHistory(client: Client): Promise<Set<string>> {
 
 test('stalled subscribers do not affect the others, and one that resumes finds the rest in the history', async (t) => {
   await withCleanup(async (atEnd) => {
-    const cluster = await startCluster()
+    const cluster = await startCluster({ asShipped: true })
     atEnd(() => cluster.stop())
     await cluster.ready
     const { brokerPort, proxyOutPort } = cluster.config

@@ -35,14 +35,18 @@ async function launch(args: string[], env: Record<string, string>): Promise<Ende
 }
 
 test('the launcher starts nothing and ends if the process that started it is already gone', async (t) => {
-  const cluster = await startCluster({ servers: 1, preload: new URL('../../support/orphan.js', import.meta.url).href })
+  const cluster = await startCluster({
+    asShipped: true,
+    servers: 1,
+    preload: new URL('../../support/orphan.js', import.meta.url).href,
+  })
   t.after(() => cluster.stop())
   await assert.rejects(cluster.ready, /ended before the cluster was ready \(code 0,/)
   assert.equal(cluster.starts('ref'), 0)
 })
 
 test('while bots chat, each file is a prefix of the longest copy; after Ctrl-C all are equal', async (t) => {
-  const cluster = await startCluster({ servers: 3, bots: 2 })
+  const cluster = await startCluster({ asShipped: true, servers: 3, bots: 2 })
   t.after(() => cluster.stop())
   await cluster.ready
   await waitFor(
@@ -89,7 +93,7 @@ test('npm start prints when it is ready and where to connect, and Ctrl-C ends it
 
 test('if the cluster is open to the network, there is one warning for all processes', async (t) => {
   const env = { ...seemingly(false), BIND_HOST: '0.0.0.0', ACCESS: 'open', ADVERTISE_HOST: '127.0.0.1' }
-  const cluster = await startCluster({ servers: 1, env })
+  const cluster = await startCluster({ asShipped: true, servers: 1, env })
   t.after(() => cluster.stop())
   await cluster.ready
   const isWarning = ({ msg }: { msg?: unknown }): boolean => String(msg).startsWith('ACCESS=open lets everybody')
@@ -98,7 +102,7 @@ test('if the cluster is open to the network, there is one warning for all proces
 })
 
 test('a process that dies is started again; if the launcher dies, all processes end', async (t) => {
-  const cluster = await startCluster({ servers: 1, bots: 1 })
+  const cluster = await startCluster({ asShipped: true, servers: 1, bots: 1 })
   t.after(() => cluster.killAll())
   await cluster.ready
   for (const name of ['proxy', 'bot-1']) {
@@ -210,7 +214,7 @@ test('a port in use is reported, with a hint how to avoid it', async () => {
 })
 
 test('a data directory in use by another cluster is refused, and that cluster goes on', async (t) => {
-  const cluster = await startCluster({ servers: 1 })
+  const cluster = await startCluster({ asShipped: true, servers: 1 })
   t.after(() => cluster.stop())
   await cluster.ready
   const ended = await launch([], { DATA_DIR: cluster.dataDir, PORT_OFFSET: String(await freeOffset({})) })
