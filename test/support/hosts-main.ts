@@ -119,15 +119,18 @@ try {
   victim = await whole()
 
   if (log !== null) {
+    await load.more(3)
     await victim.kill('log')
     await resumes(load, 'the leader killed', RESUME_LIMIT_MS)
     await whole()
+    await load.more(3)
     await Promise.all(hosts.map((host) => host.kill('log')))
     startNodes()
     await resumes(load, 'all nodes killed and started', START_LIMIT_MS)
   }
 
   if (engine !== 'rabbitmq') {
+    await load.more(3)
     await cutPower(['log', 'server'])
     startNodes()
     for (const host of hosts) startRole(host, 'server')

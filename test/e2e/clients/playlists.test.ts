@@ -15,6 +15,7 @@ import { CATALOGUE } from '../../../src/services/music/tracks.ts'
 import { areEqual, type Cluster, type PublicFiles, waitFor } from '../../support/cluster.ts'
 import { onEachEngine } from '../../support/engines.ts'
 import { random } from '../../support/garbage.ts'
+import { atFullSpeed, nextTurn } from '../../support/pace.ts'
 
 const CLIENTS = 10
 const SERVERS = ['server-1', 'server-2', 'server-3']
@@ -67,13 +68,14 @@ function startWorker(client: Client, name: string, seed: number): Worker {
     while (!stopping) {
       await perform()
       await sleep(PAUSE_MS)
+      await nextTurn()
     }
   })()
   return {
     operations,
     async more(count) {
       const until = answered + count
-      await Promise.race([waitFor(() => answered >= until, `${name} to get ${count} more answers`), done])
+      await atFullSpeed(Promise.race([waitFor(() => answered >= until, `${name} to get ${count} more answers`), done]))
     },
     async stop() {
       stopping = true
