@@ -124,7 +124,7 @@ function createApp(logger: Logger, trustedProxy: string | undefined): FastifyIns
     requestTimeout: requestMs,
     keepAliveTimeout: idleMs,
     http: { headersTimeout: headersMs, connectionsCheckingInterval: 1000 },
-    // Routes check their input with zod. Fastify's own compilers of schemas would take a tenth of the console's start.
+    // Routes check their input with zod. Fastify's own compilers would take a tenth of the console's start.
     schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
     clientErrorHandler: refuseConnection,
     frameworkErrors: (error, _, reply) => sendError(reply, 400, error.message),

@@ -34,7 +34,7 @@ export type DirectoryLock = {
 const LOCK_NAME = /^lock-[0-9a-z]{9}-[0-9a-f]{8}$/
 /** How long an older candidate waits for younger ones to give up, before it gives up itself. */
 const CONTEST_MS = 1000
-/** It also looks this often. A disk that stalls all candidates for that long would otherwise make all of them give up. */
+/** It also looks this often. Otherwise, on a disk that stalls for that long, all candidates would give up. */
 const CONTEST_LOOKS = 10
 
 /**
