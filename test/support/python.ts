@@ -57,8 +57,8 @@ export function startPython(program: string, args: readonly string[], text?: str
 }
 
 /**
- * A client of the course, without retries. It publishes a message for each line of its standard input, and prints it with
- * its answer and times.
+ * A client of the course, without retries. It publishes a message for each line of its standard input, and prints it
+ * with its answer and times.
  */
 const PUBLISHER = `
 import json, sys, time, msgpack, zmq
