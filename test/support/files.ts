@@ -12,6 +12,9 @@ export function publicFilesIn(dataDir: string): PublicFiles {
   return Object.fromEntries(servers.sort().map((server) => [server, filesOf(join(dataDir, server))]))
 }
 
+export const without = (server: string, files: PublicFiles): PublicFiles =>
+  Object.fromEntries(Object.entries(files).filter(([name]) => name !== server))
+
 /** The public files in one server's folder. */
 export function filesOf(folder: string): Record<string, Buffer> {
   const names = readdirSync(folder).filter((name) => name.endsWith('.jsonl') && !name.startsWith('journal-'))

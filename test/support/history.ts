@@ -150,7 +150,7 @@ export async function assertSettled(
       files = cluster.publicFiles()
       assertPrefixes(files)
       if (Object.keys(files).length !== servers || !areEqual(files)) return false
-      return compare(operations, senders, orderedLines(files, 'server-1')).lost.length === 0
+      return compare(operations, senders, orderedLines(files, Object.keys(files)[0]!)).lost.length === 0
     },
     () => `equal files with everything that was answered OK: ${describe(files, operations, senders)}`,
   )

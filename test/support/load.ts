@@ -33,6 +33,10 @@ export type Load = {
    */
   violations: string[]
   answered(): number
+  /** How many logins were answered OK. */
+  logins(): number
+  /** Lets the clients finish their requests, and keeps them from sending more until `work` is done. */
+  rest(work: () => Promise<unknown>): Promise<void>
   /** Resolves when every client has got `count` more answers OK. */
   more(count: number): Promise<void>
   /** The longest time in which no client got an OK, ms. */
@@ -47,6 +51,7 @@ const DEADLINE_MS = 8000
 const PLAIN_TIMEOUT_MS = 12_000
 /** The number of clients that try to create each contested channel. */
 const CONTESTANTS = 3
+const REST_MS = 50
 
 type Shared = {
   operations: Operation[]
@@ -56,7 +61,10 @@ type Shared = {
   prefix: string
   pauseMs: number
   stopping: boolean
+  /** Null while the clients work; otherwise those that have stopped to rest. */
+  resting: Set<Actor> | null
   okayed: number
+  logins: number
   /** When a client last got an OK, and the longest gap so far. */
   lastOkAt: number
   longestGapMs: number
@@ -78,7 +86,9 @@ export async function startLoad(options: LoadOptions): Promise<Load> {
     prefix,
     pauseMs,
     stopping: false,
+    resting: null,
     okayed: 0,
+    logins: 0,
     lastOkAt: performance.now(),
     longestGapMs: 0,
   }
@@ -108,6 +118,18 @@ export async function startLoad(options: LoadOptions): Promise<Load> {
     reads: shared.reader.counts,
     violations,
     answered: () => shared.okayed,
+    logins: () => shared.logins,
+    async rest(work) {
+      const resting = new Set<Actor>()
+      shared.resting = resting
+      try {
+        await waitFor(() => resting.size === actors.length, 'all clients to rest')
+        await work()
+      } finally {
+        shared.resting = null
+        shared.lastOkAt = performance.now()
+      }
+    },
     async more(count) {
       const goals = actors.map(({ okayed }) => okayed + count)
       const has = (): string => actors.map(({ name, okayed }, i) => `${name} ${okayed}/${goals[i]}`).join(', ')
@@ -152,6 +174,11 @@ const roomOf = ({ name }: { name: string }): string => `${name}-room`
 async function run(actor: Actor): Promise<void> {
   const { shared, next } = actor
   while (!shared.stopping) {
+    if (shared.resting !== null) {
+      shared.resting.add(actor)
+      await sleep(REST_MS)
+      continue
+    }
     await act(actor, next())
     if (shared.pauseMs > 0) await sleep(shared.pauseMs)
   }
@@ -188,7 +215,9 @@ async function refused(actor: Actor): Promise<void> {
 
 async function login(actor: Actor, user: string): Promise<Operation['result']> {
   const result = await attempt(actor, user, 'login', { user })
-  if (result === 'ok') actor.shared.reader.expect(actor.name, 'user', user)
+  if (result !== 'ok') return result
+  actor.shared.logins++
+  actor.shared.reader.expect(actor.name, 'user', user)
   return result
 }
 
