@@ -7,12 +7,14 @@ import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'dotenv'
 import { loadConfig } from '../../src/platform/config/config.ts'
+import { readServerStatus } from '../../src/protocol/status.ts'
 import { assertPrefixes, publicFilesIn } from './files.ts'
 import { assertHistory, assertSettled } from './history.ts'
 import { etcdOn, rabbitOn } from './host-logs.ts'
 import { createSite, DEPLOY, type Host } from './hosts.ts'
-import { plantKey, TEST_KEY } from './keys.ts'
+import { ask, plantKey, TEST_KEY } from './keys.ts'
 import { type Load, startLoad } from './load.ts'
+import { assertGoesOnWithout } from './survivors.ts'
 import { waitFor } from './wait.ts'
 
 /** docs/operating.md states that writes resume within this time after the loss of one host. */
@@ -39,18 +41,27 @@ const isReady = ({ address }: Host): Promise<boolean> =>
     () => false,
   )
 
+/** A server that returns may not know yet that it was left out, so its health alone does not tell. */
+async function isViewWhole(): Promise<boolean> {
+  const statuses = await Promise.all(
+    hosts.map(({ address }) => ask(`tcp://${address}:${config.peerPort}`, 'status').then(readServerStatus, () => null)),
+  )
+  return statuses.every((status) => status?.state === 'installed' && status.view?.members.length === hosts.length)
+}
+
 /** Starts the nodes of the log that are not running, as a service manager would. */
 function startNodes(): void {
   for (const host of hosts) if (!host.isRunning('log')) log?.start(host)
 }
 
-/** Waits until everything takes part. @returns the host of the log's leader, or else one that does not have ref */
+/** Waits until everything takes part. @returns the host of the log's leader, or else any */
 function whole(): Promise<Host> {
   const look = async (): Promise<Host | undefined> => {
     startNodes()
     for (const host of hosts) assert.ok(host.isRunning('server'), `server ${host.number} has ended`)
     if (!(await Promise.all(hosts.map(isReady))).every(Boolean)) return undefined
-    return log === null ? hosts[2] : log.leader()
+    if (log !== null) return log.leader()
+    return (await isViewWhole()) ? hosts[0] : undefined
   }
   return waitFor(look, 'all servers and all nodes of the log', START_LIMIT_MS)
 }
@@ -70,6 +81,15 @@ async function resumes(load: Load, fault: string, limitMs: number): Promise<void
   const goal = load.answered() + ANSWERS
   await waitFor(() => load.answered() >= goal, `writes after ${fault}`, limitMs)
   console.log(`${fault}: writes resumed after ${((performance.now() - from) / 1000).toFixed(1)} s`)
+}
+
+/** The host stays away until the others have shown that they need nothing from it. */
+async function cutOff(load: Load, host: Host): Promise<void> {
+  await host.plug(false)
+  await resumes(load, `host ${host.number} cut off`, RESUME_LIMIT_MS)
+  await assertGoesOnWithout(`server-${host.number}`, cluster, load)
+  assert.equal(await isReady(host), false, 'the host is cut off')
+  await host.plug(true)
 }
 
 /** These processes end on all hosts, and their disks lose what was not fsynced. */
@@ -112,11 +132,10 @@ try {
   load = await startLoad({ broker: config.brokerUrls, key: TEST_KEY.clientCredentials, library: 6, plain: 0 })
   await load.more(10)
 
-  await victim.plug(false)
-  await resumes(load, `host ${victim.number} cut off`, RESUME_LIMIT_MS)
-  assert.equal(await isReady(victim), false, 'the host is cut off')
-  await victim.plug(true)
-  victim = await whole()
+  for (const host of log === null ? hosts : [victim]) {
+    await cutOff(load, host)
+    victim = await whole()
+  }
 
   if (log !== null) {
     await victim.kill('log')
@@ -137,7 +156,7 @@ try {
   if (engine === 'rabbitmq') await cutPowerOfStream(load)
 } catch (error) {
   for (const host of hosts)
-    for (const name of ['server', 'log'])
+    for (const name of ['server', 'ref', 'log'])
       console.error(`--- ${name} on host ${host.number}\n${host.output(name).slice(-2500)}`)
   throw error
 } finally {
