@@ -14,6 +14,9 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4.2.2
+        with:
+          # The test of upgrades builds an earlier commit.
+          fetch-depth: 0
       - uses: actions/setup-node@v4.4.0
         with:
           node-version: 20

@@ -40,6 +40,8 @@ export type Hostile = {
   takeDown(name: ProcessName, end?: (pid: number) => Promise<void>): Promise<void>
   /** Lets the process start again. */
   bringUp(name: ProcessName): void
+  /** Sets the command in front of Node for the next starts of a process. */
+  prefix(name: ProcessName, command: readonly string[]): void
   /** Resolves when every process is ready and every server is in the view. */
   whole(limitMs?: number): Promise<void>
   stop(options?: { keepData?: boolean }): Promise<void>
@@ -73,6 +75,7 @@ export async function startHostile(options: HostileOptions = {}): Promise<Hostil
     clocks: part(world.clocks, 'clocks'),
     takeDown: (name, end) => takeDown(cluster, control, name, end),
     bringUp: control.release,
+    prefix: control.prefix,
     whole: (limitMs = WHOLE_LIMIT_MS) => whole(cluster, names, count, limitMs),
     async stop({ keepData = false } = {}) {
       try {
