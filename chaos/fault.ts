@@ -13,18 +13,22 @@ export type Fault = {
    */
   scope: 'server' | 'infrastructure' | 'all'
   /**
-   * Set if the fault destroys durable data: then the cluster must be whole before and after it, and no other fault happens at
-   * the same time.
+   * Set if the cluster must be whole before and after the fault, as when it destroys durable data. No other fault
+   * happens at the same time, unless it asks for one.
    */
   alone?: true
   /**
    * Breaks something, waits, and repairs it.
    * @param target a process; if the scope is `all`, any server
+   * @param another breaks and repairs a server with a random fault that destroys no data
    * @returns a description, and whether the fault took effect
    */
-  strike(hostile: Hostile, target: string, chance: Chance): Promise<Struck>
+  strike(hostile: Hostile, target: string, chance: Chance, another: () => Promise<void>): Promise<Struck>
 }
 
 export type Struck = { what: string; fired: boolean }
+
+/** How long a process may take to work again after a fault. */
+export const READY_LIMIT_MS = 90_000
 
 export const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`

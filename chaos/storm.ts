@@ -7,7 +7,7 @@ import type { Hostile } from '../test/support/hostile/hostile.ts'
 import { waitFor } from '../test/support/wait.ts'
 import type { Chance } from './chance.ts'
 import { DISK_FAULTS } from './disk-faults.ts'
-import type { Fault } from './fault.ts'
+import { type Fault, READY_LIMIT_MS } from './fault.ts'
 import { SERVER_FAULTS } from './server-faults.ts'
 import { WIDE_FAULTS } from './wide-faults.ts'
 
@@ -35,7 +35,6 @@ export type Storm = {
 /** The probability that ref, broker or proxy breaks while a server is broken. */
 const SECOND = 0.3
 const LONGEST_QUIET_MS = 2500
-const READY_LIMIT_MS = 90_000
 
 /** Injects faults until the end. */
 export async function runStorm(options: StormOptions): Promise<Storm> {
@@ -90,7 +89,12 @@ async function strike(fault: Fault, target: string, options: StormOptions, storm
   // A fault has an effect only on a process that works.
   const isReady = (): Promise<boolean> => hostile.cluster.isReady(target)
   await waitFor(isReady, `${target} to be ready again`, READY_LIMIT_MS)
-  const { what, fired } = await fault.strike(hostile, target, chance)
+  const another = async (): Promise<void> => {
+    const mild = options.faults.filter(({ scope, alone }) => scope === 'server' && alone !== true)
+    if (mild.length > 0 && !options.signal.aborted)
+      await strike(chance.pick(mild), chance.pick(hostile.servers), options, storm)
+  }
+  const { what, fired } = await fault.strike(hostile, target, chance, another)
   const counts = fired ? storm.fired : storm.missed
   counts.set(fault.kind, (counts.get(fault.kind) ?? 0) + 1)
   log(`${fault.kind}: ${what}${fired ? '' : ' (without effect)'}`)

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { between } from '../test/support/hostile/network.ts'
 import { cutPower } from '../test/support/hostile/power.ts'
 import { waitFor } from '../test/support/wait.ts'
-import { type Fault, seconds } from './fault.ts'
+import { type Fault, READY_LIMIT_MS, seconds } from './fault.ts'
 
 const kill: Fault = {
   kind: 'kill infrastructure',
@@ -66,6 +66,29 @@ const refForgets: Fault = {
   },
 }
 
+/** The servers must leave each other out and admit each other without ref. An empty or damaged one would wait for it. */
+const refDown: Fault = {
+  kind: 'ref down',
+  tools: [],
+  scope: 'infrastructure',
+  alone: true,
+  async strike({ cluster, servers, takeDown, bringUp }, _, chance, another) {
+    const from = Date.now()
+    const areReady = async (): Promise<boolean> => (await Promise.all(servers.map(cluster.isReady))).every(Boolean)
+    await takeDown('ref')
+    try {
+      for (let left = chance.pick([2, 3, 4]); left > 0; left--) {
+        await another()
+        await sleep(chance.between(500, 2500))
+        await waitFor(areReady, 'all servers to be ready without ref', READY_LIMIT_MS)
+      }
+    } finally {
+      bringUp('ref')
+    }
+    return { what: `for ${seconds(Date.now() - from)}`, fired: true }
+  },
+}
+
 const killServers: Fault = {
   kind: 'kill all servers',
   tools: [],
@@ -111,6 +134,6 @@ const powerFailure: Fault = {
 }
 
 export const WIDE_FAULTS: readonly Fault[] = [
-  ...[kill, pause, cutOff, refForgets],
+  ...[kill, pause, cutOff, refForgets, refDown],
   ...[killServers, killEverything, pauseServers, powerFailure],
 ]

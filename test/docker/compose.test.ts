@@ -10,7 +10,7 @@ import { connect } from '../../src/client/client.ts'
 import { hasNoBrowser, startBrowser } from '../support/browser.ts'
 import { compasso } from '../support/command.ts'
 import { readEvents } from '../support/events.ts'
-import { areEqual, assertPrefixes, linesOf, type PublicFiles, publicFilesIn } from '../support/files.ts'
+import { areEqual, assertPrefixes, linesOf, type PublicFiles, publicFilesIn, without } from '../support/files.ts'
 import { waitFor } from '../support/wait.ts'
 import { createProject, MINUTE_MS, owner } from './project.ts'
 
@@ -222,6 +222,43 @@ test('a killed server restarts and has all events', async () => {
   await waitHealthy('server')
   await chat(10)
   await assertEqualWhenQuiet(3)
+})
+
+test('without ref and a server, the others go on, and one of them restarts', async (t) => {
+  const [ref, first, second] = [`${name}-ref-1`, `${name}-server-1`, `${name}-server-2`]
+  const client = connect({ broker: `tcp://127.0.0.1:${env.BROKER_HOST_PORT}` })
+  t.after(() => client.close(0))
+  const users: string[] = []
+  const logIn = async (user: string): Promise<void> => {
+    await client.call('login', { user }, { deadlineMs: 2 * MINUTE_MS })
+    users.push(user)
+    const isExact = async (): Promise<string[] | false> => {
+      const answer = await client.call('users', {}, { deadlineMs: MINUTE_MS })
+      return answer.stale !== true && (answer.users as string[])
+    }
+    const listed = await waitFor(isExact, 'an exact read', MINUTE_MS)
+    for (const one of users) assert.ok(listed.includes(one), one)
+  }
+  await logIn('before')
+  await docker('kill', ref, first)
+  try {
+    await logIn('without-ref')
+    await chatWithout(first)
+    await docker('kill', second)
+    await docker('start', second)
+    // Only two servers run, so this needs the one that has restarted.
+    await logIn('after-the-restart')
+    await compose('stop', 'client_auto')
+    const survivors = (): PublicFiles => without('server-1', look())
+    const hasAll = (files: PublicFiles): boolean =>
+      users.every((user) => linesOf(files, 'server-2', 'logins.jsonl').some((line) => line.user === user))
+    await waitFor(() => hasAll(survivors()) && areEqual(survivors()), 'equal files with all logins', MINUTE_MS)
+  } finally {
+    await docker('start', ref, first)
+    await compose('start', 'client_auto')
+  }
+  for (const service of ['ref', 'server']) await waitHealthy(service)
+  await chat(10)
 })
 
 test('a second broker and proxy join, and clients survive the loss of the first ones', async (t) => {
