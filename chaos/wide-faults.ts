@@ -66,7 +66,7 @@ const refForgets: Fault = {
   },
 }
 
-/** The servers must leave each other out and admit each other without ref. An empty or damaged one would wait for it. */
+/** The servers must issue the views themselves. An empty or damaged one would wait for ref. */
 const refDown: Fault = {
   kind: 'ref down',
   tools: [],
