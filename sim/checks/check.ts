@@ -13,6 +13,7 @@ import { type ParsedLine, parseLine, spans, textOf } from '../../src/core/record
 import { type Origin, readOrigin } from '../../src/protocol/replica.ts'
 import { append, contents, createFile, durable, type SimFile } from '../cluster/file.ts'
 import type { Check } from '../cluster/types.ts'
+import { notDurable } from './durable.ts'
 import { addedTooMuch, type Kept, keptOf, overgrown } from './memory.ts'
 import { createQuorums, onTooFewDisks } from './quorums.ts'
 import { createSeals, notFrozen } from './seals.ts'
@@ -95,7 +96,7 @@ export function createCheck(note: (text: string) => void): Check {
       clocks.set(instance, clock)
       const broken = quorums.stepped(replica) ?? views.stepped(replica, effects) ?? seals.stepped(replica)
       if (broken !== null) fail(broken)
-      const taken = notFrozen(replica)
+      const taken = notFrozen(replica) ?? notDurable(replica, effects)
       if (taken !== null) fail(`server ${rank} ${taken}`)
       const added = addedTooMuch(replica, kept.get(instance))
       kept.set(instance, keptOf(replica))

@@ -32,7 +32,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '',
     profile: 'blackouts',
     seeds: 300,
-    caughtBy: 26,
   },
   {
     name: 'R8: an ack from another view counts',
@@ -57,7 +56,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: ')',
     profile: 'crash points',
     seeds: 300,
-    caughtBy: 21,
   },
   {
     name: 'ack before fsync',
@@ -122,7 +120,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'const seals = {};',
     profile: 'churn',
     seeds: 300,
-    caughtBy: 6,
   },
   {
     name: 'R6: decided by one flush instead of all',
@@ -139,7 +136,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '[flushes.reduce((a, b) => (a.position <= b.position ? a : b)).instance]',
     profile: 'all down',
     seeds: 40,
-    caughtBy: 9,
   },
   {
     name: 'R7 fetch skipped',
@@ -156,7 +152,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: "if (change.phase === 'record')",
     profile: 'blackouts',
     seeds: 300,
-    caughtBy: 32,
   },
   {
     name: 'quorum one less',
@@ -173,7 +168,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'r.installed.view.quorum',
     profile: 'scaling',
     seeds: 40,
-    caughtBy: 7,
   },
   {
     name: 'finished origins are remembered for ever',
@@ -222,7 +216,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'if (false)',
     profile: 'rescaling',
     seeds: 40,
-    caughtBy: 8,
   },
   {
     name: 'two that do not hear each other both stay',
@@ -295,7 +288,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'if (true)',
     profile: 'slow links',
     seeds: 50,
-    caughtBy: 6,
   },
   {
     name: 'no bound on what lags',

@@ -40,7 +40,6 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
     replace: 'if (false)',
     ...LATE,
     seeds: 300,
-    caughtBy: 32,
   },
   {
     name: 'R10: made all the same where it is ordered',

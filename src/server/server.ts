@@ -40,7 +40,7 @@ import { createInspection } from './peers/inspection.ts'
 import { createPeers } from './peers/peers.ts'
 import { answerTool, type Tools } from './peers/tools.ts'
 import { connectLink } from './ref/asking.ts'
-import { createMending, createRepairSource } from './ref/mending.ts'
+import { createMending, createRepairSource, readServers, type Server } from './ref/mending.ts'
 import { findPlace } from './ref/rank.ts'
 import { keepRegistry } from './registry.ts'
 import { createTime } from './time.ts'
@@ -163,6 +163,8 @@ export async function startServer({
     onExchange: (count) => engine?.onExchange?.(count),
   })
   if (isComposed) onStop(followInstances(config.brokerBackUrls, intake.use))
+  const otherServers = (): Server[] =>
+    ref.isAway() ? readServers(tools.roster?.().servers ?? [], instance) : mending.servers()
   const disk: StoreOptions = {
     directory,
     rank,
@@ -173,7 +175,7 @@ export async function startServer({
     onFull: () => space.full(),
     changes,
     guard(opened) {
-      guard = guardFiles(disk, opened, createRepairSource(context, mending.servers))
+      guard = guardFiles(disk, opened, createRepairSource(context, otherServers))
       return guard
     },
   }

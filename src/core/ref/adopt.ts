@@ -22,12 +22,19 @@ export function adopt(state: RefState, now: number, effects: { push(effect: LogE
       state.view = record
     if (pending?.ranks !== undefined && pending.number > (state.view?.number ?? 0)) state.view = pending
   }
+  if (isOvertaken(state, reports)) state.view = state.base
   if (state.view !== before) {
     state.cluster = cluster
     continueFrom(state, before, state.view!, now)
     effects.push(logEffect('info', "adopted the servers' view", { view: state.view!.number }))
   }
   for (const { record } of reports) if (record !== undefined) takeMarks(state, record)
+}
+
+/** Whether the newest view is void: no server has taken it, and another that it overlooks is installed. */
+function isOvertaken({ view, base }: RefState, reports: readonly Report[]): boolean {
+  if (view?.after === undefined || base?.ranks === undefined || view.number <= base.number) return false
+  return view.after < base.number && !reports.some(({ known }) => sameView(known, view))
 }
 
 /** A `ref` without a state believes only a quorum, because the first server to report may be of another cluster. */

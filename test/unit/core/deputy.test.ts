@@ -187,3 +187,14 @@ test('a report is refused if its views are not those that it names, or are malfo
   ]
   for (const wrong of wrongs) assert.equal(readReport({ ...report, ...wrong }), null, JSON.stringify(wrong))
 })
+
+test('an issuer drops its own view if no server has taken it, and the servers have installed another', () => {
+  const ref = returned()
+  const complaining = [2, 3].map((n) => reportOf(n, WHOLE, { silent: [rank(1)] }))
+  assert.equal(pushed(hear(ref, 20, ...complaining)).length, 1)
+  const rival = viewOf(6, [2, 3], { nonce: 'rival' })
+  const [own] = pushed(hear(ref, 30, reportOf(2, WHOLE, { installed: null, known: rival, pending: rival })))
+  assert.equal(own!.number, 7)
+  assert.deepEqual(pushed(hear(ref, 40, reportOf(2, rival), reportOf(3, rival, { refused: own! }))), [])
+  assert.deepEqual(ref.view, rival)
+})
