@@ -7,6 +7,9 @@ import { NO_CLUSTER, type Report, sameView, type View } from '../../protocol/rep
 import { commonCluster, mayBeSame } from './ranks.ts'
 import { noteInstalled, quorumOf, type RefState, reportsOf } from './state.ts'
 
+/** The members of an adopted view get this long to report, ms. Heartbeats are a second apart. */
+const REPORT_MS = 1250
+
 /** Takes the newest installed view as the base, and the highest known one as the newest. */
 export function adopt(state: RefState, now: number, effects: { push(effect: LogEffect): void }): void {
   const cluster = clusterOf(state)
@@ -51,11 +54,20 @@ function continueFrom(state: RefState, before: View | null, view: View, now: num
   state.stalledSince = null
   state.installedBy.clear()
   for (const [instance, server] of state.servers) {
-    if (mayBeSame(server.heard.report.cluster, state.cluster)) noteInstalled(state, server)
+    const { report } = server.heard
+    if (mayBeSame(report.cluster, state.cluster) && !isReplacedIn(view, report)) noteInstalled(state, server)
     else state.servers.delete(instance)
   }
+  if (view.members.some(({ instance }) => !state.servers.has(instance)))
+    state.graceUntil = Math.max(state.graceUntil, now + REPORT_MS)
   for (const { rank } of before?.members ?? []) state.away.set(rank, { since: now, position: null })
   for (const { rank } of view.members) state.away.delete(rank)
+}
+
+/** Whether a report is from a process that was a member, and in whose place a later view has another. */
+export function isReplacedIn(view: View | null, { rank, instance, origin, known }: Report): boolean {
+  if (view === null || origin === null || known === null || known.number >= view.number) return false
+  return view.members.some((member) => member.rank === rank && member.instance !== instance)
 }
 
 function takeMarks({ ranks, installed }: RefState, { marks }: View): void {

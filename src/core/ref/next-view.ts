@@ -23,11 +23,8 @@ const LONGEST_DELAY_MS = 10_000
 export function nextView(state: RefState, now: number, nonce: string): NextView | null {
   const asking = [...state.servers.values()].filter((server) => server.heard.at + 3000 > now)
   if (state.view === null || state.behind) return firstView(state, asking, now, nonce)
-  const grace = state.startedAt + GRACE_MS
   const heard = new Map([...state.servers].map(([instance, server]) => [instance, server.heard]))
-  const alive = state.view.members.filter(
-    (member) => !state.left.has(member.instance) && isHere(state, member, now, grace),
-  )
+  const alive = state.view.members.filter((member) => !state.left.has(member.instance) && isHere(state, member, now))
   const staying = withoutSuspects(state, alive, suspects(alive, heard, state.view, now), asking)
   const isRight = staying.length === state.view.members.length && objectors(state).length === 0
   // V7: if the newest view changes N and must be replaced before any server has installed it, the change is dropped.
@@ -36,7 +33,7 @@ export function nextView(state: RefState, now: number, nonce: string): NextView 
   const heardOf = keep.filter((member) => state.servers.has(member.instance))
   if (countsFor(state, heardOf) >= quorum) state.stalledSince = null
   else state.stalledSince ??= now
-  // `ref` has just started and has not heard all members yet. They are not dead, and this is no reason for a new view.
+  // The issuer has just started or adopted a view, and has not heard all members yet. They are not dead.
   if (heardOf.length < keep.length) return null
   if (countsFor(state, keep) < quorum) return restart(state, keep, asking, now, nonce)
   const joined = admit(state, keep, asking, now)
@@ -49,11 +46,11 @@ const switchesDeputies = (state: RefState): boolean =>
   isInstalledByAll(state) && allowsDeputies(state) !== (state.view!.ranks !== undefined)
 
 /** Whether a member is alive and was not replaced by a newer process with its rank. A data directory has one owner. */
-function isHere(state: RefState, member: Member, now: number, grace: number): boolean {
+function isHere(state: RefState, member: Member, now: number): boolean {
   for (const server of state.servers.values()) {
     if (server.heard.report.rank === member.rank && server.heard.report.instance !== member.instance) return false
   }
-  return isAlive(state.servers.get(member.instance)?.heard, now, grace)
+  return isAlive(state.servers.get(member.instance)?.heard, now, state.graceUntil)
 }
 
 /**

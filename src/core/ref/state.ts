@@ -72,6 +72,8 @@ export type RefState = {
   behind: boolean
   stalledSince: number | null
   startedAt: number
+  /** Until then no member counts as dead, because some have had no time to report here. */
+  graceUntil: number
   /** When the last step was, ms. */
   steppedAt: number
   /** For how long this process stood still in total, ms. That time counts against no server. */
@@ -105,6 +107,7 @@ export function createRefState(persisted: Persisted | null, configured: number, 
     behind: false,
     stalledSince: null,
     startedAt: now,
+    graceUntil: now + GRACE_MS,
     steppedAt: now,
     stoodStill: 0,
     restored: persisted !== null,

@@ -198,3 +198,15 @@ test('an issuer drops its own view if no server has taken it, and the servers ha
   assert.deepEqual(pushed(hear(ref, 40, reportOf(2, rival), reportOf(3, rival, { refused: own! }))), [])
   assert.deepEqual(ref.view, rival)
 })
+
+test('a ref that wakes up keeps a member whose process was replaced while it stood still', () => {
+  const ref = returned()
+  const second = { rank: rank(2), origin: makeOrigin(rank(2), 7), instance: '2b' as Instance, endpoint }
+  const later = viewOf(7, [1, 3])
+  later.members.splice(1, 0, second)
+  const waiting = [reportOf(1, later), reportOf(2, WHOLE), reportOf(3, later)]
+  const effects = hear(ref, 20, ...waiting)
+  const present = [reportOf(2, later, { instance: second.instance }), reportOf(1, later), reportOf(3, later)]
+  for (let now = 1000; now < 6000; now += 1000) effects.push(...hear(ref, now, ...present))
+  assert.deepEqual([pushed(effects), ref.view], [[], later])
+})
