@@ -111,6 +111,7 @@ export function createCheck(note: (text: string) => void): Check {
     },
     /** A kill never makes a file shorter. A power cut may, but whole lines without a gap remain. */
     restarted(rank, disk, suspect) {
+      if (suspect) views.spoiled(rank)
       for (const [log, file] of disk.files) {
         // Recovery may have added lines that the process was killed before writing.
         written(rank, log, 0, contents(file))

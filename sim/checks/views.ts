@@ -1,6 +1,6 @@
 /**
  * Checks the invariants I1 to I4 of docs/replication.md whenever a server installs a view; I5 is in seals.ts, and I6 in
- * whole.ts. It also checks V1, V4 and V7 directly, because breaking them loses a write only after more bad luck.
+ * whole.ts. It also checks V1, V4, V5 and V7 directly, because breaking them loses a write only after more bad luck.
  */
 import type { Replica } from '../../src/core/replica.ts'
 import type { Effect } from '../../src/core/types.ts'
@@ -17,6 +17,8 @@ import {
 export type Views = {
   /** A server has taken a step with these effects. */
   stepped(replica: Replica, effects: readonly Effect[]): string | null
+  /** The disk of this rank was lost, damaged or set back. */
+  spoiled(rank: number): void
 }
 
 type Entry = { record: Installed; by: Set<Instance> }
@@ -30,6 +32,8 @@ export function createViews(orderedOf: (origin: Origin, position: number) => num
   const entries = new Map<number, Entry>()
   const origins = new Set<Origin>()
   const known = new Map<Instance, View>()
+  /** For each rank, the newest view in which it has flushed. */
+  const flushed = new Map<number, number>()
   const endOf = ({ seals, position }: Installed, origin: Origin): number => seals[origin] ?? orderedOf(origin, position)
 
   const comparePair = (early: Entry, { record: late }: Entry): string | null => {
@@ -68,10 +72,15 @@ export function createViews(orderedOf: (origin: Origin, position: number) => num
     if (isFreshIn(view, instance) && view.members.some((member) => !member.fresh && !entry.by.has(member.instance)))
       return `V4: a fresh member installs view ${view.number} before the others`
     if (entry.by.size > 1 && !isComplete(entry)) return null
-    return compare(entry) ?? wrongChange(view, entries.get(view.after ?? 0))
+    const base = entries.get(view.after ?? 0)
+    return compare(entry) ?? wrongChange(view, base) ?? wrongMarks(view, base)
   }
   return {
-    stepped({ instance, known: newest, installed, active }, effects) {
+    spoiled: (rank) => void flushed.delete(rank),
+    stepped({ rank, instance, known: newest, installed, active, flush }, effects) {
+      if ((newest?.number ?? 0) < (flushed.get(rank) ?? 0))
+        return `V1: server ${rank} has forgotten view ${flushed.get(rank)}, in which it had flushed`
+      if (flush !== null) flushed.set(rank, flush.view.number)
       if (newest === null) return null
       const before = known.get(instance)
       known.set(instance, newest)
@@ -95,8 +104,16 @@ function wrongChange({ number, after, ranks, members }: View, base: Entry | unde
   const change = `V7: view ${number} changes the ranks from ${before} to ${ranks}`
   if (number !== after! + 1) return `${change}, but builds on view ${after}`
   if (!isComplete(base!)) return `${change}, but view ${after} is not complete`
-  const kept = members.filter(({ rank, fresh }) => !fresh && before.includes(rank)).length
-  return Math.abs(ranks.length - before.length) === 1 && kept * 2 > before.length
-    ? null
-    : `${change} with ${kept} members`
+  const isQuorum = (of: readonly number[]): boolean =>
+    2 * members.filter(({ rank, fresh }) => !fresh && of.includes(rank)).length > of.length
+  if (Math.abs(ranks.length - before.length) > 1) return `${change} at once`
+  return isQuorum(before) && isQuorum(ranks) ? null : `${change} without a quorum of both`
+}
+
+/** V5: the marks never fall, and show that some disk has installed `after`. */
+function wrongMarks({ number, after = 0, ranks, marks }: View, base: Entry | undefined): string | null {
+  const before = base?.record.view
+  if (marks === undefined || before?.marks === undefined || `${ranks}` !== `${before.ranks}`) return null
+  const hasFallen = Object.entries(before.marks).some(([rank, mark]) => marks[rank]! < mark)
+  return hasFallen || Math.max(...Object.values(marks)) < after ? `V5: view ${number} lacks marks` : null
 }

@@ -15,6 +15,7 @@ import { calm, unleash } from '../weather/faults.ts'
 import { planLoss } from '../weather/losses.ts'
 import { MOODY_SERVICES } from '../weather/moods.ts'
 import { scale } from '../weather/scale.ts'
+import { issueStale } from '../weather/stale-issuer.ts'
 import { drawWeather, nameOf, type Weather } from '../weather/weather.ts'
 import { createWorld, note, type World } from '../world.ts'
 import { createBroker } from './broker.ts'
@@ -166,6 +167,7 @@ function play(cluster: Whole): number {
       : () => true
   crowd(cluster)
   planLoss(cluster)
+  issueStale(cluster)
   const troubles = unleash(cluster)
   schedule.runUntil(weather.rage)
   calm(cluster)

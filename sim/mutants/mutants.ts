@@ -32,6 +32,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '',
     profile: 'blackouts',
     seeds: 300,
+    caughtBy: 30,
   },
   {
     name: 'R8: an ack from another view counts',
@@ -262,7 +263,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'core/ref/make-view.js',
     find: 'origin: makeOrigin(server.heard.report.rank, number)',
     replace: 'origin: makeOrigin(server.heard.report.rank, 1)',
-    profile: 'crashes',
+    profile: 'upgrade',
     seeds: 50,
   },
   {

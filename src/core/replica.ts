@@ -3,7 +3,14 @@
  * and returns what to do; `types.ts` has the contract. It uses no sockets, files, timers or random numbers, so the
  * simulator runs the same code as a server. R1 … R10 are the rules of docs/replication.md.
  */
-import { type From, type Instance, type Rank, type ReplicaMessage, readOrigin } from '../protocol/replica.ts'
+import {
+  type From,
+  type Instance,
+  MAX_MISSED,
+  type Rank,
+  type ReplicaMessage,
+  readOrigin,
+} from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { readDigest } from './hash.ts'
 import { merge, mergeClient } from './lamport.ts'
@@ -29,11 +36,6 @@ export type { Options, Replica, Restored } from './state.ts'
 /** A joining server is reported to `ref` as heard if its last `hello` is younger than this, ms. */
 const HELLO_FRESH_MS = 2000
 const MAX_HEARD = 100
-/**
- * Another server may pass on a view at most this much newer than the known one; only `ref` can tell of a newer one.
- * Otherwise a forged view with a huge number would be kept, and `ref` could not issue a higher one.
- */
-const MAX_MISSED = 1000
 const LOG_EVERY_MS = 1000
 
 /**

@@ -4,7 +4,7 @@ import { createRefState, type Persisted, persistedOf } from '../core/ref/state.t
 import { StartError } from '../platform/base/start-error.ts'
 import { publicPath } from '../platform/files/files.ts'
 import { BlockSums } from '../platform/files/sums.ts'
-import { NO_CLUSTER } from '../protocol/replica.ts'
+import { NO_CLUSTER, type Rank } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { loadState, stateFile } from '../ref/state-file.ts'
 import { type End, endOfBuiltin, endOfLog, requireCleanStop } from './ends.ts'
@@ -72,10 +72,16 @@ export async function decidePlan({ dataDir, app, replicas, isLost }: DecideOptio
   return { plan: { start, donor: donor.rank, files, servers, ref: known }, oldLog }
 }
 
-/** What ref would assume without its state. */
+/** What ref would learn from the disks without its state. */
 function guessRef(disks: readonly Disk[], replicas: number): Persisted {
   const ref = persistedOf(createRefState(null, replicas, 0))
-  return { ...ref, ranks: [...new Set([...ref.ranks, ...disks.map(({ rank }) => rank)])].sort((a, b) => a - b) }
+  const views = disks.flatMap((disk) => (disk.engine === 'log' ? [] : (disk.recovery.restored.installed?.view ?? [])))
+  const stated = views.sort((a, b) => a.number - b.number).at(-1)?.ranks
+  const followers = disks.flatMap((disk) =>
+    disk.engine === 'log' ? Object.keys(disk.saved.checkpoint.ledger.members) : [],
+  )
+  const seen = [...ref.ranks, ...disks.map(({ rank }) => rank), ...followers.map((rank) => Number(rank) as Rank)]
+  return { ...ref, ranks: stated ?? [...new Set(seen)].sort((a, b) => a - b) }
 }
 
 /** A directory's name and one of its properties, which is empty if it is not known. */

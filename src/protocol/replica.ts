@@ -165,6 +165,11 @@ export type Report = {
 /** The largest rank and the largest view number. Every origin's name contains both. */
 const MAX_RANK = 9999
 const MAX_VIEW = 10 ** 15 - 1
+/**
+ * A `view` message may be at most this much newer than the known view; only `ref` or a server's own deputy can tell it
+ * of a newer one. Otherwise a forged view with a huge number would be kept, and no higher one could be issued.
+ */
+export const MAX_MISSED = 1000
 /** ZeroMQ's limit for the name of a connection. The instance is used as such a name. */
 const INSTANCE_LENGTH = 255
 /** Most public files in one message. */

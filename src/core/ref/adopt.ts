@@ -12,7 +12,7 @@ const REPORT_MS = 1250
 
 /** Takes the newest installed view as the base, and the highest known one as the newest. */
 export function adopt(state: RefState, now: number, effects: { push(effect: LogEffect): void }): void {
-  const cluster = clusterOf(state)
+  const cluster = clusterOf(state, now)
   if (cluster === NO_CLUSTER) return
   const reports = reportsOf(state).filter((report) => report.cluster === cluster)
   const before = state.view
@@ -40,12 +40,16 @@ function isOvertaken({ view, base }: RefState, reports: readonly Report[]): bool
   return view.after < base.number && !reports.some(({ known }) => sameView(known, view))
 }
 
-/** A `ref` without a state believes only a quorum, because the first server to report may be of another cluster. */
-function clusterOf(state: RefState): string {
+/**
+ * A `ref` without a state believes only a quorum, because the first server to report may be of another cluster. N may
+ * have shrunk below the configured one, so after a while two servers are enough.
+ */
+function clusterOf(state: RefState, now: number): string {
   if (state.cluster !== NO_CLUSTER) return state.cluster
   const common = commonCluster([...state.servers.values()]) ?? NO_CLUSTER
   const fitting = reportsOf(state).filter(({ cluster }) => mayBeSame(cluster, common))
-  return fitting.length >= quorumOf(state.ranks.length) ? common : NO_CLUSTER
+  const quorum = quorumOf(state.ranks.length)
+  return fitting.length >= (now < state.graceUntil ? quorum : Math.min(quorum, 2)) ? common : NO_CLUSTER
 }
 
 function continueFrom(state: RefState, before: View | null, view: View, now: number): void {
@@ -55,7 +59,7 @@ function continueFrom(state: RefState, before: View | null, view: View, now: num
   state.installedBy.clear()
   for (const [instance, server] of state.servers) {
     const { report } = server.heard
-    if (mayBeSame(report.cluster, state.cluster) && !isReplacedIn(view, report)) noteInstalled(state, server)
+    if (mayBeSame(report.cluster, state.cluster) && !isReplaced(state, report)) noteInstalled(state, server)
     else state.servers.delete(instance)
   }
   if (view.members.some(({ instance }) => !state.servers.has(instance)))
@@ -64,8 +68,14 @@ function continueFrom(state: RefState, before: View | null, view: View, now: num
   for (const { rank } of view.members) state.away.delete(rank)
 }
 
-/** Whether a report is from a process that was a member, and in whose place a later view has another. */
-export function isReplacedIn(view: View | null, { rank, instance, origin, known }: Report): boolean {
+/**
+ * Whether a report is from a process that was a member, and in whose place the newest view has another. If it has
+ * refused that view, it runs, and the view may be the one that is out of date.
+ */
+export function isReplaced(state: RefState, report: Report): boolean {
+  const { view } = state
+  const { rank, instance, origin, known } = report
+  if (isAgainst(state, report)) return false
   if (view === null || origin === null || known === null || known.number >= view.number) return false
   return view.members.some((member) => member.rank === rank && member.instance !== instance)
 }

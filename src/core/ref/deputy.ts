@@ -4,7 +4,7 @@
  * (V1 to V4), however many issuers act at once.
  */
 import type { LogEffect } from '../../protocol/log-messages.ts'
-import type { Beat, Endpoint, Instance, Report, View } from '../../protocol/replica.ts'
+import { type Beat, type Endpoint, type Instance, MAX_MISSED, type Report, type View } from '../../protocol/replica.ts'
 import { type RefInput, refStep } from './ref.ts'
 import { createRefState, isInCharge, quorumOf, type RefState, ranksOf, reportsOf } from './state.ts'
 
@@ -129,7 +129,9 @@ function choose(deputy: Deputy, now: number): Instance | null {
 /** Sends the newest view again to a server that lacks it, as `ref` does in its answers. */
 function remind(issuer: RefState, { instance, known }: Report, effects: DeputyEffect[]): void {
   const { view } = issuer
-  if (view !== null && view.number > (known?.number ?? 0) && isInCharge(issuer))
+  const missed = (view?.number ?? 0) - (known?.number ?? 0)
+  const isFarBehind = instance === issuer.self && missed > MAX_MISSED
+  if (view !== null && missed > 0 && (isFarBehind || isInCharge(issuer)))
     effects.push({ type: 'push', view, to: [instance] })
 }
 

@@ -8,7 +8,7 @@ import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { type LogEffect, logEffect } from '../../protocol/log-messages.ts'
 import type { Beat, Instance, Rank, View } from '../../protocol/replica.ts'
 import type { RefStatus } from '../../protocol/status.ts'
-import { adopt, isReplacedIn } from './adopt.ts'
+import { adopt, isReplaced } from './adopt.ts'
 import { DEAD_MS, hear } from './detector.ts'
 import { noteNews } from './first-view.ts'
 import { followsLog, keepFollowers, wrongEngine } from './followers.ts'
@@ -181,7 +181,7 @@ function takeHeartbeat(
   // Heartbeats that a server sent before it left may arrive afterwards.
   if (now - (state.left.get(instance) ?? Number.NEGATIVE_INFINITY) < DEAD_MS) return {}
   // So may those of a process that has ended since. If it does run, it learns from the answer that it is no member.
-  if (isReplacedIn(state.view, report)) return {}
+  if (isReplaced(state, report)) return {}
   state.left.delete(instance)
   const known = state.servers.get(instance) ?? state.rivals.get(instance)
   const askedAt = report.joining ? (known?.heard.report.joining ? known.askedAt : now) : 0

@@ -210,3 +210,17 @@ test('a ref that wakes up keeps a member whose process was replaced while it sto
   for (let now = 1000; now < 6000; now += 1000) effects.push(...hear(ref, now, ...present))
   assert.deepEqual([pushed(effects), ref.view], [[], later])
 })
+
+test('a ref without a state adopts the view of a cluster that has shrunk below the configured size', () => {
+  const ref = createRefState(null, 5, 0)
+  const pair = viewOf(9, [2, 3])
+  for (let now = 10; now < 4000; now += 1000) hear(ref, now, reportOf(2, pair), reportOf(3, pair))
+  assert.deepEqual([ref.view, ref.ranks], [pair, [1, 2, 3]])
+})
+
+test('a server that has missed too many views to believe another server gets the newest from its own deputy', () => {
+  const { step } = deputyOf(3)
+  const far = viewOf(2000, [1, 2])
+  step(10, { type: 'report', beat: beatOf(reportOf(2, far)) })
+  assert.deepEqual(step(20, { type: 'beat' }).at(-1), { type: 'push', view: far, to: ['3a'] })
+})

@@ -172,3 +172,9 @@ test('lines that differ, share a position, leave a gap or follow damage are refu
   addLine(damaged, 2, 'publications', 2)
   await assertRefused(damaged, new RegExp(`server-2.publications.jsonl is damaged at byte ${size}`), true)
 })
+
+test("without ref's file, the servers that the log has seen are needed too", async () => {
+  const data = without('format-4-etcd', 'server-3')
+  rmSync(data.path('ref/ref_servers.json'))
+  await assert.rejects(decide(data.dataDir, false, 1), /there is none of server-3/)
+})

@@ -28,8 +28,8 @@ export function unpack(name: string): { dataDir: string; known: Known; path(file
   return { dataDir, known, path: (file) => join(dataDir, file) }
 }
 
-export const decide = async (dataDir: string, isLost = false): Promise<Plan> =>
-  (await decidePlan({ dataDir, app, replicas: 3, isLost })).plan
+export const decide = async (dataDir: string, isLost = false, replicas = 3): Promise<Plan> =>
+  (await decidePlan({ dataDir, app, replicas, isLost })).plan
 
 /** Does to the files what the command does. */
 export async function move(dataDir: string, isLost = false): Promise<Plan> {

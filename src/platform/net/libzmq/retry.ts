@@ -9,11 +9,13 @@ const PAUSE_MS = 1000
  * After a refused handshake, the library gives up that address for ever. But the key may only not have reached that
  * machine yet. This makes a socket try again, without disturbing its other connections. Call it before connecting.
  * @param urls returns the addresses to which the socket is connected
+ * @param onPeers as in `watchPeers`, which can be called only once for a socket
  */
 export function retryWhenRefused(
   socket: Socket,
   urls: () => readonly string[],
   onRefused: (address: string) => void,
+  onPeers?: (count: number) => void,
 ): void {
   const connectAgain = async (address: string): Promise<void> => {
     for (const url of urls()) {
@@ -22,7 +24,7 @@ export function retryWhenRefused(
       connectTo(socket, url)
     }
   }
-  watchPeers(socket, undefined, ({ type, address }) => {
+  watchPeers(socket, onPeers, ({ type, address }) => {
     if (type === 'handshake:error:other') return
     onRefused(address)
     setTimeout(connectAgain, PAUSE_MS, address).unref()

@@ -1,7 +1,8 @@
 /** Carries sealed messages and calls to other servers through the proxies (protocol/route.ts). */
 import type { Subscriber } from 'zeromq'
 import type { Credentials } from '../../../platform/keys/pair.ts'
-import { connectSocket, connectTo, createSocket, readLoop, watchPeers } from '../../../platform/net/libzmq/sockets.ts'
+import { retryWhenRefused } from '../../../platform/net/libzmq/retry.ts'
+import { connectSocket, connectTo, createSocket, readLoop } from '../../../platform/net/libzmq/sockets.ts'
 import { decode, encode } from '../../../protocol/codec.ts'
 import { type Instance, isRank, type Rank } from '../../../protocol/replica.ts'
 import { callTopic, inboxOf, readSealed, readSignal, type Sealed } from '../../../protocol/route.ts'
@@ -100,9 +101,15 @@ function subscribe(
   socket.immediate = true
   socket.reconnectMaxInterval = 0
   socket.subscribe(inbox)
-  watchPeers(socket, onProxies)
-  connectSocket(socket, [], credentials)
   let connected: readonly string[] = []
+  // The publisher reports a proxy that refuses the key.
+  retryWhenRefused(
+    socket,
+    () => connected,
+    () => {},
+    onProxies,
+  )
+  connectSocket(socket, [], credentials)
   const stopFollowing = follow((urls) => {
     for (const url of connected) if (!urls.includes(url)) socket.disconnect(url)
     for (const url of urls) if (!connected.includes(url)) connectTo(socket, url)
