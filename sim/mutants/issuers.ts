@@ -103,7 +103,7 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
     file: 'core/ref/adopt.js',
     find: 'if (cluster === NO_CLUSTER)',
     replace: 'if (cluster === NO_CLUSTER || (state.self === null && state.base !== null))',
-    profile: 'slow ref',
+    profile: 'many issuers',
     seeds: 40,
   },
   {
