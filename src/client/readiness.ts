@@ -31,6 +31,8 @@ async function ask(client: Pick<Client, 'call'>): Promise<string | null> {
     return null
   } catch (error) {
     // The channel need not exist: `unknown_channel` is an answer too.
-    return error instanceof CallError && !error.retriable ? null : String((error as Error).message)
+    if (error instanceof CallError && !error.retriable) return null
+    const { message } = error as Error
+    return message.includes('"healthz"') ? 'unavailable: a server does not answer, so no read is certain' : message
   }
 }

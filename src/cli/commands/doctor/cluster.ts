@@ -115,7 +115,7 @@ export function checkServers({ ref, rows, isRefAway }: Status): Finding[] {
       : warning(
           'servers',
           counted,
-          `see ${commandName()} status; if a server is gone for good, remove it: ${commandName()} forget RANK`,
+          `see ${commandName()} status; if a server is gone for good, ${isRefAway ? 'start ref and ' : ''}remove it: ${commandName()} forget RANK`,
         ),
   ]
   if (followsLog && members === 0)

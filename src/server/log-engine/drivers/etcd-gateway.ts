@@ -84,7 +84,7 @@ function explainStatus(status: number | undefined, page: string): Error {
   // etcd 3.4 has its JSON gateway off if it is started with a configuration file that does not mention it.
   if (status === 404)
     return new Error(
-      'it answers with HTTP status 404; if it is etcd, its JSON gateway is off: set "enable-grpc-gateway: true" in its configuration file',
+      'it answers with HTTP status 404; if it is etcd, this is not its port for clients, or its JSON gateway is off: set "enable-grpc-gateway: true" in its configuration file',
     )
   if (page.includes('CommonName of client'))
     return new StartError(
