@@ -33,6 +33,7 @@ export const DISK_MUTANTS: readonly Mutant[] = [
     replace: '',
     profile: 'damaged disks',
     seeds: 300,
+    caughtBy: 48,
   },
   {
     name: 'damage in the journal taken for a torn tail',
@@ -49,5 +50,6 @@ export const DISK_MUTANTS: readonly Mutant[] = [
     replace: 'n === r.position + 1 && findLine(r.tails, n, origin, ordered) !== undefined',
     profile: 'crash points',
     seeds: 100,
+    caughtBy: 6,
   },
 ]

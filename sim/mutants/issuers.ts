@@ -97,6 +97,7 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
     replace: 'return false;',
     profile: 'many issuers',
     seeds: 40,
+    caughtBy: 6,
   },
   {
     name: 'V9: ref adopts nothing',

@@ -137,6 +137,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '[flushes.reduce((a, b) => (a.position <= b.position ? a : b)).instance]',
     profile: 'all down',
     seeds: 40,
+    caughtBy: 9,
   },
   {
     name: 'R7 fetch skipped',
@@ -201,6 +202,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'false',
     profile: 'lost disks',
     seeds: 300,
+    caughtBy: 13,
   },
   {
     name: 'R3: a disk that was set back counts',
@@ -233,6 +235,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'return false && countsFor',
     profile: 'splits and kills',
     seeds: 20,
+    caughtBy: 10,
   },
   {
     name: 'ref throws out whom it has not heard because it stood still',
