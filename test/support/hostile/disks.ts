@@ -4,7 +4,17 @@
  * the log, which exists to test file systems.)
  */
 import { execFileSync } from 'node:child_process'
-import { closeSync, mkdirSync, openSync, rmSync, statfsSync, truncateSync, writeFileSync, writeSync } from 'node:fs'
+import {
+  closeSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  rmSync,
+  statfsSync,
+  truncateSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { waitFor } from '../wait.ts'
 import { tool } from './tools.ts'
@@ -68,7 +78,13 @@ export async function createDisks(images: string, dataDir: string, names: readon
       writeUntilFull(join(folder, FILLER))
       return before - freeBytes(folder)
     },
-    free: (name) => rmSync(join(dataDir, name, FILLER), { force: true }),
+    free(name) {
+      rmSync(join(dataDir, name, FILLER), { force: true })
+      // Otherwise a power cut within the next seconds brings the file back, and the disk stays full for good.
+      const folder = openSync(join(dataDir, name), 'r')
+      fsyncSync(folder)
+      closeSync(folder)
+    },
     cutPower: async (name) => void (await tool('perl', '-e', SHUTDOWN, join(dataDir, name))),
     async remount(name) {
       // Another mount namespace, for example of a container that is starting, may hold on to the dead file system for a moment.
