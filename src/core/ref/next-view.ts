@@ -47,7 +47,8 @@ const switchesDeputies = (state: RefState): boolean =>
 
 /** Whether a member is alive and was not replaced by a newer process with its rank. A data directory has one owner. */
 function isHere(state: RefState, member: Member, now: number): boolean {
-  for (const server of state.servers.values()) {
+  // If the member itself waits for its rank here, another issuer has heard of the replacement first.
+  for (const server of state.rivals.has(member.instance) ? [] : state.servers.values()) {
     if (server.heard.report.rank === member.rank && server.heard.report.instance !== member.instance) return false
   }
   return isAlive(state.servers.get(member.instance)?.heard, now, state.graceUntil)
