@@ -1,5 +1,6 @@
 /** Groups calls into batches and encodes them: by service, and small enough that every server gets some of the work. */
 import { encode } from '../protocol/codec.ts'
+import type { Data } from '../protocol/envelope.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import type { Call } from './call.ts'
 import { CallError } from './error.ts'
@@ -8,6 +9,8 @@ import { CallError } from './error.ts'
 const PIECE_MIN = 100
 /** A piece has at most a third of the calls in flight, so that each of three servers gets one. */
 const PIECE_SHARE = 3
+/** A piece ends when its texts have this many characters. It then nearly always fits into a frame. */
+const PIECE_LENGTH = 256 * 1024
 
 type Send = (calls: Call[], body: Uint8Array) => void
 type Stamp = (calls: Call[]) => void
@@ -25,9 +28,34 @@ export function encodeBatches(calls: Call[], inFlight: number, stamp: Stamp, sen
   const size = Math.min(Math.max(share, PIECE_MIN), LIMITS.batchEnvelopes)
   for (const group of groupByService(calls)) {
     if (group[0]!.alone) for (const call of group) encodePiece([call], stamp, send, refuse)
-    else if (group.length <= size) encodePiece(group, stamp, send, refuse)
-    else for (let i = 0; i < group.length; i += size) encodePiece(group.slice(i, i + size), stamp, send, refuse)
+    else for (const piece of divide(group, size)) encodePiece(piece, stamp, send, refuse)
   }
+}
+
+/** Divides calls by their number and by their length, so that no piece is encoded only to find it too large. */
+function divide(calls: Call[], most: number): Call[][] {
+  const pieces: Call[][] = []
+  let first = 0
+  let length = 0
+  for (let end = 1; end < calls.length; end++) {
+    length += lengthOf(calls[end - 1]!.envelope.data)
+    if (end - first < most && length < PIECE_LENGTH) continue
+    pieces.push(calls.slice(first, end))
+    first = end
+    length = 0
+  }
+  pieces.push(first === 0 ? calls : calls.slice(first))
+  return pieces
+}
+
+/** The length of the texts and bytes in a request's own fields. */
+function lengthOf(data: Data): number {
+  let length = 0
+  for (const key in data) {
+    const value = data[key]
+    if (typeof value === 'string' || value instanceof Uint8Array) length += value.length
+  }
+  return length
 }
 
 function groupByService(calls: Call[]): Iterable<Call[]> {

@@ -1,31 +1,20 @@
 /**
- * MessagePack, behind one interface. No other file knows the libraries.
- *
- * There are two, because each is better at one half. @msgpack/msgpack encodes whole numbers as whole numbers, while
- * msgpackr sends those above 2^32 as floats, which would include every timestamp in milliseconds. msgpackr decodes
- * three times as fast with half the garbage, and decoding is most of what a server spends on a request's bytes.
+ * MessagePack, behind one interface. msgpackr decodes three times as fast as @msgpack/msgpack, with half the garbage.
+ * It does not encode, because it sends whole numbers above 2^32 as floats, which would include every timestamp in
+ * milliseconds.
  */
-import { Encoder } from '@msgpack/msgpack'
 import { Unpackr } from 'msgpackr'
 import { withoutMeaningless } from './extensions.ts'
 import { NO_EXTENSIONS, scan } from './scan.ts'
 
-const encoder = new Encoder({ ignoreUndefined: true, initialBufferSize: 64 * 1024 })
+export { encode } from './encoder.ts'
+
 // `scan` lets through no extension except timestamps, so msgpackr's own extensions (records, structures) cannot be
 // used.
 const decoder = new Unpackr({ useRecords: false, mapsAsObjects: true, int64AsType: 'number' })
 
 /** The received bytes could not be read. The message says what is wrong with them. */
 export class MalformedError extends Error {}
-
-/**
- * Encodes a value. Safe integers stay integers, and `undefined` fields are left out.
- * @returns a copy, because ZeroMQ does not copy what it sends and the encoder reuses its buffer. The copy comes from
- * Node's pool, which costs less than memory of its own.
- */
-export function encode(value: unknown): Buffer {
-  return Buffer.from(encoder.encodeSharedRef(value))
-}
 
 /**
  * Decodes one document from another process. Binary fields are views of `bytes`.

@@ -65,10 +65,10 @@ export function checkText(text: unknown, field: string): Refusal | null {
   if (typeof text !== 'string') return refuse('bad_request', `${field} must be text, got ${quote(text)}`)
   if (!text.isWellFormed()) return refuse('bad_request', `${field} is not well-formed Unicode`)
   // A code unit has at most three bytes in UTF-8, so most texts need no exact count.
-  if (text.length * 3 > LIMITS.messageBytes && utf8Length(text) > LIMITS.messageBytes)
-    return refuse('too_large', `${field} must have at most ${LIMITS.messageBytes} bytes, got ${utf8Length(text)}`)
+  if (text.length * 3 > LIMITS.messageBytes && Buffer.byteLength(text) > LIMITS.messageBytes)
+    return refuse(
+      'too_large',
+      `${field} must have at most ${LIMITS.messageBytes} bytes, got ${Buffer.byteLength(text)}`,
+    )
   return null
 }
-
-const encoder = new TextEncoder()
-const utf8Length = (text: string): number => encoder.encode(text).length

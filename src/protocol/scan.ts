@@ -3,7 +3,7 @@
  * bytes of nested array headers would make a decoder allocate 200 MB.
  */
 
-import { asText } from './envelope.ts'
+import { isUtf8 } from 'node:buffer'
 import { LIMITS } from './limits.ts'
 
 /**
@@ -104,10 +104,14 @@ function aboutExtension(type: number | undefined): string {
 
 const NOT_TEXT = 'a text is not UTF-8'
 
+/** From this length on, a call of Node is faster than a loop. */
+const NATIVE_FROM = 64
+
 /** Decoders silently replace what is not UTF-8, so two different names could become the same. */
 function isText(bytes: Uint8Array, start: number, end: number): boolean {
-  for (let i = start; i < end; i++) if (bytes[i]! > 0x7f) return typeof asText(bytes.subarray(start, end)) === 'string'
-  return true
+  let at = start
+  if (end - start < NATIVE_FROM) while (at < end && bytes[at]! < 0x80) at++
+  return at === end || isUtf8(new Uint8Array(bytes.buffer, bytes.byteOffset + at, end - at))
 }
 
 // For types 0xc0 to 0xdf: how many bytes follow, or -1 if that number is not fixed.

@@ -114,6 +114,23 @@ test('a body is at most 1 MiB, and a call that cannot be sent fails alone', () =
   assert.equal(table.pending, 60)
 })
 
+test('long texts are divided into batches before they are encoded, so that each is encoded once', () => {
+  const { table, sent, add } = start()
+  let readings = 0
+  const counted = {
+    get read() {
+      return ++readings
+    },
+  }
+  for (let i = 0; i < 100; i++) add('publish', { message: 'é'.repeat(16 * 1024), counted })
+  table.flush(0)
+  assert.deepEqual(
+    sent.map(({ envelopes }) => envelopes.length),
+    [16, 16, 16, 16, 16, 16, 4],
+  )
+  assert.equal(readings, 100)
+})
+
 test('replies settle their calls in order, errors reject, the clock is merged', () => {
   const { table, sent, add, reply, clock } = start()
   const good = add('channel')

@@ -1,0 +1,191 @@
+/**
+ * Encodes MessagePack, with the same bytes as @msgpack/msgpack. That library reads every text twice, and lists the keys
+ * of every map. Here the usual values are read once. All others, such as dates, are left to the library.
+ */
+import { Encoder } from '@msgpack/msgpack'
+import { LIMITS } from './limits.ts'
+
+const library = new Encoder({ ignoreUndefined: true })
+/** The library's limit, which ends a cycle. */
+const MAX_DEPTH = 100
+/** The longest text whose length fits into its type byte. For longer ones, a call of Node is as fast as a loop. */
+const SHORT_TEXT = 31
+/** The library itself encodes texts up to this length, and does not replace their lone surrogates. */
+const UNREPAIRED_TEXT = 50
+/** A document with this many bytes in one field is written into a buffer of its own, so that they are copied once. */
+const OWN_BYTES = 16 * 1024
+/** The room in such a buffer for the fields that follow. */
+const SPARE_BYTES = 1024
+/** The most bytes of a number, or of the type and length of any other value. */
+const HEAD_BYTES = 9
+
+const UINT8 = 0xcc
+const BIN8 = 0xc4
+const STR8 = 0xd9
+const FIXMAP = 0x80
+const FIXARRAY = 0x90
+const FIXSTR = 0xa0
+const ARRAY16 = 0xdc
+const MAP16 = 0xde
+
+const SCRATCH: Buffer = Buffer.allocUnsafeSlow(LIMITS.frameBytes)
+/** The document that is being written. Each `write…` takes the position of a value, and returns where it ends. */
+let out = SCRATCH
+let isWriting = false
+
+/**
+ * Encodes a value. Safe integers stay integers, and `undefined` fields are left out.
+ * @returns bytes that belong to the caller
+ */
+export function encode(value: unknown): Buffer {
+  // A getter of the value that is being written has called this.
+  if (isWriting) return Buffer.from(library.encodeSharedRef(value))
+  isWriting = true
+  try {
+    const end = write(value, 0, 1)
+    if (out !== SCRATCH && out.length - end <= 2 * SPARE_BYTES) return out.subarray(0, end)
+    const bytes = Buffer.allocUnsafe(end)
+    out.copy(bytes, 0, 0, end)
+    return bytes
+  } finally {
+    out = SCRATCH
+    isWriting = false
+  }
+}
+
+function reserve(at: number, bytes: number): void {
+  if (at + bytes > out.length) move(at, 2 * at + bytes)
+}
+
+function move(used: number, size: number): void {
+  const next = Buffer.allocUnsafeSlow(size)
+  out.copy(next, 0, 0, used)
+  out = next
+}
+
+function write(value: unknown, at: number, depth: number): number {
+  if (depth > MAX_DEPTH) throw new Error(`Too deep objects in depth ${depth}`)
+  if (typeof value === 'string') return writeText(value, at)
+  reserve(at, HEAD_BYTES)
+  if (typeof value === 'number') return writeNumber(value, at)
+  if (value === null || value === undefined || typeof value === 'boolean') {
+    out[at] = value === true ? 0xc3 : value === false ? 0xc2 : 0xc0
+    return at + 1
+  }
+  if (value.constructor === Object) return writeMap(value as Record<string, unknown>, at, depth)
+  if (Array.isArray(value)) return writeArray(value, at, depth)
+  return value instanceof Uint8Array ? writeBytes(value, at) : writeOther(value, at)
+}
+
+function writeOther(value: unknown, at: number): number {
+  const bytes = library.encodeSharedRef(value)
+  reserve(at, bytes.length)
+  out.set(bytes, at)
+  return at + bytes.length
+}
+
+function writeNumber(value: number, at: number): number {
+  if (!Number.isSafeInteger(value)) {
+    out[at] = 0xcb
+    return out.writeDoubleBE(value, at + 1)
+  }
+  if (value < 0) return writeOther(value, at)
+  if (value < 0x80) {
+    out[at] = value
+    return at + 1
+  }
+  if (value < 2 ** 32) return writeSize(UINT8, value, at)
+  out[at] = 0xcf
+  return writeUint32(value >>> 0, writeUint32((value / 2 ** 32) >>> 0, at + 1))
+}
+
+/** Writes one of three consecutive types, and a number of 1, 2 or 4 bytes. */
+function writeSize(type: number, size: number, at: number): number {
+  if (size >= 0x100) return writeWideSize(type + 1, size, at)
+  out[at] = type
+  out[at + 1] = size
+  return at + 2
+}
+
+/** Writes one of two consecutive types, and a number of 2 or 4 bytes. */
+function writeWideSize(type: number, size: number, at: number): number {
+  out[at] = size < 0x10000 ? type : type + 1
+  if (size >= 0x10000) return writeUint32(size, at + 1)
+  out[at + 1] = size >> 8
+  out[at + 2] = size
+  return at + 3
+}
+
+function writeUint32(value: number, at: number): number {
+  out[at] = value >>> 24
+  out[at + 1] = value >>> 16
+  out[at + 2] = value >>> 8
+  out[at + 3] = value
+  return at + 4
+}
+
+function writeText(text: string, at: number): number {
+  const { length } = text
+  reserve(at, HEAD_BYTES + 3 * length)
+  if (length > SHORT_TEXT) return writeUtf8(text, at)
+  const bytes = out
+  for (let i = 0; i < length; i++) {
+    const unit = text.charCodeAt(i)
+    if (unit > 0x7f) return writeUtf8(text, at)
+    bytes[at + 1 + i] = unit
+  }
+  bytes[at] = FIXSTR | length
+  return at + 1 + length
+}
+
+const headOfText = (size: number): number => (size <= SHORT_TEXT ? 1 : size < 0x100 ? 2 : size < 0x10000 ? 3 : 5)
+
+/** The size is known only afterwards. In the rare case that it needs a longer head, the text is moved. */
+function writeUtf8(text: string, at: number): number {
+  if (text.length <= UNREPAIRED_TEXT && !text.isWellFormed()) return writeOther(text, at)
+  const guess = at + headOfText(text.length)
+  const size = out.write(text, guess)
+  const start = at + headOfText(size)
+  if (start !== guess) out.copyWithin(start, guess, guess + size)
+  if (size <= SHORT_TEXT) out[at] = FIXSTR | size
+  else writeSize(STR8, size, at)
+  return start + size
+}
+
+function writeBytes(bytes: Uint8Array, at: number): number {
+  const room = HEAD_BYTES + bytes.length
+  if (out === SCRATCH && bytes.length >= OWN_BYTES) move(at, at + room + SPARE_BYTES)
+  else reserve(at, room)
+  const start = writeSize(BIN8, bytes.length, at)
+  out.set(bytes, start)
+  return start + bytes.length
+}
+
+function writeArray(items: readonly unknown[], at: number, depth: number): number {
+  const { length } = items
+  out[at] = FIXARRAY | length
+  let end = length < 16 ? at + 1 : writeWideSize(ARRAY16, length, at)
+  for (let i = 0; i < length; i++) end = write(items[i], end, depth + 1)
+  return end
+}
+
+/** The entries are counted while they are written. If there are 16 or more, they are moved to make room for the count. */
+function writeMap(map: Record<string, unknown>, at: number, depth: number): number {
+  let end = at + 1
+  let count = 0
+  for (const key in map) {
+    // biome-ignore lint/suspicious/noPrototypeBuiltins: inside `for … in`, only this form of the check costs nothing
+    if (!Object.prototype.hasOwnProperty.call(map, key)) continue
+    const value = map[key]
+    if (value === undefined) continue
+    end = write(value, writeText(key, end), depth + 1)
+    count++
+  }
+  out[at] = FIXMAP | count
+  if (count < 16) return end
+  const more = count < 0x10000 ? 2 : 4
+  reserve(end, more)
+  out.copyWithin(at + 1 + more, at + 1, end)
+  writeWideSize(MAP16, count, at)
+  return end + more
+}
