@@ -10,12 +10,12 @@ import type { Gate } from '../../src/platform/net/gates.ts'
 import { seal, TAG_BYTES } from '../../src/platform/net/zmtp/box.ts'
 import { Direction, EncryptedFraming } from '../../src/platform/net/zmtp/encrypted.ts'
 import type { Side } from '../../src/platform/net/zmtp/handshake.ts'
+import { Inlet } from '../../src/platform/net/zmtp/inlet.ts'
 import { Peer } from '../../src/platform/net/zmtp/peer.ts'
 import {
   commandBody,
   commandFrame,
   greeting,
-  Inlet,
   PING,
   pack,
   sizeOf,

@@ -169,7 +169,7 @@ function writeArray(items: readonly unknown[], at: number, depth: number): numbe
   return end
 }
 
-/** The entries are counted while they are written. If there are 16 or more, they are moved to make room for the count. */
+/** The entries are counted while they are written. 16 or more are then moved, to make room for their count. */
 function writeMap(map: Record<string, unknown>, at: number, depth: number): number {
   let end = at + 1
   let count = 0

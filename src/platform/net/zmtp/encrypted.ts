@@ -9,7 +9,9 @@
  */
 import type { KeyObject } from 'node:crypto'
 import { aesKeyOf, seal, sealWithAes, TAG_BYTES, unseal, unsealWithAes } from './box.ts'
-import { COMMAND, type Frames, type Framing, Inlet, LONG_HEAD, MORE, pack, tooLarge, writeLongHead } from './wire.ts'
+import type { Framing } from './framing.ts'
+import { Inlet, tooLarge } from './inlet.ts'
+import { COMMAND, type Frames, LONG_HEAD, MORE, pack, writeLongHead } from './wire.ts'
 
 /** Flags in the first byte of a box's content, besides MORE. */
 const BOXED_COMMAND = 2
@@ -96,8 +98,8 @@ export class EncryptedFraming implements Framing {
     return frame
   }
 
-  pack(messages: readonly Frames[], size: number): Buffer {
-    if (this.#cipher.isBulk) return this.#seal(pack(messages, size, BEFORE_DATA), PACKED)
+  pack(messages: readonly Frames[], size: number, spare?: Buffer | null): Buffer {
+    if (this.#cipher.isBulk) return this.#seal(pack(messages, size, BEFORE_DATA, spare), PACKED)
     return Buffer.concat(
       messages.flatMap((frames) =>
         frames.map((frame, index) => this.#box(frame, index < frames.length - 1 ? MORE : 0)),

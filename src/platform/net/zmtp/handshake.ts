@@ -18,23 +18,22 @@ import type { Gate } from '../gates.ts'
 import { mismatchOf, type Port, portMeantBy } from '../ports.ts'
 import { seal, sharedKey, TAG_BYTES, unseal } from './box.ts'
 import { Direction, EncryptedFraming } from './encrypted.ts'
+import { type Framing, PlainFraming } from './framing.ts'
+import type { Inlet } from './inlet.ts'
 import { beginsVersion1, Version1Framing } from './version-1.ts'
 import {
   commandBody,
   commandFrame,
-  type Framing,
   GREETING_BYTES,
   GREETING_START,
   greeting,
   hasPing,
-  type Inlet,
   type Kind,
   LONGEST_IDENTITY,
   MECHANISM_AT,
   mechanismOf,
   misfitOf,
   nameOf,
-  PlainFraming,
   type Properties,
   readProperties,
   SIGNATURE_BYTES,

@@ -5,8 +5,11 @@
 import type { Socket } from 'node:net'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { everySecond } from '../../base/every-second.ts'
+import type { Framing } from './framing.ts'
 import { type Handshake, KeyRefusal, type Side, shakeHands } from './handshake.ts'
-import { COMMAND, type Frames, type Framing, Inlet, isPing, MORE, PING, pongTo, sizeOf } from './wire.ts'
+import { Inlet } from './inlet.ts'
+import { returnSpare, takeSpare } from './spares.ts'
+import { COMMAND, type Frames, isPing, MORE, PING, pongTo, sizeOf } from './wire.ts'
 
 export type PeerOptions = Side & {
   /** The largest frame that the other side may send. */
@@ -107,6 +110,8 @@ export class Peer {
   #given = 0
   /** The rest of packed messages whose beginning was given to the kernel. */
   #rest: Buffer | null = null
+  /** The memory of the messages that are being written, if it is a spare. */
+  #spare: Buffer | null = null
   #isClosing = false
   /** Whether the other side has begun a handshake that neither side has ended. */
   #isGreeting = false
@@ -225,11 +230,31 @@ export class Peer {
 
   /** Takes received bytes. The caller must not use them afterwards. */
   take(chunk: Buffer): void {
+    if (!this.#hears()) return
+    this.#inlet.add(chunk)
+    if (this.isOpen || this.#shakeHands()) this.#readAhead()
+  }
+
+  /** Takes received bytes, whose memory the caller may use again afterwards. */
+  copy(chunk: Buffer): void {
+    if (!this.isOpen) return this.take(Buffer.from(chunk))
+    if (!this.#hears()) return
+    this.#inlet.borrow(chunk)
+    try {
+      this.#readAhead()
+    } finally {
+      this.#inlet.giveBack()
+    }
+  }
+
+  /** Notes that bytes have arrived. @returns whether they are to be read */
+  #hears(): boolean {
     this.#silent = 0
     // After a violation, Node still delivers what it had buffered. That must not be read as if nothing were missing.
-    if (this.#isDone || this.#socket.destroyed) return
-    this.#inlet.add(chunk)
-    if (!this.isOpen && !this.#shakeHands()) return
+    return !this.#isDone && !this.#socket.destroyed
+  }
+
+  #readAhead(): void {
     if (this.#next !== null) {
       if (this.#inlet.length > READ_AHEAD) this.#socket.pause()
       return
@@ -332,7 +357,8 @@ export class Peer {
       this.#out = messages.slice(count)
       messages = messages.slice(0, count)
     }
-    const bytes = this.#framing.pack(messages, size)
+    this.#spare = takeSpare(size)
+    const bytes = this.#framing.pack(messages, size, this.#spare)
     this.unsent += bytes.length - size
     return bytes
   }
@@ -342,12 +368,19 @@ export class Peer {
     if (!this.isOpen || this.#socket.destroyed) return
     this.givenAt = Number.POSITIVE_INFINITY
     this.unsent -= this.#given
+    if (this.#rest === null) this.#returnSpare()
     if (this.#rest !== null || this.#out.length > 0) this.#write()
     else if (this.#isClosing) this.#hangUp()
     else this.#events.onDrained?.(this)
   }
 
+  #returnSpare(): void {
+    if (this.#spare !== null) returnSpare(this.#spare)
+    this.#spare = null
+  }
+
   #end(): void {
+    this.#returnSpare()
     clearTimeout(this.#handshakeTimer)
     this.#stopBeating?.()
     if (this.#isGreeting) this.#events.onAbandoned?.(this.address)

@@ -1,5 +1,8 @@
 /** The frames of ZMTP 1.0 (rfc.zeromq.org/spec/13), which libzmq 2 speaks: a length that includes the flags, then the flags. */
-import { type Frames, type Framing, type Inlet, MORE, tooLarge } from './wire.ts'
+
+import type { Framing } from './framing.ts'
+import { type Inlet, tooLarge } from './inlet.ts'
+import { type Frames, MORE } from './wire.ts'
 
 /** In place of a length: the length follows in eight bytes. */
 const LONG = 0xff

@@ -11,8 +11,10 @@ export const SOCKET_TYPES = 'PAIR PUB SUB REQ REP DEALER ROUTER PULL PUSH XPUB X
 
 /** Flags of a frame. */
 export const MORE = 1
-const LONG = 2
+export const LONG = 2
 export const COMMAND = 4
+
+const EMPTY = Buffer.alloc(0)
 
 export const GREETING_BYTES = 64
 /** A greeting begins with a signature of this size, followed by the major and the minor version. */
@@ -138,9 +140,11 @@ export function writeLongHead(out: Buffer, at: number, flags: number, size: numb
  * Encodes messages.
  * @param size the size of all of them, by `sizeOf`
  * @param room the number of bytes before them, which the caller fills
+ * @param spare memory for the result, which is used if it is large enough
  */
-export function pack(messages: readonly Frames[], size: number, room = 0): Buffer {
-  const out = Buffer.allocUnsafe(room + size)
+export function pack(messages: readonly Frames[], size: number, room = 0, spare: Buffer | null = null): Buffer {
+  const fits = spare !== null && room + size <= spare.length
+  const out = fits ? spare.subarray(0, room + size) : Buffer.allocUnsafe(room + size)
   let at = room
   for (const frames of messages) {
     const last = frames.length - 1
@@ -163,113 +167,3 @@ export function pack(messages: readonly Frames[], size: number, room = 0): Buffe
 }
 
 export const LONGEST_IDENTITY = 255
-
-/** The maximum number of received pieces that are kept separately until a frame is complete. */
-const MAX_PIECES = 256
-
-export const tooLarge = (most: number): RangeError => new RangeError(`it sent a frame of more than ${most} bytes`)
-
-/** Collects received bytes and finds the frames in them. */
-export class Inlet {
-  #bytes: Buffer = Buffer.alloc(0)
-  #at = 0
-  /** Pieces received after `#bytes`. They are joined to it when a frame needs them. */
-  #later: Buffer[] = []
-  #laterBytes = 0
-  /** The flags of the frame that was read last. */
-  flags = 0
-
-  /** The number of bytes that are not read yet. */
-  get length(): number {
-    return this.#bytes.length - this.#at + this.#laterBytes
-  }
-
-  add(chunk: Buffer): void {
-    if (this.#at === this.#bytes.length && this.#later.length === 0) {
-      this.#bytes = chunk
-      this.#at = 0
-      return
-    }
-    this.#later.push(chunk)
-    this.#laterBytes += chunk.length
-    // Each piece takes hundreds of bytes of memory in addition to its content.
-    if (this.#later.length > MAX_PIECES) this.#later = [Buffer.concat(this.#later)]
-  }
-
-  /** Like `take`, but the bytes stay unread. */
-  peek(size: number): Buffer | null {
-    return this.#has(size) ? this.#bytes.subarray(this.#at, this.#at + size) : null
-  }
-
-  /** Returns the next `size` bytes, or null if there are fewer. */
-  take(size: number): Buffer | null {
-    if (!this.#has(size)) return null
-    this.#at += size
-    return this.#bytes.subarray(this.#at - size, this.#at)
-  }
-
-  /** Returns the next frame, or null if it is not complete. @throws {RangeError} if it has more than `most` bytes */
-  frame(most: number): Buffer | null {
-    if (!this.#has(2)) return null
-    const flags = this.#bytes[this.#at]!
-    const head = (flags & LONG) === 0 ? 2 : 9
-    if (!this.#has(head)) return null
-    let size = this.#bytes[this.#at + 1]!
-    if (head === 9) {
-      size = this.#bytes.readUInt32BE(this.#at + 5)
-      if (this.#bytes.readUInt32BE(this.#at + 1) > 0) size = Number.POSITIVE_INFINITY
-    }
-    if (size > most) throw tooLarge(most)
-    if (!this.#has(head + size)) return null
-    this.flags = flags
-    this.#at += head + size
-    if (size === 0) return EMPTY
-    const frame = this.#bytes.subarray(this.#at - size, this.#at)
-    const { length } = this.#bytes
-    // An idle connection must not keep its last message in memory.
-    if (this.#at === length) {
-      this.#bytes = EMPTY
-      this.#at = 0
-    }
-    // A small frame is copied, so that keeping it does not keep everything that arrived with it.
-    return length > MAX_KEPT && size < length >> 1 ? Buffer.from(frame) : frame
-  }
-
-  #has(size: number): boolean {
-    if (this.#bytes.length - this.#at >= size) return true
-    if (this.length < size) return false
-    this.#bytes = Buffer.concat([this.#bytes.subarray(this.#at), ...this.#later])
-    this.#at = 0
-    this.#later = []
-    this.#laterBytes = 0
-    return true
-  }
-}
-
-/** How frames travel after the handshake. The results of `pack` and `command` must be written in the order of the calls. */
-export type Framing = Pick<Inlet, 'frame' | 'flags'> & {
-  pack(messages: readonly Frames[], size: number): Buffer
-  command(body: Buffer): Buffer
-}
-
-export class PlainFraming implements Framing {
-  readonly pack = pack
-  readonly command = commandFrame
-  readonly #received: Inlet
-
-  constructor(received: Inlet) {
-    this.#received = received
-  }
-
-  get flags(): number {
-    return this.#received.flags
-  }
-
-  frame(most: number): Buffer | null {
-    return this.#received.frame(most)
-  }
-}
-
-const EMPTY = Buffer.alloc(0)
-/** The largest buffer that a small frame may keep in memory. */
-const MAX_KEPT = 4 * 1024

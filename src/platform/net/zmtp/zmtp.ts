@@ -233,7 +233,7 @@ export function dial(
     },
   }
   const open = (): void => {
-    const socket = openSocket(url, (bytes) => made.take(bytes))
+    const socket = openSocket(url, (bytes) => made.copy(bytes))
     const made = new Peer(socket, options, events)
     peer = made
   }
@@ -261,11 +261,11 @@ export function dial(
  * allocate 64 KiB for each read, however few bytes arrive, and pass them through its streams. Node offers `onread` only
  * for outgoing connections.
  */
-const ARRIVED = Buffer.allocUnsafeSlow(64 * 1024)
+const ARRIVED = Buffer.allocUnsafeSlow(256 * 1024)
 
 function openSocket(url: string, onBytes: (bytes: Buffer) => void): Socket {
   const callback = (size: number): boolean => {
-    onBytes(Buffer.from(ARRIVED.subarray(0, size)))
+    onBytes(ARRIVED.subarray(0, size))
     return true
   }
   const onread = { buffer: ARRIVED, callback }
