@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { pino } from 'pino'
 import { requestsIn, serviceOf, unavailableReply } from '../../src/broker/bodies.ts'
 import { readClient, readWorker } from '../../src/broker/frames.ts'
+import { readAlike } from '../../src/client/alike.ts'
 import { errorIn } from '../../src/client/error.ts'
 import { createClock } from '../../src/core/lamport.ts'
 import { ClusterKey } from '../../src/platform/keys/cluster-key.ts'
@@ -100,6 +101,23 @@ export const MESSAGES: Targets = {
       },
     }
   },
+
+  'equal-replies': () => ({
+    format: MESSAGEPACK,
+    samples: [encode(Array(16).fill({ service: 'publish', id: 'a', data: { status: 'OK', clock: 300 } }))],
+    read(input) {
+      const read = unless(MalformedError, () => readAlike(input))
+      if (!read) return false
+      // Services and ids are not read, so they may be texts that the decoder refuses.
+      const replies = unless(MalformedError, () => decode(input) as { data: Data }[])
+      if (replies)
+        assert.deepEqual(
+          read,
+          replies.map(({ data }) => data),
+        )
+      return true
+    },
+  }),
 
   servers: () => ({
     format: MESSAGEPACK,

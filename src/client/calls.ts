@@ -11,8 +11,9 @@
  */
 import type { Clock } from '../core/lamport.ts'
 import { decode } from '../protocol/codec.ts'
-import { isMap } from '../protocol/envelope.ts'
+import { type Data, isMap } from '../protocol/envelope.ts'
 import { lacksWorker } from '../protocol/errors.ts'
+import { readAlike } from './alike.ts'
 import { encodeBatches } from './batches.ts'
 import { type Batch, type Call, firstDeadline } from './call.ts'
 import { CallError, errorIn } from './error.ts'
@@ -101,7 +102,7 @@ export class CallTable {
   }
 
   /** Processes a reply. @returns what is wrong with it, or null @throws {MalformedError} */
-  receive(from: number, number: number, body: Uint8Array, now: number): string | null {
+  receive(from: number, number: number, body: Buffer, now: number): string | null {
     const broker = this.#brokers[from]!
     broker.repliedAt = now
     const batch = this.#batches.get(number)
@@ -109,14 +110,14 @@ export class CallTable {
     if (batch === undefined) return null
     hearReply(broker, batch.sentAt, now)
     const { calls } = batch
-    const reply = decode(body)
+    const reply = readAlike(body) ?? dataIn(decode(body))
     if (Array.isArray(reply) && reply.length !== calls.length)
       return `${reply.length} replies to ${calls.length} requests`
     this.#batches.delete(number)
     if (!Array.isArray(reply) && calls.length > 1 && isFinal(reply)) this.#separate(calls, number)
     else
       for (let i = 0; i < calls.length; i++)
-        this.#answer(calls[i]!, number, calls.length === 1, Array.isArray(reply) ? reply[i] : reply, now)
+        this.#answer(calls[i]!, number, calls.length === 1, Array.isArray(reply) ? reply[i]! : reply, now)
     return null
   }
 
@@ -186,10 +187,9 @@ export class CallTable {
   }
 
   /** Processes the reply to one call. @param wasAlone whether the call was the only one in its batch */
-  #answer(call: Call, number: number, wasAlone: boolean, reply: unknown, now: number): void {
+  #answer(call: Call, number: number, wasAlone: boolean, data: Data | null, now: number): void {
     if (call.settled) return
-    const data = isMap(reply) ? reply.data : null
-    if (!isMap(data)) {
+    if (data === null) {
       this.#reject(call, new CallError('internal', 'the reply is not an envelope', false))
       return
     }
@@ -262,5 +262,8 @@ export class CallTable {
   }
 }
 
-const isFinal = (reply: unknown): boolean =>
-  isMap(reply) && isMap(reply.data) && errorIn(reply.data)?.retriable === false
+/** The data of a reply, or of each reply in a batch; null for one that is not an envelope. */
+const dataIn = (body: unknown): Data | null | (Data | null)[] => (Array.isArray(body) ? body.map(dataOf) : dataOf(body))
+const dataOf = (reply: unknown): Data | null => (isMap(reply) && isMap(reply.data) ? reply.data : null)
+
+const isFinal = (data: Data | null): boolean => data !== null && errorIn(data)?.retriable === false

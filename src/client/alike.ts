@@ -1,0 +1,67 @@
+/**
+ * Reads a batch of replies that all have the same data, as those to writes do. The data is decoded once, and the
+ * services and ids, which the library does not use, are not decoded at all.
+ */
+import { isAt, skip } from '../protocol/carried.ts'
+import { decode } from '../protocol/codec.ts'
+import { type Data, isMap } from '../protocol/envelope.ts'
+
+const SERVICE = Buffer.from('\x83\xa7service', 'latin1')
+const ID = Buffer.from('\xa2id', 'latin1')
+const DATA = Buffer.from('\xa4data', 'latin1')
+
+/**
+ * @returns the data of each reply, each in an object of its own; null if the body has any other form
+ * @throws {MalformedError} if the data cannot be decoded
+ */
+export function readAlike(body: Buffer): Data[] | null {
+  if (body[0] !== 0xdc || body.length < 3) return null
+  const count = body.readUInt16BE(1)
+  const view = new DataView(body.buffer, body.byteOffset, body.length)
+  const replies: Data[] = []
+  let data: Data | null = null
+  let dataAt = 0
+  let size = 0
+  let at = 3
+  for (let i = 0; i < count; i++) {
+    at = after(body, afterText(body, after(body, afterText(body, after(body, at, SERVICE)), ID)), DATA)
+    if (at === -1) return null
+    if (data === null || !isRepeated(view, dataAt, at, size)) {
+      // The last reply differs, because it has the clock of the message (protocol/carried.ts).
+      const end = i === 0 || i === count - 1 ? skip(body, at) : -1
+      data = end === -1 ? null : readFlat(body.subarray(at, end))
+      if (data === null) return null
+      dataAt = at
+      size = end - at
+    }
+    replies.push({ ...data })
+    at += size
+  }
+  return at === body.length ? replies : null
+}
+
+/** Decodes a map, unless its copies would share a value that the caller could change. */
+function readFlat(bytes: Buffer): Data | null {
+  const data = decode(bytes)
+  return isMap(data) && Object.values(data).every((value) => typeof value !== 'object') ? data : null
+}
+
+/** Where these bytes end; -1 if they are not there, or `at` is -1. */
+const after = (body: Buffer, at: number, bytes: Buffer): number =>
+  at !== -1 && isAt(body, at, bytes) ? at + bytes.length : -1
+
+/** Like `after`, for any text of less than 256 bytes. */
+function afterText(body: Buffer, at: number): number {
+  if (at === -1 || at + 2 > body.length) return -1
+  const type = body[at]!
+  if (type === 0xd9) return at + 2 + body[at + 1]!
+  return type >= 0xa0 && type < 0xc0 ? at + 1 + (type & 0x1f) : -1
+}
+
+function isRepeated(view: DataView, first: number, second: number, size: number): boolean {
+  if (second + size > view.byteLength) return false
+  let i = 0
+  for (; i + 4 <= size; i += 4) if (view.getInt32(first + i, true) !== view.getInt32(second + i, true)) return false
+  for (; i < size; i++) if (view.getUint8(first + i) !== view.getUint8(second + i)) return false
+  return true
+}
