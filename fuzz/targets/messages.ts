@@ -5,6 +5,7 @@ import { requestsIn, serviceOf, unavailableReply } from '../../src/broker/bodies
 import { readClient, readWorker } from '../../src/broker/frames.ts'
 import { readAlike } from '../../src/client/alike.ts'
 import { errorIn } from '../../src/client/error.ts'
+import { readSimilar } from '../../src/client/similar.ts'
 import { createClock } from '../../src/core/lamport.ts'
 import { ClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { withTell } from '../../src/platform/logger/logger.ts'
@@ -116,6 +117,16 @@ export const MESSAGES: Targets = {
           replies.map(({ data }) => data),
         )
       return true
+    },
+  }),
+
+  publications: () => ({
+    format: MESSAGEPACK,
+    samples: [encode(Array.from({ length: 16 }, (_, i) => ({ user: 'ana', message: `olá ${i}`, seq: 120 + i })))],
+    read(input) {
+      const read = unless(MalformedError, () => readSimilar(input))
+      if (read) assert.deepEqual(read, decode(input))
+      return Boolean(read)
     },
   }),
 

@@ -5,6 +5,7 @@
 import { isAt, skip } from '../protocol/carried.ts'
 import { decode } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
+import { isRepeated, viewOf } from './repeats.ts'
 
 const SERVICE = Buffer.from('\x83\xa7service', 'latin1')
 const ID = Buffer.from('\xa2id', 'latin1')
@@ -17,7 +18,7 @@ const DATA = Buffer.from('\xa4data', 'latin1')
 export function readAlike(body: Buffer): Data[] | null {
   if (body[0] !== 0xdc || body.length < 3) return null
   const count = body.readUInt16BE(1)
-  const view = new DataView(body.buffer, body.byteOffset, body.length)
+  const view = viewOf(body)
   const replies: Data[] = []
   let data: Data | null = null
   let dataAt = 0
@@ -56,12 +57,4 @@ function afterText(body: Buffer, at: number): number {
   const type = body[at]!
   if (type === 0xd9) return at + 2 + body[at + 1]!
   return type >= 0xa0 && type < 0xc0 ? at + 1 + (type & 0x1f) : -1
-}
-
-function isRepeated(view: DataView, first: number, second: number, size: number): boolean {
-  if (second + size > view.byteLength) return false
-  let i = 0
-  for (; i + 4 <= size; i += 4) if (view.getInt32(first + i, true) !== view.getInt32(second + i, true)) return false
-  for (; i < size; i++) if (view.getUint8(first + i) !== view.getUint8(second + i)) return false
-  return true
 }

@@ -18,6 +18,7 @@ import { WELCOME_TOPIC } from '../protocol/welcome.ts'
 import { createConfirmations } from './confirmations.ts'
 import { CallError } from './error.ts'
 import { createRecent } from './recent.ts'
+import { readSimilar } from './similar.ts'
 import { createStream } from './stream.ts'
 import type { Subscription } from './types.ts'
 
@@ -81,7 +82,7 @@ export function createSubscriptions(
     if (frames.length !== 2) return
     let body: unknown
     try {
-      body = decode(frames[1]!)
+      body = readSimilar(frames[1]!) ?? decode(frames[1]!)
     } catch (error) {
       complain('a publication could not be read', { topic: name, error: String(error) })
       return
