@@ -75,10 +75,17 @@ export function addRun(runs: Runs, log: string): void {
 
 /** A group as it is written to disk: the records' pieces and the commit line. */
 export function makeGroup(pieces: readonly Uint8Array[], commit: number, segment: number): Buffer {
+  return Buffer.concat(groupPieces(pieces, commit, segment))
+}
+
+/** The same in pieces, which need not be copied to be written. */
+export function groupPieces(pieces: readonly Uint8Array[], commit: number, segment: number): Pieces {
   let crc = 0
   for (const piece of pieces) crc = crc32(piece, crc)
-  return Buffer.concat([...pieces, Buffer.from(`{"commit":${commit},"segment":${segment},"crc":${crc}}\n`)])
+  return [...pieces, Buffer.from(`{"commit":${commit},"segment":${segment},"crc":${crc}}\n`)]
 }
+
+export const bytesOf = (pieces: readonly Uint8Array[]): number => pieces.reduce((sum, { length }) => sum + length, 0)
 
 /**
  * The content of a segment.

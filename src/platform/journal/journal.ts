@@ -10,7 +10,7 @@
  * The first files are short, so that an idle server needs little room. The more is written, the longer new files are.
  */
 import { closeSync, fdatasyncSync, writeSync } from 'node:fs'
-import { idleNote, makeGroup, nextNote } from '../../core/records/journal.ts'
+import { bytesOf, groupPieces, idleNote, makeGroup, nextNote, type Pieces } from '../../core/records/journal.ts'
 import { isFull } from '../disk/full.ts'
 import type { Claim } from './segments.ts'
 import { makeFree, makeSegment, releaseSegment, SEGMENT_BYTES, type Segment } from './segments.ts'
@@ -98,14 +98,14 @@ export class Journal {
     // The first segment of a new directory has no prepared file. Fsyncing a file that grows takes several times as
     // long, so switch to a prepared file as soon as there is one.
     if (this.#current.bytes === 0 && this.#free.length > 0) this.#next()
-    let bytes = makeGroup(pieces, this.#current.commits + 1, this.#current.number)
-    if (this.#current.end > 0 && this.#current.end + bytes.length + NOTE_BYTES > this.#room) {
+    let group = groupPieces(pieces, this.#current.commits + 1, this.#current.number)
+    if (this.#current.end > 0 && this.#current.end + bytesOf(group) + NOTE_BYTES > this.#room) {
       this.#next()
-      bytes = makeGroup(pieces, 1, this.#current.number)
+      group = groupPieces(pieces, 1, this.#current.number)
     }
     this.#marked = false
     this.#watchIdle()
-    const durable = this.#put(bytes, done)
+    const durable = this.#put(group, done)
     if (pieces.length > 0) this.#current.groups = this.#current.commits
     return durable
   }
@@ -167,7 +167,7 @@ export class Journal {
     const old = this.#current
     const next = makeSegment(this.#options.directory, old.number + 1, this.#free.shift())
     const note = nextNote({ segment: next.number, bytes: next.bytes })
-    this.#put(makeGroup(note, old.commits + 1, old.number), () => {})
+    this.#put(groupPieces(note, old.commits + 1, old.number), () => {})
     this.#older.push(old.number)
     this.#open.set(old.number, old)
     this.#current = next
@@ -243,12 +243,12 @@ export class Journal {
   }
 
   /** Writes a group at the end of the current segment. @returns whether it is durable already */
-  #put(bytes: Buffer, done: () => void): boolean {
+  #put(group: Pieces, done: () => void): boolean {
     const segment = this.#current
     const at = segment.end
     segment.commits++
-    segment.end += bytes.length
-    this.#written += bytes.length
-    return this.#writer.put(segment.descriptor, bytes, at, done)
+    segment.end += bytesOf(group)
+    this.#written += segment.end - at
+    return this.#writer.put(segment.descriptor, group, at, done)
   }
 }

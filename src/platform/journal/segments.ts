@@ -13,8 +13,12 @@ import { syncPathSync } from '../disk/atomic.ts'
 
 export const SEGMENT_BYTES = 16 << 20
 export const SEGMENT_ENDING = '.wal'
-/** What a free file is filled with. With zeros, tools such as grep would take a segment for a binary file. */
-const FILLING = Buffer.alloc(1 << 20, '\n')
+/**
+ * What a free file is filled with. With zeros, tools such as grep would take a segment for a binary file. The piece is
+ * small because newer Linux kernels cache a file in units as large as the writes that made it, and every later write
+ * and fsync goes through a whole unit.
+ */
+const FILLING = Buffer.alloc(64 << 10, '\n')
 const NAME = /^journal-(\d+)(\.\w+)$/
 
 export type Segment = {

@@ -1,6 +1,6 @@
 /** Writes the journal's groups one at a time and in order. Each is fsynced before the next is written. */
 
-import { fdatasync, fdatasyncSync, writeSync } from 'node:fs'
+import { fdatasync, fdatasyncSync, writevSync } from 'node:fs'
 import { isFull } from '../disk/full.ts'
 import { createHistogram, observe } from '../metrics/histogram.ts'
 
@@ -27,14 +27,15 @@ export type Writer = {
    * @param done called when the group is durable, but not if this returns true
    * @returns whether the group is durable already
    */
-  put(descriptor: number, bytes: Buffer, at: number, done: () => void): boolean
+  put(descriptor: number, pieces: readonly Uint8Array[], at: number, done: () => void): boolean
   /** Whether nothing is being written. */
   readonly isIdle: boolean
   /** Resolves when everything passed to `put` is durable. */
   written(): Promise<void>
 }
 
-type Write = { descriptor: number; bytes: Buffer; at: number; written: number; done: () => void }
+/** `pieces` are still to be written, at the offset `at`. */
+type Write = { descriptor: number; pieces: Uint8Array[]; at: number; done: () => void }
 
 /** @param mayBlock whether a small group may be fsynced in the event loop now */
 export function createWriter({ onFailure, onFull }: WriterOptions, mayBlock = (): boolean => true): Writer {
@@ -47,11 +48,15 @@ export function createWriter({ onFailure, onFull }: WriterOptions, mayBlock = ()
    * @returns whether all of it was copied
    */
   const copy = (group: Write): boolean => {
-    const { descriptor, bytes, at } = group
+    const { descriptor, pieces } = group
     try {
-      while (group.written < bytes.length) {
-        const { written } = group
-        group.written += writeSync(descriptor, bytes, written, bytes.length - written, at + written)
+      while (pieces.length > 0) {
+        let written = writevSync(descriptor, pieces, group.at)
+        group.at += written
+        let whole = 0
+        for (; whole < pieces.length && pieces[whole]!.length <= written; whole++) written -= pieces[whole]!.length
+        pieces.splice(0, whole)
+        if (written > 0) pieces[0] = pieces[0]!.subarray(written)
       }
       return true
     } catch (error) {
@@ -97,11 +102,11 @@ export function createWriter({ onFailure, onFull }: WriterOptions, mayBlock = ()
     waiting = []
   }
   return {
-    put(descriptor, bytes, at, done) {
-      const group = { descriptor, bytes, at, written: 0, done }
+    put(descriptor, pieces, at, done) {
+      const group = { descriptor, pieces: [...pieces], at, done }
       queue.push(group)
       if (queue.length > 1 || !copy(group)) return false
-      if (bytes.length < SYNC_BYTES && mayBlock()) return syncNow(group)
+      if (group.at - at < SYNC_BYTES && mayBlock()) return syncNow(group)
       sync(group)
       return false
     },

@@ -12,7 +12,7 @@ function writerTo(path: string) {
     onFull: () => seen.full++,
   })
   const descriptor = openSync(path, 'r+')
-  const put = (bytes: number): boolean => writer.put(descriptor, Buffer.alloc(bytes), 0, () => seen.done++)
+  const put = (bytes: number): boolean => writer.put(descriptor, [Buffer.alloc(bytes)], 0, () => seen.done++)
   return { seen, put, close: () => closeSync(descriptor) }
 }
 
