@@ -3,8 +3,10 @@ import assert from 'node:assert/strict'
 import { validateHeaderValue } from 'node:http'
 import { crc32 } from 'node:zlib'
 import { readRecord } from '../../src/core/log-engine/record.ts'
+import { readCopied } from '../../src/core/records/copied.ts'
+import { createEventReader, holdEvent, idOf } from '../../src/core/records/event.ts'
 import { makeGroup, readSegment } from '../../src/core/records/journal.ts'
-import { parseLine, readHead, SKIPPED } from '../../src/core/records/lines.ts'
+import { parseLine, SKIPPED } from '../../src/core/records/lines.ts'
 import { createRefState, readPersisted } from '../../src/core/ref/state.ts'
 import { createWindow, readWindow, rememberId, SUCCESS, showWindow } from '../../src/core/writes/window.ts'
 import { StartError } from '../../src/platform/base/start-error.ts'
@@ -33,11 +35,30 @@ export const FILES: Targets = {
     format: JSON_TEXT,
     samples: [EVENT, { ...EVENT, list: [1] }, { n: 1, ...EVENT, log: 'logins', skipped: 'duplicate' }].map(json),
     read(input) {
-      const text = input.toString()
-      const head = readHead(text, ORIGIN as Origin, EVENT.seq)
-      const line = parseLine(text, head === null ? SKIPPED : 'logins')
-      if (head !== null) assert.ok(line?.id === head.id && line.clock === head.clock, 'a restart reads another event')
-      return line !== null
+      const blob = Buffer.from(`${input}\n`)
+      const event = createEventReader(blob, ORIGIN as Origin)(0, 'logins', EVENT.seq)
+      const line = parseLine(blob.toString('utf8', 0, event?.end), event === null ? SKIPPED : 'logins')
+      if (event === null) return line !== null
+      const restarted = line && holdEvent(line.clock, 'logins', line.id, blob, 0, blob.indexOf(10) + 1)
+      assert.deepEqual({ ...event, id: idOf(event) }, restarted, 'a restart reads another event')
+      return true
+    },
+  }),
+
+  'copied-lines': () => ({
+    format: JSON_TEXT,
+    samples: [{ user: 'a "b"\n\u007f' }, { list: [1] }].map((more) => json({ n: 2, ...EVENT, ...more })),
+    read(input) {
+      // The first line of an origin is always parsed.
+      const piece = Buffer.concat([lines({ n: 1, ...EVENT }), input, Buffer.from('\n')])
+      const [plain, parsed] = [true, false].map((mayStayBytes) =>
+        readCopied({ from: 0, to: 2, files: [['logins', piece]] }, () => mayStayBytes)?.map((line) => {
+          const { hi, lo } = holdEvent(0, '', 'id' in line ? line.id : line, piece, 0, 0)
+          return [line.n, line.clock, line.origin, line.seq, line.skipped, hi, lo]
+        }),
+      )
+      assert.deepEqual(plain, parsed, 'the lines differ if they are read as bytes')
+      return parsed !== undefined
     },
   }),
 

@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { createDialectHandlers } from '../../src/amqp/dialects/handlers.ts'
 import { CallError, type Client } from '../../src/client/client.ts'
-import { makeLine, readHead } from '../../src/core/records/lines.ts'
+import { createEventReader } from '../../src/core/records/event.ts'
+import { makeLine } from '../../src/core/records/lines.ts'
 import { COOKIE, tokenOf } from '../../src/gateway/access/caller.ts'
 import { readToken } from '../../src/platform/keys/tokens.ts'
 import { refusalOf } from '../../src/platform/process/http-guard.ts'
@@ -173,7 +174,8 @@ function createServices(): (name: string, data: Data) => { data: Data } | { refu
     const prepared = service.prepare(checked.request, state)
     if ('refusal' in prepared) return prepared
     const { body } = prepared
-    assert.ok(readHead(makeLine(HEAD, body).slice(0, -1), HEAD.origin, HEAD.seq), 'other servers refuse this event')
+    const read = createEventReader(Buffer.from(makeLine(HEAD, body)), HEAD.origin)
+    assert.ok(read(0, 'any', HEAD.seq), 'other servers refuse this event')
     const code = service.apply?.({ time: HEAD.time, clock: HEAD.clock, body }, state)
     return code ? { refusal: refuse(code, name) } : { data: service.success }
   }

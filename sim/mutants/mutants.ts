@@ -272,8 +272,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'dedupe window per server',
     file: 'core/writes/ordering.js',
-    find: 'const known = findId(r.window, event.id);',
-    replace: 'findId(r.window, event.id); const known = NO_OUTCOME;',
+    find: 'const known = findHash(r.window, event.hi, event.lo);',
+    replace: 'findHash(r.window, event.hi, event.lo); const known = NO_OUTCOME;',
     profile: 'storm',
     seeds: 20,
   },

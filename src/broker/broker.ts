@@ -107,6 +107,7 @@ async function startBackEnds(
     const backEnd = await createBackEnd({
       name,
       url,
+      keepsTurns: index === 0,
       gate,
       log: createPortLog(logger, `the port for ${name}`),
       toFrames: (request) => traffic.toFrames(request, performance.now()),

@@ -15,10 +15,25 @@ export function hashText(text: string, out: Hash): void {
     hi = Math.imul(hi ^ unit, 2654435761)
     lo = Math.imul(lo ^ unit, 1597334677)
   }
-  hi = Math.imul(hi ^ (hi >>> 16), 2246822507) ^ Math.imul(lo ^ (lo >>> 13), 3266489909)
-  lo = Math.imul(lo ^ (lo >>> 16), 2246822507) ^ Math.imul(hi ^ (hi >>> 13), 3266489909)
-  out.hi = hi >>> 0
-  out.lo = lo >>> 0
+  finish(hi, lo, out)
+}
+
+/** The same hash of a text that is ASCII and given as bytes. */
+export function hashAscii(view: DataView, start: number, end: number, out: Hash): void {
+  let hi = 0xdeadbeef ^ (end - start)
+  let lo = 0x41c6ce57 ^ (end - start)
+  for (let i = start; i < end; i++) {
+    const unit = view.getUint8(i)
+    hi = Math.imul(hi ^ unit, 2654435761)
+    lo = Math.imul(lo ^ unit, 1597334677)
+  }
+  finish(hi, lo, out)
+}
+
+function finish(hi: number, lo: number, out: Hash): void {
+  const mixed = Math.imul(hi ^ (hi >>> 16), 2246822507) ^ Math.imul(lo ^ (lo >>> 13), 3266489909)
+  out.hi = mixed >>> 0
+  out.lo = (Math.imul(lo ^ (lo >>> 16), 2246822507) ^ Math.imul(mixed ^ (mixed >>> 13), 3266489909)) >>> 0
 }
 
 /** The running digest of the order: equal digests at equal positions mean equal orders. */

@@ -14,6 +14,7 @@ import {
 import type { Application } from '../protocol/service.ts'
 import { readDigest } from './hash.ts'
 import { merge, mergeClient } from './lamport.ts'
+import { takeRaw } from './raw/take.ts'
 import { DEFAULT_OPTIONS, type Options, type OtherMember, type Replica, type Restored, stamp, tell } from './state.ts'
 import type { Effect, Input } from './types.ts'
 import { answerCopy, progressCopy, sayHello, takeCopied } from './views/copy.ts'
@@ -30,6 +31,7 @@ import { answerWaiting } from './writes/reads.ts'
 import { settleRefusals } from './writes/refusals.ts'
 import { answerFetch, fetchMissing, takeEvents } from './writes/repair.ts'
 import { takeRequest } from './writes/requests.ts'
+import { patientLogs } from './writes/urgency.ts'
 
 export type { Options, Replica, Restored } from './state.ts'
 
@@ -79,6 +81,8 @@ export function createReplica(
     requests: {
       writes: new Map(),
       undurable: [],
+      raws: [],
+      rawSeqs: new Map(),
       refusals: [],
       reads: [],
       draining: false,
@@ -88,7 +92,7 @@ export function createReplica(
     change: null,
     flush: null,
     flushedAt: 0,
-    copying: { attempt: 0, askedAt: 0, received: null },
+    copying: { attempt: 0, askedAt: 0, received: null, early: null },
     level: false,
     hears: new Map(),
     behindAt: Number.NEGATIVE_INFINITY,
@@ -103,6 +107,7 @@ export function createReplica(
       checkpoint: null,
     },
     acks: { due: false, sentAt: 0, promised: 0, asks: false, askedAt: 0, asked: 0, toldOfDivergence: false },
+    urgency: { until: Number.NEGATIVE_INFINITY, isHolding: false, have: {}, patientLogs: patientLogs(app) },
     told: { silent: '', ordered: new Map(), orderedAt: 0 },
     effects: [],
     batch: { head: [], lines: [] },
@@ -145,7 +150,10 @@ function take(r: Replica, input: Input): void {
   switch (input.type) {
     case 'requests':
       r.time = input.time
-      for (const request of input.requests) takeRequest(r, request)
+      for (const request of input.requests) {
+        if ('raw' in request) takeRaw(r, request)
+        else takeRequest(r, request)
+      }
       return
     case 'message':
       return takeMessage(r, input.message)

@@ -21,8 +21,9 @@ import type {
 import type { Application, ReadService, WriteService } from '../protocol/service.ts'
 import type { Digest } from './hash.ts'
 import { tick } from './lamport.ts'
-import type { LineWriter, ParsedLine } from './records/lines.ts'
-import type { Checkpoint, Effect } from './types.ts'
+import type { CopiedLine } from './records/copied.ts'
+import type { LineWriter } from './records/lines.ts'
+import type { Checkpoint, Effect, RawNotice } from './types.ts'
 import { createOriginEvents, type OriginEvents } from './writes/origin-events.ts'
 import type { Window } from './writes/window.ts'
 
@@ -96,6 +97,20 @@ export type Waiter = {
   deadline: number
 }
 
+/** A raw batch until its events are ordered. */
+export type RawWaiter = {
+  service: WriteService<unknown>
+  /** Null once the events are durable. */
+  notice: RawNotice | null
+  /** Its keys in `rawSeqs`. */
+  keys: number[]
+  /** That of the batch, and those of further copies of its requests. */
+  replyTos: unknown[]
+  /** The seq of its last event. */
+  seq: number
+  deadline: number
+}
+
 /** A request, or a refusal that every member holds. It waits until the state holds everything up to `clock`. */
 export type Waiting = { clock: number; since: number } & (WaitingRequest | { refused: Waiter })
 export type WaitingRequest = {
@@ -124,7 +139,9 @@ export type Copying = {
   /** When the next piece was requested; 0 if it may be requested at once. */
   askedAt: number
   /** Lines that were received and checked, until their commit is on disk. */
-  received: { files: CopiedMessage['files']; lines: ParsedLine[]; commitId: number } | null
+  received: { files: CopiedMessage['files']; lines: CopiedLine[]; to: Position; commitId: number } | null
+  /** The piece after `received`, if it has arrived already. */
+  early: CopiedMessage | null
 }
 
 export type Replica = {
@@ -177,6 +194,7 @@ export type Replica = {
   helloAt: number
   journal: JournalState
   acks: Acks
+  urgency: Urgency
   told: Told
   // Collected during the current step.
   effects: Effect[]
@@ -189,7 +207,10 @@ export type Requests = {
   /** By id, until the event has its position. */
   writes: Map<string, Waiter>
   /** Own writes in order of seq, until they are durable. */
-  undurable: Waiter[]
+  undurable: (Waiter | RawWaiter)[]
+  /** Own raw batches in order of seq, and the seq for each of their ids (raw/waiters.ts). */
+  raws: RawWaiter[]
+  rawSeqs: Map<number, number>
   /** R10: own refusals in order of seq, until every member holds them. */
   refusals: Waiter[]
   /** Requests and refusals that need a recent enough state. */
@@ -231,6 +252,17 @@ export type Acks = {
   askedAt: number
   asked: number
   toldOfDivergence: boolean
+}
+
+/** What decides whether a message may be late (writes/urgency.ts). */
+export type Urgency = {
+  /** Until this time, none may. */
+  until: number
+  /** Whether the last message may still be held back for some member. */
+  isHolding: boolean
+  /** What the last ack said. */
+  have: Seqs
+  readonly patientLogs: ReadonlySet<string>
 }
 
 /** What `ref` and the log output were last told. */

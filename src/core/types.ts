@@ -15,6 +15,7 @@ import type { Refusal } from '../protocol/errors.ts'
 import type { LogEffect } from '../protocol/log-messages.ts'
 import type { Cluster, Instance, Origin, Position, ReplicaMessage, Seqs, View } from '../protocol/replica.ts'
 import type { Query, WriteService } from '../protocol/service.ts'
+import type { RawBatch } from './raw/batch.ts'
 
 /**
  * A request as the replica takes it. `replyTo` comes back with the reply. `clock` is the client's Lamport clock, and
@@ -22,8 +23,14 @@ import type { Query, WriteService } from '../protocol/service.ts'
  */
 export type ClientRequest = { replyTo: unknown; service: string; id: string; data: Data; clock: number; stamp: number }
 
+/**
+ * A message whose requests may stay bytes. One reply to `replyTo` answers all of them, unless `open` is called: that
+ * gives them as ordinary requests.
+ */
+export type RawRequest = { raw: RawBatch; replyTo: unknown; stamp: number; open(): ClientRequest[] }
+
 export type Input =
-  | { type: 'requests'; requests: ClientRequest[]; time: number }
+  | { type: 'requests'; requests: (ClientRequest | RawRequest)[]; time: number }
   | { type: 'message'; message: ReplicaMessage }
   | { type: 'committed'; commitId: number }
   | { type: 'checkpointed'; commitId: number }
@@ -48,8 +55,12 @@ export type Notice = {
   clock: number
 }
 
+/** The events of a raw batch. `seq` and `clock` are those of the first, and `bodies` has one for each of its heads. */
+export type RawNotice = { raw: RawBatch; bodies: Data[]; origin: Origin; seq: number; clock: number; time: number }
+
 export type Effect =
-  | { type: 'broadcast'; message: ReplicaMessage }
+  /** With `soon`, only these servers need the message at once. The others may get it a few milliseconds later. */
+  | { type: 'broadcast'; message: ReplicaMessage; soon?: Instance[] | null }
   | { type: 'send'; to: Instance; message: ReplicaMessage }
   | { type: 'copy'; to: Instance; from: Position; upTo: Position; view: number }
   | { type: 'commit'; commitId: number; records: Uint8Array[] }
@@ -58,6 +69,7 @@ export type Effect =
   | { type: 'reply'; replyTo: unknown; outcome: Outcome }
   /** `replyTo` is that of the request, if its client still waits. */
   | { type: 'notify'; event: Notice; origin: Origin; replyTo: unknown }
+  | { type: 'notifyRaw'; notice: RawNotice }
   | { type: 'report' }
   | { type: 'stop'; why: string }
   /** A message of another server was dropped. The log output warns of this, but not for every message. */

@@ -108,7 +108,7 @@ function clockInMap(body: Buffer, start: number, outer: boolean): number {
 }
 
 /** Where the next value begins, or -1 if this one is incomplete or too large to walk through. */
-function skip(body: Buffer, start: number): number {
+export function skip(body: Buffer, start: number): number {
   let at = start
   let left = 1
   for (let values = 0; left > 0; values++) {

@@ -153,6 +153,12 @@ export type WriteService<State> = Base &
      * events.
      */
     publication?: { topic(body: Data): string; map(body: Data): Data }
+    /**
+     * A field with a text that the service only passes on, which lets its batches stay bytes (core/raw). Any text within
+     * the limit must be valid, nothing else may depend on it, and it must be the last value of the body and of the
+     * publication. Plug-ins cannot set it.
+     */
+    verbatim?: string
   }
 
 /**

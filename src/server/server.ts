@@ -25,7 +25,7 @@ import type { Data } from '../protocol/envelope.ts'
 import type { Endpoint, Instance } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { createApplication, withStoreHash } from '../services/index.ts'
-import { createAuthoriser } from './accounts/authorise.ts'
+import { type Authoriser, createAuthoriser } from './accounts/authorise.ts'
 import { startBuiltinEngine } from './builtin/start.ts'
 import { createIntake } from './clients/intake.ts'
 import { createPublisher } from './clients/publisher.ts'
@@ -83,7 +83,7 @@ export async function startServer({
 
   // Messages may arrive before the engine runs. Until then, they are ignored.
   let engine: Engine | null = null
-  let authorise: Engine['onRequests'] | null = null
+  let authorise: Authoriser | null = null
 
   // ref decides this server's rank, and with it the directory.
   const ref = connectLink(context, {
@@ -159,7 +159,8 @@ export async function startServer({
   const intake = createIntake(context, {
     urls: isComposed ? [] : config.brokerBackUrls,
     app,
-    onRequests: (requests) => authorise?.(requests),
+    onRequests: (requests) => authorise?.onRequests(requests),
+    onRaw: config.logAddress === null ? (request) => authorise?.onRaw(request) : undefined,
     onExchange: (count) => engine?.onExchange?.(count),
   })
   if (isComposed) onStop(followInstances(config.brokerBackUrls, intake.use))

@@ -4,12 +4,12 @@
  * limited number of requests, so that messages from other servers are handled in between, however many requests arrive.
  */
 
-import type { ClientRequest } from '../core/types.ts'
+import type { ClientRequest, RawRequest } from '../core/types.ts'
 import type { Application } from '../protocol/service.ts'
 import { handBack } from './clients/hand-back.ts'
 import type { ClusterTime } from './time.ts'
 
-type Requests = { type: 'requests'; requests: ClientRequest[]; time: number }
+type Requests<Request> = { type: 'requests'; requests: Request[]; time: number }
 
 export type Effects<Input, Effect> = {
   /** Called with all effects of a step before the first is carried out; null if not needed. */
@@ -20,11 +20,11 @@ export type Effects<Input, Effect> = {
   stepDone(): void
 }
 
-export type Steps<Input> = {
+export type Steps<Input, Request = ClientRequest> = {
   /** Gives an input to the core in this turn of the event loop. */
   post(input: Input): void
-  /** Gives requests to the core, as many per step as it has time for. */
-  request(requests: readonly ClientRequest[]): void
+  /** Gives requests to the core, as many per step as it has time for. A raw batch counts as one. */
+  request(requests: readonly Request[]): void
   /** Stops the core. Later inputs are ignored. */
   stop(): void
 }
@@ -44,15 +44,15 @@ export function nextShare(share: number, taken: number, tookMs: number): number 
   return tookMs > STEP_MS / 2 ? share : Math.min(REQUESTS_PER_STEP, Math.max(share, taken * 2))
 }
 
-export function createSteps<Input, Effect>(
-  step: (now: number, inputs: (Input | Requests)[]) => Effect[],
+export function createSteps<Input, Effect, Request extends ClientRequest | RawRequest = ClientRequest>(
+  step: (now: number, inputs: (Input | Requests<Request>)[]) => Effect[],
   app: Application,
   time: ClusterTime,
   effects: Effects<Input, Effect>,
-): Steps<Input> {
+): Steps<Input, Request> {
   const isWrite = (service: string): boolean => 'log' in (app.services.get(service) ?? {})
-  let inputs: (Input | Requests)[] = []
-  let requests: ClientRequest[] = []
+  let inputs: (Input | Requests<Request>)[] = []
+  let requests: Request[] = []
   let share = REQUESTS_PER_STEP
   let scheduled = false
   let stopped = false

@@ -39,7 +39,7 @@ export async function runBot(options: BotOptions): Promise<void> {
   logger.tell('info', 'logged in', { user: name })
   options.onReady()
   const show = createDisplay(logger)
-  const isShown = createFew((messages) => logger.tell('info', 'sent further messages in that second', { messages }))
+  const shownOf = createFew((messages) => logger.tell('info', 'sent further messages in that second', { messages }))
   void listen(options, name, show)
   const subscribed = new Set<string>()
   const ask = (service: string, data: Data): Promise<Data | null> => insist(options, service, data)
@@ -52,14 +52,14 @@ export async function runBot(options: BotOptions): Promise<void> {
       void listen(options, channel, show)
     }
     if (channels.length === 0) await pause(RETRY_MS, signal)
-    else await chat(options, pick(channels, options.random), isShown)
+    else await chat(options, pick(channels, options.random), shownOf)
     if (options.random() < 1 / DIRECT_ROUNDS) await writeToSomebody(options)
     if (options.random() < 1 / MUSIC_ROUNDS) await listenToMusic()
   }
 }
 
 /** Sends ten messages to a channel, `rate` per second. */
-async function chat(options: BotOptions, channel: string, isShown: (time: number) => boolean): Promise<void> {
+async function chat(options: BotOptions, channel: string, shownOf: (time: number) => number): Promise<void> {
   const { logger, name, rate, random, signal } = options
   let sent = 0
   for (; sent < MESSAGES_A_ROUND && !signal.aborted; sent++) {
@@ -70,7 +70,7 @@ async function chat(options: BotOptions, channel: string, isShown: (time: number
       return
     }
     logger.debug({ channel, message }, 'published')
-    if (isShown(Date.now())) logger.tell('info', 'sent a message', { user: name, channel, text: message })
+    if (shownOf(Date.now()) > 0) logger.tell('info', 'sent a message', { user: name, channel, text: message })
     await pause(1000 / rate, signal)
   }
   logger.info({ channel, messages: sent }, 'published')
@@ -132,7 +132,7 @@ async function listen(options: BotOptions, topic: string, show: (map: Data) => v
 
 /** Logs received messages with the times at which they were sent and received, a few per second. */
 function createDisplay(logger: Logger): (map: Data) => void {
-  const isShown = createFew((messages) => logger.tell('info', 'received further messages in that second', { messages }))
+  const shownOf = createFew((messages) => logger.tell('info', 'received further messages in that second', { messages }))
   return (map) => {
     const now = Date.now()
     const sentAt = readTimestamp(map.timestamp)
@@ -142,7 +142,7 @@ function createDisplay(logger: Logger): (map: Data) => void {
     const user = direct ? (map.src ?? map.from) : map.user
     const channel = direct ? undefined : map.channel
     const fields: LogFields['received'] = { user, channel, text: map.message, sent, received }
-    if (!isShown(now)) logger.debug(fields, 'received')
+    if (shownOf(now) === 0) logger.debug(fields, 'received')
     else logger.tell('info', direct ? 'received a direct message' : 'received', fields)
   }
 }

@@ -5,16 +5,8 @@ import { makeOrigin } from '../../protocol/replica.ts'
 import { describeWrites } from '../../protocol/service.ts'
 import { mixDigest } from '../hash.ts'
 import { merge } from '../lamport.ts'
-import {
-  addLine,
-  codeOfRefusal,
-  createLineWriter,
-  DUPLICATE,
-  parseLine,
-  REFUSALS,
-  readHead,
-  SKIPPED,
-} from '../records/lines.ts'
+import { createEventReader, type HeldEvent, idOf, lineOf } from '../records/event.ts'
+import { addLine, codeOfRefusal, createLineWriter, DUPLICATE, REFUSALS, SKIPPED } from '../records/lines.ts'
 import { advance, findId, NO_OUTCOME, outcomeOfFirst } from '../writes/window.ts'
 import { requireNothingHeld, writeLines } from './held.ts'
 import type { LogRecord } from './record.ts'
@@ -23,10 +15,7 @@ import { end, type Follower, LONG_AGO, type Member } from './state.ts'
 
 type Join = Extract<LogRecord, { type: 'join' }>
 type Batch = Extract<LogRecord, { type: 'batch' }>
-/** An event, and where its line is in its batch. */
-type Event = { id: string; clock: number; seq: number; log: string; text: string; start: number; end: number }
-
-const NEWLINE = 0x0a
+type Event = { held: HeldEvent; seq: number }
 
 export const areSame = (a: readonly string[], b: readonly string[]): boolean =>
   a.length === b.length && a.every((one, index) => one === b[index])
@@ -121,33 +110,32 @@ function foldBatch(f: Follower, batch: Batch): void {
 /** @returns null unless all lines are valid and are the member's next events */
 function readEvents({ logs, lines }: Batch, member: Member): Event[] | null {
   if (!isUtf8(lines)) return null
+  const read = createEventReader(lines, member.origin)
   const events: Event[] = []
   let start = 0
   for (const [log, count] of logs) {
     for (let left = count; left > 0; left--) {
-      const end = lines.indexOf(NEWLINE, start) + 1
-      if (end === 0 || log === SKIPPED) return null
       const seq = member.events + events.length + 1
-      const text = lines.toString('utf8', start, end - 1)
-      const head = readHead(text, member.origin, seq)
-      if (head === null) return null
-      events.push({ id: head.id, clock: head.clock, seq, log, text, start, end })
-      start = end
+      const held = log === SKIPPED ? null : read(start, log, seq)
+      if (held === null) return null
+      events.push({ held, seq })
+      start = held.end
     }
   }
   return start === lines.length ? events : null
 }
 
 /** Gives an event the next position. @returns whether it has an effect */
-function foldEvent(f: Follower, { rank, lines }: Batch, event: Event): boolean {
-  const { id, log } = event
+function foldEvent(f: Follower, { rank, lines }: Batch, { held: event, seq }: Event): boolean {
+  const { log } = event
+  const id = idOf(event)
   const known = findId(f.window, id)
   const isFirst = known === NO_OUTCOME
   const code = isFirst ? apply(f, event) : null
   const outcome = isFirst ? outcomeOfFirst(log, code) : known
   const reason = isFirst ? code : DUPLICATE
   advance(f.window, ++f.position, isFirst ? outcome : NO_OUTCOME)
-  mixDigest(f.digest, f.window.scratch, event.clock, rank, event.seq, reason !== null)
+  mixDigest(f.digest, f.window.scratch, event.clock, rank, seq, reason !== null)
   const file = reason === null ? log : SKIPPED
   if (!f.writers.has(file)) f.writers.set(file, createLineWriter())
   addLine(
@@ -162,7 +150,7 @@ function foldEvent(f: Follower, { rank, lines }: Batch, event: Event): boolean {
   return reason === null
 }
 
-function apply(f: Follower, { log, text }: Event): ErrorCode | null {
-  if (log === REFUSALS) return codeOfRefusal(parseLine(text, log)!)
-  return f.app.folds.get(log)?.apply?.(parseLine(text, log)!, f.state) ?? null
+function apply(f: Follower, event: HeldEvent): ErrorCode | null {
+  if (event.log === REFUSALS) return codeOfRefusal(lineOf(event))
+  return f.app.folds.get(event.log)?.apply?.(lineOf(event), f.state) ?? null
 }

@@ -6,7 +6,7 @@ import type { Application, ReadService, WriteService } from '../../protocol/serv
 import type { LogEngineState } from '../../protocol/status.ts'
 import type { Digest } from '../hash.ts'
 import type { LineWriter } from '../records/lines.ts'
-import type { Effect, Input, Notice } from '../types.ts'
+import type { ClientRequest, Effect, Input, Notice } from '../types.ts'
 import type { Window } from '../writes/window.ts'
 
 /** A place in the log. Offsets count entries from 1. The cursor is the log's own name for the place. */
@@ -36,7 +36,8 @@ export type Ledger = {
 export type FollowerCheckpoint = { cluster: Cluster; position: Position; digest: string; clock: number; ledger: Ledger }
 
 export type FollowerInput =
-  | Extract<Input, { type: 'requests' | 'drain' | 'tick' }>
+  | { type: 'requests'; requests: ClientRequest[]; time: number }
+  | Extract<Input, { type: 'drain' | 'tick' }>
   /** There is a new connection. It begins at the last folded entry if the log has that one. */
   | { type: 'connected' }
   | { type: 'disconnected' }

@@ -3,12 +3,12 @@
  * same text with the position in front: `{"n":7,"clock":…,"origin":…,"seq":…,"id":…,"time":…,…body}`. An event without
  * effect has its line in `skipped.jsonl`, with its log and the reason at the end.
  */
-import { type Data, isDeeper, parseJson } from '../../protocol/envelope.ts'
+import { type Data, parseJson } from '../../protocol/envelope.ts'
 import { type ErrorCode, readCode } from '../../protocol/errors.ts'
 import { escapeJson } from '../../protocol/escape.ts'
-import { LIMITS } from '../../protocol/limits.ts'
-import { checkId } from '../../protocol/names.ts'
-import { isCount, type Origin, readOrigin } from '../../protocol/replica.ts'
+import { type Origin, readOrigin } from '../../protocol/replica.ts'
+import { put, putDigits, viewOf } from './bytes.ts'
+import { POSITION } from './plain.ts'
 
 /** The public file of events without effect. */
 export const SKIPPED = 'skipped'
@@ -31,46 +31,9 @@ export function makeLine(head: LineHead, body: Data): string {
   return rest === '{}' ? `${start}}\n` : `${start},${rest.slice(1)}\n`
 }
 
-const startOf = ({ clock, origin, seq, id }: Omit<LineHead, 'time'>): string =>
+/** How an event's line begins. */
+export const startOf = ({ clock, origin, seq, id }: Omit<LineHead, 'time'>): string =>
   `{"clock":${clock},"origin":"${origin}","seq":${seq},"id":${JSON.stringify(id)},"time":`
-
-/** The largest distance from 1970 that a JavaScript date can have, ms. */
-const MAX_TIME = 8.64e15
-
-/** Matches nearly all events: the body has only plain texts, and none of its keys has a meaning in a public line. */
-const PLAIN =
-  /^\{"clock":(0|[1-9]\d{0,14}),"origin":"([^"\\]*)","seq":([1-9]\d{0,14}),"id":"([ !#-[\]-~]+)","time":(?:0|[1-9]\d{0,14})(?:,"(?!(?:n|clock|origin|seq|id|time|log|skipped)")[a-z]\w*":"[ !#-[\]-\uffff]*")*\}$/
-
-/**
- * Reads clock and id from a line that another server sent, without its newline.
- * @returns null unless a restart would read the line as this same event and a public line can be made from it
- */
-export function readHead(text: string, origin: Origin, seq: number): { clock: number; id: string } | null {
-  // Five times as fast as parsing the whole line.
-  const plain = PLAIN.exec(text)
-  if (plain === null) return parseHead(text, origin, seq)
-  const [, clock, from, number, id] = plain
-  // PLAIN allows only printable ids.
-  if (from !== origin || Number(number) !== seq || id!.length > LIMITS.idLength) return null
-  // A substring would keep the whole text in memory, so the id is copied. Slicing a joined text makes V8 do that.
-  return { clock: Number(clock), id: ` ${id}`.slice(1) }
-}
-
-function parseHead(text: string, origin: Origin, seq: number): { clock: number; id: string } | null {
-  const line = parseJson(text) as Data | undefined
-  // `addLine` replaces the closing brace to append to the line, so the line must end with it.
-  if (typeof line !== 'object' || line === null || !text.endsWith('}')) return null
-  const { clock, id, time } = line
-  if (!isCount(clock) || typeof id !== 'string' || checkId(id) !== null) return null
-  if (typeof time !== 'number' || Math.abs(time) > MAX_TIME) return null
-  // If a key occurs twice, JSON.parse takes the last one. The line must begin with the same values, for readers that
-  // take the first.
-  if (line.origin !== origin || line.seq !== seq || !text.startsWith(startOf({ clock, origin, seq, id }))) return null
-  // Only public lines have these keys.
-  if (line.n !== undefined || line.log !== undefined || line.skipped !== undefined) return null
-  for (const key in line) if (typeof line[key] === 'object' && isDeeper(line[key], LIMITS.depth)) return null
-  return { clock, id }
-}
 
 export type ParsedLine = LineHead & { n: number; log: string; skipped: string | null; body: Data }
 
@@ -107,9 +70,14 @@ function bodyOf(line: Data, skips: boolean): Data {
 }
 
 /** Collects the lines that one step adds to one public file. */
-export type LineWriter = { bytes: Buffer; used: number; first: number; last: number }
+export type LineWriter = { bytes: Buffer; view: DataView; used: number; first: number; last: number }
 
-export const createLineWriter = (): LineWriter => ({ bytes: Buffer.allocUnsafeSlow(8192), used: 0, first: 0, last: 0 })
+export function createLineWriter(): LineWriter {
+  const bytes = Buffer.allocUnsafeSlow(8192)
+  return { bytes, view: viewOf(bytes), used: 0, first: 0, last: 0 }
+}
+
+const COMMA = 0x2c
 
 /** Adds the public line of an event at position `n`. `skipped` is only for `skipped.jsonl`. */
 export function addLine(
@@ -122,9 +90,9 @@ export function addLine(
 ): void {
   const room = end - start + 32 + (skipped === undefined ? 0 : skipped.log.length + skipped.reason.length + 24)
   if (writer.used + room > writer.bytes.length) grow(writer, room)
-  const { bytes } = writer
-  let at = writer.used
-  at = writePosition(bytes, at, n)
+  const { bytes, view } = writer
+  let at = putDigits(view, put(view, writer.used, POSITION), n)
+  bytes[at++] = COMMA
   if (skipped === undefined) {
     bytes.set(blob.subarray(start + 1, end), at)
     at += end - start - 1
@@ -137,21 +105,6 @@ export function addLine(
   if (writer.first === 0) writer.first = n
   writer.last = n
 }
-
-/**
- * Writes `{"n":…,` digit by digit, in a third of the time that a string would take.
- * @returns where it ends
- */
-function writePosition(bytes: Buffer, start: number, n: number): number {
-  bytes.set(N, start)
-  let end = start + N.length + 1
-  for (let limit = 10; n >= limit; limit *= 10) end++
-  bytes[end] = 0x2c
-  for (let at = end, rest = n; at > start + N.length; rest = Math.floor(rest / 10)) bytes[--at] = 0x30 + (rest % 10)
-  return end + 1
-}
-
-const N = Buffer.from('{"n":')
 
 /** Returns a copy of the collected lines, and empties the writer. */
 export function takeLines(writer: LineWriter): Uint8Array {
@@ -166,6 +119,7 @@ function grow(writer: LineWriter, room: number): void {
   const bigger = Buffer.allocUnsafeSlow(Math.max(writer.bytes.length * 2, writer.used + room))
   writer.bytes.copy(bigger, 0, 0, writer.used)
   writer.bytes = bigger
+  writer.view = viewOf(bigger)
 }
 
 /** The start and end of each line, newline included. Bytes after the last newline are not a line. */

@@ -17,6 +17,7 @@ import { readCode } from '../../protocol/errors.ts'
 import { NO_CLUSTER, type Origin } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
 import { readDigest, showDigest } from '../hash.ts'
+import { holdEvent, idOf } from '../records/event.ts'
 import type { JournalRecord } from '../records/journal.ts'
 import {
   addLine,
@@ -115,8 +116,7 @@ function hold(r: Replay, record: Extract<JournalRecord, { type: 'events' }>): vo
     const line = parseLine(textOf(record.lines, start, end), name)
     if (line === null) throw new Error(`the journal has an unreadable event of ${record.origin}`)
     r.clock = Math.max(r.clock, line.clock)
-    if (seq++ > events.held)
-      appendEvent(events, { clock: line.clock, log: name, id: line.id, blob: record.lines, start, end })
+    if (seq++ > events.held) appendEvent(events, holdEvent(line.clock, name, line.id, record.lines, start, end))
   }
 }
 
@@ -156,7 +156,7 @@ function order(r: Replay, events: OriginEvents, seq: number): void {
   const isKnown = event.log === REFUSALS || r.app.logs.includes(event.log)
   const decide = isKnown ? foldEvent : () => readCode(findLine(r.tails, n, events.origin, seq)?.skipped)
   const { reason } = takePlace(r, event, events.rank, seq, decide)
-  if (event.log === REFUSALS) events.refusals.delete(event.id)
+  if (event.log === REFUSALS) events.refusals.delete(idOf(event))
   const skipped = reason === null ? undefined : { log: event.log, reason }
   addLine(r.writer, n, event.blob, event.start, event.end, skipped)
   putLine(r.tails, n, reason === null ? event.log : SKIPPED, takeLines(r.writer))

@@ -5,10 +5,12 @@
  * a power cut.
  */
 import type { CopiedMessage, CopyMessage, Instance, Origin, Position, ReplicaMessage } from '../../protocol/replica.ts'
+import { type CopiedLine, readCopied } from '../records/copied.ts'
 import { copiedRecord } from '../records/journal.ts'
-import { type ParsedLine, parseLine, spans, textOf } from '../records/lines.ts'
+import { SKIPPED } from '../records/lines.ts'
 import { journal, type Replica, stamp } from '../state.ts'
-import { absorbLine } from '../writes/ordering.ts'
+import { checkpointIfDue } from '../writes/checkpoint.ts'
+import { absorbLine, absorbPlain } from '../writes/ordering.ts'
 import { stopIfDifferent } from './sameness.ts'
 import { hearOfView } from './view-change.ts'
 
@@ -21,9 +23,10 @@ const NEARLY_LEVEL = 1000
 /** Asks for the next piece if one is wanted, and takes in a received piece once its commit is done. */
 export function progressCopy(r: Replica): void {
   absorbReceived(r)
-  if (r.copying.received !== null) return
   const to = wantedUpTo(r)
   if (to === undefined) return
+  // A joining server asks for the next piece while the last one is being committed.
+  if (r.copying.received !== null && (to !== null || r.copying.early !== null)) return
   const pause = r.level && r.change === null ? LEVEL_AGAIN_MS : COPY_AGAIN_MS
   if (r.copying.askedAt !== 0 && r.now - r.copying.askedAt < pause) return
   const givers = r.change !== null ? r.change.givers : [...r.peers.values()].map((peer) => peer.member.instance)
@@ -35,7 +38,8 @@ export function progressCopy(r: Replica): void {
 }
 
 function send(r: Replica, giver: Instance, to: number | null): void {
-  const copy = stamp(r, { type: 'copy', from: r.position, to, view: r.known?.number ?? 0 })
+  const from = r.copying.received?.to ?? r.position
+  const copy = stamp(r, { type: 'copy', from, to, view: r.known?.number ?? 0 })
   r.effects.push({ type: 'send', to: giver, message: copy })
 }
 
@@ -69,50 +73,35 @@ export function makeCopied(
 /** Takes copied lines if they continue the order. */
 export function takeCopied(r: Replica, message: CopiedMessage): void {
   hearOfView(r, message.view, message.instance)
+  if (r.copying.received === null) takePiece(r, message)
+  else if (r.origin === null && message.from === r.copying.received.to) r.copying.early = message
+}
+
+function takePiece(r: Replica, message: CopiedMessage): void {
   const to = wantedUpTo(r)
-  if (to === undefined || r.copying.received !== null || message.from !== r.position) return
+  if (to === undefined || message.from !== r.position) return
   if (!stopIfDifferent(r, message)) return
   if (r.origin === null) r.level = message.position - message.to <= NEARLY_LEVEL
   if (message.to === message.from || (to !== null && message.to > to)) return
-  const lines = readLines(message)
+  // A member may have clients that wait for these ids.
+  const lines = readCopied(message, (log) => r.origin === null && !r.app.folds.has(log))
   if (lines === null || !continues(r, lines, message.clock)) {
     const text = 'dropped copied lines that are damaged or do not continue the order; asking another server'
     r.effects.push({ type: 'complain', text, fields: { from: message.rank } })
     return
   }
-  r.copying.received = {
-    files: message.files,
-    lines,
-    commitId: journal(r, copiedRecord(message.from, message.to, message.files)),
-  }
-}
-
-/**
- * Reads the lines of all files, sorted by position.
- * @returns null unless they are exactly the stated positions
- */
-function readLines(message: Pick<CopiedMessage, 'from' | 'to' | 'files'>): ParsedLine[] | null {
-  const lines: ParsedLine[] = []
-  for (const [log, bytes] of message.files) {
-    let whole = 0
-    for (const [start, end] of spans(bytes)) {
-      const line = parseLine(textOf(bytes, start, end), log)
-      if (line === null) return null
-      lines.push(line)
-      whole = end
-    }
-    if (whole !== bytes.length) return null
-  }
-  lines.sort((a, b) => a.n - b.n)
-  if (lines.length !== message.to - message.from) return null
-  return lines.every((line, i) => line.n === message.from + 1 + i) ? lines : null
+  const commitId = journal(r, copiedRecord(message.from, message.to, message.files))
+  r.copying.received = { files: message.files, lines, to: message.to, commitId }
+  // The same server is asked again, because it remembers where in its files the piece ended.
+  r.copying.attempt = Math.max(0, r.copying.attempt - 1)
+  r.copying.askedAt = 0
 }
 
 /**
  * Whether every line is the next one of its origin; a restart relies on that.
  * @param clock the sender's
  */
-function continues(r: Replica, lines: readonly ParsedLine[], clock: number): boolean {
+function continues(r: Replica, lines: readonly CopiedLine[], clock: number): boolean {
   const ordered = new Map<Origin, number>()
   return lines.every((line) => {
     const { origin } = line
@@ -123,15 +112,24 @@ function continues(r: Replica, lines: readonly ParsedLine[], clock: number): boo
 }
 
 function absorbReceived(r: Replica): void {
-  const received = r.copying.received
+  const { received, early } = r.copying
   if (received === null || r.journal.committed < received.commitId) return
-  for (const line of received.lines) absorbLine(r, line)
-  for (const [log, lines] of received.files) {
-    const of = received.lines.filter((line) => (line.skipped === null ? line.log : 'skipped') === log)
-    const first = of[0]
-    if (first !== undefined) r.effects.push({ type: 'write', log, lines, first: first.n, last: of[of.length - 1]!.n })
+  for (const line of received.lines) {
+    if ('body' in line) absorbLine(r, line)
+    else absorbPlain(r, line)
   }
-  r.copying = { attempt: r.copying.attempt, askedAt: 0, received: null }
+  for (const [log, lines] of received.files) {
+    const isHere = (line: CopiedLine): boolean => (line.skipped === null ? line.log : SKIPPED) === log
+    const first = received.lines.find(isHere)
+    if (first !== undefined)
+      r.effects.push({ type: 'write', log, lines, first: first.n, last: received.lines.findLast(isHere)!.n })
+  }
+  r.copying.received = null
+  r.copying.early = null
+  if (early === null) return
+  // A checkpoint is possible only between two pieces.
+  checkpointIfDue(r)
+  takePiece(r, early)
 }
 
 /** A joining server that is level sends `hello`, so that the members can tell `ref` that they hear it. */

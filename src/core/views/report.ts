@@ -35,7 +35,7 @@ export function reportOf(r: Replica): Report {
 export function isQuiet(r: Replica): boolean {
   if (r.origin === null || r.own === null) return true
   for (const waiter of r.requests.writes.values()) if (waiter.replyTos.length > 0) return false
-  if (r.requests.reads.length > 0 || !r.active) return false
+  if (r.requests.raws.length > 0 || r.requests.reads.length > 0 || !r.active) return false
   for (const events of r.origins.values()) if (events.ordered < events.held) return false
   for (const peer of r.peers.values()) if (peer.ordered !== r.position) return false
   return true

@@ -74,7 +74,7 @@ export function learnView(r: Replica, view: View): void {
   r.effects.push({ type: 'report' })
   if (r.origin === null) {
     r.level = false
-    r.copying = { attempt: 0, askedAt: 0, received: null }
+    r.copying = { attempt: 0, askedAt: 0, received: null, early: null }
     return
   }
   // Seals from a view change that was never completed do not count.
@@ -207,7 +207,7 @@ function plan(r: Replica): void {
   for (const flush of flushes) r.clock = merge(r.clock, flush.clock)
   const decision = decide(r.known!, flushes)
   Object.assign(change, decision)
-  r.copying = { attempt: 0, askedAt: 0, received: r.copying.received }
+  r.copying = { attempt: 0, askedAt: 0, received: r.copying.received, early: null }
   say(r, 'info', 'flushed', { view: r.known!.number, position: r.position, target: change.target })
 }
 

@@ -10,6 +10,7 @@ import { isOnTrial } from '../views/basis.ts'
 import { hearOfView } from '../views/view-change.ts'
 import { nextOrigin, updateStable } from './ordering.ts'
 import { lacksEvents, noteGaps } from './repair.ts'
+import { hurry, needAck } from './urgency.ts'
 
 /** The time between two acks while an event is not ordered yet or a read is waiting, ms. */
 const BUSY_MS = 100
@@ -30,6 +31,7 @@ export function sendAck(r: Replica): void {
   if (r.origin === null) return
   const silent = r.now - r.acks.sentAt
   if (!r.acks.due && (silent < BUSY_MS || (silent < IDLE_MS && !isBusy(r)))) return
+  const isNews = r.acks.due && !r.acks.asks
   r.acks.due = false
   r.acks.sentAt = r.now
   const have: Seqs = {}
@@ -45,7 +47,7 @@ export function sendAck(r: Replica): void {
   const digest = showDigest(r.digest)
   const ack = stamp(r, { type: 'ack', origin, view, made, have, held, ordered, digest, ask }) as AckMessage
   if (view === null) ack.known = { number: r.known!.number, nonce: r.known!.nonce }
-  r.effects.push({ type: 'broadcast', message: ack })
+  r.effects.push({ type: 'broadcast', message: ack, soon: needAck(r, have, isNews) })
   r.acks.asks = false
   r.acks.promised = r.clock
 }
@@ -75,6 +77,7 @@ export function takeAck(r: Replica, ack: AckMessage): void {
   noteGaps(r, peer, ack)
   if (ack.ask !== null && r.active) {
     r.clock = merge(r.clock, ack.ask)
+    hurry(r)
     // If this was promised already, our ack is on its way or lost, so it is repeated only after a while. Otherwise two
     // servers that ask each other would cause a storm of acks.
     if (r.acks.promised < ack.ask || r.now - r.acks.sentAt >= PROMISE_AGAIN_MS) r.acks.due = true

@@ -4,7 +4,8 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { WriteService } from '../../protocol/service.ts'
-import type { Replica, Waiter } from '../state.ts'
+import { forgetOrdered } from '../raw/waiters.ts'
+import type { RawWaiter, Replica, Waiter } from '../state.ts'
 import type { Outcome } from '../types.ts'
 import { codeOf, isRecorded, SUCCESS } from './window.ts'
 
@@ -22,11 +23,13 @@ export function answerDurable(r: Replica): void {
     if (waiter.seq > stable) break
     done++
     if (waiter.service.ack !== 'durable') continue
-    notify(r, waiter)
+    if ('keys' in waiter) notifyRaw(r, waiter)
+    else notify(r, waiter)
     for (const replyTo of waiter.replyTos) reply(r, replyTo, { data: waiter.service.success })
     waiter.replyTos.length = 0
   }
   if (done > 0) r.requests.undurable.splice(0, done)
+  forgetOrdered(r)
 }
 
 /**
@@ -47,10 +50,12 @@ export function settle(r: Replica, id: string, outcome: number): void {
 /** Answers all waiting clients with a refusal. Events that were already made are not affected. */
 export function failWaiters(r: Replica, code: ErrorCode, description: string): void {
   const refusal = refuse(code, description)
-  for (const waiter of r.requests.writes.values()) {
+  for (const waiter of [...r.requests.writes.values(), ...r.requests.raws]) {
     for (const replyTo of waiter.replyTos) reply(r, replyTo, { refusal })
   }
   r.requests.writes.clear()
+  r.requests.raws = []
+  r.requests.rawSeqs.clear()
   r.requests.undurable = []
   r.requests.refusals = []
   for (const waiting of r.requests.reads) if ('replyTo' in waiting) reply(r, waiting.replyTo, { refusal })
@@ -62,6 +67,8 @@ export function failWaiters(r: Replica, code: ErrorCode, description: string): v
  * id tells.
  */
 export function expireWaiters(r: Replica): void {
+  for (const { deadline, replyTos } of r.requests.raws)
+    if (deadline <= r.now) for (const replyTo of replyTos.splice(0)) reply(r, replyTo, LATE)
   let dropped = 0
   for (const waiter of r.requests.writes.values()) {
     if (waiter.deadline > r.now) break
@@ -82,6 +89,11 @@ export const reply = (r: Replica, replyTo: unknown, outcome: Outcome): void => {
 function notify(r: Replica, waiter: Waiter): void {
   if (waiter.service.publication === undefined || r.own === null) return
   r.effects.push({ type: 'notify', event: waiter, origin: r.own.origin, replyTo: waiter.replyTos[0] ?? waiter.settled })
+}
+
+function notifyRaw(r: Replica, waiter: RawWaiter): void {
+  r.effects.push({ type: 'notifyRaw', notice: waiter.notice! })
+  waiter.notice = null
 }
 
 /** The answer for an id's outcome. */

@@ -5,11 +5,13 @@
 import type { Data } from '../../protocol/envelope.ts'
 import type { Refusal } from '../../protocol/errors.ts'
 import { tick } from '../lamport.ts'
+import { holdEvent } from '../records/event.ts'
 import { eventsRecord } from '../records/journal.ts'
 import { makeLine } from '../records/lines.ts'
 import { journal, promisingView, type Replica, stamp, type Waiter, type WriteItem } from '../state.ts'
 import { appendEvent, takeBatch } from './origin-events.ts'
 import { EVENTS_BYTES } from './repair.ts'
+import { hurryFor, needEvents } from './urgency.ts'
 
 export function broadcastEvents(r: Replica): void {
   if (r.batch.lines.length === 0) return
@@ -23,17 +25,24 @@ export function broadcastEvents(r: Replica): void {
     const [clock, log, id] = r.batch.head[i]!
     const line = r.batch.lines[i]!
     const end = start + (isAscii ? line.length : Buffer.byteLength(line))
-    appendEvent(own, { clock, log, id, blob, start, end })
+    appendEvent(own, holdEvent(clock, log, id, blob, start, end))
     start = end
   }
   r.batch.head = []
   r.batch.lines = []
+  sendOwn(r, first)
+}
+
+/** Journals and broadcasts this server's events from a seq on. */
+export function sendOwn(r: Replica, first: number): void {
+  const own = r.own!
   const { origin, held } = own
   for (let from = first; from <= held; ) {
     const { next, logs, lines } = takeBatch(own, from, held, EVENTS_BYTES)
     journal(r, eventsRecord(origin, from, logs, lines))
     const message = stamp(r, { type: 'events', view: promisingView(r), origin, from, logs, lines })
-    r.effects.push({ type: 'broadcast', message })
+    hurryFor(r, logs)
+    r.effects.push({ type: 'broadcast', message, soon: needEvents(r, lines.length) })
     from = next
   }
   r.journal.marks.set(own, held)

@@ -9,6 +9,8 @@ import type { ErrorCode } from '../../protocol/errors.ts'
 import { readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
 import { mixDigest } from '../hash.ts'
+import type { CopiedLine, PlainLine } from '../records/copied.ts'
+import { type HeldEvent, idOf, lineOf } from '../records/event.ts'
 import {
   addLine,
   codeOfRefusal,
@@ -21,16 +23,19 @@ import {
 } from '../records/lines.ts'
 import type { Replica } from '../state.ts'
 import { settle } from './answers.ts'
-import { eventAt, type HeldEvent, isBefore, lineOf, type OriginEvents, oldest, releaseUpTo } from './origin-events.ts'
+import { eventAt, isBefore, type OriginEvents, oldest, releaseUpTo } from './origin-events.ts'
 import {
   advance,
+  findHash,
   findId,
   forgetId,
   isRecorded,
   NO_OUTCOME,
   outcomeOfFirst,
   outcomeOfLine,
+  remember,
   rememberId,
+  SUCCESS,
 } from './window.ts'
 
 /** Orders all events that R1 and R2 allow. */
@@ -101,9 +106,9 @@ function order(r: Replica, events: OriginEvents, event: HeldEvent, seq: number):
   if (reason === null) addLine(writerOf(r, event.log), n, event.blob, event.start, event.end)
   else addLine(writerOf(r, SKIPPED), n, event.blob, event.start, event.end, { log: event.log, reason })
   events.ordered = seq
-  if (event.log === REFUSALS) events.refusals.delete(event.id)
+  if (event.log === REFUSALS) events.refusals.delete(idOf(event))
   r.told.ordered.set(events.origin, (r.told.ordered.get(events.origin) ?? 0) + 1)
-  settle(r, event.id, outcome)
+  if (r.requests.writes.size > 0) settle(r, idOf(event), outcome)
 }
 
 type Folding = Pick<Replica, 'app' | 'state' | 'window' | 'digest' | 'position'>
@@ -115,15 +120,15 @@ export type Ordering = Folding & Pick<Replica, 'clock' | 'origins' | 'past'> & {
  * @param apply applies the event to the state; called only if its id has no outcome yet, or only a recorded refusal
  * @returns the outcome of its id, and why the event has no effect (or null)
  */
-export function takePlace<E extends { id: string; clock: number; log: string }>(
+export function takePlace(
   r: Folding,
-  event: E,
+  event: HeldEvent,
   rank: number,
   seq: number,
-  apply: (r: Folding, event: E) => ErrorCode | null,
+  apply: (r: Folding, event: HeldEvent) => ErrorCode | null,
 ): { outcome: number; reason: string | null } {
   const n = r.position + 1
-  const known = findId(r.window, event.id)
+  const known = findHash(r.window, event.hi, event.lo)
   const hash = r.window.scratch
   const isFirst = known === NO_OUTCOME || (isRecorded(known) && event.log !== REFUSALS)
   const code = isFirst ? apply(r, event) : null
@@ -151,24 +156,35 @@ export function foldEvent(r: Folding, event: HeldEvent): ErrorCode | null {
  * caller writes the line's bytes.
  */
 export function absorbLine(r: Ordering, line: ParsedLine): void {
-  if (line.n !== r.position + 1) throw new Error(`a copied line has position ${line.n}, expected ${r.position + 1}`)
   const outcome = outcomeOfLine(line)
   if (line.skipped === null) r.app.folds.get(line.log)?.apply?.(line, r.state)
   rememberId(r.window, line.id, line.n, outcome)
-  mixDigest(r.digest, r.window.scratch, line.clock, readOrigin(line.origin)!.rank, line.seq, line.skipped !== null)
-  r.position = line.n
-  if (line.clock > r.clock) r.clock = line.clock
+  if (line.log === REFUSALS) r.origins.get(line.origin)?.refusals.delete(line.id)
+  passLine(r, line, readOrigin(line.origin)!.rank)
   if (r.requests !== undefined)
     settle(r as Replica, line.id, outcome === NO_OUTCOME ? findId(r.window, line.id) : outcome)
+}
+
+/** The same for a line that changes no state, on a server where no client waits. */
+export function absorbPlain(r: Ordering, line: PlainLine): void {
+  remember(r.window, findHash(r.window, line.hi, line.lo), line.n, SUCCESS)
+  passLine(r, line, line.rank)
+}
+
+/** Moves digest, position and origin on. The hash of the line's id must be in the window's `scratch`. */
+function passLine(r: Ordering, line: CopiedLine, rank: number): void {
+  if (line.n !== r.position + 1) throw new Error(`a copied line has position ${line.n}, expected ${r.position + 1}`)
+  mixDigest(r.digest, r.window.scratch, line.clock, rank, line.seq, line.skipped !== null)
+  r.position = line.n
+  if (line.clock > r.clock) r.clock = line.clock
   // History has many origins that are long gone, so `origins` has only those with events in memory.
   const events = r.origins.get(line.origin)
-  if (line.log === REFUSALS) events?.refusals.delete(line.id)
   if (events === undefined) r.past.set(line.origin, line.seq)
   else skipTo(events, line)
 }
 
 /** Moves an origin's `ordered` forward. Earlier events that are missing here are no longer needed. */
-function skipTo(events: OriginEvents, { seq, clock }: ParsedLine): void {
+function skipTo(events: OriginEvents, { seq, clock }: CopiedLine): void {
   events.ordered = Math.max(events.ordered, seq)
   if (events.held >= events.ordered) {
     if (events.committed < events.ordered) events.committed = events.ordered

@@ -3,11 +3,9 @@
  * another member may still have to fetch.
  */
 import { type Origin, type Rank, type Runs, readOrigin } from '../../protocol/replica.ts'
+import { type HeldEvent, idOf } from '../records/event.ts'
 import { addRun } from '../records/journal.ts'
-import { type ParsedLine, parseLine, REFUSALS, textOf } from '../records/lines.ts'
-
-/** An event in memory. Its line is `blob[start, end)`; all events of a batch share one blob. */
-export type HeldEvent = { clock: number; log: string; id: string; blob: Uint8Array; start: number; end: number }
+import { REFUSALS } from '../records/lines.ts'
 
 export type OriginEvents = {
   origin: Origin
@@ -92,7 +90,7 @@ export function appendEvent(events: OriginEvents, event: HeldEvent): void {
   events.events.push(event)
   events.bytes += sizeOf(event)
   events.held++
-  if (event.log === REFUSALS) events.refusals.set(event.id, events.held)
+  if (event.log === REFUSALS) events.refusals.set(idOf(event), events.held)
 }
 
 /** Releases all events up to a seq. */
@@ -169,14 +167,4 @@ export function takeBatch(events: OriginEvents, from: number, to: number, maxByt
 export function isBefore(a: HeldEvent, of: OriginEvents, b: HeldEvent, from: OriginEvents): boolean {
   if (a.clock !== b.clock) return a.clock < b.clock
   return of.rank !== from.rank ? of.rank < from.rank : of.incarnation < from.incarnation
-}
-
-/**
- * The parsed line of an event that is held.
- * @throws if it cannot be read
- */
-export function lineOf({ log, id, blob, start, end }: HeldEvent): ParsedLine {
-  const line = parseLine(textOf(blob, start, end), log)
-  if (line === null) throw new Error(`an event of ${log} has no readable line: id ${JSON.stringify(id)}`)
-  return line
 }

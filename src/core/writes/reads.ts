@@ -11,6 +11,7 @@ import { nextOrigin, promiseOfAll } from './ordering.ts'
 import { eventAt } from './origin-events.ts'
 import { answerRefused } from './refusals.ts'
 import { takeWrite } from './requests.ts'
+import { hurry } from './urgency.ts'
 
 /** The time between two such acks, ms. */
 const ASK_AGAIN_MS = 50
@@ -37,6 +38,7 @@ export function answerWaiting(r: Replica): void {
     r.acks.askedAt = r.now
     r.acks.asks = true
     r.acks.due = true
+    hurry(r)
   }
 }
 

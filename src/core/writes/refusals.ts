@@ -15,11 +15,12 @@
  * client was told.
  */
 import { type ErrorCode, isRetriable, type Refusal } from '../../protocol/errors.ts'
+import { lineOf } from '../records/event.ts'
 import { codeOfRefusal, REFUSALS } from '../records/lines.ts'
 import { type Replica, type Waiter, type WriteItem, waitForState } from '../state.ts'
 import { refusalOf, reply } from './answers.ts'
 import { addEvent } from './events.ts'
-import { eventAt, lineOf } from './origin-events.ts'
+import { eventAt } from './origin-events.ts'
 import { codeOf, findId } from './window.ts'
 
 /** Refuses a write. The state must be recent enough for a final refusal, or an earlier copy must have been refused. */

@@ -11,10 +11,12 @@ import {
   type Instance,
   sameView,
 } from '../../protocol/replica.ts'
+import { createEventReader, type HeldEvent } from '../records/event.ts'
 import { eventsRecord } from '../records/journal.ts'
-import { REFUSALS, readHead, SKIPPED } from '../records/lines.ts'
+import { REFUSALS, SKIPPED } from '../records/lines.ts'
 import { eventsOf, journal, type OtherMember, promisingView, type Replica, stamp } from '../state.ts'
-import { appendEvent, type HeldEvent, type OriginEvents, oldest, takeBatch } from './origin-events.ts'
+import { appendEvent, type OriginEvents, oldest, takeBatch } from './origin-events.ts'
+import { hurryFor } from './urgency.ts'
 
 /**
  * How long a gap may last before the missing events are fetched, ms. Gaps often close by themselves, because messages
@@ -49,7 +51,8 @@ export function takeEvents(r: Replica, message: EventsMessage): void {
   const first = held.held + 1
   for (const event of events) appendEvent(held, event)
   held.grewAt = r.now
-  const { logs, lines } = takeBatch(held, first, last, Number.POSITIVE_INFINITY)
+  hurryFor(r, message.logs)
+  const { logs, lines } = first === message.from ? message : takeBatch(held, first, last, Number.POSITIVE_INFINITY)
   journal(r, eventsRecord(held.origin, first, logs, lines))
   r.journal.marks.set(held, last)
   promiseByEvents(r, held, message)
@@ -82,11 +85,9 @@ function promiseByEvents(r: Replica, held: OriginEvents, { instance, view }: Eve
 function readEvents(r: Replica, held: OriginEvents, message: EventsMessage): HeldEvent[] | string {
   const { logs, lines: blob } = message
   if (!isUtf8(blob)) return 'the lines are not UTF-8'
+  if (blob.at(-1) !== 10) return NOT_ONE_LINE
   const isOpen = r.known!.members.some(({ origin }) => origin === held.origin)
-  const text = Buffer.from(blob.buffer, blob.byteOffset, blob.byteLength).toString()
-  const isAscii = text.length === blob.length
-  const lines = text.split('\n')
-  if (lines.pop() !== '' || lines.length !== countOf(logs)) return 'not one line per event'
+  const read = createEventReader(blob, held.origin)
   const events: HeldEvent[] = []
   let { from: seq } = message
   let { clock } = held
@@ -95,22 +96,25 @@ function readEvents(r: Replica, held: OriginEvents, message: EventsMessage): Hel
     // A closed origin may have events of a service that was removed later.
     if (name === SKIPPED || (isOpen && name !== REFUSALS && !r.app.logs.includes(name))) return 'unknown public file'
     for (const upTo = seq + count; seq < upTo; seq++) {
-      const line = lines[seq - message.from]!
-      const end = start + (isAscii ? line.length : Buffer.byteLength(line)) + 1
-      if (seq > held.held) {
-        if (end - start > EVENTS_BYTES) return 'a line is too long'
-        const head = readHead(line, held.origin, seq)
-        if (head === null) return 'a line is not the expected event'
-        // A sender's clock is never below those of the events that it sends.
-        if (head.clock <= clock || head.clock > message.clock) return 'the clocks do not rise'
-        clock = head.clock
-        events.push({ clock, log: name, id: head.id, blob, start, end })
+      if (start === blob.length) return NOT_ONE_LINE
+      if (seq <= held.held) {
+        start = blob.indexOf(10, start) + 1
+        continue
       }
-      start = end
+      const event = read(start, name, seq)
+      if (event === null) return 'a line is not the expected event'
+      if (event.end - start > EVENTS_BYTES) return 'a line is too long'
+      // A sender's clock is never below those of the events that it sends.
+      if (event.clock <= clock || event.clock > message.clock) return 'the clocks do not rise'
+      events.push(event)
+      clock = event.clock
+      start = event.end
     }
   }
-  return events
+  return start === blob.length ? events : NOT_ONE_LINE
 }
+
+const NOT_ONE_LINE = 'not one line per event'
 
 /** R4: accepts only events of members of the newest known view, and of closed origins up to their seal. */
 function accepts(r: Replica, message: EventsMessage): boolean {

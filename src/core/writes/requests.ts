@@ -2,6 +2,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { checkRequest, unknownService } from '../../protocol/service.ts'
 import { mergeClient, mergeTrusted } from '../lamport.ts'
+import { findRaw } from '../raw/waiters.ts'
 import { type Replica, type Waiter, type WriteItem, waitForState } from '../state.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
 import { outcomeOf, refusalOf, reply, UNAVAILABLE } from './answers.ts'
@@ -42,6 +43,12 @@ export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
   }
   const known = findId(r.window, id)
   if (known !== NO_OUTCOME && !isRecorded(known)) return reply(r, replyTo, outcomeOf(known, service, request))
+  const raw = findRaw(r, r.window.scratch)
+  if (raw !== null) {
+    if (raw.seq <= r.own!.stable) reply(r, replyTo, { data: service.success })
+    else if (raw.waiter.replyTos.push(replyTo) === 1) raw.waiter.deadline = r.now + r.options.requestTimeoutMs
+    return
+  }
   const hindrance = cannotWrite(r)
   if (hindrance !== null) return reply(r, replyTo, hindrance)
   const before = codeOf(known) ?? recordedRefusal(r, id)
@@ -63,24 +70,25 @@ function attach(r: Replica, waiter: Waiter, replyTo: unknown): void {
   r.requests.writes.set(waiter.id, waiter)
 }
 
-/** Why no event can be made now, or null. */
-function cannotWrite(r: Replica): Outcome | null {
+/** Why no event can be made now, or null. @param before how many others are to be made before it */
+export function cannotWrite(r: Replica, before = 0): Outcome | null {
   if (r.requests.draining) return UNAVAILABLE('this server is stopping')
   if (r.own === null) return UNAVAILABLE('this server is not in a view')
   if (r.requests.diskFull) return UNAVAILABLE('the disk of this server is full')
   if (!hearsQuorum(r)) return UNAVAILABLE('no quorum of servers is reachable')
   // This limits the memory, whatever keeps events from being ordered or released: a slow member, or a `ref` that is
   // down. `bytes` does not include the events of this step yet.
-  const kept = r.own.bytes + r.batch.lines.length * EVENT_BYTES
+  const making = r.batch.lines.length + before
+  const kept = r.own.bytes + making * EVENT_BYTES
   if (kept > 2 * r.options.lagBytes) return UNAVAILABLE('too many events of this server wait for another server')
-  if (isBehind(r, r.own)) return UNAVAILABLE('too many events wait for their position in the order')
+  if (isBehind(r, r.own, making)) return UNAVAILABLE('too many events wait for their position in the order')
   return null
 }
 
 /** While a member is silent nothing is ordered, but events still become durable. This limits how many. */
-function isBehind(r: Replica, own: OriginEvents): boolean {
+function isBehind(r: Replica, own: OriginEvents, making: number): boolean {
   const { unorderedEvents, unorderedBytes } = r.options
-  return own.held + r.batch.lines.length - own.ordered >= unorderedEvents || r.requests.unorderedBytes >= unorderedBytes
+  return own.held + making - own.ordered >= unorderedEvents || r.requests.unorderedBytes >= unorderedBytes
 }
 
 export function hearsQuorum(r: Replica): boolean {

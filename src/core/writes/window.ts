@@ -87,6 +87,13 @@ export function readWindow(capacity: number, shown: Uint8Array): Window | null {
 /** The outcome of an id, or NO_OUTCOME. Leaves the id's hash in `scratch`. */
 export function findId(window: Window, id: string): number {
   hashText(id, window.scratch)
+  return findHash(window, window.scratch.hi, window.scratch.lo)
+}
+
+/** The same for the hash of an id, with or without sign. */
+export function findHash(window: Window, hi: number, lo: number): number {
+  window.scratch.hi = hi >>> 0
+  window.scratch.lo = lo >>> 0
   const slot = slotOf(window)
   return slot < 0 ? NO_OUTCOME : window.outcome[slot]!
 }
@@ -116,7 +123,11 @@ export function forgetId(window: Window): void {
  * an accepted request replaces a recorded refusal of its id, whichever is recorded first.
  */
 export function rememberId(window: Window, id: string, position: number, outcome: number): void {
-  const known = findId(window, id)
+  remember(window, findId(window, id), position, outcome)
+}
+
+/** The same for the id that was looked up last. @param known its outcome so far */
+export function remember(window: Window, known: number, position: number, outcome: number): void {
   const isLess = isRecorded(outcome) && known !== NO_OUTCOME
   if (isRecorded(known) && outcome !== NO_OUTCOME && !isLess) forgetId(window)
   advance(window, position, isLess ? NO_OUTCOME : outcome)

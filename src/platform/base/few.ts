@@ -4,9 +4,9 @@ const SHOWN_A_SECOND = 5
 
 /**
  * @param onMore called after a second that had too many, with the number of those that were not shown
- * @returns a function that counts one thing at a time in ms, and says whether to log it
+ * @returns a function that counts some things (one by default) at a time in ms, and says how many of them to log
  */
-export function createFew(onMore: (more: number) => void): (time: number) => boolean {
+export function createFew(onMore: (more: number) => void): (time: number, things?: number) => number {
   let second = 0
   let counted = 0
   let timer: NodeJS.Timeout | undefined
@@ -15,12 +15,14 @@ export function createFew(onMore: (more: number) => void): (time: number) => boo
     if (counted > SHOWN_A_SECOND) onMore(counted - SHOWN_A_SECOND)
     counted = 0
   }
-  return (time) => {
+  return (time, things = 1) => {
     const current = Math.floor(time / 1000)
     if (current !== second) sumUp()
     second = current
+    const room = SHOWN_A_SECOND - counted
+    counted += things
     // The last second of a burst is summed up too.
-    if (++counted === SHOWN_A_SECOND + 1) timer = setTimeout(sumUp, 1000).unref()
-    return counted <= SHOWN_A_SECOND
+    if (room >= 0 && things > room) timer = setTimeout(sumUp, 1000).unref()
+    return Math.max(0, Math.min(things, room))
   }
 }

@@ -1,5 +1,5 @@
 /** Checks requests before the engine gets them. A request that is allowed passes at once. */
-import type { ClientRequest } from '../../core/types.ts'
+import type { ClientRequest, RawRequest } from '../../core/types.ts'
 import { createTokens, type Tokens } from '../../platform/keys/tokens.ts'
 import { type Data, isAboutPassword } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
@@ -22,11 +22,9 @@ export function checkToken(tokens: Tokens, { passwords }: ChatState, user: strin
   return refuse('unauthorised', `${quote(user)} has a password, and ${why}; log in with the password`)
 }
 
-export function createAuthoriser(
-  { clusterKey, audit }: ServerContext,
-  app: Application,
-  engine: Engine,
-): Engine['onRequests'] {
+export type Authoriser = Pick<Required<Engine>, 'onRequests' | 'onRaw'>
+
+export function createAuthoriser({ clusterKey, audit }: ServerContext, app: Application, engine: Engine): Authoriser {
   const tokens = createTokens(clusterKey)
   const logIn = createLogin(engine, clusterKey, audit)
 
@@ -82,7 +80,7 @@ export function createAuthoriser(
     answer(replyTo, { refusal })
   }
 
-  return (requests) => {
+  const onRequests = (requests: readonly ClientRequest[]): void => {
     const state = engine.isCurrent() ? engine.state() : null
     const passed: ClientRequest[] = []
     let caughtUp: Promise<void> | undefined
@@ -99,4 +97,17 @@ export function createAuthoriser(
     }
     engine.onRequests(passed)
   }
+
+  /** A batch stays bytes only if all its requests are allowed as they are spelled. */
+  const onRaw = (request: RawRequest): void => {
+    const { name, service, heads } = request.raw
+    const state = engine.isCurrent() ? engine.state() : null
+    const isAllowed = (head: Data): boolean => {
+      const data = { ...head }
+      return check(name, data, state) === null && (service.actor ?? []).every((field) => data[field] === head[field])
+    }
+    if (engine.onRaw !== undefined && heads.every(isAllowed)) engine.onRaw(request)
+    else onRequests(request.open())
+  }
+  return { onRequests, onRaw }
 }

@@ -9,6 +9,7 @@ import { type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
 import { replicaTopic } from '../../protocol/topics.ts'
 import type { ChatState } from '../../services/chat/state.ts'
 import { isPublic } from '../accounts/privacy.ts'
+import type { Intake } from '../clients/intake.ts'
 import { createOutcomes } from '../clients/outcomes.ts'
 import type { Publisher } from '../clients/publisher.ts'
 import type { ServerContext } from '../context.ts'
@@ -26,6 +27,7 @@ export type EffectsOptions = {
   store: Store
   peers: Peers
   publisher: Publisher
+  intake: Intake
   post(input: Input): void
   /** Ends this server's process. */
   stop(why: string): void
@@ -37,7 +39,7 @@ export type EffectsOptions = {
 
 export function createEffects(context: ServerContext, options: EffectsOptions): Effects<Input, Effect> {
   const { time, logger, complain } = context
-  const { replica, store, peers, publisher, post } = options
+  const { replica, store, peers, publisher, intake, post } = options
   const topic = replicaTopic(replica.rank)
   const give = createCopySender(context, options)
   const outcomes = createOutcomes(context, publisher, replica.state as ChatState, (query, upTo) =>
@@ -47,7 +49,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
     switch (effect.type) {
       case 'broadcast': {
         const body = encode(replicaEnvelope(effect.message, time.now()))
-        peers.sendAll(body)
+        peers.sendAll(body, effect.soon)
         // Anybody may subscribe to the servers' messages.
         if (publisher.wanted(topic) && isPublic(effect.message)) publisher.publish(topic, body)
         return null
@@ -61,6 +63,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
       case 'commit': {
         // Send all messages first, so that nobody waits for this server's disk.
         peers.flush()
+        intake.flush()
         publisher.flush()
         const committed = (): Input => {
           if (trace.isRead) traceStored(replica)
@@ -80,6 +83,9 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
         return null
       case 'notify':
         outcomes.notify(effect)
+        return null
+      case 'notifyRaw':
+        outcomes.notifyRaw(effect.notice)
         return null
       case 'report':
         options.report()

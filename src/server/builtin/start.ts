@@ -1,7 +1,7 @@
 /** Starts the built-in engine, whose servers replicate among themselves. */
 
 import { createReplica, hear, step } from '../../core/replica.ts'
-import type { Effect, Input } from '../../core/types.ts'
+import type { ClientRequest, Effect, Input, RawRequest } from '../../core/types.ts'
 import { pauseOf } from '../../core/writes/acks.ts'
 import { createTicker } from '../../platform/base/ticker.ts'
 import { measure } from '../../platform/metrics/measure.ts'
@@ -56,6 +56,7 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
     store,
     peers,
     publisher,
+    intake,
     post,
     report: () => membership.report(),
     stop: fatal,
@@ -66,7 +67,12 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
       ticker.update()
     },
   })
-  const steps = createSteps<Input, Effect>((now, inputs) => step(replica, now, inputs), app, time, effects)
+  const steps = createSteps<Input, Effect, ClientRequest | RawRequest>(
+    (now, inputs) => step(replica, now, inputs),
+    app,
+    time,
+    effects,
+  )
 
   if (parts.space.isFull) post({ type: 'disk', full: true })
   post({ type: 'tick' })
@@ -87,6 +93,7 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
       return () => replica.active && [...replica.peers.values()].every(({ ordered }) => ordered >= position)
     },
     onRequests: steps.request,
+    onRaw: (request) => steps.request([request]),
     onRef: membership.take,
     onReach(server, isReached) {
       post({ type: 'reach', server, isReached })

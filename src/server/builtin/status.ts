@@ -31,7 +31,7 @@ export function statusOf(replica: Replica, name: string, time: ClockStatus | nul
     position: replica.position,
     digest: showDigest(replica.digest),
     unordered,
-    waiting: replica.requests.writes.size,
+    waiting: replica.requests.writes.size + replica.requests.rawSeqs.size,
     hearsQuorum: replica.origin !== null && hearsQuorum(replica),
     diskFull: replica.requests.diskFull,
     time,

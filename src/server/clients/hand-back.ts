@@ -2,7 +2,6 @@
  * Gives requests back to the broker. If more requests are waiting than the next step takes, another server may have
  * time for them. The broker passes them to the next server, and limits how often a request may be handed back.
  */
-import type { ClientRequest } from '../../core/types.ts'
 import { type Batch, giveBack, type ReplyTo } from './replies.ts'
 
 /**
@@ -13,11 +12,11 @@ import { type Batch, giveBack, type ReplyTo } from './replies.ts'
  * @param isWrite whether a service makes events
  * @returns the requests that stay
  */
-export function handBack(
-  requests: readonly ClientRequest[],
+export function handBack<Request extends { replyTo: unknown }>(
+  requests: readonly Request[],
   share: number,
   isWrite: (service: string) => boolean,
-): ClientRequest[] {
+): Request[] {
   const waiting = new Map<Batch, number>()
   for (const { replyTo } of requests) waiting.set(batchOf(replyTo), (waiting.get(batchOf(replyTo)) ?? 0) + 1)
   const given = new Set<Batch>()

@@ -6,7 +6,8 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Clock } from '../../core/lamport.ts'
-import type { ClientRequest } from '../../core/types.ts'
+import { createRawReader, idAt, type RawBatch } from '../../core/raw/batch.ts'
+import type { ClientRequest, RawRequest } from '../../core/types.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import { trace } from '../../platform/logger/trace.ts'
 import { measure } from '../../platform/metrics/measure.ts'
@@ -32,6 +33,8 @@ const DRAIN_MS = 1000
 /** After that: the time allowed for sending them. */
 const LINGER_MS = 1000
 const LOOK_MS = 20
+/** A shorter message gains nothing by staying bytes, because its events would not travel together with others. */
+const RAW_FROM_BYTES = 2048
 const EMPTY = Buffer.alloc(0)
 const RESERVED_ID = refuse('bad_request', 'ids of this form are reserved for brokers; use a random id, such as a UUID')
 
@@ -40,6 +43,8 @@ export type IntakeOptions = {
   app: Application
   /** Receives the requests that need the replica. */
   onRequests(requests: readonly ClientRequest[]): void
+  /** Receives a batch that may stay bytes. Without it, all are decoded. */
+  onRaw?: ((request: RawRequest) => void) | undefined
   /** Called with the number of messages exchanged with clients. */
   onExchange(messages: number): void
 }
@@ -50,6 +55,8 @@ export type Intake = {
   /** The number of unanswered requests. */
   readonly unanswered: number
   connect(): void
+  /** Gives all replies to the kernel now. Call this before something that takes long. */
+  flush(): void
   /** Closes the connections after the last replies were sent. */
   disconnect(): Promise<void>
   /** Replaces the brokers' addresses. Connections to those that stay are not disturbed. */
@@ -70,6 +77,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   /** Whether reading has stopped. */
   let stopped = false
   const answerEarly = createEarlyAnswer(options.app, clock)
+  const readRaw = createRawReader(options.app)
   const tally = createTally(options.app)
   measure(() => ({
     queue_length: { requests: unanswered, request_bytes: bytes },
@@ -89,13 +97,13 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     const size = message.body.length
     const cameAt = performance.now()
     let tracedIds: string[] | null = null
-    const letGo = (batch: Batch): void => {
-      unanswered -= batch.requests.length
+    const letGo = (): void => {
+      unanswered -= count
       bytes -= size
       if (stopped && isOpen()) setImmediate(resume)
     }
     const reply = (done: Batch): Frames => {
-      letGo(done)
+      letGo()
       tally(done, performance.now() - cameAt)
       const body = encodeReply(done, time.now(), clock.tick())
       messages?.sent('server>broker', body, clock.now)
@@ -105,19 +113,27 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     const carried = message.stamp === null ? 0 : stampClock(message.stamp)
     clock.merge(carried)
     messages?.received('broker>server', message.body, carried, clock.now)
-    const batch = takeBody(message.body, complain, (done) => replies.add(() => reply(done)))
+    const raw = size >= RAW_FROM_BYTES && options.onRaw !== undefined ? readRaw(message.body) : null
+    const content = raw === null ? decodeBody(message.body, complain) : undecoded(raw)
+    const complete = (done: Batch): void => replies.add(() => reply(done))
+    const batch: Batch = { found: 0, complete, handBack: null, isGivenBack: false, ...content }
+    const count = raw?.count ?? batch.requests.length
     if (message.stamp !== null && mayHandBack(message.stamp))
       batch.handBack = () => {
-        letGo(batch)
+        letGo()
         replies.add(() => toFrames(message, EMPTY, clock.tick()))
       }
-    unanswered += batch.requests.length
+    unanswered += count
     bytes += size
-    options.onExchange(2 * batch.requests.length)
+    options.onExchange(2 * count)
     const requests = toRequests(batch, message.stamp, answerEarly)
-    tracedIds = trace.idsOf(requests)
+    tracedIds = trace.idsOf(raw !== null && trace.isRead ? idsOf(raw) : requests)
     trace.tag(tracedIds)
     if (requests.length > 0) options.onRequests(requests)
+    if (raw === null) return
+    const open = (): ClientRequest[] =>
+      toRequests(Object.assign(batch, decodeBody(raw.body, complain)), message.stamp, answerEarly)
+    options.onRaw?.({ raw, replyTo: { batch, index: 0 } satisfies ReplyTo, stamp: carried, open })
   }
   const openLink = (url: string): Link => {
     const connection: Connection = dial(url, {
@@ -137,6 +153,9 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     },
     get unanswered() {
       return unanswered
+    },
+    flush() {
+      for (const { connection } of links) connection.flush()
     },
     connect() {
       if (links.length === 0 && !draining) links = urls.map(openLink)
@@ -208,8 +227,14 @@ function readMessage(frames: Buffer[]): Message | null {
   return { route: frames.slice(0, stamp === null ? at : at - 1), stamp, body: frames[at + 1]! }
 }
 
-/** Decodes a body into a batch of requests. */
-function takeBody(bytes: Buffer, complain: Complain, complete: (batch: Batch) => void): Batch {
+type Content = Pick<Batch, 'requests' | 'raw' | 'isArray' | 'answers' | 'missing'>
+
+const undecoded = (raw: RawBatch): Content => ({ requests: [], raw, isArray: raw.isArray, answers: [null], missing: 1 })
+
+const idsOf = (raw: RawBatch): { id: string }[] => Array.from({ length: raw.count }, (_, i) => ({ id: idAt(raw, i) }))
+
+/** Decodes a body into requests. */
+function decodeBody(bytes: Buffer, complain: Complain): Content {
   let read: ReturnType<typeof readBody>
   try {
     read = readBody(decodeRequest(bytes))
@@ -220,16 +245,7 @@ function takeBody(bytes: Buffer, complain: Complain, complete: (batch: Batch) =>
     read = { requests: [{ service: '', id: null, data: {}, clock: 0, wrong }], batch: false }
   }
   const { requests, batch: isArray } = read
-  return {
-    requests,
-    isArray,
-    answers: requests.map(() => null),
-    missing: requests.length,
-    found: 0,
-    complete,
-    handBack: null,
-    isGivenBack: false,
-  }
+  return { requests, raw: null, isArray, answers: requests.map(() => null), missing: requests.length }
 }
 
 /** Turns a batch into requests for the core. Malformed requests, and those that need no replica, are answered here. */

@@ -1,9 +1,11 @@
 /** Tells the world what an engine has decided: replies to clients, publications to subscribers. */
-import type { Effect, Outcome } from '../../core/types.ts'
+import { byTopic, noticeAt } from '../../core/raw/publications.ts'
+import type { Effect, Notice, Outcome, RawNotice } from '../../core/types.ts'
 import { createTokens } from '../../platform/keys/tokens.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
+import type { Origin } from '../../protocol/replica.ts'
 import type { Query } from '../../protocol/service.ts'
 import { asMessages, isCourseQuery } from '../../services/chat/course-history.ts'
 import { findOnline, isOnlineQuery } from '../../services/chat/online.ts'
@@ -21,6 +23,7 @@ export type Outcomes = {
   /** @param position the last position that the answer to a query may contain */
   reply(effect: Extract<Effect, { type: 'reply' }>, position: number): void
   notify(effect: Extract<Effect, { type: 'notify' }>): void
+  notifyRaw(notice: RawNotice): void
 }
 
 export function createOutcomes(
@@ -47,7 +50,15 @@ export function createOutcomes(
       reply(context, position, lookups, replyTo as ReplyTo, checkReader(replyTo as ReplyTo, outcome)),
     notify(effect) {
       chat.tell(effect.event)
-      notify(publisher, state, effect)
+      const { event, origin, replyTo } = effect
+      notify(publisher, state, event, origin, (replyTo as ReplyTo | undefined)?.batch)
+    },
+    notifyRaw(notice) {
+      chat.tellRaw(notice)
+      for (const [topic, indexes] of byTopic(notice, publisher.wanted)) {
+        if (publisher.publishRaw(topic, notice, indexes)) continue
+        for (const index of indexes) notify(publisher, state, noticeAt(notice, index), notice.origin, notice)
+      }
     },
   }
 }
@@ -79,7 +90,9 @@ function reply(
 function notify(
   publisher: Publisher,
   state: ChatState,
-  { event, origin, replyTo }: Extract<Effect, { type: 'notify' }>,
+  event: Notice,
+  origin: Origin,
+  batch: object | undefined,
 ): void {
   const { service, body, time, clock, seq, id } = event
   const { publication } = service
@@ -88,5 +101,5 @@ function notify(
   if (!publisher.wanted(topic)) return
   const map = extend(publication.map(body), { timestamp: time, clock, origin, seq, id })
   const shown = service.log === MESSAGES_LOG ? withoutPrivateText(map, state) : map
-  publisher.gather(topic, service.name, shown, (replyTo as ReplyTo | undefined)?.batch)
+  publisher.gather(topic, service.name, shown, batch)
 }

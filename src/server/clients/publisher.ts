@@ -3,6 +3,9 @@
  * so that publications without a subscriber are neither made nor sent.
  */
 
+import { idAt } from '../../core/raw/batch.ts'
+import { encodeRawPublications } from '../../core/raw/publications.ts'
+import type { RawNotice } from '../../core/types.ts'
 import { trace } from '../../platform/logger/trace.ts'
 import { retryWhenRefused } from '../../platform/net/libzmq/retry.ts'
 import { connectSocket, connectTo, createSocket, readLoop, SocketWriter } from '../../platform/net/libzmq/sockets.ts'
@@ -44,6 +47,11 @@ export type Publisher = {
    */
   gather(topic: string, service: string, map: Data, batch: object | undefined): void
   flush(): void
+  /**
+   * Sends some publications of a raw batch, after those that were gathered.
+   * @returns false if they need another form, and must be gathered one by one
+   */
+  publishRaw(topic: string, notice: RawNotice, indexes: readonly number[]): boolean
   /** Sets the receiver of the signals of the second route between servers (protocol/route.ts). */
   onSignal(listener: (topic: string) => void): void
   /** Replaces the proxies' addresses. Connections to those that stay are not disturbed. */
@@ -74,13 +82,20 @@ export function createPublisher(
   const publish = (topic: string, body: Uint8Array): void => {
     if (!writer.send([topic, body])) complain('dropped a publication: the queue is full')
   }
-  const publishMaps = (topic: string, maps: readonly Data[]): void => {
-    for (const [index, body] of encodeMaps(maps, clock.tick).entries()) {
+  /** @param maps what the bodies contain; the trace needs only their ids */
+  const publishAll = (topic: string, bodies: readonly Buffer[], maps: readonly Data[]): void => {
+    for (const [index, body] of bodies.entries()) {
       messages?.sent('server>proxy', body, lastClock(body, 'sent')!)
       if (trace.isRead && maps.length < ARRAY_FROM) trace.tag(trace.idsOf([maps[index]!]))
       else if (index === 0) trace.tag(trace.idsOf(maps))
       publish(topic, body)
     }
+  }
+  const flush = (): void => {
+    if (gathered.size === 0) return
+    for (const [topic, runs] of gathered)
+      for (const { maps } of runs) publishAll(topic, encodeMaps(maps, clock.tick), maps)
+    gathered.clear()
   }
   let onSignal = (_topic: string): void => {}
   const { take, wanted } = createSubscriptions(
@@ -100,10 +115,14 @@ export function createPublisher(
       else if (batch !== undefined && last!.batch === batch) last!.maps.push(map)
       else runs.push({ batch, maps: [map] })
     },
-    flush() {
-      if (gathered.size === 0) return
-      for (const [topic, runs] of gathered) for (const { maps } of runs) publishMaps(topic, maps)
-      gathered.clear()
+    flush,
+    publishRaw(topic, notice, indexes) {
+      if (form.publicationEnvelope || form.publicationSeconds) return false
+      flush()
+      const most = { maps: indexes.length < ARRAY_FROM ? 1 : ARRAY_MAPS, bytes: ARRAY_BYTES }
+      const bodies = encodeRawPublications(notice, indexes, most).map((body) => sealed(body, clock.tick))
+      publishAll(topic, bodies, trace.isRead ? indexes.map((index) => ({ id: idAt(notice.raw, index) })) : [])
+      return true
     },
     onSignal(listener) {
       onSignal = listener

@@ -5,6 +5,8 @@
  * Most answers in a batch are the same constant (`{status: "OK"}`). So its data is encoded once per message and copied after
  * each envelope's header, which is simple enough to be written by hand.
  */
+import type { RawBatch } from '../../core/raw/batch.ts'
+import { encodeRawReply } from '../../core/raw/reply.ts'
 import type { Outcome } from '../../core/types.ts'
 import { setLastClock, WIDE } from '../../protocol/carried.ts'
 import { encode } from '../../protocol/codec.ts'
@@ -19,6 +21,8 @@ export type Answer = Exclude<Outcome, { query: unknown }> | { found: Found; stal
 /** The requests of one message, and their answers so far. */
 export type Batch = {
   requests: readonly Request[]
+  /** While the message stays bytes, `requests` is empty, and `answers` has one answer for all. */
+  raw: RawBatch | null
   /** Whether the message was an array; then the reply is an array too. */
   isArray: boolean
   answers: (Answer | null)[]
@@ -80,7 +84,12 @@ const ERROR_BYTES = 512
  * Lamport clock. It has a fixed width, because brokers replace it (protocol/carried.ts).
  */
 export function encodeReply(batch: Batch, timestamp: number, clock: number): Uint8Array {
-  const { requests, answers } = batch
+  const { requests, raw, answers } = batch
+  if (raw !== null) {
+    const all = answers[0] as { data: Data } | { refusal: Refusal }
+    const data = 'data' in all ? extend(all.data, { timestamp }) : errorReply(all.refusal, timestamp, clock)
+    return encodeRawReply(raw, data, clock)
+  }
   const parts: Uint8Array[] = []
   const constants = new Map<Data, Uint8Array>()
   let room: number = LIMITS.frameBytes - 8

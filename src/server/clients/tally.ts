@@ -18,13 +18,14 @@ export function createTally({ services }: Application): (batch: Batch, ms: numbe
     refusals_total: refusals,
     request_seconds: durations,
   }))
-  return ({ requests, answers }, ms) => {
-    observe(durations, ms, requests.length)
+  return ({ requests, raw, answers }, ms) => {
+    observe(durations, ms, raw?.count ?? requests.length)
+    if (raw !== null) byService.get(raw.name)!.count += raw.count
     for (const { service } of requests) (byService.get(service) ?? unknown).count++
     for (const answer of answers) {
       if (answer === null || !('refusal' in answer)) continue
       const { code } = answer.refusal
-      refusals[code] = (refusals[code] ?? 0) + 1
+      refusals[code] = (refusals[code] ?? 0) + (raw?.count ?? 1)
     }
   }
 }

@@ -19,6 +19,7 @@ import {
 } from '../../protocol/replica.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
 import { hasNoLinks, overNetwork } from '../faults.ts'
+import { createLate } from './late.ts'
 import { MESSAGE_BYTES, type Receivers, receiveMessage } from './receive.ts'
 import type { ProxyAccess } from './route/carrier.ts'
 import { createRoute } from './route/route.ts'
@@ -49,8 +50,8 @@ export type Peers = {
   send(to: Instance, message: ReplicaMessage): void
   /** Sends an encoded message of another kind. */
   sendBody(to: Instance, body: Uint8Array): void
-  /** Broadcasts an encoded message. */
-  sendAll(body: Uint8Array): void
+  /** Broadcasts an encoded message. @param soon if given, all other servers get it a few milliseconds later */
+  sendAll(body: Uint8Array, soon?: readonly Instance[] | null): void
   /** Gives all sent messages to the kernel now. Call this before something that takes long. */
   flush(): void
   /** Sets the list of the other servers. */
@@ -130,15 +131,20 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
     route.send(to, body)
   })
   const sendBody = (to: Instance, body: Uint8Array): void => sendTo(body, to)
+  const late = createLate((peer: Peer, body) => put(peer, [body]))
+  const sendToAll = overNetwork((body, soon: readonly Instance[] | null) => {
+    for (const peer of isDirect() ? listeners : []) {
+      if (soon === null || soon.some((server) => callers.get(server) === peer)) late.send(peer, body)
+      else late.hold(peer, body)
+    }
+    route.send(null, body)
+  })
 
   return {
     endpoint: listener.endpoint,
     send: (to, message) => sendBody(to, encode(replicaEnvelope(message, time.now()))),
     sendBody,
-    sendAll: overNetwork((body) => {
-      if (isDirect()) for (const peer of listeners) put(peer, [body])
-      route.send(null, body)
-    }),
+    sendAll: (body, soon = null) => sendToAll(body, soon),
     flush() {
       for (const peer of listeners) peer.flush()
     },
@@ -153,6 +159,7 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
     },
     throughProxy: route.ranks,
     close() {
+      late.release()
       route.close()
       for (const { connection } of channels.values()) connection.close(LINGER_MS)
       return listener.close(LINGER_MS)

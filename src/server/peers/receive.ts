@@ -27,7 +27,8 @@ export function receiveMessage(body: Buffer, { onMessage, onTimekeeping }: Recei
     return complain('dropped an invalid message between servers', { bytes: body.length })
   }
   // Events stay in memory until every member has them. The copy lets the rest of the message be released.
-  if (message.type === 'events') message.lines = copyOf(message.lines)
+  if (message.type === 'events' && 2 * message.lines.length < message.lines.buffer.byteLength)
+    message.lines = copyOf(message.lines)
   onMessage(message)
 }
 

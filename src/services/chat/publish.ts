@@ -12,8 +12,7 @@ const schema = z.object({
   message: text('message', 'the text of the message'),
 })
 
-/** Course rule ◆: publishes a message in a channel. */
-export const publish = writeService({
+const service = writeService({
   name: 'publish',
   summary: 'Publishes a message in a channel.',
   schema,
@@ -29,3 +28,6 @@ export const publish = writeService({
   success: { status: 'OK' },
   publication: { topic: ({ channel }) => channel, map: (body) => ({ type: 'publication', ...body }) },
 })
+
+/** Course rule ◆: publishes a message in a channel. */
+export const publish: typeof service = { ...service, verbatim: 'message' }

@@ -1,15 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import {
-  addLine,
-  createLineWriter,
-  makeLine,
-  parseLine,
-  readHead,
-  SKIPPED,
-  takeLines,
-} from '../../../src/core/records/lines.ts'
+import { createEventReader, holdEvent, idOf } from '../../../src/core/records/event.ts'
+import { addLine, createLineWriter, makeLine, parseLine, SKIPPED, takeLines } from '../../../src/core/records/lines.ts'
 import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
 
 const origin = makeOrigin(2 as Rank, 5)
@@ -97,11 +90,16 @@ test('a line from another server is read as it would be after a restart, or is r
         const at = Math.floor(change.at * text.length)
         text = text.slice(0, at) + change.piece + text.slice(at + change.cut)
       }
-      const found = readHead(text, origin, 7)
-      if (found === null) return
+      const line = Buffer.from(`${text}\n`)
+      const event = createEventReader(line, origin)(0, 'publications', 7)
+      if (event === null) return
+      const found = { clock: event.clock, id: idOf(event) }
+      assert.deepEqual(
+        { ...event, id: found.id },
+        holdEvent(found.clock, 'publications', found.id, line, 0, line.length),
+      )
       read[change === null ? 'plainly' : 'changed']++
       const writer = createLineWriter()
-      const line = Buffer.from(`${text}\n`)
       addLine(writer, 12, line, 0, line.length)
       const parsed = parseLine(Buffer.from(takeLines(writer)).toString(), 'publications')!
       const { clock, id, n, seq } = parsed

@@ -19,6 +19,7 @@ function body(
   const requests = Array.from({ length: count }, () => ({ service, id: null, data: {}, clock: 0, wrong: null }))
   const batch: Batch = {
     requests,
+    raw: null,
     isArray: count > 1,
     answers: requests.map(() => null),
     missing: left,

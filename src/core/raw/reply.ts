@@ -1,0 +1,28 @@
+/** Encodes the reply to a raw batch, all of whose requests have the same answer. */
+import { setLastClock, WIDE } from '../../protocol/carried.ts'
+import { encode } from '../../protocol/codec.ts'
+import { type Data, extend } from '../../protocol/envelope.ts'
+import { copy, type Fixed, fixed, put, viewOf } from '../records/bytes.ts'
+import { ID_END, type RawBatch, SPAN, START } from './batch.ts'
+
+/**
+ * Each envelope begins with the bytes of its request. The last clock has a fixed width (protocol/carried.ts).
+ * @param data the answer, with its timestamp
+ */
+export function encodeRawReply({ body, spans }: RawBatch, data: Data, clock: number): Buffer {
+  const dataWith = (clock: number): Fixed => fixed(encode({ data: extend(data, { clock }) }).subarray(1))
+  const [usual, last] = [dataWith(clock), dataWith(WIDE)]
+  // An array of replies has the same header as the array of requests.
+  const header = spans[START]!
+  let bytes = header + last.length - usual.length
+  for (let row = 0; row < spans.length; row += SPAN) bytes += spans[row + ID_END]! - spans[row + START]! + usual.length
+  const reply = Buffer.allocUnsafe(bytes)
+  const [from, to] = [viewOf(body), viewOf(reply)]
+  let at = copy(to, 0, from, 0, header)
+  for (let row = 0; row < spans.length; row += SPAN) {
+    at = copy(to, at, from, spans[row + START]!, spans[row + ID_END]!)
+    at = put(to, at, row + SPAN < spans.length ? usual : last)
+  }
+  setLastClock(reply, 'clock', clock)
+  return reply
+}

@@ -1,0 +1,116 @@
+/** Makes the events of a raw batch: the same as if its requests had been taken one by one. */
+import type { Data } from '../../protocol/envelope.ts'
+import { escapeJson } from '../../protocol/escape.ts'
+import { checkRequest } from '../../protocol/service.ts'
+import { type Hash, hashAscii } from '../hash.ts'
+import { mergeTrusted, tick } from '../lamport.ts'
+import { copy, fixed, put, putDigits, viewOf } from '../records/bytes.ts'
+import { holdEvent } from '../records/event.ts'
+import { CLOCK, ID, originPart } from '../records/plain.ts'
+import type { RawWaiter, Replica } from '../state.ts'
+import type { RawNotice, RawRequest } from '../types.ts'
+import { broadcastEvents, sendOwn } from '../writes/events.ts'
+import { appendEvent } from '../writes/origin-events.ts'
+import { recordedRefusal } from '../writes/refusals.ts'
+import { cannotWrite, takeRequest } from '../writes/requests.ts'
+import { findHash, NO_OUTCOME } from '../writes/window.ts'
+import { HEAD, ID_END, ID_START, idAt, type RawBatch, SPAN, TEXT_END, TEXT_START } from './batch.ts'
+import { GROWTH, putText } from './text.ts'
+import { keyOf } from './waiters.ts'
+
+export function takeRaw(r: Replica, request: RawRequest): void {
+  const { raw, replyTo, stamp } = request
+  r.clock = mergeTrusted(r.clock, stamp)
+  // How far a clock that is ahead counts is decided for each request.
+  const bodies = raw.clock <= r.clock && cannotWrite(r, raw.count - 1) === null ? prepare(r, raw) : null
+  const ids = bodies === null ? null : claimIds(r, raw)
+  if (bodies === null || ids === null) {
+    for (const one of request.open()) takeRequest(r, one)
+    return
+  }
+  // Events that this step has made so far come first.
+  broadcastEvents(r)
+  const { origin, held } = r.own!
+  const notice: RawNotice = { raw, bodies, origin, seq: held + 1, clock: tick(r.clock), time: r.time }
+  makeEvents(r, notice, ids.hashes)
+  sendOwn(r, notice.seq)
+  const deadline = r.now + r.options.requestTimeoutMs
+  const { service, count } = raw
+  const waiter: RawWaiter = { service, notice, keys: ids.keys, replyTos: [replyTo], seq: held + count, deadline }
+  r.requests.raws.push(waiter)
+  r.requests.undurable.push(waiter)
+}
+
+/** The body for each head, with an empty text; null if one is refused. */
+function prepare(r: Replica, { service, heads }: RawBatch): Data[] | null {
+  const bodies: Data[] = []
+  for (const head of heads) {
+    const checked = checkRequest(service.schema, head)
+    const prepared = 'request' in checked ? service.prepare(checked.request, r.state) : checked
+    if ('refusal' in prepared) return null
+    bodies.push(prepared.body)
+  }
+  return bodies
+}
+
+const hash: Hash = { hi: 0, lo: 0 }
+
+/**
+ * Notes the ids as under way.
+ * @returns their keys, and `hi` and `lo` of each; null if any of them is known, and then nothing is noted
+ */
+function claimIds(r: Replica, raw: RawBatch): { keys: number[]; hashes: number[] } | null {
+  const { spans, count } = raw
+  const { writes, rawSeqs } = r.requests
+  const view = viewOf(raw.body)
+  const hasOthers = writes.size > 0 || [...r.origins.values()].some(({ refusals }) => refusals.size > 0)
+  const isOthers = (id: string): boolean => writes.has(id) || recordedRefusal(r, id) !== null
+  const first = r.own!.held + r.batch.lines.length + 1
+  const keys: number[] = []
+  const hashes: number[] = []
+  for (let i = 0, row = 0; i < count; i++, row += SPAN) {
+    hashAscii(view, spans[row + ID_START]!, spans[row + ID_END]!, hash)
+    const key = keyOf(hash)
+    const isKnown = findHash(r.window, hash.hi, hash.lo) !== NO_OUTCOME
+    if (isKnown || rawSeqs.has(key) || (hasOthers && isOthers(idAt(raw, i)))) {
+      for (const claimed of keys) rawSeqs.delete(claimed)
+      return null
+    }
+    rawSeqs.set(key, first + i)
+    keys.push(key)
+    hashes.push(hash.hi | 0, hash.lo | 0)
+  }
+  return { keys, hashes }
+}
+
+/** The lines are made here, because their length is not known beforehand. */
+const SCRATCH = Buffer.allocUnsafeSlow(4 << 20)
+/** The most bytes of a line without its body and its id. */
+const HEAD_BYTES = 128
+const LINE_END = Buffer.from('"}\n')
+
+function makeEvents(r: Replica, { raw, bodies, origin, seq, clock, time }: RawNotice, hashes: number[]): void {
+  const { spans, count, service } = raw
+  // From the end of the id to the first quote of the text, which is the last value of a body.
+  const middles = bodies.map((body) => fixed(`","time":${time},${escapeJson(JSON.stringify(body)).slice(1, -2)}`))
+  const room = GROWTH * raw.body.length + count * (HEAD_BYTES + Math.max(...middles.map(({ length }) => length)))
+  const lines = room <= SCRATCH.length ? SCRATCH : Buffer.allocUnsafeSlow(room)
+  const [from, to, part] = [viewOf(raw.body), viewOf(lines), originPart(origin)]
+  const ends: number[] = []
+  let at = 0
+  for (let i = 0, row = 0; i < count; i++, row += SPAN) {
+    r.clock = tick(r.clock)
+    at = putDigits(to, put(to, at, CLOCK), r.clock)
+    at = putDigits(to, put(to, at, part), seq + i)
+    at = copy(to, put(to, at, ID), from, spans[row + ID_START]!, spans[row + ID_END]!)
+    at = putText(to, put(to, at, middles[spans[row + HEAD]!]!), from, spans[row + TEXT_START]!, spans[row + TEXT_END]!)
+    for (let end = 0; end < LINE_END.length; end++) lines[at++] = LINE_END[end]!
+    ends.push(at)
+  }
+  const blob = Buffer.from(lines.subarray(0, at))
+  for (let i = 0; i < count; i++) {
+    hash.hi = hashes[2 * i]!
+    hash.lo = hashes[2 * i + 1]!
+    appendEvent(r.own!, holdEvent(clock + i, service.log, hash, blob, i === 0 ? 0 : ends[i - 1]!, ends[i]!))
+  }
+}

@@ -1,0 +1,62 @@
+/** Reads the public lines that another server has sent. */
+import { isUtf8 } from 'node:buffer'
+import { type CopiedMessage, type Origin, readOrigin } from '../../protocol/replica.ts'
+import { type Fixed, viewOf } from './bytes.ts'
+import { type ParsedLine, parseLine, REFUSALS, SKIPPED, textOf } from './lines.ts'
+import { found, originPart, readPlainPublic } from './plain.ts'
+
+/** A plain line that had its effect. Of its id, only the hash is known. */
+export type PlainLine = Pick<ParsedLine, 'n' | 'clock' | 'origin' | 'seq' | 'log'> & {
+  skipped: null
+  rank: number
+  hi: number
+  lo: number
+}
+export type CopiedLine = ParsedLine | PlainLine
+
+type Source = { origin: Origin; rank: number; part: Fixed }
+/** How many origins are tried for each line. */
+const MAX_SOURCES = 9
+
+/**
+ * @param mayStayBytes whether nobody needs the ids and bodies of a file's lines
+ * @returns the lines of all files, sorted by position; null unless they are exactly the stated positions
+ */
+export function readCopied(
+  { from, to, files }: Pick<CopiedMessage, 'from' | 'to' | 'files'>,
+  mayStayBytes: (log: string) => boolean,
+): CopiedLine[] | null {
+  const lines: CopiedLine[] = []
+  for (const [log, bytes] of files) {
+    const view = viewOf(bytes)
+    const isPlain = log !== SKIPPED && log !== REFUSALS && mayStayBytes(log) && isUtf8(bytes)
+    /** The origins of the last lines that were parsed. Their further lines are read as bytes. */
+    const sources: Source[] = []
+    for (let start = 0, end = 0; start < bytes.length; start = end) {
+      end = addPlain(lines, view, start, log, sources)
+      if (end > 0) continue
+      end = bytes.indexOf(10, start) + 1
+      const line = end === 0 ? null : parseLine(textOf(bytes, start, end), log)
+      if (line === null) return null
+      lines.push(line)
+      const { origin } = line
+      if (!isPlain || sources.some((source) => source.origin === origin)) continue
+      if (sources.unshift({ origin, rank: readOrigin(origin)!.rank, part: originPart(origin) }) > MAX_SOURCES)
+        sources.pop()
+    }
+  }
+  if (files.length > 1) lines.sort((a, b) => a.n - b.n)
+  return lines.length === to - from && lines.every((line, i) => line.n === from + 1 + i) ? lines : null
+}
+
+/** @returns where the line ends, or -1 if it is no plain line of these origins */
+function addPlain(lines: CopiedLine[], view: DataView, start: number, log: string, sources: Source[]): number {
+  for (const { origin, rank, part } of sources) {
+    const end = readPlainPublic(view, start, part)
+    if (end < 0) continue
+    const { n, clock, seq, hi, lo } = found
+    lines.push({ n, clock, origin, seq, log, skipped: null, rank, hi: hi | 0, lo: lo | 0 })
+    return end
+  }
+  return -1
+}

@@ -1,0 +1,98 @@
+/** An event in memory: its line as bytes, and the little that ordering needs to know of it. */
+import { type Data, isDeeper, parseJson } from '../../protocol/envelope.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { checkId } from '../../protocol/names.ts'
+import { isCount, type Origin } from '../../protocol/replica.ts'
+import { type Hash, hashText } from '../hash.ts'
+import { viewOf } from './bytes.ts'
+import { type ParsedLine, parseLine, startOf, textOf } from './lines.ts'
+import { found, originPart, readPlainEvent } from './plain.ts'
+
+/** The line is `blob[start, end)`; all events of a batch share one blob. */
+export type HeldEvent = {
+  clock: number
+  log: string
+  /** The hash of the id, with sign, because V8 needs no object for such numbers. */
+  hi: number
+  lo: number
+  /** Null if the line is plain and nobody has asked for its id. Use `idOf`. */
+  id: string | null
+  blob: Uint8Array
+  start: number
+  end: number
+}
+
+const hashed: Hash = { hi: 0, lo: 0 }
+
+/** @param id the id, or only its hash if the line is plain */
+export function holdEvent(
+  clock: number,
+  log: string,
+  id: string | Hash,
+  blob: Uint8Array,
+  start: number,
+  end: number,
+): HeldEvent {
+  if (typeof id !== 'string') return { clock, log, hi: id.hi | 0, lo: id.lo | 0, id: null, blob, start, end }
+  hashText(id, hashed)
+  return { clock, log, hi: hashed.hi | 0, lo: hashed.lo | 0, id, blob, start, end }
+}
+
+const QUOTE = 0x22
+/** In `{"clock":1,"origin":"server-1@1","seq":1,"id":"`. */
+const QUOTES_BEFORE_ID = 11
+
+export function idOf({ id, blob, start }: HeldEvent): string {
+  if (id !== null) return id
+  let first = start
+  for (let quotes = 0; quotes < QUOTES_BEFORE_ID; first++) if (blob[first] === QUOTE) quotes++
+  let end = first
+  while (blob[end] !== QUOTE) end++
+  return textOf(blob, first, end)
+}
+
+/** @throws if the line cannot be read */
+export function lineOf(event: HeldEvent): ParsedLine {
+  const { log, blob, start, end } = event
+  const line = parseLine(textOf(blob, start, end), log)
+  if (line === null) throw new Error(`an event of ${log} has no readable line: id ${JSON.stringify(idOf(event))}`)
+  return line
+}
+
+/**
+ * Reads the line that begins at `start`.
+ * @returns null unless a restart would read the line as this same event and a public line can be made from it
+ */
+export type EventReader = (start: number, log: string, seq: number) => HeldEvent | null
+
+/** @param blob lines of an origin that another server has sent; they must be UTF-8 */
+export function createEventReader(blob: Uint8Array, origin: Origin): EventReader {
+  const view = viewOf(blob)
+  const part = originPart(origin)
+  return (start, log, seq) => {
+    const plainEnd = readPlainEvent(view, start, part)
+    if (plainEnd > 0) return found.seq === seq ? holdEvent(found.clock, log, found, blob, start, plainEnd) : null
+    const end = blob.indexOf(10, start) + 1
+    const head = end === 0 ? null : parseHead(textOf(blob, start, end - 1), origin, seq)
+    return head === null ? null : holdEvent(head.clock, log, head.id, blob, start, end)
+  }
+}
+
+/** The largest distance from 1970 that a JavaScript date can have, ms. */
+const MAX_TIME = 8.64e15
+
+function parseHead(text: string, origin: Origin, seq: number): { clock: number; id: string } | null {
+  const line = parseJson(text) as Data | undefined
+  // `addLine` replaces the closing brace to append to the line, so the line must end with it.
+  if (typeof line !== 'object' || line === null || !text.endsWith('}')) return null
+  const { clock, id, time } = line
+  if (!isCount(clock) || typeof id !== 'string' || checkId(id) !== null) return null
+  if (typeof time !== 'number' || Math.abs(time) > MAX_TIME) return null
+  // If a key occurs twice, JSON.parse takes the last one. The line must begin with the same values, for readers that
+  // take the first.
+  if (line.origin !== origin || line.seq !== seq || !text.startsWith(startOf({ clock, origin, seq, id }))) return null
+  // Only public lines have these keys.
+  if (line.n !== undefined || line.log !== undefined || line.skipped !== undefined) return null
+  for (const key in line) if (typeof line[key] === 'object' && isDeeper(line[key], LIMITS.depth)) return null
+  return { clock, id }
+}

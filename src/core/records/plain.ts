@@ -1,0 +1,116 @@
+/**
+ * Reads plain lines as bytes, without making a string or an object. A line is plain if its id needs no escaping, its
+ * body has only texts, and no key of the body has a meaning in a public line. Nearly all lines are plain. The functions
+ * here return -1 for any other line, valid or not, and their callers then parse it as JSON.
+ */
+import { LIMITS } from '../../protocol/limits.ts'
+import type { Origin } from '../../protocol/replica.ts'
+import { type Hash, hashAscii } from '../hash.ts'
+import { after, type Fixed, fixed, plainUpTo, unescapedUpTo } from './bytes.ts'
+
+export const POSITION = fixed('{"n":')
+export const CLOCK = fixed('{"clock":')
+const LATER_CLOCK = fixed(',"clock":')
+export const ID = fixed(',"id":"')
+const TIME = fixed('","time":')
+
+/** What stands between the clock and the seq in the lines of an origin. */
+export const originPart = (origin: Origin): Fixed => fixed(`,"origin":"${origin}","seq":`)
+
+/** The head of the line that was read last. `hi` and `lo` are the hash of its id; only a public line has `n`. */
+export const found: Hash & { n: number; clock: number; seq: number } = { n: 0, clock: 0, seq: 0, hi: 0, lo: 0 }
+
+/**
+ * Reads an event's line into `found`. The bytes must be UTF-8.
+ * @param origin from `originPart`
+ * @returns where the line ends, or -1 if it is not a plain line of this origin
+ */
+export const readPlainEvent = (view: DataView, start: number, origin: Fixed): number =>
+  readFromClock(view, after(view, start, CLOCK), origin)
+
+/** The same for a public line. */
+export function readPlainPublic(view: DataView, start: number, origin: Fixed): number {
+  const at = readDigits(view, after(view, start, POSITION))
+  found.n = number
+  return readFromClock(view, after(view, at, LATER_CLOCK), origin)
+}
+
+function readFromClock(view: DataView, start: number, origin: Fixed): number {
+  const clockEnd = readDigits(view, start)
+  found.clock = number
+  const idAt = after(view, readDigits(view, after(view, clockEnd, origin)), ID)
+  found.seq = number
+  if (idAt < 0) return -1
+  const idEnd = plainUpTo(view, idAt, view.byteLength)
+  if (idEnd === idAt || idEnd - idAt > LIMITS.idLength) return -1
+  hashAscii(view, idAt, idEnd, found)
+  return readBody(view, readDigits(view, after(view, idEnd, TIME)))
+}
+
+/** What `readDigits` has read. */
+let number = 0
+
+/** Reads a whole number of at most 15 digits. @returns where it ends */
+function readDigits(view: DataView, start: number): number {
+  if (start < 0) return -1
+  const end = Math.min(start + 15, view.byteLength)
+  let at = start
+  let read = 0
+  for (; at < end; at++) {
+    const digit = view.getUint8(at) - 0x30
+    if (digit < 0 || digit > 9) break
+    read = read * 10 + digit
+  }
+  number = read
+  return at === start || (at > start + 1 && view.getUint8(start) === 0x30) ? -1 : at
+}
+
+const LINE_END = 0x7d0a
+const COMMA_AND_QUOTE = 0x2c22
+const QUOTE_COLON_QUOTE = 0x223a22
+const QUOTE = 0x22
+const BACKSLASH = 0x5c
+
+/** Reads `,"key":"text"` any number of times, and the end of the line. */
+function readBody(view: DataView, start: number): number {
+  const end = view.byteLength
+  for (let at = start; at >= 0 && at + 2 <= end; ) {
+    const two = view.getUint16(at)
+    if (two === LINE_END) return at + 2
+    if (two !== COMMA_AND_QUOTE) return -1
+    const key = at + 2
+    at = key
+    while (at < end && IN_KEY[view.getUint8(at)] === 1) at++
+    if (at === key || at + 4 > end || view.getUint32(at) >>> 8 !== QUOTE_COLON_QUOTE) return -1
+    if (RESERVED[at - key]?.includes(view.getUint16(key))) return -1
+    at = readText(view, at + 3, end)
+  }
+  return -1
+}
+
+/** Reads a JSON text after its first quote. */
+function readText(view: DataView, start: number, end: number): number {
+  for (let at = unescapedUpTo(view, start, end); at + 2 < end; at = unescapedUpTo(view, at, end)) {
+    const byte = view.getUint8(at)
+    if (byte !== BACKSLASH) return byte === QUOTE ? at + 1 : -1
+    const letter = view.getUint8(at + 1)
+    at += 2
+    if (ESCAPED[letter] === 1) continue
+    if (letter !== 0x75 || at + 4 > end) return -1
+    for (const upTo = at + 4; at < upTo; at++) if (HEX[view.getUint8(at)] === 0) return -1
+  }
+  return -1
+}
+
+function tableOf(pattern: RegExp): Uint8Array {
+  return Uint8Array.from({ length: 256 }, (_, byte) => Number(pattern.test(String.fromCharCode(byte))))
+}
+
+const IN_KEY = tableOf(/\w/)
+const ESCAPED = tableOf(/["\\bfnrt]/)
+const HEX = tableOf(/[\da-f]/)
+
+/** The first two bytes of the keys of public lines, by their length. A key that merely begins alike is not plain. */
+const RESERVED: number[][] = Array.from({ length: 8 }, () => [])
+for (const key of ['n', 'clock', 'origin', 'seq', 'id', 'time', 'log', 'skipped'])
+  RESERVED[key.length]!.push(Buffer.from(`${key}"`).readUInt16BE())

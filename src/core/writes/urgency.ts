@@ -1,0 +1,58 @@
+/**
+ * Who needs a message at once. A `durable` write waits only for a quorum of disks, not for the order. So while nobody
+ * waits for the order, a few events go at once only to as many members as the quorum needs, and an ack only to the
+ * members whose events it confirms. The others get these messages a few milliseconds later, many together, and wake up
+ * less often. Any message may be late, so no promise depends on what is decided here.
+ */
+import type { Instance, Runs, Seqs } from '../../protocol/replica.ts'
+import type { Application } from '../../protocol/service.ts'
+import type { Replica } from '../state.ts'
+
+/** After somebody has waited for the order, no message is late for this long, ms. */
+const HURRY_MS = 100
+/** With more bytes of lines than this, waking a server is the smaller part of the cost. */
+const FEW_BYTES = 4096
+
+/** The public files whose events no client waits to see ordered. */
+export function patientLogs({ services, logs }: Application): Set<string> {
+  const patient = new Set(logs)
+  for (const service of services.values()) if (service.ack === 'ordered') patient.delete(service.log)
+  return patient
+}
+
+/** Somebody waits for the order. If messages may still be held back here, an ack takes them along. */
+export function hurry(r: Replica): void {
+  r.urgency.until = r.now + HURRY_MS
+  if (r.urgency.isHolding) r.acks.due = true
+}
+
+export function hurryFor(r: Replica, logs: Runs): void {
+  for (const [log] of logs) if (!r.urgency.patientLogs.has(log)) hurry(r)
+}
+
+const isCalm = (r: Replica): boolean =>
+  r.active && r.now >= r.urgency.until && r.requests.reads.length === 0 && !r.requests.draining
+
+/** The members that need own events at once; null for all. Those that have most of them on disk are chosen. */
+export function needEvents(r: Replica, bytes: number): Instance[] | null {
+  r.urgency.isHolding = bytes < FEW_BYTES && isCalm(r)
+  if (!r.urgency.isHolding) return null
+  const { origin } = r.own!
+  const peers = [...r.peers.values()].sort((a, b) => (b.have.get(origin) ?? 0) - (a.have.get(origin) ?? 0))
+  return peers.slice(0, r.installed!.view.quorum - 1).map(({ member }) => member.instance)
+}
+
+/**
+ * The members that need an ack at once; null for all.
+ * @param isNews whether it is sent because of what has happened, and not because time has passed
+ */
+export function needAck(r: Replica, have: Seqs, isNews: boolean): Instance[] | null {
+  const before = r.urgency.have
+  r.urgency.have = have
+  r.urgency.isHolding = isNews && isCalm(r)
+  if (!r.urgency.isHolding) return null
+  const members: Instance[] = []
+  for (const { member } of r.peers.values())
+    if (have[member.origin] !== before[member.origin]) members.push(member.instance)
+  return members
+}
