@@ -4,10 +4,12 @@
  */
 
 /**
- * The operations of a client. `publish` uses one channel, `spread` ten thousand, and `relay` publishes messages that are not
- * stored. Not every system supports all of them.
+ * The operations of a client. Not every system supports all of them.
+ * - `publish` uses one channel, and `spread` ten thousand. `relay` publishes messages that are not stored.
+ * - `publishPlain` is `publish` for one call at a time, which on Compasso needs no client library.
+ * - `sum` sends the calls of one turn of the event loop in batches, and `sumAlone` sends a message for each call.
  */
-export type Operation = 'publish' | 'spread' | 'sum' | 'users' | 'chat' | 'relay'
+export type Operation = 'publish' | 'publishPlain' | 'spread' | 'sum' | 'sumAlone' | 'users' | 'chat' | 'relay'
 
 /** One client with its own connection. Each function makes the i-th call, and its promise settles when the call is answered. */
 export type Connection = Partial<Record<Operation, (i: number) => Promise<unknown>>>
@@ -22,13 +24,16 @@ export type Writer = {
 }
 
 export type Driver = {
-  connect(): Promise<Connection>
+  /** @param operation what the client will be used for */
+  connect(operation: Operation): Promise<Connection>
   /** Resolves when all servers hold what the writer writes to. */
   connectWriter?(): Promise<Writer>
   /** Subscribes one more client to all publications; resolves when the subscription is in effect. */
   listen?(onMessage: () => void): Promise<void>
   /** Makes this process one of several workers that answer `sum`. */
   serve?(): Promise<void>
+  /** Deletes the stored publications, so that they neither fill the machine nor slow down the next work. */
+  clear?(): Promise<void>
 }
 
 /**
@@ -36,12 +41,6 @@ export type Driver = {
  * @param bytes length of each message text
  */
 export type OpenDriver<Target> = (target: Target, bytes: number) => Promise<Driver>
-
-/** Makes texts of a given length that are all different and begin with their number. */
-export function textsOf(bytes: number): (i: number) => string {
-  const filler = 'x'.repeat(bytes)
-  return (i) => `${i} ${filler}`.slice(0, bytes)
-}
 
 /** Confirms messages for which a system sends no answer: a call is done when its own client receives the message or a later one. */
 export class HeardBack {

@@ -1,4 +1,7 @@
 /** Puts one kind of load on one system, round after round, and measures throughput, latency and CPU time. */
+import { execFile } from 'node:child_process'
+import { tmpdir } from 'node:os'
+import { promisify } from 'node:util'
 import { cpuSeconds, machineSeconds } from './cpu.ts'
 import type { Load } from './load-process.ts'
 import { type Loader, startLoader } from './loader.ts'
@@ -18,12 +21,16 @@ export type LoadMeter = { measure(seconds: number): Promise<LoadSample>; stop():
 
 /** The most bytes in flight. With long messages, it reduces the number of calls in flight. */
 const MAX_BYTES_IN_FLIGHT = 16 << 20
+/** A round of long messages ends early after this many bytes, because every server stores them. */
+const MAX_BYTES_IN_ROUND = 256 << 20
 /** The number of processes that share the subscribers. */
 const LISTENING_PROCESSES = 3
 
 export async function startLoad(work: LoadWork, system: System, bytes: number): Promise<LoadMeter> {
   const { operation, connections = 1, listeners = 0 } = work
   const inFlight = Math.max(1, Math.min(work.inFlight, Math.floor(MAX_BYTES_IN_FLIGHT / bytes)))
+  const hasLongMessages = work.bytes !== undefined
+  const limit = hasLongMessages ? { calls: Math.floor(MAX_BYTES_IN_ROUND / bytes) } : {}
   const client = await startLoader(system, bytes)
   const hearing: Loader[] = []
   for (let i = 0; i < Math.min(listeners, LISTENING_PROCESSES); i++) {
@@ -35,10 +42,12 @@ export async function startLoad(work: LoadWork, system: System, bytes: number): 
   const listenerPids = Object.fromEntries(hearing.map(({ pid }, i) => [`subscribers-${i + 1}`, pid]))
   return {
     async measure(seconds) {
+      // What the previous system left in the kernel's cache must not be written during this one's round.
+      if (hasLongMessages) await promisify(execFile)('sync', ['--file-system', tmpdir()])
       const pids = { ...system.pids(), client: client.pid, ...listenerPids }
       const heardBefore = await heard()
       const [before, machineBefore] = [cpuSeconds(pids), machineSeconds()]
-      const load = await client.load({ operation, inFlight, connections, seconds })
+      const load = await client.load({ operation, inFlight, connections, seconds, ...limit })
       const [after, machineAfter] = [cpuSeconds(pids), machineSeconds()]
       const cpu = Object.fromEntries(
         Object.entries(after).map(([name, used]) => [name, (used - before[name]!) / load.seconds]),
@@ -48,7 +57,8 @@ export async function startLoad(work: LoadWork, system: System, bytes: number): 
       return { ...load, cpu, others, heardPerSecond: ((await heard()) - heardBefore) / listeners / load.seconds }
     },
     async stop() {
-      await Promise.all([client, ...hearing].map((loader) => loader.stop()))
+      await Promise.all(hearing.map((loader) => loader.stop()))
+      await client.clear().finally(client.stop)
     },
   }
 }

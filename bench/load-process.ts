@@ -16,7 +16,7 @@ export type LoadJob = {
   calls?: number
 }
 export type ListenJob = { listeners: number }
-export type Job = LoadJob | ListenJob | OutageJob | 'heard' | 'serve' | 'leader'
+export type Job = LoadJob | ListenJob | OutageJob | 'heard' | 'serve' | 'clear' | 'leader'
 
 /** Latencies in ms. */
 export type Load = {
@@ -44,6 +44,10 @@ const run = async (job: Job): Promise<Load | Outage | number | null> => {
     await driver.serve!()
     return 0
   }
+  if (job === 'clear') {
+    await driver.clear?.()
+    return 0
+  }
   if (job === 'leader' || 'signal' in job) {
     writer ??= await driver.connectWriter!()
     return job === 'leader' ? writer.leader : timeOutage(writer, job)
@@ -54,7 +58,7 @@ const run = async (job: Job): Promise<Load | Outage | number | null> => {
   }
   while (connections.length < job.connections) {
     const missing = Math.min(job.connections - connections.length, CONNECTING_AT_ONCE)
-    connections.push(...(await Promise.all(Array.from({ length: missing }, () => driver.connect()))))
+    connections.push(...(await Promise.all(Array.from({ length: missing }, () => driver.connect(job.operation)))))
   }
   const calls = connections.slice(0, job.connections).map((connection) => connection[job.operation]!)
   const call = (i: number, lane: number) => calls[lane % calls.length]!(i)

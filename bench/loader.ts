@@ -15,6 +15,8 @@ export type Loader = {
   heard(): Promise<number>
   /** Makes the process a worker that answers `sum`. */
   serve(): Promise<void>
+  /** Deletes the stored publications, if the system can. */
+  clear(): Promise<void>
   /** The server that leads, counted from 0; null if none does. */
   findLeader(): Promise<number | null>
   strike(job: OutageJob): Promise<Outage>
@@ -41,7 +43,9 @@ export async function startLoader(
     return result
   }
   const ask = (job: Job, limitMs?: number): Promise<unknown> => {
-    child.send(job)
+    if (ended.signal.aborted) return Promise.reject(ended.signal.reason)
+    // If sending fails, the process has ended, which `answer` reports.
+    child.send(job, () => {})
     return answer(limitMs)
   }
   const stop = async (): Promise<void> => {
@@ -62,6 +66,9 @@ export async function startLoader(
     heard: async () => (await ask('heard')) as number,
     async serve() {
       await ask('serve')
+    },
+    async clear() {
+      await ask('clear')
     },
     findLeader: async () => (await ask('leader')) as number | null,
     strike: async (job) => (await ask(job, job.calmMs + job.limitMs + PATIENCE_MS)) as Outage,

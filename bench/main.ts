@@ -5,7 +5,7 @@
 import { availableParallelism, cpus } from 'node:os'
 import { cleanUp, cleanUpOnSignals, isEnding } from './cleanup.ts'
 import { type Options, readOptions, USAGE, UsageError } from './options.ts'
-import { describe, type Row } from './report.ts'
+import { describe, describeVersions, type Row } from './report.ts'
 import { run } from './run.ts'
 
 const say = (text: string): void => {
@@ -24,9 +24,10 @@ async function main(options: Options): Promise<void> {
     heading = setting
     console.log(`${describe(measured)}\n`)
   }
-  const { filesAreEqual, failed } = await run(options, { say, found })
+  const { filesAreEqual, failed, versions } = await run(options, { say, found })
   const machine = { cores: availableParallelism(), cpu: cpus()[0]?.model, node: process.version }
-  if (options.json) console.log(JSON.stringify({ machine, filesAreEqual, failed, rows }, null, 2))
+  if (options.peers && !options.json) console.log(`peers: ${describeVersions(versions)}`)
+  if (options.json) console.log(JSON.stringify({ machine, versions, filesAreEqual, failed, rows }, null, 2))
   else console.log(`files of all servers: ${filesAreEqual ? 'equal' : 'DIFFERENT'}`)
   if (!filesAreEqual || failed.length > 0) process.exitCode = 1
 }

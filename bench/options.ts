@@ -10,12 +10,13 @@ export const USAGE = `usage: npm run bench -- [options]
   --against REVISION       also measures another version of this repository, in turns; prints ratios
   --engines                also measures Compasso on three nodes of etcd and of RabbitMQ; prints ratios
   --peers                  also measures RabbitMQ, NATS, Redis, Moleculer and etcd, if they are installed
-                           (bench/install-peers.sh); prints ratios
+                           (bench/install-peers.sh); prints ratios. NATS 2.10 or newer is also measured as
+                           "NATS sync", with sync_interval: always
   --servers 1,3,5          numbers of servers (3)
   --history 0,1,5          millions of events that exist before the measurement (0)
-  --bytes 100,4096         lengths of messages, 20 to 65536 (100)
+  --bytes 100,4096         lengths of messages, 20 to 65536 (100); publish-16k and publish-64k have their own
   --rounds N               how often each work is measured (3)
-  --seconds N              length of a round (4)
+  --seconds N              length of a round (4); publish-16k and publish-64k end theirs after 256 MiB
   --quick                  one round of 2 seconds
   --json                   prints all measurements as JSON`
 

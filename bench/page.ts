@@ -7,12 +7,13 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Bar, drawBars, type Panel } from './chart.ts'
 import { PEER_NAMES } from './peers/peers.ts'
-import { figure, hasNoMedian, NO_ANSWER, NOISE, type Row, type Setting } from './report.ts'
+import { describeVersions, figure, hasNoMedian, NO_ANSWER, NOISE, type Row, type Setting } from './report.ts'
 import { root } from './revision.ts'
 import { spreadOf } from './statistics.ts'
-import { FAILOVER_WORKS, WORKS } from './works.ts'
+import { FAILOVER_WORKS, ownBytesOf, WORKS } from './works.ts'
 
 type Name = keyof Setting
+type Results = { rows: Row[]; versions?: Record<string, string> }
 
 const DOCS = join(root, 'docs')
 const USUAL: Setting = { servers: 3, history: 0, bytes: 100 }
@@ -23,7 +24,18 @@ const LABELS: Record<Name, (value: number) => string> = {
 }
 const NAMES = Object.keys(LABELS) as Name[]
 /** The works in the chart of the peers, and the works in the chart of growing costs. */
-const PICTURED = ['publish', 'publish-1', 'sum', 'sum-1', 'clients-200', 'fanout-3']
+const PICTURED = [
+  'publish',
+  'publish-1',
+  'publish-200',
+  'sum',
+  'sum-alone',
+  'sum-1',
+  'clients-200',
+  'fanout-3',
+  'publish-16k',
+  'publish-64k',
+]
 const GROWING: Record<Name, string[]> = {
   servers: ['publish', 'publish-1'],
   history: ['publish', 'memory', 'start', 'catch-up'],
@@ -35,9 +47,13 @@ if (files.length === 0) {
   console.error('usage: npm run bench:page -- results.json …     (from npm run bench -- --json > results.json)')
   process.exit(1)
 }
-const runs = files.map((file) => (JSON.parse(readFileSync(file, 'utf8')) as { rows: Row[] }).rows)
+const results = files.map((file) => JSON.parse(readFileSync(file, 'utf8')) as Results)
+/** The page is about this version, so it leaves out the one of `--against`, which is named after its commit. */
+const runs = results.map(({ rows }) => rows.filter(({ system }) => !/^[0-9a-f]{7,}$/.test(system)))
 
-const isUsual = (row: Row, but?: Name): boolean => NAMES.every((name) => name === but || row[name] === USUAL[name])
+const usualFor = ({ work }: Row): Setting => ({ ...USUAL, bytes: ownBytesOf(work) ?? USUAL.bytes })
+const isUsual = (row: Row, but?: Name): boolean =>
+  NAMES.every((name) => name === but || row[name] === usualFor(row)[name])
 const shown = ({ value, unit }: Row): string => figure(value.median, unit)
 const titled = ({ title, unit }: Row): string => `${title}, ${unit}`
 const worksIn = (rows: readonly Row[]): string[] => [...new Set(rows.map(({ work }) => work))]
@@ -57,7 +73,9 @@ const isPeer = ({ system }: Row): boolean => PEER_NAMES.includes(system)
 
 /** Compasso's rows for each work, from the last run that measured several values of this setting. */
 function series(name: Name): Row[][] {
-  const own = runs.map((rows) => rows.filter((row) => row.system === 'this' && isUsual(row, name)))
+  const own = runs.map((rows) =>
+    rows.filter((row) => row.system === 'this' && ownBytesOf(row.work) === undefined && isUsual(row, name)),
+  )
   const rows = own.findLast((some) => new Set(some.map((row) => row[name])).size > 1) ?? []
   return worksIn(rows)
     .map((work) => rows.filter((row) => row.work === work).sort((a, b) => a[name] - b[name]))
@@ -80,15 +98,18 @@ function withRounds(text: string, rows: readonly Row[]): string {
 }
 
 function besidePeers(groups: readonly Row[][]): string {
+  const peers = PEER_NAMES.filter((name) => groups.flat().some(({ system }) => system === name))
   const lines = groups.map((group) => [
     titled(group[0]!),
     `**${shown(group[0]!)}**`,
-    ...PEER_NAMES.map((name) => {
+    ...peers.map((name) => {
       const row = group.find(({ system }) => system === name)
       return row === undefined ? '' : `${shown(row)} (${row.ratio!.median.toFixed(2)})`
     }),
   ])
-  return withRounds(table(['work', 'Compasso', ...PEER_NAMES], lines), groups.flat())
+  const text = withRounds(table(['work', 'Compasso', ...peers], lines), groups.flat())
+  const versions = results.flatMap((run) => Object.entries(run.versions ?? {})).filter(([name]) => peers.includes(name))
+  return versions.length === 0 ? text : `${text}The peers are ${describeVersions(Object.fromEntries(versions))}.\n`
 }
 
 function failover(groups: readonly Row[][]): string {

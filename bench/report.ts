@@ -71,6 +71,10 @@ export function describe(rows: readonly Row[]): string {
   return [rows[0]!.title, ...lines].join('\n')
 }
 
+/** Names each product once, also if it was measured in two configurations. */
+export const describeVersions = (versions: Readonly<Record<string, string>>): string =>
+  [...new Set(Object.entries(versions).map(([name, version]) => `${name.split(' ')[0]} ${version}`))].join(', ')
+
 export const describeSample = (sample: Sample, unit: Unit): string =>
   isUnanswered(sample) ? NO_ANSWER : `${figure(sample.value, unit)} ${unit}`
 

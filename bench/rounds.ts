@@ -51,7 +51,8 @@ export async function measureWork(
       }
     }
   } finally {
-    for (const meter of meters) await meter.stop()
+    // If a meter cannot clean up, the others must still stop, and the samples are still valid.
+    await Promise.allSettled(meters.map((meter) => meter.stop()))
   }
   return samples
 }

@@ -9,7 +9,7 @@ import { describeSample, figure, type Row, rowsOf, type Setting } from './report
 import { buildRevision, root } from './revision.ts'
 import { measureWork, unitOf } from './rounds.ts'
 import type { System } from './system.ts'
-import { WORKS } from './works.ts'
+import { ownBytesOf, WORKS } from './works.ts'
 
 const LOG_NODES = 3
 const MILLION = 1_000_000
@@ -28,17 +28,26 @@ export type Outcome = {
   filesAreEqual: boolean
   /** The works that could not be measured, and why. */
   failed: string[]
+  /** The version of each peer, by its name. */
+  versions: Record<string, string>
 }
 
 export async function run(options: Options, { say, found }: Listener): Promise<Outcome> {
   const versions = [{ name: 'this', root }]
   if (options.against !== null) versions.push(buildRevision(options.against))
   const peers = options.peers ? await startPeers(options.works, say) : []
-  const outcome: Outcome = { filesAreEqual: true, failed: [] }
+  const outcome: Outcome = {
+    filesAreEqual: true,
+    failed: [],
+    versions: Object.fromEntries(peers.map(({ name, version }) => [name, version])),
+  }
   const measureAll = async (setting: Setting, clusters: readonly Cluster[]): Promise<void> => {
     for (const key of options.works) {
+      // A work with its own length is measured only once.
+      if (ownBytesOf(key) !== undefined && setting.bytes !== options.bytes[0]) continue
+      const bytes = ownBytesOf(key) ?? setting.bytes
       try {
-        const rows = await measureOne(key, setting, [...clusters, ...peers], options, say)
+        const rows = await measureOne(key, { ...setting, bytes }, [...clusters, ...peers], options, say)
         if (rows.length > 0) found(rows)
       } catch (error) {
         if (isEnding()) throw error
@@ -110,4 +119,5 @@ async function fill(cluster: Cluster, events: number, say: Listener['say']): Pro
   const load = await loader.load({ operation: 'publish', inFlight: 5000, connections: 1, seconds, calls: events })
   await loader.stop()
   if (load.calls < events) throw new Error(`only ${load.calls} of ${events} events were published: ${load.error}`)
+  say(`${cluster.name}: the history took ${figure(load.seconds, 's')} s`)
 }

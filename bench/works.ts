@@ -17,6 +17,8 @@ export type LoadWork = {
   connections?: number
   /** The number of additional subscribers. With `relay`, the publisher is a subscriber too. */
   listeners?: number
+  /** The length of its messages, whatever `--bytes` says. */
+  bytes?: number
 }
 
 /** A measurement other than load, for clusters of Compasso only. */
@@ -40,22 +42,36 @@ const failover = (what: string, signal: Fault['signal'], withRef: boolean): Fail
   leastServers: 3,
 })
 
+const long = (kib: number): LoadWork => ({
+  title: `durable publish of ${kib} KiB, 16 MiB in flight`,
+  operation: 'publish',
+  inFlight: (16 * 1024) / kib,
+  bytes: kib * 1024,
+})
+
 export const WORKS: Readonly<Record<string, Work>> = {
   publish: { title: 'durable publish, 1,000 in flight', operation: 'publish', inFlight: 1000 },
-  'publish-1': { title: 'durable publish, one in flight', operation: 'publish', inFlight: 1 },
-  sum: { title: 'request/reply, 1,000 in flight', operation: 'sum', inFlight: 1000 },
-  'sum-1': { title: 'request/reply, one in flight', operation: 'sum', inFlight: 1 },
+  'publish-1': { title: 'durable publish, one in flight, p50', operation: 'publish', inFlight: 1 },
+  'publish-200': {
+    title: 'durable publish, 200 plain connections',
+    operation: 'publishPlain',
+    inFlight: 200,
+    connections: 200,
+  },
+  sum: { title: 'request/reply, 1,000 in flight, batches', operation: 'sum', inFlight: 1000 },
+  'sum-alone': { title: 'request/reply, 1,000 in flight, no batches', operation: 'sumAlone', inFlight: 1000 },
+  'sum-1': { title: 'request/reply, one in flight, p50', operation: 'sumAlone', inFlight: 1 },
   users: { title: 'read, 1,000 in flight', operation: 'users', inFlight: 1000 },
-  'users-1': { title: 'read, one in flight', operation: 'users', inFlight: 1 },
+  'users-1': { title: 'read, one in flight, p50', operation: 'users', inFlight: 1 },
   'clients-200': {
     title: '200 connections, one request in flight each',
-    operation: 'sum',
+    operation: 'sumAlone',
     inFlight: 200,
     connections: 200,
   },
   'clients-2000': {
     title: '2,000 connections, one request in flight each',
-    operation: 'sum',
+    operation: 'sumAlone',
     inFlight: 2000,
     connections: 2000,
   },
@@ -83,7 +99,13 @@ export const WORKS: Readonly<Record<string, Work>> = {
     unit: 'views',
     measure: viewsUnderLoad,
   },
+  // These come last, because they leave gigabytes that `catch-up` would have to copy.
+  'publish-16k': long(16),
+  'publish-64k': long(64),
 }
+
+/** The length of the work's messages, if it has its own. */
+export const ownBytesOf = (key: string): number | undefined => (WORKS[key] as Partial<LoadWork> | undefined)?.bytes
 
 /** The works that `--work failover` stands for. */
 export const FAILOVER_WORKS = Object.keys(WORKS).filter((key) => 'fault' in WORKS[key]!)

@@ -5,7 +5,9 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { connectSocket } from '../../src/platform/net/libzmq/sockets.ts'
-import { HeardBack, type OpenDriver, textsOf } from '../driver.ts'
+import { HeardBack, type OpenDriver } from '../driver.ts'
+import { textsOf } from '../texts.ts'
+import { publisherOn } from './plain.ts'
 
 /** @param root a compiled checkout of the version */
 export type CompassoTarget = { root: string; broker: string; proxy: string; proxyIn: string; keysDir: string }
@@ -15,6 +17,7 @@ const MAX_SOCKETS = 8192
 const CHANNELS = 10_000
 /** The most bytes of messages in one array. */
 const PIECE_BYTES = 256 << 10
+const ALONE = { alone: true }
 
 export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, proxyIn, keysDir }, bytes) => {
   const { connect, encode, zeromq } = await load(root)
@@ -57,7 +60,13 @@ export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, pr
   }
 
   return {
-    async connect() {
+    async connect(operation) {
+      if (operation === 'publishPlain') {
+        const socket = new zeromq.Request()
+        socket.connect(broker)
+        const publish = publisherOn(socket, user, channel)
+        return { publishPlain: (i) => publish(textOf(i)) }
+      }
       const client = connect({ broker })
       const publishTo = (name: string, i: number) => client.call('publish', { user, channel: name, message: textOf(i) })
       const users = () => client.call('users', {})
@@ -72,6 +81,7 @@ export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, pr
           return publishTo(`bench-${i % CHANNELS}`, i)
         },
         sum: (i) => client.call('sum', { a: i, b: 2 }),
+        sumAlone: (i) => client.call('sum', { a: i, b: 2 }, ALONE),
         users,
         /** Of ten calls, six publish, one sends a message to a user, two read the channel's history, and one lists the users. */
         chat(i) {

@@ -1,5 +1,5 @@
 /** The driver for etcd, through its JSON gateway. It only writes during a failover. */
-import { textsOf } from '../../dist/bench/driver.js'
+import { textsOf } from '../../dist/bench/texts.js'
 import { until } from '../../dist/bench/until.js'
 
 const base64 = (text) => Buffer.from(text).toString('base64')

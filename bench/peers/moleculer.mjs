@@ -1,5 +1,9 @@
-/** The driver for Moleculer: calls over its own TCP transport. */
+/**
+ * The driver for Moleculer: calls over its own TCP transport. Its README advises no option for speed. The transport
+ * sets TCP_NODELAY itself, and metrics and tracing are off by default.
+ */
 import { ServiceBroker } from 'moleculer'
+import { answer, sumsThrough } from '../../dist/bench/peers/sum.js'
 
 /** @type {import('../driver.ts').OpenDriver<{ workers: string[], port?: number, nodeID?: string }>} */
 export async function open({ workers, port, nodeID }) {
@@ -11,10 +15,10 @@ export async function open({ workers, port, nodeID }) {
     async connect() {
       await broker.start()
       await broker.waitForServices('math')
-      return { sum: (i) => broker.call('math.sum', { a: i, b: 2 }) }
+      return sumsThrough((request) => broker.call('math.sum', request))
     },
     async serve() {
-      broker.createService({ name: 'math', actions: { sum: ({ params: { a, b } }) => ({ result: a + b }) } })
+      broker.createService({ name: 'math', actions: { sum: ({ params }) => answer(params) } })
       await broker.start()
     },
   }

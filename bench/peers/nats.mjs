@@ -1,20 +1,23 @@
 /** The driver for NATS: JetStream for stored messages, core NATS for requests and for messages that are not stored. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, StorageType } from 'nats'
-import { HeardBack, textsOf } from '../../dist/bench/driver.js'
+import { HeardBack } from '../../dist/bench/driver.js'
+import { answer, sumsThrough } from '../../dist/bench/peers/sum.js'
+import { textsOf } from '../../dist/bench/texts.js'
 
 const KEPT = 'kept.messages'
 const RELAYED = 'relayed.messages'
 const FAILOVER = 'failover'
 const PATIENCE_MS = 30_000
-const encoder = new TextEncoder()
+/** The client's README advises `noAsyncTraces` for the speed of requests and of JetStream, in its table of options. */
+const OPTIONS = { noAsyncTraces: true, timeout: PATIENCE_MS }
 const decoder = new TextDecoder()
 
 /** @type {import('../driver.ts').OpenDriver<{ server: string }>} */
 export async function open({ server }, bytes) {
   const textOf = textsOf(bytes)
   // All clients use one of the three servers, so that no message has to be forwarded between servers without need.
-  const join = () => connect({ servers: server, timeout: PATIENCE_MS })
+  const join = () => connect({ servers: server, ...OPTIONS })
   await makeStream(await join(), 'bench', KEPT)
   return {
     async connect() {
@@ -22,17 +25,19 @@ export async function open({ server }, bytes) {
       const stream = connection.jetstream({ timeout: PATIENCE_MS })
       const back = new HeardBack()
       let relaying = false
+      const publish = (i) => stream.publish(KEPT, Buffer.from(textOf(i)))
+      const ask = async (request) => {
+        const reply = await connection.request('sum', Buffer.from(JSON.stringify(request)), { timeout: PATIENCE_MS })
+        return JSON.parse(decoder.decode(reply.data))
+      }
       return {
-        publish: (i) => stream.publish(KEPT, encoder.encode(textOf(i))),
-        async sum(i) {
-          const request = encoder.encode(JSON.stringify({ a: i, b: 2 }))
-          const reply = await connection.request('sum', request, { timeout: PATIENCE_MS })
-          return JSON.parse(decoder.decode(reply.data))
-        },
+        publish,
+        publishPlain: publish,
+        ...sumsThrough(ask),
         relay(i) {
           if (!relaying) connection.subscribe(RELAYED, { callback: (_, { data }) => back.hear(decoder.decode(data)) })
           relaying = true
-          connection.publish(RELAYED, encoder.encode(textOf(i)))
+          connection.publish(RELAYED, Buffer.from(textOf(i)))
           return back.wait(i)
         },
       }
@@ -42,7 +47,7 @@ export async function open({ server }, bytes) {
       const connection = await join()
       const stream = connection.jetstream({ timeout: PATIENCE_MS })
       const leader = await findLeader(connection)
-      return { leader, write: (i) => stream.publish(FAILOVER, encoder.encode(textOf(i))) }
+      return { leader, write: (i) => stream.publish(FAILOVER, Buffer.from(textOf(i))) }
     },
     async listen(onMessage) {
       const connection = await join()
@@ -50,11 +55,15 @@ export async function open({ server }, bytes) {
       for (const subject of [KEPT, RELAYED]) connection.subscribe(subject, { callback })
       await connection.flush()
     },
+    async clear() {
+      const manager = await (await join()).jetstreamManager({ timeout: PATIENCE_MS })
+      await manager.streams.purge('bench')
+    },
     async serve() {
       const connection = await join()
       const callback = (_, message) => {
-        const { a, b } = JSON.parse(decoder.decode(message.data))
-        message.respond(encoder.encode(JSON.stringify({ result: a + b })))
+        const request = JSON.parse(decoder.decode(message.data))
+        message.respond(Buffer.from(JSON.stringify(answer(request))))
       }
       connection.subscribe('sum', { queue: 'workers', callback })
       await connection.flush()

@@ -3,11 +3,13 @@
  * as it can be.
  */
 import { spawnSync } from 'node:child_process'
-import { appendFileSync, existsSync, writeFileSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
+import { appendFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { root } from '../revision.ts'
 import type { System } from '../system.ts'
+import { runNats } from './nats-cluster.ts'
 import { freePorts, makeFolder, runServer, type Server } from './processes.ts'
+import { isAtLeast, versionOfLink, versionOfPackage, versionOfProgram } from './versions.ts'
 import { startWorkers } from './workers.ts'
 
 type Started = Pick<System, 'target' | 'pids' | 'expose'>
@@ -15,35 +17,45 @@ type Started = Pick<System, 'target' | 'pids' | 'expose'>
 type Peer = {
   /** Its first word is the name of its driver. */
   name: string
-  /** The program that must be installed; null if the peer is a package in bench/package.json. */
-  program: string | null
+  /** The installed version; null if there is none. */
+  findVersion(): string | null
+  leastVersion?: string
   works: readonly string[]
   start(driver: string): Promise<Started>
 }
 
-const REQUESTS = ['sum', 'sum-1']
-const PUBLISHING = ['publish', 'publish-1', 'fanout-3', 'fanout-100', 'relay-3']
+const REQUESTS = ['sum', 'sum-alone', 'sum-1']
+const DURABLE = ['publish', 'publish-1', 'publish-200', 'publish-16k', 'publish-64k', 'fanout-3', 'fanout-100']
+const PUBLISHING = [...DURABLE, 'relay-3']
 const CONNECTIONS = ['clients-200', 'clients-2000']
 const FAILOVER = ['kill', 'pause']
 const THREE = [0, 1, 2]
+const RABBITMQ = '/usr/lib/rabbitmq/bin/rabbitmq-server'
 
 const PEERS: readonly Peer[] = [
   {
     name: 'RabbitMQ',
-    program: '/usr/lib/rabbitmq/bin/rabbitmq-server',
+    findVersion: () => versionOfLink(RABBITMQ),
     works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...FAILOVER],
     start: startRabbitmq,
   },
   {
     name: 'NATS',
-    program: 'nats-server',
+    findVersion: () => versionOfProgram('nats-server'),
     works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...FAILOVER],
     start: startNats,
   },
-  { name: 'Redis', program: 'redis-server', works: PUBLISHING, start: startRedis },
-  { name: 'Moleculer', program: null, works: REQUESTS, start: startMoleculer },
+  {
+    name: 'NATS sync',
+    findVersion: () => versionOfProgram('nats-server'),
+    leastVersion: '2.10',
+    works: DURABLE,
+    start: startSyncingNats,
+  },
+  { name: 'Redis', findVersion: () => versionOfProgram('redis-server'), works: PUBLISHING, start: startRedis },
+  { name: 'Moleculer', findVersion: () => versionOfPackage('moleculer'), works: REQUESTS, start: startMoleculer },
   // With --engines, `etcd` is Compasso on etcd.
-  { name: 'etcd alone', program: 'etcd', works: FAILOVER, start: startEtcd },
+  { name: 'etcd alone', findVersion: () => versionOfProgram('etcd'), works: FAILOVER, start: startEtcd },
 ]
 
 /** The peers that are measured under load. */
@@ -53,25 +65,26 @@ export const PEER_NAMES = PEERS.filter(({ works }) => works !== FAILOVER).map(({
  * Starts the peers that support any of the works.
  * @param say takes messages about progress and about missing peers
  */
-export async function startPeers(works: readonly string[], say: (text: string) => void): Promise<System[]> {
+export async function startPeers(
+  works: readonly string[],
+  say: (text: string) => void,
+): Promise<(System & { version: string })[]> {
   const wanted = PEERS.filter((peer) => peer.works.some((work) => works.includes(work)))
-  const there = wanted.filter(({ program }) => program === null || isInstalled(program))
-  for (const { name } of wanted.filter((peer) => !there.includes(peer)))
-    say(`${name} is not installed, so it is left out; bench/install-peers.sh installs it`)
   installClients(say)
-  const systems: System[] = []
-  for (const { name, works, start } of there) {
-    say(`starting ${name}`)
-    const driver = join(root, 'bench/peers', `${name.split(' ')[0]!.toLowerCase()}.mjs`)
-    systems.push({ name, driver, works, ...(await start(driver)) })
+  const systems = []
+  for (const { name, findVersion, leastVersion, works, start } of wanted) {
+    const version = findVersion()
+    if (version === null) say(`${name} is not installed, so it is left out; bench/install-peers.sh installs it`)
+    else if (leastVersion !== undefined && !isAtLeast(version, leastVersion))
+      say(`${name} is left out: it needs version ${leastVersion} or newer, and ${version} is installed`)
+    else {
+      say(`starting ${name} ${version}`)
+      const driver = join(root, 'bench/peers', `${name.split(' ')[0]!.toLowerCase()}.mjs`)
+      systems.push({ name, version, driver, works, ...(await start(driver)) })
+    }
   }
   return systems
 }
-
-const isInstalled = (program: string): boolean =>
-  program.startsWith('/')
-    ? existsSync(program)
-    : (process.env.PATH ?? '').split(delimiter).some((folder) => existsSync(join(folder, program)))
 
 /** Installs the peers' client libraries on first use: they are not dependencies of Compasso. */
 function installClients(say: (text: string) => void): void {
@@ -104,7 +117,7 @@ async function startRabbitmq(driver: string): Promise<Started> {
   const servers: Server[] = []
   for (const i of THREE) {
     const folder = makeFolder(`rabbitmq-${i}`)
-    const server = await runServer('/usr/lib/rabbitmq/bin/rabbitmq-server', [], folder, ports[i]!, {
+    const server = await runServer(RABBITMQ, [], folder, ports[i]!, {
       ...loopback,
       HOME: shared,
       RABBITMQ_NODENAME: `bench${i}@localhost`,
@@ -128,19 +141,16 @@ async function startRabbitmq(driver: string): Promise<Started> {
   return { target, ...processesOf(servers, await startWorkers(driver, [target, target, target])) }
 }
 
-/** JetStream answers when a majority has received the message. This version cannot wait until it is on their disks. */
+/** By default, JetStream answers when a majority has received the message, and the disks follow later. */
 async function startNats(driver: string): Promise<Started> {
-  const ports = await freePorts(6)
-  const routes = THREE.map((i) => `nats-route://127.0.0.1:${ports[i + 3]}`).join(',')
-  const starting = THREE.map((i) => {
-    const folder = makeFolder(`nats-${i}`)
-    const client = ['--name', `bench${i}`, '--addr', '127.0.0.1', '--port', String(ports[i])]
-    const cluster = ['--cluster_name', 'bench', '--cluster', `nats://127.0.0.1:${ports[i + 3]}`, '--routes', routes]
-    return runServer('nats-server', [...client, ...cluster, '--jetstream', '--store_dir', folder], folder, ports[i]!)
-  })
-  const servers = await Promise.all(starting)
-  const target = { server: `127.0.0.1:${ports[0]}` }
+  const { servers, target } = await runNats('')
   return { target, ...processesOf(servers, await startWorkers(driver, [target, target, target])) }
+}
+
+/** With this setting, JetStream answers when the message is on the disks of a majority. */
+async function startSyncingNats(): Promise<Started> {
+  const { servers, target } = await runNats('sync_interval: always')
+  return { target, ...processesOf(servers) }
 }
 
 /** etcd answers when a write is on the disks of a majority. */
@@ -164,7 +174,9 @@ async function startRedis(): Promise<Started> {
   for (const i of THREE) {
     const folder = makeFolder(`redis-${i}`)
     const durable = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', '']
-    const args = ['--port', String(ports[i]), '--bind', '127.0.0.1', '--dir', folder, ...durable]
+    // Rewriting the file would slow Redis down, and would go on during the rounds of other systems.
+    const noRewrites = ['--auto-aof-rewrite-percentage', '0']
+    const args = ['--port', String(ports[i]), '--bind', '127.0.0.1', '--dir', folder, ...durable, ...noRewrites]
     const replica = i === 0 ? [] : ['--replicaof', `127.0.0.1 ${ports[0]}`]
     pids[i === 0 ? 'master' : `replica-${i}`] = (
       await runServer('redis-server', [...args, ...replica], folder, ports[i]!)

@@ -1,11 +1,15 @@
 /** The driver for RabbitMQ: a quorum queue with publisher confirms, and remote calls with direct replies. */
 import amqp from 'amqplib'
-import { HeardBack, textsOf } from '../../dist/bench/driver.js'
+import { HeardBack } from '../../dist/bench/driver.js'
+import { answer, sumsThrough } from '../../dist/bench/peers/sum.js'
+import { textsOf } from '../../dist/bench/texts.js'
 
 const KEPT = 'kept'
 const RELAYED = 'relayed'
 const REPLIES = 'amq.rabbitmq.reply-to'
 const QUORUM = { durable: true, arguments: { 'x-queue-type': 'quorum' } }
+/** amqplib leaves Nagle's algorithm on, which delays small messages. Its changelog names this option. */
+const SOCKET = { noDelay: true }
 
 /** @type {import('../driver.ts').OpenDriver<{ urls: string[] }>} */
 export async function open({ urls }, bytes) {
@@ -14,7 +18,7 @@ export async function open({ urls }, bytes) {
   await declare(url)
   return {
     async connect() {
-      const connection = await amqp.connect(url, { noDelay: true })
+      const connection = await amqp.connect(url, SOCKET)
       const confirmed = await connection.createConfirmChannel()
       const plain = await connection.createChannel()
       const calls = new Map()
@@ -25,14 +29,18 @@ export async function open({ urls }, bytes) {
       await plain.consume(REPLIES, take, { noAck: true })
       const back = new HeardBack()
       let relaying = null
+      let asked = 0
+      const ask = (request) =>
+        new Promise((resolve) => {
+          const correlationId = String(asked++)
+          calls.set(correlationId, resolve)
+          plain.sendToQueue('sum', Buffer.from(JSON.stringify(request)), { replyTo: REPLIES, correlationId })
+        })
+      const publishKept = (i) => publish(confirmed, KEPT, '', textOf(i))
       return {
-        publish: (i) => publish(confirmed, KEPT, '', textOf(i)),
-        sum: (i) =>
-          new Promise((resolve) => {
-            calls.set(String(i), resolve)
-            const body = Buffer.from(JSON.stringify({ a: i, b: 2 }))
-            plain.sendToQueue('sum', body, { replyTo: REPLIES, correlationId: String(i) })
-          }),
+        publish: publishKept,
+        publishPlain: publishKept,
+        ...sumsThrough(ask),
         async relay(i) {
           relaying ??= hear(plain, RELAYED, ({ content }) => back.hear(content.toString()))
           await relaying
@@ -49,23 +57,28 @@ export async function open({ urls }, bytes) {
       const declaring = await amqp.connect(urls[leader])
       await (await declaring.createChannel()).assertQueue(queue, QUORUM)
       await declaring.close()
-      const confirmed = await (await amqp.connect(url, { noDelay: true })).createConfirmChannel()
+      const confirmed = await (await amqp.connect(url, SOCKET)).createConfirmChannel()
       return { leader, write: (i) => publish(confirmed, '', queue, textOf(i)) }
     },
     async listen(onMessage) {
-      const connection = await amqp.connect(url, { noDelay: true })
+      const connection = await amqp.connect(url, SOCKET)
       const channel = await connection.createChannel()
       for (const exchange of [KEPT, RELAYED]) await hear(channel, exchange, onMessage)
     },
+    async clear() {
+      const connection = await amqp.connect(url)
+      await (await connection.createChannel()).purgeQueue(KEPT)
+      await connection.close()
+    },
     async serve() {
-      const connection = await amqp.connect(url, { noDelay: true })
+      const connection = await amqp.connect(url, SOCKET)
       const channel = await connection.createChannel()
-      const answer = ({ properties, content }) => {
-        const { a, b } = JSON.parse(content.toString())
+      const reply = ({ properties, content }) => {
+        const request = JSON.parse(content.toString())
         const { correlationId } = properties
-        channel.sendToQueue(properties.replyTo, Buffer.from(JSON.stringify({ result: a + b })), { correlationId })
+        channel.sendToQueue(properties.replyTo, Buffer.from(JSON.stringify(answer(request))), { correlationId })
       }
-      await channel.consume('sum', answer, { noAck: true })
+      await channel.consume('sum', reply, { noAck: true })
     },
   }
 }

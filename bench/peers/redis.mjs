@@ -1,6 +1,7 @@
 /** The driver for Redis: a stream. An entry is answered when the master has fsynced it and a replica has received it. */
 import { Redis } from 'ioredis'
-import { HeardBack, textsOf } from '../../dist/bench/driver.js'
+import { HeardBack } from '../../dist/bench/driver.js'
+import { textsOf } from '../../dist/bench/texts.js'
 
 const KEPT = 'kept'
 const RELAYED = 'relayed'
@@ -12,11 +13,13 @@ export async function open({ port }, bytes) {
   return {
     async connect() {
       const add = createWriter(join())
-      const publisher = join({ enableAutoPipelining: true })
+      // The README of ioredis advises this option under "Autopipelining".
+      const publisher = join({ enableAutoPipelining: true, lazyConnect: true })
       const back = new HeardBack()
       let relaying = null
       return {
         publish: (i) => add(textOf(i)),
+        publishPlain: (i) => add(textOf(i)),
         async relay(i) {
           relaying ??= subscribe(join(), RELAYED, (text) => back.hear(text))
           await relaying
@@ -26,6 +29,9 @@ export async function open({ port }, bytes) {
         },
       }
     },
+    async clear() {
+      await join().xtrim(KEPT, 'MAXLEN', 0)
+    },
     async listen(onMessage) {
       await subscribe(join(), RELAYED, onMessage)
       void follow(join(), onMessage)
@@ -33,7 +39,10 @@ export async function open({ port }, bytes) {
   }
 }
 
-/** Sends all entries of one turn of the event loop together, with one WAIT. */
+/**
+ * Sends all entries of one turn of the event loop together, with one WAIT. The README of ioredis advises that under
+ * "Pipelining".
+ */
 function createWriter(redis) {
   let waiting = []
   const send = async () => {
