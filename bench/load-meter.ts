@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process'
 import { tmpdir } from 'node:os'
 import { promisify } from 'node:util'
+import { isEnding } from './cleanup.ts'
 import { cpuSeconds, machineSeconds } from './cpu.ts'
 import type { Load } from './load-process.ts'
 import { type Loader, startLoader } from './loader.ts'
@@ -58,7 +59,10 @@ export async function startLoad(work: LoadWork, system: System, bytes: number): 
     },
     async stop() {
       await Promise.all(hearing.map((loader) => loader.stop()))
-      await client.clear().finally(client.stop)
+      await client.clear().catch((error: Error) => {
+        if (!isEnding()) console.error(`bench: could not delete the messages of ${system.name}: ${error.message}`)
+      })
+      await client.stop()
     },
   }
 }

@@ -51,8 +51,7 @@ export async function measureWork(
       }
     }
   } finally {
-    // If a meter cannot clean up, the others must still stop, and the samples are still valid.
-    await Promise.allSettled(meters.map((meter) => meter.stop()))
+    for (const meter of meters) await meter.stop()
   }
   return samples
 }
