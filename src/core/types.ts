@@ -2,7 +2,7 @@
  * What goes into the replica and what comes out. The caller carries out the effects in the order given:
  *
  * - `write` appends whole lines to a public file, without fsync. The replica asks for it only when a completed `commit`
- *   or `checkpoint` has made the lines' events durable here.
+ *   or `checkpoint` has made the lines' events durable here. The bytes are valid only until the next step.
  * - `commit` appends the records and a commit line to the journal, fsyncs, and answers `committed`. There is one at a
  *   time.
  * - `checkpoint` makes everything written so far durable, then discards the journal before it, and answers

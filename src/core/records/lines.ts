@@ -107,9 +107,11 @@ export function addLine(
 }
 
 /** Returns a copy of the collected lines, and empties the writer. */
-export function takeLines(writer: LineWriter): Uint8Array {
-  const lines = Buffer.allocUnsafe(writer.used)
-  writer.bytes.copy(lines, 0, 0, writer.used)
+export const takeLines = (writer: LineWriter): Uint8Array => Buffer.from(lendLines(writer))
+
+/** The same without a copy: the lines are valid until the next one is added. */
+export function lendLines(writer: LineWriter): Uint8Array {
+  const lines = writer.bytes.subarray(0, writer.used)
   writer.used = 0
   writer.first = 0
   return lines

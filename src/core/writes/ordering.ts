@@ -19,7 +19,7 @@ import {
   type ParsedLine,
   REFUSALS,
   SKIPPED,
-  takeLines,
+  lendLines,
 } from '../records/lines.ts'
 import type { Replica } from '../state.ts'
 import { settle } from './answers.ts'
@@ -222,6 +222,6 @@ function flushWriters(r: Replica): void {
   for (const [log, writer] of r.writers) {
     if (writer.used === 0) continue
     const { first, last } = writer
-    r.effects.push({ type: 'write', log, first, last, lines: takeLines(writer) })
+    r.effects.push({ type: 'write', log, first, last, lines: lendLines(writer) })
   }
 }

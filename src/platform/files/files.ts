@@ -119,13 +119,14 @@ export class PublicFiles {
     this.#options.onFailure(error)
   }
 
-  /** Appends whole lines. */
+  /** Appends whole lines. The caller may use their memory again afterwards. */
   append(log: string, lines: Uint8Array): void {
     if (!this.#files.has(log)) this.open(log)
     const file = this.#files.get(log)!
     file.dirty = true
-    file.pending.push({ lines, written: 0 })
-    if (file.pending.length === 1) this.#write(file)
+    const next = { lines, written: 0 }
+    if (file.pending.push(next) === 1) this.#write(file)
+    if (file.pending.length > 0) next.lines = Buffer.from(lines)
   }
 
   /** The names of all logs, sorted. */
@@ -233,5 +234,5 @@ function remember(file: PublicFile, lines: Uint8Array): void {
   if (file.recent === null) return
   file.recent.room -= lines.length
   if (file.recent.room < 0) file.recent = null
-  else file.recent.lines.push(lines)
+  else file.recent.lines.push(Buffer.from(lines))
 }
