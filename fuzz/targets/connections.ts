@@ -140,7 +140,7 @@ export const CONNECTIONS: Targets = {
       read(input) {
         const inlet = new Inlet()
         inlet.add(message(Buffer.concat([head, seal(Buffer.concat([tag, input]), sending.advance(), key)])))
-        const framing = new EncryptedFraming(inlet, { key, sending, receiving, isBulk: true })
+        const framing = new EncryptedFraming(inlet, { key, sending, receiving, packs: true })
         for (;;) {
           const frame = unless(Error, () => framing.frame(FRAME_BYTES))
           if (!frame) return frame === null
@@ -150,7 +150,7 @@ export const CONNECTIONS: Targets = {
     }
   },
 
-  /** A box that is large enough for AES is damaged. The input has triples: a place in two bytes, and bits to flip. */
+  /** A large box is damaged. The input has triples: a place in two bytes, and bits to flip. */
   'curve-large'() {
     const data = Buffer.alloc(13_000, 'data')
     const open = (inlet: Inlet) =>
@@ -158,7 +158,7 @@ export const CONNECTIONS: Targets = {
         key: secret(3),
         sending: new Direction('C', 0),
         receiving: new Direction('C', 0),
-        isBulk: true,
+        packs: true,
       })
     const original = open(new Inlet()).pack([[data]], sizeOf([data]))
     return {

@@ -1,7 +1,7 @@
 /** Our CURVE against ZeroMQ's library, against itself, and against somebody on the wire. */
 
 import assert from 'node:assert/strict'
-import { createDecipheriv, hkdfSync, randomBytes } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import { Dealer } from 'zeromq'
 import { connect } from '../../../src/client/client.ts'
@@ -16,7 +16,7 @@ import { createExchanges, exchange } from '../../../src/platform/net/zmtp/exchan
 import { createFront } from '../../../src/platform/net/zmtp/front.ts'
 import { type Side, shakeHands } from '../../../src/platform/net/zmtp/handshake.ts'
 import { Inlet } from '../../../src/platform/net/zmtp/inlet.ts'
-import { sizeOf, writeProperties } from '../../../src/platform/net/zmtp/wire.ts'
+import { pack, readProperties, sizeOf, writeProperties } from '../../../src/platform/net/zmtp/wire.ts'
 import { dial, listen, type Reading } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { knock } from '../../support/knock.ts'
 import { createRouter } from '../../support/router.ts'
@@ -153,8 +153,8 @@ for (const size of [10, 20_000])
     }
   })
 
-test('our processes agree on X-Bulk, and then put several messages into one box', () => {
-  assert.ok(writeProperties('DEALER', '', true).includes('\x06X-Bulk'))
+test('our processes agree on X-Pack, and then put several messages into one box', () => {
+  assert.ok(writeProperties('DEALER', '', true).includes('\x06X-Pack'))
   const message = [Buffer.from('one')]
   for (const framing of meet().framings) {
     const bytes = framing.pack([message, message], 2 * sizeOf(message))
@@ -162,27 +162,23 @@ test('our processes agree on X-Bulk, and then put several messages into one box'
   }
 })
 
-test('messages arrive at every size around the change of cipher', () => {
-  const { say, read } = meet()
-  for (let size = 12_200; size < 12_300; size++) assert.equal(read(say('x'.repeat(size))), 'x'.repeat(size))
+test('a side that offers X-Bulk counts as one of ours, but is not offered the same and gets standard boxes', () => {
+  const ours = writeProperties('DEALER', '', true).toString('latin1')
+  assert.doesNotMatch(ours, /X-Bulk/i)
+  const { isOurs, packs } = readProperties(Buffer.from(ours.replace('X-Pack', 'X-Bulk'), 'latin1'))
+  assert.deepEqual({ isOurs, packs }, { isOurs: true, packs: false })
 })
 
-test('a large box is what docs/protocol.md describes, before and after a change of key', () => {
+test('a packed box of any size is what docs/protocol.md describes', () => {
   const key = randomBytes(32)
-  const [sending, receiving] = [new Direction('C', 65_533), new Direction('S', 0)]
-  const framing = new EncryptedFraming(new Inlet(), { key, sending, receiving, isBulk: true })
-  const data = randomBytes(12_288 - TAG_BYTES - 1)
-  for (let number = 65_534n; number < 65_538n; number++) {
-    const box = framing.command(data).subarray(-12_288)
-    const nonce = Buffer.concat([Buffer.from('CurveZMQMESSAGEC')], 24)
-    nonce.writeBigUInt64BE(number, 16)
-    const aesKey = Buffer.from(hkdfSync('sha256', key, '', nonce.subarray(0, 22), 32))
-    const decipher = createDecipheriv('aes-256-gcm', aesKey, nonce.subarray(12)).setAuthTag(box.subarray(0, TAG_BYTES))
-    const content = Buffer.concat([decipher.update(box.subarray(TAG_BYTES)), decipher.final()])
-    assert.deepEqual(content.subarray(1), data)
+  const [sending, receiving] = [new Direction('C', 2), new Direction('S', 1)]
+  const framing = new EncryptedFraming(new Inlet(), { key, sending, receiving, packs: true })
+  for (const size of [10, 70_000]) {
+    const message = [Buffer.from('one'), randomBytes(size)]
+    const expected = Buffer.concat([Buffer.of(4), pack([message], sizeOf(message))])
+    const box = framing.pack([message], sizeOf(message)).subarray(-expected.length - TAG_BYTES)
+    assert.deepEqual(unseal(box, sending.nonce, key), expected)
   }
-  const smaller = framing.command(data.subarray(1)).subarray(-12_287)
-  assert.ok(unseal(smaller, sending.nonce, key), 'a box with one byte less is standard CURVE')
 })
 
 test('a replayed handshake fails', () => {

@@ -1,8 +1,7 @@
 /**
- * Boxes: bytes that are encrypted and authenticated with a key that two pairs share. libsodium and OpenSSL do the
- * cryptography. A box is a tag of 16 bytes, followed by the encrypted content.
+ * Boxes: bytes that are encrypted and authenticated with a key that two pairs share. libsodium does the cryptography.
+ * A box is a tag of 16 bytes, followed by the encrypted content.
  */
-import { createCipheriv, createDecipheriv, createSecretKey, hkdfSync, type KeyObject } from 'node:crypto'
 import { KEY_BYTES, sodium } from '../../keys/pair.ts'
 
 export const TAG_BYTES = 16
@@ -36,34 +35,6 @@ export function seal(box: Buffer, nonce: Buffer, key: Buffer): Buffer {
 export function unseal(box: Buffer, nonce: Buffer, key: Buffer): Buffer | null {
   const content = box.subarray(TAG_BYTES)
   return box.length >= TAG_BYTES && sodium().crypto_secretbox_open_easy(content, box, nonce, key) ? content : null
-}
-
-const AES = 'aes-256-gcm'
-const AES_NONCE_BYTES = 12
-
-/** Derives a key for AES, so that no key is used with two ciphers. Each `purpose` gives another key. */
-export const aesKeyOf = (key: Buffer, purpose: Buffer): KeyObject =>
-  createSecretKey(Buffer.from(hkdfSync('sha256', key, '', purpose, KEY_BYTES)))
-
-/** Like `seal`, with AES-256-GCM. Only the last 12 bytes of the nonce count. */
-export function sealWithAes(box: Buffer, nonce: Buffer, key: KeyObject): void {
-  const cipher = createCipheriv(AES, key, nonce.subarray(-AES_NONCE_BYTES))
-  box.set(cipher.update(box.subarray(TAG_BYTES)), TAG_BYTES)
-  cipher.final()
-  box.set(cipher.getAuthTag())
-}
-
-/** Opens a box from `sealWithAes`. @returns its content in a new buffer; null in the same cases as `unseal` */
-export function unsealWithAes(box: Buffer, nonce: Buffer, key: KeyObject): Buffer | null {
-  const decipher = createDecipheriv(AES, key, nonce.subarray(-AES_NONCE_BYTES), { authTagLength: TAG_BYTES })
-  try {
-    const content = decipher.setAuthTag(box.subarray(0, TAG_BYTES)).update(box.subarray(TAG_BYTES))
-    // This checks the tag.
-    decipher.final()
-    return content
-  } catch {
-    return null
-  }
 }
 
 // The published types lack this function.

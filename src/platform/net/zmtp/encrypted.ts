@@ -2,13 +2,10 @@
  * The messages of a CURVE connection (rfc.zeromq.org/spec/26). Each frame travels in a numbered box, so nobody can
  * read, change, repeat or drop one unnoticed.
  *
- * If both sides announce the property `X-Bulk`, as Compasso's processes do, two things differ from the standard:
- * - All messages that are written together share one box, because a box costs far more than a typical frame's bytes.
- * - Large boxes use AES-256-GCM, which takes longer to set up than CURVE's cipher, but less time per byte on
- *   processors with AES instructions.
+ * If both sides announce the property `X-Pack`, as Compasso's processes do, one thing differs from the standard: all
+ * messages that are written together share one box, because a box costs far more than a typical frame's bytes.
  */
-import type { KeyObject } from 'node:crypto'
-import { aesKeyOf, seal, sealWithAes, TAG_BYTES, unseal, unsealWithAes } from './box.ts'
+import { seal, TAG_BYTES, unseal } from './box.ts'
 import type { Framing } from './framing.ts'
 import { Inlet, tooLarge } from './inlet.ts'
 import { COMMAND, type Frames, LONG_HEAD, MORE, pack, writeLongHead } from './wire.ts'
@@ -24,16 +21,11 @@ const BOX_AT = NAME.length + 8
 const BEFORE_DATA = LONG_HEAD + BOX_AT + TAG_BYTES + 1
 /** By how much a box may exceed the limit for one frame. A peer packs less than half of this before the last message. */
 const PACKED_BYTES = 512 * 1024
-/** The size of the smallest box that uses AES, including its tag. It is part of what `X-Bulk` means. */
-const AES_FROM_BYTES = 12 * 1024
-/** Boxes share an AES key if their nonces differ only in this many bytes at the end. */
-const AES_COUNTER_BYTES = 2
 
 /** The boxes that one side sends. */
 export class Direction {
   readonly nonce = Buffer.alloc(24)
   #number: number
-  #aesKey: KeyObject | null = null
 
   /** @param last the number of the side's last box in the handshake */
   constructor(sender: 'C' | 'S', last: number) {
@@ -46,22 +38,11 @@ export class Direction {
     this.#number++
     this.nonce.writeUInt32BE(Math.floor(this.#number / 2 ** 32), 16)
     this.nonce.writeUInt32BE(this.#number >>> 0, 20)
-    if (this.#number % 256 ** AES_COUNTER_BYTES === 0) this.#aesKey = null
     return this.nonce
-  }
-
-  /**
-   * The AES key of the current box. It is derived from the connection's key and the start of the nonce.
-   * So the two directions never share a key, and a key protects at most 65,536 boxes, however long a connection lasts.
-   * @param key the connection's key, which is the same in every call
-   */
-  aesKey(key: Buffer): KeyObject {
-    this.#aesKey ??= aesKeyOf(key, this.nonce.subarray(0, -AES_COUNTER_BYTES))
-    return this.#aesKey
   }
 }
 
-export type Cipher = { key: Buffer; sending: Direction; receiving: Direction; isBulk: boolean }
+export type Cipher = { key: Buffer; sending: Direction; receiving: Direction; packs: boolean }
 
 export class EncryptedFraming implements Framing {
   flags = 0
@@ -80,7 +61,7 @@ export class EncryptedFraming implements Framing {
       const frame = this.#received.frame(most + PACKED_BYTES)
       if (frame === null) return null
       // The number in the frame is not read: a box that is not the next one fails to open.
-      const content = this.#unseal(frame.subarray(BOX_AT))
+      const content = unseal(frame.subarray(BOX_AT), this.#cipher.receiving.advance(), this.#cipher.key)
       if (content === null || content.length === 0)
         throw new Error('it sent a box that is not the next one of this connection')
       const flags = content[0]!
@@ -99,7 +80,7 @@ export class EncryptedFraming implements Framing {
   }
 
   pack(messages: readonly Frames[], size: number, spare?: Buffer | null): Buffer {
-    if (this.#cipher.isBulk) return this.#seal(pack(messages, size, BEFORE_DATA, spare), PACKED)
+    if (this.#cipher.packs) return this.#seal(pack(messages, size, BEFORE_DATA, spare), PACKED)
     return Buffer.concat(
       messages.flatMap((frames) =>
         frames.map((frame, index) => this.#box(frame, index < frames.length - 1 ? MORE : 0)),
@@ -125,19 +106,7 @@ export class EncryptedFraming implements Framing {
     out.set(NAME, LONG_HEAD)
     for (let i = 1; i <= 8; i++) out[LONG_HEAD + BOX_AT - i] = nonce[nonce.length - i]!
     out[BEFORE_DATA - 1] = flags
-    const box = out.subarray(LONG_HEAD + BOX_AT)
-    if (this.#usesAes(box)) sealWithAes(box, nonce, sending.aesKey(key))
-    else seal(box, nonce, key)
+    seal(out.subarray(LONG_HEAD + BOX_AT), nonce, key)
     return out
-  }
-
-  #unseal(box: Buffer): Buffer | null {
-    const { key, receiving } = this.#cipher
-    const nonce = receiving.advance()
-    return this.#usesAes(box) ? unsealWithAes(box, nonce, receiving.aesKey(key)) : unseal(box, nonce, key)
-  }
-
-  #usesAes(box: Buffer): boolean {
-    return this.#cipher.isBulk && box.length >= AES_FROM_BYTES
   }
 }

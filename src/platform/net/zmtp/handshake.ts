@@ -183,7 +183,7 @@ function* asClient(transport: Transport, { kind, identity, port }: Side, credent
   if (misfit !== null) throw new Error(misfit)
   const cipher = {
     key,
-    isBulk: theirs.isBulk,
+    packs: theirs.packs,
     sending: new Direction('C', 2),
     receiving: new Direction('S', numberOf(ready)),
   }
@@ -209,21 +209,21 @@ function* asServer(transport: Transport, { kind, identity }: Side, gate: Gate): 
   const key = sharedKey(theirKey, own.secretKey)
   const [publicKey, rest] = split(open('CurveZMQINITIATE', initiate, key), KEY_BYTES)
   const [vouch, properties] = split(rest, VOUCH_BYTES)
-  // Only Compasso's own clients announce X-Bulk, and they show the reason of a refusal to their user.
+  // Only Compasso's own clients show the reason of a refusal to their user.
   const theirs = readProperties(properties)
   const vouched = tryOpen('VOUCH---', vouch, sharedKey(publicKey, own.secretKey))
   if (!vouched?.equals(Buffer.concat([theirKey, gate.pair.publicKey])))
-    refuse('the secret key does not fit the public key', theirs.isBulk)
+    refuse('the secret key does not fit the public key', theirs.isOurs)
   const why = gate.check(publicKey)
   const mismatch = mismatchOf(portMeantBy(theirs), gate.port)
   // At the wrong port, a good key may be refused too. The other side learns the cause, and the audit log both reasons.
-  if (mismatch !== null) refuse(why === null ? mismatch : `${mismatch}; ${why}`, theirs.isBulk, mismatch)
-  if (why !== null) refuse(why, theirs.isBulk)
+  if (mismatch !== null) refuse(why === null ? mismatch : `${mismatch}; ${why}`, theirs.isOurs, mismatch)
+  if (why !== null) refuse(why, theirs.isOurs)
   requireFit(transport, theirs, kind)
   send(transport, 'READY', box('CurveZMQREADY---', numbered(1), key, writeProperties(kind, identity, true, gate.port)))
   const cipher = {
     key,
-    isBulk: theirs.isBulk,
+    packs: theirs.packs,
     sending: new Direction('S', 1),
     receiving: new Direction('C', numberOf(initiate)),
   }

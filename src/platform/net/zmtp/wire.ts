@@ -50,25 +50,32 @@ export const hasPing = (greeting: Buffer): boolean => greeting[VERSION_AT]! > 3 
 /**
  * What a side says about itself at the end of the handshake.
  * @param identity at most 255 characters of Latin-1
- * @param isBulk see encrypted.ts
+ * @param packs see encrypted.ts
  * @param port the kind of port that this side is, or means to reach; see ports.ts
  */
-export const writeProperties = (kind: Kind, identity = '', isBulk = false, port?: string): Buffer =>
+export const writeProperties = (kind: Kind, identity = '', packs = false, port?: string): Buffer =>
   Buffer.concat([
     property('Socket-Type', kind),
     property('Identity', identity),
-    isBulk ? property('X-Bulk', '1') : EMPTY,
+    packs ? property('X-Pack', '1') : EMPTY,
     port === undefined ? EMPTY : property('X-Port', port),
   ])
 
 const property = (name: string, value: string): Buffer => Buffer.concat([text(name), Buffer.of(0, 0, 0), text(value)])
 
 /** `type` and `port` are null if the other side does not name them. */
-export type Properties = { type: string | null; identity: Buffer; isBulk: boolean; port: string | null }
+export type Properties = {
+  type: string | null
+  identity: Buffer
+  packs: boolean
+  /** Whether it is a process of Compasso. Earlier versions send `X-Bulk`, and get standard CURVE. */
+  isOurs: boolean
+  port: string | null
+}
 
 /** Reads the other side's properties. @throws if they are malformed */
 export function readProperties(body: Buffer): Properties {
-  const found: Properties = { type: null, identity: EMPTY, isBulk: false, port: null }
+  const found: Properties = { type: null, identity: EMPTY, packs: false, isOurs: false, port: null }
   for (let at = 0; at < body.length; ) {
     const name = at + 1
     const value = name + body[at]! + 4
@@ -76,7 +83,8 @@ export function readProperties(body: Buffer): Properties {
     if (at > body.length) throw new Error('a property in its handshake ends too early')
     const property = body.toString('latin1', name, value - 4).toLowerCase()
     if (property === 'socket-type') found.type = body.toString('latin1', value, at)
-    else if (property === 'x-bulk') found.isBulk = true
+    else if (property === 'x-pack') found.packs = found.isOurs = true
+    else if (property === 'x-bulk') found.isOurs = true
     else if (property === 'x-port') found.port = body.toString('latin1', value, at)
     // An identity that is too long counts as none, so that it does not travel with every request.
     else if (property === 'identity' && at - value <= LONGEST_IDENTITY)
