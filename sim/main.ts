@@ -38,7 +38,7 @@ async function main(): Promise<number> {
   const { profile } = values
   if (profile !== undefined && !isProfile(profile))
     throw new Error(
-      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with ", moody" appended`,
+      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with ", moody", ", batches" or both appended`,
     )
   if (values.seed !== undefined) return replay(whole(values.seed, 0), profile, values.trace)
   if (values.trace !== undefined) throw new Error('--trace needs --seed: it writes the events of one seed')

@@ -4,6 +4,8 @@ export type Operation = {
   client: string
   service: string
   data: Record<string, unknown>
+  /** The ids of its batch, if it was sent in one. */
+  batch?: readonly string[]
   invokedAt: number
   answeredAt: number
   /** Which run of the broker took the request and answered it; -1 if there was more than one. */

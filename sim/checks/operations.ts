@@ -33,8 +33,11 @@ export function checkOperations(
     } else if (line.skipped !== 'duplicate') refusedThere.set(line.id, line.skipped)
   }
   const { effective } = effects
-  for (const { id, result, seen, service, code } of operations) {
+  for (const { id, result, seen, service, code, data } of operations) {
     if (seen !== null) continue
+    const body = service === 'publish' ? lines.get(effective.get(id) ?? 0)?.body : undefined
+    if (body !== undefined && (body.message !== data.message || body.channel !== data.channel))
+      fail(`${id} is in the files as ${JSON.stringify(body)}, but was sent as ${JSON.stringify(data)}`)
     if (result === 'ok' && !effective.has(id)) fail(`${id} (${service}) was answered OK but is not in the files`)
     if (result === 'refused' && effective.has(id))
       fail(`${id} was refused (${code}) but is in the files at ${effective.get(id)}`)

@@ -35,7 +35,8 @@ export function checkWhole(cluster: Cluster): void {
       if (value !== first!.parts[part])
         check.fail(`${name} and ${first!.name} are at the same position but differ in ${part}`)
   }
-  for (const { name, replica } of wanted(cluster)) {
+  for (const { name, replica, unanswered } of wanted(cluster)) {
+    if (unanswered > 0) check.fail(`${name} has never answered ${unanswered} messages of clients`)
     const left = leftOver(replica!)
     if (left !== null) check.fail(`${name} still keeps ${left} although no request is under way`)
   }

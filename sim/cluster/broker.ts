@@ -4,13 +4,9 @@
  */
 import pino from 'pino'
 import { type Outlet, Traffic } from '../../src/broker/traffic.ts'
-import type { Outcome } from '../../src/core/types.ts'
-import { decode, encode } from '../../src/protocol/codec.ts'
-import { errorReply, type Request, readBody } from '../../src/protocol/envelope.ts'
-import { restamp, stampClock } from '../../src/protocol/stamp.ts'
-import { carry } from '../weather/network.ts'
+import { SAME_SERVER } from '../weather/batches.ts'
 import { countFault, note, type World } from '../world.ts'
-import { feed } from './server.ts'
+import { serve } from './intake.ts'
 import type { Cluster, SimBroker, SimServer } from './types.ts'
 
 const SWEEP_MS = 25
@@ -30,6 +26,7 @@ export function createBroker(
   /** Servers are connected while they are in a view, and take requests in turn. */
   const nextServer = (): SimServer | null => {
     const open = cluster().servers.filter((server) => server.replica !== null && server.replica.own !== null)
+    if (turn > 0 && world.weather.batches && world.random.chance(SAME_SERVER)) turn--
     return open.length === 0 ? null : open[turn++ % open.length]!
   }
   const start = (): void => {
@@ -100,33 +97,4 @@ export function createBroker(
       note(world, 'broker', 'is killed')
     },
   }
-}
-
-/** Carries a request to a server and its reply back, as server/clients/intake.ts reads and writes them. */
-function serve(cluster: Cluster, server: SimServer, frames: Buffer[], toBroker: (frames: Buffer[]) => void): void {
-  const { world } = cluster
-  const { life } = server
-  carry(world, 'broker', server.name, 'request', () => {
-    if (server.life !== life) return
-    const stamp = frames.at(-3)!
-    const { requests } = readBody(decode(frames.at(-1)!))
-    const { service, id, data, clock } = requests[0]!
-    const replyTo = (outcome: Outcome, now: number): void => {
-      const body = encode(replyOf(requests[0]!, outcome, cluster.times.now(server), now))
-      const route = frames.slice(0, -3)
-      carry(world, server.name, 'broker', 'request', () =>
-        toBroker([...route, restamp(stamp, now), EMPTY, Buffer.from(body)]),
-      )
-    }
-    const request = { replyTo, service, id: id!, data, clock, stamp: stampClock(stamp) }
-    cluster.times.exchanged(server)
-    feed(cluster, server, { type: 'requests', requests: [request], time: cluster.times.now(server) })
-  })
-}
-
-function replyOf({ service, id }: Request, outcome: Outcome, timestamp: number, clock: number): unknown {
-  if ('refusal' in outcome) return { service, id, data: errorReply(outcome.refusal, timestamp, clock) }
-  const data = 'data' in outcome ? outcome.data : {}
-  const stale = 'stale' in outcome && outcome.stale === true
-  return { service, id, data: { ...data, ...(stale ? { stale } : {}), timestamp, clock } }
 }

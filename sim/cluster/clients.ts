@@ -1,6 +1,6 @@
 /**
- * Simulated clients. Like the client library, each sends one request at a time and repeats it under the same id until it is
- * answered. Now and then a client sends a request twice at once, and the broker gives the copies to two servers.
+ * Simulated clients. Like the client library, each sends one request or batch at a time and repeats it under the same
+ * ids until it is answered. Now and then a client sends it twice at once, and the broker gives the copies to two servers.
  */
 import { tick } from '../../src/core/lamport.ts'
 import { decode, encode } from '../../src/protocol/codec.ts'
@@ -8,14 +8,19 @@ import { isMap } from '../../src/protocol/envelope.ts'
 import { type ErrorCode, isRetriable } from '../../src/protocol/errors.ts'
 import { CATALOGUE } from '../../src/services/music/tracks.ts'
 import type { Operation } from '../checks/operation.ts'
+import { drawCopy, type Message, MOST_IN_BATCH, TEXTS } from '../weather/batches.ts'
 import { carry } from '../weather/network.ts'
 import { countFault } from '../world.ts'
 import type { Cluster } from './types.ts'
 
 const RETRY_MS = 700
 const GIVE_UP_MS = 15_000
+/** About as long as a request takes, ms. A client pauses for it, so that batches make no more events than requests. */
+const REQUEST_MS = 20
 /** Publications go to these channels. Others are created during the run, so that reads always have something new to see. */
 const CHANNELS = ['bossa', 'choro', 'fado', 'forro', 'frevo', 'lundu', 'maxixe', 'morna', 'samba', 'xote']
+/** A batch stays bytes only if all its channels exist. With fewer channels, that is soon the case. */
+const FEW_CHANNELS = CHANNELS.slice(0, 3)
 const MUSIC = ['playlist.create', 'playlist.delete', 'playlist.add', 'playlist.add', 'playlist.remove', 'play'] as const
 const MORE_CHANNELS = Array.from({ length: 80 }, (_, i) => `${CHANNELS[i % 10]}-${i}`)
 
@@ -33,8 +38,7 @@ type Client = {
   name: string
   publishes: boolean
   clock: number
-  current: ((data: Record<string, unknown>) => void) | null
-  id: string
+  current: ((id: unknown, data: Record<string, unknown>) => void) | null
 }
 
 export function createClients(cluster: () => Cluster): Clients {
@@ -47,13 +51,18 @@ export function createClients(cluster: () => Cluster): Clients {
     if (stopped) return
     const { world, check, broker } = cluster()
     busy++
-    const operation = draw(cluster(), client, operations.length + 1)
-    operation.brokerLife = broker.life
-    if (operation.seen === null) check.asked(operation.id)
-    operations.push(operation)
-    perform(cluster(), client, operation, () => {
+    const first = draw(cluster(), client, operations.length + 1)
+    const batch =
+      world.weather.batches && first.service === 'publish' ? drawBatch(world, first, operations.length) : [first]
+    for (const operation of batch) {
+      operation.brokerLife = broker.life
+      if (operation.seen === null) check.asked(operation.id)
+      operations.push(operation)
+    }
+    perform(cluster(), client, batch, () => {
       busy--
-      world.schedule.after(world.random.between(0, world.weather.think), () => next(client))
+      const pause = batch.length * world.random.between(0, world.weather.think) + (batch.length - 1) * REQUEST_MS
+      world.schedule.after(pause, () => next(client))
     })
   }
   return {
@@ -63,16 +72,17 @@ export function createClients(cluster: () => Cluster): Clients {
     },
     receive(identity, body) {
       const client = clients.get(identity)!
-      const reply = decode(body)
-      if (!isMap(reply) || !isMap(reply.data)) throw new Error('a reply is not an envelope')
-      client.clock = Math.max(client.clock, reply.data.clock as number)
-      if (reply.id === client.id) client.current?.(reply.data)
+      for (const reply of [decode(body)].flat()) {
+        if (!isMap(reply) || !isMap(reply.data)) throw new Error('a reply is not an envelope')
+        client.clock = Math.max(client.clock, reply.data.clock as number)
+        client.current?.(reply.id, reply.data)
+      }
     },
     start(count) {
       const { world } = cluster()
       for (let i = 1; i <= count; i++) {
         const publishes = i <= world.weather.publishers
-        const client: Client = { name: `c${i}`, publishes, clock: 0, current: null, id: '' }
+        const client: Client = { name: `c${i}`, publishes, clock: 0, current: null }
         clients.set(client.name, client)
         world.schedule.after(world.random.between(0, 500), () => next(client))
       }
@@ -104,8 +114,22 @@ function draw({ world }: Cluster, { name, publishes }: Client, number: number): 
   return { ...unknown, ...drawMusic(Math.floor((kind - 0.95) * 1e6), name) }
 }
 
+/**
+ * Publications like the first. Some go to other channels, and a few to channels that may never exist.
+ * @param before how many operations there are so far
+ */
+function drawBatch(world: Cluster['world'], first: Operation, before: number): Operation[] {
+  const { random } = world
+  const ids = Array.from({ length: random.between(1, MOST_IN_BATCH) }, (_, i) => `${first.client}-${before + i + 1}`)
+  return ids.map((id) => {
+    const kind = random.next()
+    const channel = kind < 0.7 ? first.data.channel : kind < 0.97 ? channelOf(world) : random.pick(MORE_CHANNELS)
+    return { ...first, id, batch: ids, data: { ...first.data, channel, message: id + random.pick(TEXTS) } }
+  })
+}
+
 function channelOf({ random, weather, schedule }: Cluster['world']): string {
-  const usual = random.pick(CHANNELS)
+  const usual = random.pick(weather.batches ? FEW_CHANNELS : CHANNELS)
   return weather.topic === 0 ? usual : `topic-${Math.floor(schedule.now / weather.topic)}`
 }
 
@@ -122,36 +146,47 @@ function drawMusic(choice: number, user: string): Pick<Operation, 'service' | 'd
   return { service, data: service === 'playlist.create' || service === 'playlist.delete' ? list : { ...list, track } }
 }
 
-function perform(cluster: Cluster, client: Client, operation: Operation, done: () => void): void {
+function perform(cluster: Cluster, client: Client, batch: readonly Operation[], done: () => void): void {
   const { world, broker } = cluster
   const deadline = world.schedule.now + GIVE_UP_MS
-  let attempts = 0
-  const finish = (): void => {
-    client.current = null
+  const open = new Map<unknown, Operation>(batch.map((operation) => [operation.id, operation]))
+  let copies = 0
+  const finish = (operation: Operation): void => {
     operation.answeredAt = world.schedule.now
     // The broker orders requests of different clients only within one run.
     if (operation.brokerLife !== broker.life) operation.brokerLife = -1
+    open.delete(operation.id)
+    if (open.size > 0) return
+    client.current = null
     done()
   }
-  const send = (): void => {
+  const sendMessage = ({ operations, mayBeRaw }: Message): void => {
     client.clock = tick(client.clock)
-    const data = { ...operation.data, clock: client.clock, timestamp: world.schedule.now }
-    const body = encode({ service: operation.service, id: operation.id, data })
+    const envelopes = operations.map(({ service, id, data: fields }) => {
+      const data = { ...fields, clock: client.clock, timestamp: world.schedule.now }
+      return mayBeRaw ? { service, id, data } : { id, service, data }
+    })
+    const body = encode(envelopes.length === 1 ? envelopes[0] : envelopes)
     carry(world, client.name, 'broker', 'request', () => broker.request(client.name, body))
+  }
+  const send = (): void => {
+    if (copies++ === 0 || batch[0]!.batch === undefined) sendMessage({ operations: batch, mayBeRaw: true })
+    else for (const message of drawCopy(world.random, batch)) sendMessage(message)
   }
   const attempt = (): void => {
     if (client.current !== take) return
-    if (world.schedule.now >= deadline) return finish()
-    if (attempts++ > 0) countFault(world, 'request retried')
+    if (world.schedule.now >= deadline) return open.forEach(finish)
+    if (copies > 0) countFault(world, 'request retried')
     send()
     if (world.raging && world.random.chance(world.weather.doubledRequests)) {
-      attempts++
       countFault(world, 'request doubled')
       send()
     }
     world.schedule.after(RETRY_MS, attempt)
   }
-  const take = (data: Record<string, unknown>): void => {
+  const take = (id: unknown, data: Record<string, unknown>): void => {
+    const operation = open.get(id)
+    if (operation === undefined) return
     const { code } = data
     if (typeof code === 'string') {
       if (isRetriable(code as ErrorCode)) return
@@ -162,9 +197,8 @@ function perform(cluster: Cluster, client: Client, operation: Operation, done: (
       operation.seen = data.channels as string[]
       operation.result = 'ok'
     }
-    finish()
+    finish(operation)
   }
-  client.id = operation.id
   client.current = take
   attempt()
 }

@@ -2,7 +2,8 @@
  * Carries out the core's effects on the simulated network and disk, as server/builtin/effects.ts and platform/store/store.ts do on real
  * ones.
  */
-import type { Effect, Outcome } from '../../src/core/types.ts'
+import { byTopic, encodeRawPublications } from '../../src/core/raw/publications.ts'
+import type { Effect, Outcome, RawNotice } from '../../src/core/types.ts'
 import { makeCopied } from '../../src/core/views/copy.ts'
 import {
   CHECKPOINT_STEPS,
@@ -10,6 +11,7 @@ import {
   type CheckpointStep,
   lastCheckpoint,
 } from '../../src/core/writes/checkpoint.ts'
+import { decode } from '../../src/protocol/codec.ts'
 import {
   type AckMessage,
   type ReplicaMessage,
@@ -30,15 +32,17 @@ const COPY_POSITIONS = 50
 /** After this long without an append, the journal appends an empty group, ms. */
 const SEAL_MS = 100
 const FULL_AGAIN_MS = 250
+/** No broadcast is held back for longer, ms. */
+const LATE_MS = 5
+/** The limits of an array of publications. They are so small that batches are divided. */
+const ARRAYS = { maps: 3, bytes: 500 }
 
 export type Answer = (outcome: Outcome, clock: number) => void
 
 export function carryOut(cluster: Cluster, server: SimServer, effect: Effect): void {
   switch (effect.type) {
     case 'broadcast':
-      for (const other of cluster.servers)
-        if (other !== server) deliver(cluster, server, other, effect.message, 'topic')
-      return
+      return broadcast(cluster, server, effect)
     case 'send': {
       const to = cluster.servers.find((other) => other.replica?.instance === effect.to)
       if (to !== undefined) deliver(cluster, server, to, effect.message, 'direct')
@@ -71,6 +75,44 @@ export function carryOut(cluster: Cluster, server: SimServer, effect: Effect): v
     case 'notify':
       if (effect.event.service.ack === 'durable') cluster.check.told(cluster.servers, server.replica!, effect.event.seq)
       return cluster.proxy.publish(server, effect.event.id)
+    case 'notifyRaw':
+      return notifyRaw(cluster, server, effect.notice)
+    default:
+      effect satisfies never
+  }
+}
+
+function notifyRaw(cluster: Cluster, server: SimServer, notice: RawNotice): void {
+  for (const indexes of byTopic(notice, () => true).values())
+    for (const body of encodeRawPublications(notice, indexes, ARRAYS))
+      for (const { id, seq } of [decode(body)].flat() as { id: string; seq: number }[]) {
+        cluster.check.told(cluster.servers, server.replica!, seq)
+        cluster.proxy.publish(server, id)
+      }
+}
+
+/** Holds messages back as server/peers/late.ts does. They die with the process. */
+function broadcast(cluster: Cluster, server: SimServer, effect: Extract<Effect, { type: 'broadcast' }>): void {
+  const { message, soon = null } = effect
+  const { life } = server
+  for (const to of cluster.servers) {
+    if (to === server) continue
+    if (soon === null || soon.some((instance) => instance === to.replica?.instance)) {
+      release(cluster, server, to)
+      deliver(cluster, server, to, message, 'topic')
+    } else if (server.late.push({ to, message }) === 1)
+      cluster.world.schedule.after(LATE_MS, () => server.life === life && release(cluster, server, null))
+  }
+}
+
+/** Sends what is held back for one server, or for all. */
+function release(cluster: Cluster, server: SimServer, only: SimServer | null): void {
+  const { late } = server
+  if (late.length === 0) return
+  server.late = []
+  for (const one of late) {
+    if (only === null || one.to === only) deliver(cluster, server, one.to, one.message, 'topic')
+    else server.late.push(one)
   }
 }
 

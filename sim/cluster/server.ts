@@ -1,4 +1,5 @@
 /** A simulated server: the real replica on a simulated disk, with the real recovery at every start. */
+import { createRawReader } from '../../src/core/raw/batch.ts'
 import { createReplica, step } from '../../src/core/replica.ts'
 import type { Effect, Input } from '../../src/core/types.ts'
 import { countOf, type Instance, NO_CLUSTER } from '../../src/protocol/replica.ts'
@@ -46,6 +47,9 @@ function run(cluster: Cluster, server: SimServer): void {
   cluster.check.restarted(server.rank, server.disk, server.suspect)
   const instance = `i${server.rank}-${world.random.text()}` as Instance
   server.replica = createReplica(server.rank, instance, app, restored, world.weather.options)
+  server.readRaw = world.weather.batches ? createRawReader(app) : null
+  server.unanswered = 0
+  server.late = []
   startDeputy(world, server)
   const { cluster: of } = restored.checkpoint
   if (of !== NO_CLUSTER) cluster.ref.askRank(server, of)
@@ -128,7 +132,8 @@ function work(world: World, server: SimServer, inputs: readonly Input[]): void {
   const isLong = raging && random.chance(LONG_STEPS)
   if (isLong) countFault(world, 'long step')
   const weights = inputs.map((input) => {
-    if (input.type === 'requests') return input.requests.length
+    if (input.type === 'requests')
+      return input.requests.reduce((sum, one) => sum + ('raw' in one ? one.raw.count : 1), 0)
     return input.type === 'message' && input.message.type === 'events' ? countOf(input.message.logs) : 1
   })
   const sum = weights.reduce((a, b) => a + b, 0)

@@ -1,10 +1,11 @@
 /** The parts of a simulated cluster and their interfaces. */
+import type { RawBatch } from '../../src/core/raw/batch.ts'
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import type { Deputy } from '../../src/core/ref/deputy.ts'
 import type { Persisted, RefState } from '../../src/core/ref/state.ts'
 import type { Replica } from '../../src/core/replica.ts'
 import type { Effect, Input } from '../../src/core/types.ts'
-import type { Beat, Instance, Rank, View } from '../../src/protocol/replica.ts'
+import type { Beat, Instance, Rank, ReplicaMessage, View } from '../../src/protocol/replica.ts'
 import type { World } from '../world.ts'
 import type { Disk } from './disk.ts'
 
@@ -27,6 +28,12 @@ export type SimServer = {
   /** The virtual time until which the disk is full. */
   fullUntil: number
   inbox: Input[]
+  /** Null unless the weather has batches. */
+  readRaw: ((body: Buffer) => RawBatch | null) | null
+  /** The clients' messages that this process has taken and not answered. */
+  unanswered: number
+  /** Broadcasts that are held back, because their receivers do not need them at once. */
+  late: { to: SimServer; message: ReplicaMessage }[]
   /** Effects left until the process dies in the middle of a step, or null. */
   fuse: { left: number; power: boolean } | null
   /** The speed of its monotonic clock relative to true time, and how far its time of day is off, ms. */

@@ -5,6 +5,7 @@
 import { DISK_MUTANTS } from './disk.ts'
 import { ISSUER_MUTANTS } from './issuers.ts'
 import type { Mutant } from './mutant.ts'
+import { RAW_MUTANTS } from './raw.ts'
 import { REFUSAL_MUTANTS } from './refusals.ts'
 import { TIME_MUTANTS } from './time.ts'
 
@@ -303,6 +304,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   ...ISSUER_MUTANTS,
   ...REFUSAL_MUTANTS,
+  ...RAW_MUTANTS,
   ...DISK_MUTANTS,
   ...TIME_MUTANTS,
 ]

@@ -80,10 +80,10 @@ export function checkLatency(
   lines: ReadonlyMap<number, ParsedLine>,
   fail: (what: string) => void,
 ): void {
-  // A refusal is answered only after it is ordered, so it waits for the broken server.
+  // A refusal is answered only after it is ordered, so it waits for the broken server, and its batch with it.
   const refused = new Set([...lines.values()].filter(({ log }) => log === REFUSALS).map(({ id }) => id))
-  const published = operations.filter(({ id, service, answeredAt }) => {
-    return service === 'publish' && !refused.has(id) && answeredAt > 0
+  const published = operations.filter(({ id, batch = [id], service, answeredAt }) => {
+    return service === 'publish' && !batch.some((one) => refused.has(one)) && answeredAt > 0
   })
   const latency = ({ invokedAt, answeredAt }: Operation): number => answeredAt - invokedAt
   for (const one of published)

@@ -18,6 +18,8 @@ export type Weather = {
   profile: string
   /** The probability that a service refuses a valid request (moods.ts). */
   moods: number
+  /** Whether clients publish in batches, and servers keep those as bytes (batches.ts). */
+  batches: boolean
   servers: number
   clients: number
   /** How many of them only publish. Other clients also wait for the order, and make no events while it stands still. */
@@ -74,7 +76,7 @@ export type Weather = {
   options: Options & { windowPositions: number }
 }
 
-const CALM: Omit<Weather, 'profile' | 'moods' | 'servers' | 'slowLinks'> = {
+const CALM: Omit<Weather, 'profile' | 'moods' | 'batches' | 'servers' | 'slowLinks'> = {
   clients: 3,
   publishers: 0,
   rage: 30_000,
@@ -313,22 +315,28 @@ export const PROFILE_NAMES = Object.keys(PROFILES)
 const MOODY = ', moody'
 const MOODY_SEEDS = 4
 const MOODS = { moods: 0.4, doubledRequests: 0.3 }
+/** Appended after that: the same weather, with clients that publish in batches. */
+const BATCHES = ', batches'
+const BATCH_SEEDS = 3
 
-export const isProfile = (name: string): boolean => PROFILE_NAMES.includes(name.replace(MOODY, ''))
-export const nameOf = ({ profile, moods }: Weather): string => (moods > 0 ? profile + MOODY : profile)
+const profileOf = (name: string): string => name.replace(MOODY, '').replace(BATCHES, '')
+export const isProfile = (name: string): boolean => PROFILE_NAMES.includes(profileOf(name))
+export const nameOf = ({ profile, moods, batches }: Weather): string =>
+  profile + (moods > 0 ? MOODY : '') + (batches ? BATCHES : '')
 
-/** @param forced a profile's name, perhaps with MOODY: a kept seed then has the same weather even after profiles are added */
+/** @param forced a name as `nameOf` gives it: a kept seed then has the same weather even after profiles are added */
 export function drawWeather(seed: number, random: Random, forced?: string): Weather {
   const drawn = random.pick(PROFILE_NAMES)
-  const isMoody = forced === undefined ? seed % MOODY_SEEDS === 0 : forced.endsWith(MOODY)
-  const profile = forced?.replace(MOODY, '') ?? drawn
+  const isMoody = forced === undefined ? seed % MOODY_SEEDS === 0 : forced.includes(MOODY)
+  const batches = forced === undefined ? seed % BATCH_SEEDS === 0 : forced.includes(BATCHES)
+  const profile = profileOf(forced ?? drawn)
   const make = PROFILES[profile]
   if (make === undefined)
     throw new Error(`there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}`)
   const servers = random.pick([3, 3, 3, 3, 4, 5, 5, 7])
   const think = random.pick([10, 60, 200])
   const { slow = 0, ...rest } = make(random)
-  const weather = { ...CALM, profile, moods: 0, servers, think, ...rest, ...(isMoody ? MOODS : {}) }
+  const weather = { ...CALM, profile, moods: 0, batches, servers, think, ...rest, ...(isMoody ? MOODS : {}) }
   if (weather.scaling > 0) weather.servers = 3
   const name = (): string =>
     random.pick(['ref', 'broker', ...Array.from({ length: weather.servers }, (_, i) => `s${i + 1}`)])

@@ -13,6 +13,12 @@ for (const { seed, profile, found } of kept)
 
 for (const profile of PROFILE_NAMES) test(`a seed in the weather "${profile}"`, () => check(1, profile))
 
+test('batches are kept as bytes or declined, also under faults', () => {
+  const { failures, faults } = runSeed(1, { profile: 'pauses, batches' })
+  assert.deepEqual(failures, [])
+  for (const kind of ['answered', 'declined']) assert.ok(faults.has(`raw batch ${kind}`), kind)
+})
+
 test('the same seed gives the same run', () => {
   const once = runSeed(7, { profile: 'storm', trace: true })
   assert.ok(once.shiviz.length > 100)

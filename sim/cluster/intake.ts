@@ -1,0 +1,82 @@
+/** Carries a client's message to a server and its reply back, as server/clients/intake.ts reads and writes them. */
+import type { RawBatch } from '../../src/core/raw/batch.ts'
+import { encodeRawReply } from '../../src/core/raw/reply.ts'
+import type { ClientRequest, Outcome, RawRequest } from '../../src/core/types.ts'
+import { decode, encode } from '../../src/protocol/codec.ts'
+import { type Data, errorReply, readBody } from '../../src/protocol/envelope.ts'
+import { restamp, stampClock } from '../../src/protocol/stamp.ts'
+import { carry } from '../weather/network.ts'
+import { countFault } from '../world.ts'
+import type { Answer } from './effects.ts'
+import { feed } from './server.ts'
+import type { Cluster, SimServer } from './types.ts'
+
+const EMPTY = Buffer.alloc(0)
+
+type Call = { stamp: number; now(): number; reply(body: Uint8Array, clock: number): void }
+
+export function serve(cluster: Cluster, server: SimServer, frames: Buffer[], toBroker: (frames: Buffer[]) => void) {
+  const { world } = cluster
+  const { life } = server
+  carry(world, 'broker', server.name, 'request', () => {
+    if (server.life !== life) return
+    const [stamp, body] = [frames.at(-3)!, frames.at(-1)!]
+    const call: Call = {
+      stamp: stampClock(stamp),
+      now: () => cluster.times.now(server),
+      reply(reply, clock) {
+        server.unanswered--
+        carry(world, server.name, 'broker', 'request', () =>
+          toBroker([...frames.slice(0, -3), restamp(stamp, clock), EMPTY, Buffer.from(reply)]),
+        )
+      },
+    }
+    const raw = server.readRaw?.(body) ?? null
+    const requests = raw === null ? decoded(body, call) : [undecoded(cluster, raw, call)]
+    server.unanswered++
+    cluster.times.exchanged(server)
+    feed(cluster, server, { type: 'requests', requests, time: call.now() })
+  })
+}
+
+/** The reply is sent when the last request has its answer. */
+function decoded(body: Buffer, { stamp, now, reply }: Call): ClientRequest[] {
+  const { requests, batch } = readBody(decode(body))
+  const outcomes = new Map<number, Outcome>()
+  return requests.map(({ service, id, data, clock }, index) => {
+    const replyTo: Answer = (outcome, clock) => {
+      if (outcomes.has(index)) throw new Error(`${id} is answered twice`)
+      if (outcomes.set(index, outcome).size < requests.length) return
+      const time = now()
+      const all = requests.map(({ service, id }, i) => ({ service, id, data: dataOf(outcomes.get(i)!, time, clock) }))
+      reply(encode(batch ? all : all[0]), clock)
+    }
+    return { replyTo, service, id: id!, data, clock, stamp }
+  })
+}
+
+function undecoded({ world }: Cluster, raw: RawBatch, call: Call): RawRequest {
+  let isOpen = true
+  const close = (): void => {
+    if (!isOpen) throw new Error('a raw batch is answered twice')
+    isOpen = false
+  }
+  const replyTo: Answer = (outcome, clock) => {
+    close()
+    countFault(world, 'data' in outcome ? 'raw batch answered' : 'raw batch failed')
+    call.reply(encodeRawReply(raw, dataOf(outcome, call.now(), clock), clock), clock)
+  }
+  const open = (): ClientRequest[] => {
+    close()
+    countFault(world, 'raw batch declined')
+    return decoded(raw.body, call)
+  }
+  return { raw, replyTo, stamp: call.stamp, open }
+}
+
+function dataOf(outcome: Outcome, timestamp: number, clock: number): Data {
+  if ('refusal' in outcome) return errorReply(outcome.refusal, timestamp, clock)
+  const data = 'data' in outcome ? outcome.data : {}
+  const stale = 'stale' in outcome && outcome.stale === true
+  return { ...data, ...(stale ? { stale } : {}), timestamp, clock }
+}

@@ -1,0 +1,66 @@
+/** Mutants of the way on which a batch stays bytes (core/raw). */
+import type { Mutant } from './mutant.ts'
+
+const COPIES = { profile: 'late copies, batches', seeds: 20 }
+
+export const RAW_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'raw batch: made although a refusal is held',
+    file: 'core/raw/take.js',
+    find: ' || recordedRefusal(r, id) !== null',
+    replace: '',
+    profile: 'late copies, moody, batches',
+    seeds: 40,
+  },
+  {
+    name: 'raw batch: made although the window has an id',
+    file: 'core/raw/take.js',
+    find: 'isKnown || ',
+    replace: '',
+    ...COPIES,
+  },
+  {
+    name: 'raw batch: made although an id is in another one',
+    file: 'core/raw/take.js',
+    find: 'rawSeqs.has(key) || ',
+    replace: '',
+    ...COPIES,
+  },
+  {
+    name: 'raw batch: answered when its first event is durable',
+    file: 'core/raw/take.js',
+    find: 'seq: held + count',
+    replace: 'seq: held + 1',
+    ...COPIES,
+  },
+  {
+    name: 'raw batch: a further copy is answered at once',
+    file: 'core/writes/requests.js',
+    find: 'if (raw.seq <= r.own.stable)',
+    replace: 'if (true)',
+    profile: 'blackouts, moody, batches',
+    seeds: 20,
+  },
+  {
+    name: 'raw batch: its waiter is never forgotten',
+    file: 'core/writes/answers.js',
+    find: 'forgetOrdered(r);',
+    replace: '',
+    ...COPIES,
+  },
+  {
+    name: 'raw batch: its ids are never forgotten',
+    file: 'core/raw/waiters.js',
+    find: 'rawSeqs.delete(key)',
+    replace: '',
+    ...COPIES,
+  },
+  {
+    name: 'raw batch: not answered when its server is left out',
+    file: 'core/writes/answers.js',
+    find: ', ...r.requests.raws]',
+    replace: ']',
+    profile: 'pauses, batches',
+    seeds: 20,
+  },
+]

@@ -1,0 +1,27 @@
+/**
+ * Clients that publish in batches. A server keeps a batch as bytes if it can (core/raw), and takes its requests one by
+ * one if not. Further copies come in every form, so that raw and ordinary copies of an id meet.
+ */
+import type { Operation } from '../checks/operation.ts'
+import type { Random } from '../random.ts'
+
+export const MOST_IN_BATCH = 6
+/** The probability that the broker gives a request to the same server as the last one, so that copies meet there. */
+export const SAME_SERVER = 0.3
+
+export const TEXTS = ['olá', 'disse "não"', 'uma linha\ne outra\\', '\u0001\u2028 🎵', '']
+
+/**
+ * The requests that travel together.
+ * @param mayBeRaw if false, the envelopes have their keys in another order, which no raw batch has
+ */
+export type Message = { operations: readonly Operation[]; mayBeRaw: boolean }
+
+/** The messages for a further copy of a batch: all of it, a part, or its unanswered requests one by one. */
+export function drawCopy(random: Random, batch: readonly Operation[]): Message[] {
+  const message = (operations: readonly Operation[]): Message => ({ operations, mayBeRaw: random.chance(0.6) })
+  const form = random.next()
+  if (form < 0.5) return [message(batch)]
+  const open = batch.filter(({ answeredAt }) => answeredAt === 0)
+  return form < 0.75 ? [message(open.slice(random.between(0, open.length - 1)))] : open.map((one) => message([one]))
+}
