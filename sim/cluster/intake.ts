@@ -5,6 +5,7 @@ import type { ClientRequest, Outcome, RawRequest } from '../../src/core/types.ts
 import { decode, encode } from '../../src/protocol/codec.ts'
 import { type Data, errorReply, readBody } from '../../src/protocol/envelope.ts'
 import { restamp, stampClock } from '../../src/protocol/stamp.ts'
+import { isTooEarly, refusedIn } from '../checks/raw.ts'
 import { carry } from '../weather/network.ts'
 import { countFault } from '../world.ts'
 import type { Answer } from './effects.ts'
@@ -13,7 +14,7 @@ import type { Cluster, SimServer } from './types.ts'
 
 const EMPTY = Buffer.alloc(0)
 
-type Call = { stamp: number; now(): number; reply(body: Uint8Array, clock: number): void }
+type Call = { server: SimServer; stamp: number; now(): number; reply(body: Uint8Array, clock: number): void }
 
 export function serve(cluster: Cluster, server: SimServer, frames: Buffer[], toBroker: (frames: Buffer[]) => void) {
   const { world } = cluster
@@ -22,6 +23,7 @@ export function serve(cluster: Cluster, server: SimServer, frames: Buffer[], toB
     if (server.life !== life) return
     const [stamp, body] = [frames.at(-3)!, frames.at(-1)!]
     const call: Call = {
+      server,
       stamp: stampClock(stamp),
       now: () => cluster.times.now(server),
       reply(reply, clock) {
@@ -40,12 +42,14 @@ export function serve(cluster: Cluster, server: SimServer, frames: Buffer[], toB
 }
 
 /** The reply is sent when the last request has its answer. */
-function decoded(body: Buffer, { stamp, now, reply }: Call): ClientRequest[] {
+function decoded(body: Buffer, { server, stamp, now, reply }: Call): ClientRequest[] {
   const { requests, batch } = readBody(decode(body))
   const outcomes = new Map<number, Outcome>()
   return requests.map(({ service, id, data, clock }, index) => {
     const replyTo: Answer = (outcome, clock) => {
       if (outcomes.has(index)) throw new Error(`${id} is answered twice`)
+      if (service === 'publish' && 'data' in outcome && isTooEarly(server.replica!, id!))
+        throw new Error(`${id} is answered OK before its event is durable`)
       if (outcomes.set(index, outcome).size < requests.length) return
       const time = now()
       const all = requests.map(({ service, id }, i) => ({ service, id, data: dataOf(outcomes.get(i)!, time, clock) }))
@@ -56,6 +60,9 @@ function decoded(body: Buffer, { stamp, now, reply }: Call): ClientRequest[] {
 }
 
 function undecoded({ world }: Cluster, raw: RawBatch, call: Call): RawRequest {
+  const { replica, pausedUntil, inbox } = call.server
+  // A server that takes the batch later may have dropped the refusal by then.
+  const refused = pausedUntil <= world.schedule.now && inbox.length === 0 ? refusedIn(replica!, raw) : null
   let isOpen = true
   const close = (): void => {
     if (!isOpen) throw new Error('a raw batch is answered twice')
@@ -63,6 +70,7 @@ function undecoded({ world }: Cluster, raw: RawBatch, call: Call): RawRequest {
   }
   const replyTo: Answer = (outcome, clock) => {
     close()
+    if (refused !== null) throw new Error(`${refused} was taken in a raw batch although its refusal was held`)
     countFault(world, 'data' in outcome ? 'raw batch answered' : 'raw batch failed')
     call.reply(encodeRawReply(raw, dataOf(outcome, call.now(), clock), clock), clock)
   }

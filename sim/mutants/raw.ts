@@ -11,6 +11,7 @@ export const RAW_MUTANTS: readonly Mutant[] = [
     replace: '',
     profile: 'late copies, moody, batches',
     seeds: 40,
+    caughtBy: 8,
   },
   {
     name: 'raw batch: made although the window has an id',
