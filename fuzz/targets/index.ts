@@ -3,6 +3,7 @@ import type { Targets } from '../target.ts'
 import { CONNECTIONS } from './connections.ts'
 import { FILES } from './files.ts'
 import { MESSAGES } from './messages.ts'
+import { RAW } from './raw.ts'
 import { REQUESTS } from './requests.ts'
 
-export const TARGETS: Targets = { ...CONNECTIONS, ...REQUESTS, ...MESSAGES, ...FILES }
+export const TARGETS: Targets = { ...CONNECTIONS, ...REQUESTS, ...RAW, ...MESSAGES, ...FILES }
