@@ -1,0 +1,91 @@
+/** Which servers get a broadcast at once. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Effect } from '../../../src/core/types.ts'
+import { patientLogs } from '../../../src/core/writes/urgency.ts'
+import { app, instanceOf, type Replicas, requestOf, startReplicas } from './replicas.ts'
+
+const publish = (id: string, message = 'olá') => requestOf(id, 'publish', { user: 'ana', channel: 'samba', message })
+
+/** The type of each broadcast, and who needs it at once. */
+const broadcasts = (effects: readonly Effect[]): [string, unknown][] =>
+  effects.flatMap((one): [string, unknown][] => (one.type === 'broadcast' ? [[one.message.type, one.soon ?? ALL]] : []))
+
+const ALL = 'all'
+const only = (...ranks: number[]): string[] => ranks.map(instanceOf)
+const eventsTo = (effects: readonly Effect[]): unknown => broadcasts(effects).find(([type]) => type === 'events')![1]
+
+/** Three servers that have just sent acks, so that none is due because time has passed. */
+function startBusy(): Replicas {
+  const replicas = startReplicas(3)
+  replicas.ask(1, publish('first'))
+  replicas.settle()
+  for (const { effects } of replicas.servers) effects.length = 0
+  return replicas
+}
+
+test('a publication goes at once to as many servers as its quorum needs', () => {
+  assert.deepEqual(eventsTo(startReplicas(3).ask(1, publish('a'))), only(2))
+  assert.deepEqual(eventsTo(startReplicas(4).ask(1, publish('a'))), only(2, 3))
+  assert.deepEqual(eventsTo(startReplicas(5).ask(2, publish('a'))), only(1, 3))
+})
+
+test('an ack goes at once only to the server whose events it confirms, and that is enough for the answer', () => {
+  const { servers, ask, settle } = startBusy()
+  ask(1, publish('a'))
+  settle(1, 2)
+  assert.deepEqual(broadcasts(servers[1]!.effects), [['ack', only(1)]])
+  assert.deepEqual(broadcasts(servers[0]!.effects).slice(1), [['ack', only()]])
+  assert.ok(servers[0]!.effects.some(({ type }) => type === 'reply'))
+})
+
+test('long events go to all at once, and so does an ack that is sent because time has passed', () => {
+  const { servers, ask, pass } = startReplicas(3)
+  pass(500)
+  assert.deepEqual(broadcasts(servers[0]!.effects), [['ack', ALL]])
+  assert.equal(eventsTo(ask(1, publish('a', 'x'.repeat(4096)))), ALL)
+})
+
+for (const [what, request] of [
+  ['a read', requestOf('b', 'channels', {})],
+  ['an ordered write', requestOf('b', 'channel', { channel: 'fado' })],
+] as const)
+  test(`${what} ends the waiting on every server for a while`, () => {
+    const { servers, ask, settle, pass } = startBusy()
+    ask(3, request)
+    settle()
+    assert.ok(servers[2]!.effects.some(({ type }) => type === 'reply'))
+    for (const { rank, effects } of servers) {
+      // A broadcast to all takes along what its sender has held back.
+      assert.deepEqual(new Set(broadcasts(effects).map(([, soon]) => soon)), new Set([ALL]), `server ${rank}`)
+      assert.equal(eventsTo(ask(rank, publish(`c${rank}`))), ALL)
+    }
+    settle()
+    pass(100)
+    assert.deepEqual(eventsTo(ask(1, publish('d'))), only(2))
+  })
+
+test('a partner that has stalled is replaced, and the new one stays while it is ahead', () => {
+  const { ask, settle } = startReplicas(3)
+  assert.deepEqual(eventsTo(ask(1, publish('a'))), only(2))
+  for (const id of ['b', 'c']) {
+    settle(1, 3)
+    assert.deepEqual(eventsTo(ask(1, publish(id))), only(3))
+  }
+})
+
+test('a server that is stopping holds nothing back', () => {
+  const { servers, ask, feed, settle } = startBusy()
+  feed(2, { type: 'drain' })
+  ask(1, publish('a'))
+  settle()
+  assert.deepEqual(broadcasts(servers[1]!.effects), [['ack', ALL]])
+})
+
+test('only files without an ordered service may wait', () => {
+  const patient = patientLogs(app)
+  assert.deepEqual(
+    ['publications', 'channels', 'refusals'].map((log) => patient.has(log)),
+    [true, false, false],
+  )
+})
