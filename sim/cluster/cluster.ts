@@ -144,7 +144,7 @@ function createServer({ random, weather }: World, rank: Rank, wanted: boolean): 
     inbox: [],
     readRaw: null,
     unanswered: 0,
-    late: [],
+    late: null,
     fuse: null,
     rate,
     offset,

@@ -11,6 +11,7 @@ import {
   type CheckpointStep,
   lastCheckpoint,
 } from '../../src/core/writes/checkpoint.ts'
+import { createLate, LATE_MS } from '../../src/core/writes/late.ts'
 import { decode } from '../../src/protocol/codec.ts'
 import {
   type AckMessage,
@@ -32,8 +33,6 @@ const COPY_POSITIONS = 50
 /** After this long without an append, the journal appends an empty group, ms. */
 const SEAL_MS = 100
 const FULL_AGAIN_MS = 250
-/** No broadcast is held back for longer, ms. */
-const LATE_MS = 5
 /** The limits of an array of publications. They are so small that batches are divided. */
 const ARRAYS = { maps: 3, bytes: 500 }
 
@@ -91,28 +90,17 @@ function notifyRaw(cluster: Cluster, server: SimServer, notice: RawNotice): void
       }
 }
 
-/** Holds messages back as server/peers/late.ts does. They die with the process. */
+/** Messages that are held back die with the process. */
 function broadcast(cluster: Cluster, server: SimServer, effect: Extract<Effect, { type: 'broadcast' }>): void {
   const { message, soon = null } = effect
   const { life } = server
+  server.late ??= createLate(
+    (to, message) => deliver(cluster, server, to, message, 'topic'),
+    () => cluster.world.schedule.after(LATE_MS, () => server.life === life && server.late?.release()),
+  )
   for (const to of cluster.servers) {
-    if (to === server) continue
-    if (soon === null || soon.some((instance) => instance === to.replica?.instance)) {
-      release(cluster, server, to)
-      deliver(cluster, server, to, message, 'topic')
-    } else if (server.late.push({ to, message }) === 1)
-      cluster.world.schedule.after(LATE_MS, () => server.life === life && release(cluster, server, null))
-  }
-}
-
-/** Sends what is held back for one server, or for all. */
-function release(cluster: Cluster, server: SimServer, only: SimServer | null): void {
-  const { late } = server
-  if (late.length === 0) return
-  server.late = []
-  for (const one of late) {
-    if (only === null || one.to === only) deliver(cluster, server, one.to, one.message, 'topic')
-    else server.late.push(one)
+    const isSoon = soon === null || soon.some((instance) => instance === to.replica?.instance)
+    if (to !== server) server.late.pass(to, message, { isAck: message.type === 'ack', isSoon })
   }
 }
 

@@ -49,7 +49,7 @@ function run(cluster: Cluster, server: SimServer): void {
   server.replica = createReplica(server.rank, instance, app, restored, world.weather.options)
   server.readRaw = world.weather.batches ? createRawReader(app) : null
   server.unanswered = 0
-  server.late = []
+  server.late = null
   startDeputy(world, server)
   const { cluster: of } = restored.checkpoint
   if (of !== NO_CLUSTER) cluster.ref.askRank(server, of)

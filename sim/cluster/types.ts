@@ -5,6 +5,7 @@ import type { Deputy } from '../../src/core/ref/deputy.ts'
 import type { Persisted, RefState } from '../../src/core/ref/state.ts'
 import type { Replica } from '../../src/core/replica.ts'
 import type { Effect, Input } from '../../src/core/types.ts'
+import type { Late } from '../../src/core/writes/late.ts'
 import type { Beat, Instance, Rank, ReplicaMessage, View } from '../../src/protocol/replica.ts'
 import type { World } from '../world.ts'
 import type { Disk } from './disk.ts'
@@ -33,7 +34,7 @@ export type SimServer = {
   /** The clients' messages that this process has taken and not answered. */
   unanswered: number
   /** Broadcasts that are held back, because their receivers do not need them at once. */
-  late: { to: SimServer; message: ReplicaMessage }[]
+  late: Late<SimServer, ReplicaMessage> | null
   /** Effects left until the process dies in the middle of a step, or null. */
   fuse: { left: number; power: boolean } | null
   /** The speed of its monotonic clock relative to true time, and how far its time of day is off, ms. */

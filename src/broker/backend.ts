@@ -3,9 +3,7 @@
  *
  * A request goes to the worker with the fewest unanswered requests; equals take turns. So a slow worker gets fewer
  * requests, and a stuck one soon gets none. A request that is sent again goes to another worker, if one has room.
- *
- * There is one exception. If a program sends single requests without a pause, each after the last reply, then the
- * servers take turns with many requests at a time. The others can sleep meanwhile (core/writes/urgency.ts).
+ * turns.ts has the one exception.
  */
 
 import type { Gate } from '../platform/net/gates.ts'
@@ -14,6 +12,7 @@ import { listen, type Peer } from '../platform/net/zmtp/zmtp.ts'
 import { GIVE_UP_MS, NO_WORKER, type Request } from './dispatch.ts'
 import { Stall } from './stall.ts'
 import type { Outlet } from './traffic.ts'
+import { Turns } from './turns.ts'
 
 export type BackEnd = Outlet & {
   /** Removes given-up requests from the queue. */
@@ -26,7 +25,7 @@ export type BackEnd = Outlet & {
 export type BackEndOptions = {
   name: string
   url: string
-  /** Whether a worker's turn may last for many requests. */
+  /** Whether a worker's turn may last for many publications. */
   keepsTurns?: boolean
   gate?: Gate | undefined
   log?: PortLog
@@ -42,11 +41,6 @@ type Worker = { number: number; peer: Peer; unanswered: number; isHeard: boolean
 
 /** A worker is full when more bytes than this are waiting to be sent to it. */
 const FULL_BYTES = 64 * 1024
-/** A request follows without a pause if it arrives within this time after the last reply, ms. */
-const FOLLOWS_MS = 5
-/** After this many such requests, a server's turn lasts for TURN_REQUESTS. */
-const STREAK_FROM = 64
-const TURN_REQUESTS = 256
 
 export async function createBackEnd({
   name,
@@ -79,17 +73,12 @@ export async function createBackEnd({
     if (best !== null) last = workers.indexOf(best)
     return best
   }
-  /** How many requests have followed each other without a pause. */
-  let streak = 0
-  /** The worker of the last request, if its turn goes on. */
-  const same = ({ cameAt, count, attempts, returned }: Request): Worker | null => {
-    const follows = keepsTurns && count === 1 && attempts + returned === 0 && cameAt - repliedAt < FOLLOWS_MS
-    streak = follows && workers.every(({ unanswered }) => unanswered === 0) ? streak + 1 : 0
-    return streak > STREAK_FROM && streak % TURN_REQUESTS !== 0 ? (workers[last] ?? null) : null
-  }
+  const turns = keepsTurns ? new Turns<Worker>() : null
+  const hasRoom = (worker: Worker): boolean => worker.peer.unsent < FULL_BYTES && workers.includes(worker)
   /** @returns whether a worker took it */
   const give = (request: Request): boolean => {
-    const worker = same(request) ?? next(request.worker) ?? next(NO_WORKER)
+    const usual = (): Worker | null => next(request.worker) ?? next(NO_WORKER)
+    const worker = turns === null ? usual() : turns.choose(request, repliedAt, usual, hasRoom)
     if (worker === null) return false
     if (worker.unanswered++ === 0) worker.stall.begin(performance.now())
     request.worker = worker.number

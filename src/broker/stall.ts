@@ -11,7 +11,7 @@ import { OVERTAKEN_MS } from './dispatch.ts'
 
 export class Stall {
   /** Since when the worker has had requests without answering any. */
-  #since = 0
+  since = 0
   readonly #gaps = new Pace()
   /** The longest recent gap at the time of the last reply. It must not fade while the worker is silent. */
   #usual = 0
@@ -19,12 +19,12 @@ export class Stall {
 
   /** The worker had no unanswered request, and gets one. */
   begin(now: number): void {
-    this.#since = now
+    this.since = now
     this.#overtakenAt = null
   }
 
   replied(now: number): void {
-    this.#gaps.answered(now - this.#since, now)
+    this.#gaps.answered(now - this.since, now)
     this.#usual = this.#gaps.ms(now)
     this.begin(now)
   }
@@ -35,7 +35,7 @@ export class Stall {
    * @param patienceMs the silence that is allowed to a worker whose replies were quick
    */
   check(now: number, repliedAt: number, patienceMs: number): boolean {
-    if (repliedAt - this.#since < patienceMs + 2 * this.#usual) return false
+    if (repliedAt - this.since < patienceMs + 2 * this.#usual) return false
     // If all workers have waited for the same thing, this one is about to reply too.
     this.#overtakenAt ??= now
     return now - this.#overtakenAt >= OVERTAKEN_MS

@@ -258,7 +258,7 @@ export type Acks = {
 export type Urgency = {
   /** Until this time, none may. */
   until: number
-  /** Whether the last message may still be held back for some member. */
+  /** Whether a message may have been held back since the last ack to all members. */
   isHolding: boolean
   /** What the last ack said. */
   have: Seqs

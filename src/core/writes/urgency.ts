@@ -11,7 +11,7 @@ import type { Replica } from '../state.ts'
 /** After somebody has waited for the order, no message is late for this long, ms. */
 const HURRY_MS = 100
 /** With more bytes of lines than this, waking a server is the smaller part of the cost. */
-const FEW_BYTES = 4096
+const FEW_BYTES = 16 * 1024
 
 /** The public files whose events no client waits to see ordered. */
 export function patientLogs({ services, logs }: Application): Set<string> {
@@ -35,8 +35,8 @@ const isCalm = (r: Replica): boolean =>
 
 /** The members that need own events at once; null for all. Those that have most of them on disk are chosen. */
 export function needEvents(r: Replica, bytes: number): Instance[] | null {
-  r.urgency.isHolding = bytes < FEW_BYTES && isCalm(r)
-  if (!r.urgency.isHolding) return null
+  if (bytes >= FEW_BYTES || !isCalm(r)) return null
+  r.urgency.isHolding = true
   const { origin } = r.own!
   const peers = [...r.peers.values()].sort((a, b) => (b.have.get(origin) ?? 0) - (a.have.get(origin) ?? 0))
   return peers.slice(0, r.installed!.view.quorum - 1).map(({ member }) => member.instance)

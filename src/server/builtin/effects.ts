@@ -49,7 +49,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
     switch (effect.type) {
       case 'broadcast': {
         const body = encode(replicaEnvelope(effect.message, time.now()))
-        peers.sendAll(body, effect.soon)
+        peers.sendAll(body, { soon: effect.soon ?? null, isAck: effect.message.type === 'ack' })
         // Anybody may subscribe to the servers' messages.
         if (publisher.wanted(topic) && isPublic(effect.message)) publisher.publish(topic, body)
         return null

@@ -5,6 +5,7 @@
  * lost; then it is sent again. If a direct link fails, messages go through the proxy too (route/).
  */
 
+import { createLate, LATE_MS } from '../../core/writes/late.ts'
 import { trace } from '../../platform/logger/trace.ts'
 import { clusterGate } from '../../platform/net/gates.ts'
 import { createPortLog } from '../../platform/net/zmtp/port-log.ts'
@@ -19,7 +20,6 @@ import {
 } from '../../protocol/replica.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
 import { hasNoLinks, overNetwork } from '../faults.ts'
-import { createLate } from './late.ts'
 import { MESSAGE_BYTES, type Receivers, receiveMessage } from './receive.ts'
 import type { ProxyAccess } from './route/carrier.ts'
 import { createRoute } from './route/route.ts'
@@ -44,14 +44,17 @@ export type PeersOptions = Receivers & {
   onRequest(body: Buffer): Promise<Uint8Array>
 }
 
+/** With `soon`, all other servers get the message a few milliseconds later (core/writes/late.ts). */
+type Urgency = { soon: readonly Instance[] | null; isAck: boolean }
+
 export type Peers = {
   /** The endpoint on which this server listens for the others. */
   readonly endpoint: string
   send(to: Instance, message: ReplicaMessage): void
   /** Sends an encoded message of another kind. */
   sendBody(to: Instance, body: Uint8Array): void
-  /** Broadcasts an encoded message. @param soon if given, all other servers get it a few milliseconds later */
-  sendAll(body: Uint8Array, soon?: readonly Instance[] | null): void
+  /** Broadcasts an encoded message. */
+  sendAll(body: Uint8Array, urgency?: Urgency): void
   /** Gives all sent messages to the kernel now. Call this before something that takes long. */
   flush(): void
   /** Sets the list of the other servers. */
@@ -131,11 +134,14 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
     route.send(to, body)
   })
   const sendBody = (to: Instance, body: Uint8Array): void => sendTo(body, to)
-  const late = createLate((peer: Peer, body) => put(peer, [body]))
-  const sendToAll = overNetwork((body, soon: readonly Instance[] | null) => {
+  const late = createLate<Peer, Uint8Array>(
+    (peer, body) => put(peer, [body]),
+    () => setTimeout(late.release, LATE_MS).unref(),
+  )
+  const sendToAll = overNetwork((body, { soon, isAck }: Urgency) => {
     for (const peer of isDirect() ? listeners : []) {
-      if (soon === null || soon.some((server) => callers.get(server) === peer)) late.send(peer, body)
-      else late.hold(peer, body)
+      const isSoon = soon === null || soon.some((server) => callers.get(server) === peer)
+      late.pass(peer, body, { isAck, isSoon })
     }
     route.send(null, body)
   })
@@ -144,7 +150,7 @@ export async function createPeers(context: ServerContext, options: PeersOptions)
     endpoint: listener.endpoint,
     send: (to, message) => sendBody(to, encode(replicaEnvelope(message, time.now()))),
     sendBody,
-    sendAll: (body, soon = null) => sendToAll(body, soon),
+    sendAll: (body, urgency = { soon: null, isAck: false }) => sendToAll(body, urgency),
     flush() {
       for (const peer of listeners) peer.flush()
     },

@@ -3,11 +3,16 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { createBackEnd } from '../../../src/broker/backend.ts'
 import { Dispatch, type Request } from '../../../src/broker/dispatch.ts'
+import { Turns } from '../../../src/broker/turns.ts'
 import { dial } from '../../../src/platform/net/zmtp/zmtp.ts'
+import { encode } from '../../../src/protocol/codec.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
 import { waitFor } from '../../support/wait.ts'
 
-/** Three workers that answer everything except `hang`. */
+const PUBLISH = { service: 'publish', data: {} }
+const HANG = encode({ service: 'publish', data: 'hang' })
+
+/** Three workers that answer everything except HANG. */
 async function setUp(t: TestContext, options: { keepsTurns?: boolean } = { keepsTurns: true }) {
   const url = `tcp://127.0.0.1:${(await freePorts(1))[0]}`
   const table = new Dispatch({ redispatchMs: 500, maxRequests: 10_000, maxBytes: 1 << 20 })
@@ -23,15 +28,15 @@ async function setUp(t: TestContext, options: { keepsTurns?: boolean } = { keeps
   })
   t.after(() => backEnd.close())
   for (let i = 0; i < 3; i++) {
-    const onMessage = (frames: Buffer[]): unknown => String(frames[0]) === 'hang' || line.send(frames)
+    const onMessage = (frames: Buffer[]): unknown => HANG.equals(frames[0]!) || line.send(frames)
     const line: ReturnType<typeof dial> = dial(url, { heartbeats: false, onMessage, onRoom() {} })
     t.after(() => line.close())
   }
   await waitFor(() => backEnd.workers === 3, 'the workers')
   /** Before this moment, so never long after the last reply. */
   const begun = performance.now()
-  const send = (text: string, more: Partial<Request> = {}): Request => {
-    const request = Object.assign(table.add(0, [], Buffer.from(text), 1, begun), more)
+  const send = (body: Buffer, more: Partial<Request> = {}): Request => {
+    const request = Object.assign(table.add(0, [], body, 1, begun), more)
     backEnd.send(request)
     return request
   }
@@ -41,7 +46,7 @@ async function setUp(t: TestContext, options: { keepsTurns?: boolean } = { keeps
     while (workers.length < times)
       await new Promise<void>((resolve) => {
         onReply = resolve
-        workers.push(send('sum', more()).worker)
+        workers.push(send(encode(PUBLISH), more()).worker)
       })
     return workers
   }
@@ -49,7 +54,8 @@ async function setUp(t: TestContext, options: { keepsTurns?: boolean } = { keeps
   return { send, call }
 }
 
-const afterPause = (): Partial<Request> => ({ cameAt: performance.now() + 5 })
+let pauses = 0
+const afterPause = (): Partial<Request> => ({ cameAt: performance.now() + 6 * ++pauses })
 
 /** How many requests each turn had. */
 function turnsOf(workers: readonly number[]): number[] {
@@ -60,33 +66,57 @@ function turnsOf(workers: readonly number[]): number[] {
 
 const ones = (length: number): number[] => Array(length).fill(1)
 
-test('in a long streak of single requests, the servers take turns with 256 at a time', async (t) => {
+test('in a stream of single publications, the servers take turns with 1,024 at a time', async (t) => {
   const { call } = await setUp(t)
-  const workers = await call(800)
-  assert.deepEqual(turnsOf(workers), [...ones(63), 192, 256, 256, 33])
-  assert.equal(new Set(workers.slice(255)).size, 3)
+  const workers = await call(2100)
+  assert.deepEqual(turnsOf(workers), [...ones(63), 960, 1024, 53])
+  assert.equal(new Set(workers.slice(63)).size, 3)
   assert.deepEqual(turnsOf([workers.at(-1)!, ...(await call(1, afterPause)), ...(await call(10))]), ones(12))
 })
 
-test("requests at a person's pace and short bursts take turns one by one", async (t) => {
+test("publications at a person's pace and short bursts take turns one by one", async (t) => {
   const { call } = await setUp(t)
   const workers = await call(80, afterPause)
   for (let burst = 0; burst < 3; burst++) workers.push(...(await call(1, afterPause)), ...(await call(64)))
   assert.deepEqual(turnsOf(workers), ones(workers.length))
 })
 
-test('batches take turns one by one, and so do the requests for routed workers', async (t) => {
-  assert.deepEqual(turnsOf(await (await setUp(t)).call(80, () => ({ count: 2 }))), ones(80))
+test('batches and other services take turns one by one, and so do the requests for routed workers', async (t) => {
+  const { call } = await setUp(t)
+  for (const body of [encode([PUBLISH, PUBLISH]), encode({ service: 'publisher' }), encode({ service: 'sum' })])
+    assert.deepEqual(turnsOf(await call(80, () => ({ body }))), ones(80))
   assert.deepEqual(turnsOf(await (await setUp(t, {})).call(80)), ones(80))
 })
 
-test('a turn ends when its server owes a reply, and when a request is sent again or was handed back', async (t) => {
-  const { call, send } = await setUp(t)
+test('a publication that is sent again or was handed back goes to another server', async (t) => {
+  const { call } = await setUp(t)
   for (const again of [{ attempts: 1 }, { returned: 1 }]) {
     const worker = (await call(70)).at(-1)!
     assert.notEqual((await call(1, () => ({ ...again, worker })))[0], worker)
   }
+})
+
+test('a turn ends when its server owes 256 replies', async (t) => {
+  const { call, send } = await setUp(t)
   const last = (await call(70)).at(-1)!
-  assert.equal(send('hang').worker, last)
-  assert.ok(!(await call(80)).includes(last))
+  const workers = Array.from({ length: 260 }, () => send(HANG).worker)
+  assert.deepEqual([workers[0], turnsOf(workers)], [last, [256, 4]])
+})
+
+test('a turn ends when its server has owed a reply for 50 ms, or has gone', () => {
+  const table = new Dispatch({ redispatchMs: 500, maxRequests: 10_000, maxBytes: 1 << 20 })
+  const workers = [0, 1, 2].map(() => ({ unanswered: 0, stall: { since: 0 } }))
+  const turns = new Turns<(typeof workers)[number]>()
+  let chosen = 0
+  const next = () => workers[chosen++ % 3]!
+  const choose = (at: number, hasRoom = true) =>
+    turns.choose(table.add(0, [], encode(PUBLISH), 1, at), at, next, () => hasRoom)!
+  for (let i = 0; i < 70; i++) choose(0)
+  const first = choose(0)
+  first.unanswered = 1
+  assert.equal(choose(49), first)
+  const second = choose(50)
+  assert.notEqual(second, first)
+  assert.equal(choose(51), second)
+  assert.notEqual(choose(52, false), second)
 })

@@ -43,7 +43,7 @@ test('long events go to all at once, and so does an ack that is sent because tim
   const { servers, ask, pass } = startReplicas(3)
   pass(500)
   assert.deepEqual(broadcasts(servers[0]!.effects), [['ack', ALL]])
-  assert.equal(eventsTo(ask(1, publish('a', 'x'.repeat(4096)))), ALL)
+  assert.equal(eventsTo(ask(1, publish('a', 'x'.repeat(16_384)))), ALL)
 })
 
 for (const [what, request] of [

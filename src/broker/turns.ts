@@ -1,0 +1,50 @@
+/**
+ * Long turns. Servers take turns with every request, except in a stream of single publications. There one server takes
+ * many in a row: their events then travel and reach the disks together, and a server that the quorum does not need can
+ * sleep (core/writes/urgency.ts). Pure: time is an argument.
+ */
+import { isAt } from '../protocol/carried.ts'
+import type { Request } from './dispatch.ts'
+
+/** A publication belongs to a stream if it comes this soon after the last one or after a reply, ms. */
+const FOLLOWS_MS = 5
+/** So many publications of a stream take turns one by one, as those of a short script do. */
+const STREAM_FROM = 64
+const TURN_REQUESTS = 1024
+/** A turn ends early if its server owes so many replies, or has owed one for this long. */
+const MAX_OWED = 256
+const PATIENCE_MS = 50
+
+const PUBLISH = Buffer.from('\xa7service\xa7publish', 'latin1')
+
+export type Taker = { unanswered: number; stall: { readonly since: number } }
+
+export class Turns<Worker extends Taker> {
+  #length = 0
+  #cameAt = 0
+  #worker: Worker | null = null
+
+  /**
+   * @param repliedAt the time of the last reply from any worker
+   * @param next chooses a worker as for any other request
+   * @param hasRoom whether a worker is connected and not full
+   */
+  choose(
+    request: Request,
+    repliedAt: number,
+    next: () => Worker | null,
+    hasRoom: (worker: Worker) => boolean,
+  ): Worker | null {
+    const { body, cameAt, attempts, returned } = request
+    if (attempts + returned > 0 || body[0]! >> 4 !== 8 || !isAt(body, 1, PUBLISH)) return next()
+    this.#length = cameAt - Math.max(repliedAt, this.#cameAt) < FOLLOWS_MS ? this.#length + 1 : 0
+    this.#cameAt = cameAt
+    const worker = this.#worker
+    const goesOn = this.#length > STREAM_FROM && this.#length % TURN_REQUESTS !== 0
+    if (!goesOn || worker === null || !hasRoom(worker) || isBehind(worker, cameAt)) this.#worker = next()
+    return this.#worker
+  }
+}
+
+const isBehind = ({ unanswered, stall }: Taker, now: number): boolean =>
+  unanswered >= MAX_OWED || (unanswered > 0 && now - stall.since >= PATIENCE_MS)
