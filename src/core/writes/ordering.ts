@@ -16,10 +16,10 @@ import {
   codeOfRefusal,
   createLineWriter,
   DUPLICATE,
+  lendLines,
   type ParsedLine,
   REFUSALS,
   SKIPPED,
-  lendLines,
 } from '../records/lines.ts'
 import type { Replica } from '../state.ts'
 import { settle } from './answers.ts'
@@ -42,6 +42,7 @@ import {
 export function orderEvents(r: Replica): void {
   if (!r.active) return
   const bound = promiseOfAll(r)
+  const from = r.position
   for (;;) {
     const events = nextOrigin(r)
     if (events === null) break
@@ -51,6 +52,8 @@ export function orderEvents(r: Replica): void {
     order(r, events, event, seq)
   }
   flushWriters(r)
+  // The sooner events are released, the more of them die young, which costs the garbage collector nothing.
+  if (r.position > from) releaseEvents(r)
 }
 
 /**

@@ -1,7 +1,5 @@
 /** The settings of V8 for a process that runs for long. */
 import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
-import { sweepWith } from '../base/sweep.ts'
 
 /** Call this after the modules are loaded. Otherwise V8 optimizes the code that loads them, for nothing. */
 export function tuneV8(): void {
@@ -13,8 +11,4 @@ export function tuneV8(): void {
   // requests were answered as fast as possible.
   const isOldV8 = Number.parseInt(process.versions.node, 10) < 22
   setFlagsFromString(isOldV8 ? '--interrupt-budget=10000' : '--invocation-count-for-turbofan=1000')
-  if (process.env.V8F) for (const f of process.env.V8F.split(' ')) setFlagsFromString(f)
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc') as (options: { type: 'minor' }) => void
-  sweepWith(() => collect({ type: 'minor' }))
 }

@@ -26,6 +26,11 @@ import { createTally } from './tally.ts'
 const MAX_UNANSWERED = 20_000
 /** With this many bytes in the bodies of unanswered requests, no more are read. */
 const MAX_BYTES = 8 << 20
+/**
+ * The same for batches that have stayed bytes. More would not keep the disks busier, but every server would hold them
+ * until they are ordered, and copy them at each checkpoint.
+ */
+const MAX_RAW_BYTES = 2 << 20
 /** The time per turn of the event loop for requests that are answered on arrival. All others go to the replica. */
 const EARLY_ANSWERS_MS = 5
 /** When a connection is closed: the time allowed for making the last replies. */
@@ -74,6 +79,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   let draining = false
   let unanswered = 0
   let bytes = 0
+  let rawBytes = 0
   /** Whether reading has stopped. */
   let stopped = false
   const answerEarly = createEarlyAnswer(options.app, clock)
@@ -85,7 +91,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   }))
 
   const isOpen = (): boolean => {
-    stopped = draining || unanswered >= MAX_UNANSWERED || bytes >= MAX_BYTES
+    stopped = draining || unanswered >= MAX_UNANSWERED || bytes >= MAX_BYTES || rawBytes >= MAX_RAW_BYTES
     return !stopped
   }
   const resume = (): void => {
@@ -100,6 +106,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     const letGo = (): void => {
       unanswered -= count
       bytes -= size
+      if (raw !== null) rawBytes -= size
       if (stopped && isOpen()) setImmediate(resume)
     }
     const reply = (done: Batch): Frames => {
@@ -131,6 +138,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     trace.tag(tracedIds)
     if (requests.length > 0) options.onRequests(requests)
     if (raw === null) return
+    rawBytes += size
     const open = (): ClientRequest[] =>
       toRequests(Object.assign(batch, decodeBody(raw.body, complain)), message.stamp, answerEarly)
     options.onRaw?.({ raw, replyTo: { batch, index: 0 } satisfies ReplyTo, stamp: carried, open })

@@ -5,7 +5,6 @@
 import type { Socket } from 'node:net'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { everySecond } from '../../base/every-second.ts'
-import { noteTraffic } from '../../base/sweep.ts'
 import type { Framing } from './framing.ts'
 import { type Handshake, KeyRefusal, type Side, shakeHands } from './handshake.ts'
 import { Inlet } from './inlet.ts'
@@ -324,7 +323,6 @@ export class Peer {
         throw new Error(`it sent a message of more than ${MESSAGE_FRAMES} frames`)
       if ((flags & MORE) !== 0) continue
       const message = this.#frames
-      noteTraffic(this.#frameBytes)
       this.#hasSpoken = true
       this.#frames = []
       this.#frameBytes = 0
@@ -345,7 +343,6 @@ export class Peer {
     this.#rest = piece === bytes ? null : bytes.subarray(WRITE_BYTES)
     this.givenAt = performance.now()
     this.#given = piece.length
-    noteTraffic(piece.length)
     this.#socket.write(piece, this.#written)
   }
 
