@@ -1,7 +1,6 @@
 /** Carries out the core's effects: disk, other servers, clients, subscribers, ref, log output. */
 import type { Replica } from '../../core/replica.ts'
 import type { Effect, Input } from '../../core/types.ts'
-import { makeCopied } from '../../core/views/copy.ts'
 import { trace } from '../../platform/logger/trace.ts'
 import type { Store } from '../../platform/store/store.ts'
 import { encode } from '../../protocol/codec.ts'
@@ -13,14 +12,9 @@ import type { Intake } from '../clients/intake.ts'
 import { createOutcomes } from '../clients/outcomes.ts'
 import type { Publisher } from '../clients/publisher.ts'
 import type { ServerContext } from '../context.ts'
-import { complainOfDamage } from '../peers/file-service.ts'
 import type { Peers } from '../peers/peers.ts'
 import type { Effects } from '../steps.ts'
-
-/** The number of bytes of public lines in one piece for a server that copies. */
-const COPY_BYTES = 512 * 1024
-/** The maximum number of pieces read at the same time. A server whose request is ignored asks again. */
-const MAX_COPIES = 4
+import { createCopySender } from './copies.ts'
 
 export type EffectsOptions = {
   replica: Replica
@@ -136,25 +130,6 @@ function createAnnouncer({ messages }: ServerContext): Effects<Input, Effect>['a
       if (announced.has(message)) continue
       announced.add(message)
       messages.sent(`server>server ${message.type}`, message.instance, message.clock)
-    }
-  }
-}
-
-/** Sends public lines to servers that copy them, a few pieces at a time. */
-function createCopySender({ messages, complain }: ServerContext, { replica, store, peers }: EffectsOptions) {
-  let giving = 0
-  return async ({ to, from, upTo, view }: Extract<Effect, { type: 'copy' }>): Promise<void> => {
-    if (giving >= MAX_COPIES) return
-    giving++
-    try {
-      const lines = await store.copy(from, upTo, COPY_BYTES)
-      const message = makeCopied(replica, from, lines, view)
-      messages?.sent('server>server copied', message.instance, message.clock)
-      peers.send(to, message)
-    } catch (error) {
-      complainOfDamage(complain, error as Error)
-    } finally {
-      giving--
     }
   }
 }
