@@ -2,10 +2,11 @@
  * Reads a batch of replies that all have the same data, as those to writes do. The data is decoded once, and the
  * services and ids, which the library does not use, are not decoded at all.
  */
+
+import { afterSame, viewOf } from '../core/records/bytes.ts'
 import { isAt, skip } from '../protocol/carried.ts'
 import { decode } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
-import { isRepeated, viewOf } from './repeats.ts'
 
 const SERVICE = Buffer.from('\x83\xa7service', 'latin1')
 const ID = Buffer.from('\xa2id', 'latin1')
@@ -27,7 +28,7 @@ export function readAlike(body: Buffer): Data[] | null {
   for (let i = 0; i < count; i++) {
     at = after(body, afterText(body, after(body, afterText(body, after(body, at, SERVICE)), ID)), DATA)
     if (at === -1) return null
-    if (data === null || !isRepeated(view, dataAt, at, size)) {
+    if (data === null || afterSame(view, at, dataAt, dataAt + size) < 0) {
       // The last reply differs, because it has the clock of the message (protocol/carried.ts).
       const end = i === 0 || i === count - 1 ? skip(body, at) : -1
       data = end === -1 ? null : readFlat(body.subarray(at, end))

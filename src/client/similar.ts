@@ -2,11 +2,12 @@
  * Decodes an array of maps that have the same keys and mostly the same values, as the publications of one batch do.
  * Each map begins as a copy of the one before, and only the values that differ are decoded.
  */
+
+import { afterSame, viewOf } from '../core/records/bytes.ts'
 import { skip } from '../protocol/carried.ts'
 import { decode } from '../protocol/codec.ts'
 import { type Data, isDeeper, isMap } from '../protocol/envelope.ts'
 import { LIMITS } from '../protocol/limits.ts'
-import { isRepeated, viewOf } from './repeats.ts'
 
 /** An entry of the first map: where its key and its value begin, and where it ends. */
 type Entry = { name: string; keyAt: number; valueAt: number; end: number }
@@ -30,8 +31,8 @@ export function readSimilar(body: Buffer): Data[] | null {
     if (body[at++] !== body[3]) return null
     const map = { ...first }
     for (const { name, keyAt, valueAt, end } of entries) {
-      if (isRepeated(view, keyAt, at, end - keyAt)) at += end - keyAt
-      else if (!isRepeated(view, keyAt, at, valueAt - keyAt)) return null
+      if (afterSame(view, at, keyAt, end) >= 0) at += end - keyAt
+      else if (afterSame(view, at, keyAt, valueAt) < 0) return null
       else at = readValue(body, at + valueAt - keyAt, map, name)
       if (at === -1) return null
     }

@@ -153,13 +153,14 @@ export type WriteService<State> = Base &
      * events.
      */
     publication?: { topic(body: Data): string; map(body: Data): Data }
-    /**
-     * A field with a text that the service only passes on, which lets its batches stay bytes (core/raw). Any text within
-     * the limit must be valid, nothing else may depend on it, and it must be the last value of the body and of the
-     * publication. Plug-ins cannot set it.
-     */
-    verbatim?: string
   }
+
+/**
+ * A `durable` service whose batches may stay bytes (core/raw); plug-ins cannot be one. `verbatim` names a field with a
+ * text that the service only passes on: any text within the limit is valid, nothing else depends on it, and it is the
+ * last value of the body and of the publication.
+ */
+export type Verbatim = { verbatim: string }
 
 /**
  * `ack` says when and from what a request is answered:

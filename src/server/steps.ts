@@ -6,7 +6,7 @@
 
 import type { ClientRequest, RawRequest } from '../core/types.ts'
 import type { Application } from '../protocol/service.ts'
-import { handBack } from './clients/hand-back.ts'
+import { countOf, handBack } from './clients/hand-back.ts'
 import type { ClusterTime } from './time.ts'
 
 type Requests<Request> = { type: 'requests'; requests: Request[]; time: number }
@@ -23,7 +23,7 @@ export type Effects<Input, Effect> = {
 export type Steps<Input, Request = ClientRequest> = {
   /** Gives an input to the core in this turn of the event loop. */
   post(input: Input): void
-  /** Gives requests to the core, as many per step as it has time for. A raw batch counts as one. */
+  /** Gives requests to the core, as many per step as it has time for. A raw batch is never divided. */
   request(requests: readonly Request[]): void
   /** Stops the core. Later inputs are ignored. */
   stop(): void
@@ -62,10 +62,10 @@ export function createSteps<Input, Effect, Request extends ClientRequest | RawRe
     let taking = 0
     inputs = []
     if (requests.length > 0) {
-      const some = requests.length > share ? requests.splice(0, share) : requests
-      if (some === requests) requests = []
-      taking = some.length
-      taken.push({ type: 'requests', requests: some, time: time.now() })
+      let entries = 0
+      do taking += countOf(requests[entries++]!)
+      while (entries < requests.length && taking + countOf(requests[entries]!) <= share)
+      taken.push({ type: 'requests', requests: requests.splice(0, entries), time: time.now() })
     }
     const from = performance.now()
     const todo = step(from, taken)
@@ -82,7 +82,7 @@ export function createSteps<Input, Effect, Request extends ClientRequest | RawRe
     if (stopped) return
     do runOnce()
     while (inputs.length > 0 && !stopped)
-    if (requests.length > share) requests = handBack(requests, share, isWrite)
+    if (requests.reduce((sum, one) => sum + countOf(one), 0) > share) requests = handBack(requests, share, isWrite)
     if (requests.length > 0) schedule()
   }
   const schedule = (): void => {

@@ -41,9 +41,9 @@ export function afterSame(from: DataView, at: number, start: number, end: number
 }
 
 /** From this length on, a call of Node is faster than a loop. */
-export const NATIVE_FROM = 256
+const NATIVE_FROM = 256
 
-export const sliceOf = (view: DataView, start: number, end: number): Uint8Array =>
+const sliceOf = (view: DataView, start: number, end: number): Uint8Array =>
   new Uint8Array(view.buffer, view.byteOffset + start, end - start)
 
 /** @returns where the copy ends */

@@ -4,6 +4,7 @@ import type { Effect } from '../../core/types.ts'
 import { makeCopied } from '../../core/views/copy.ts'
 import type { CopiedLines } from '../../platform/files/copy.ts'
 import type { Store } from '../../platform/store/store.ts'
+import type { Instance } from '../../protocol/replica.ts'
 import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import type { Peers } from '../peers/peers.ts'
@@ -12,6 +13,8 @@ import type { Peers } from '../peers/peers.ts'
 const COPY_BYTES = 768 * 1024
 /** The maximum number of pieces read at the same time. A server whose request is ignored asks again. */
 const MAX_COPIES = 4
+/** How long a piece that was read ahead is kept, ms. */
+const AHEAD_MS = 1000
 
 type CopyEffect = Extract<Effect, { type: 'copy' }>
 
@@ -20,13 +23,24 @@ export function createCopySender(
   { replica, store, peers }: { replica: Replica; store: Pick<Store, 'copy'>; peers: Pick<Peers, 'send'> },
 ): (effect: CopyEffect) => Promise<void> {
   let giving = 0
-  /** The piece after the last one that was sent. It is read while the other server checks that one. */
-  let ahead: { from: number; lines: Promise<CopiedLines | null> } | null = null
+  /** For each server, the piece after the last one that it got. It is read while that server checks the last one. */
+  const ahead = new Map<Instance, { from: number; lines: Promise<CopiedLines | null>; timer: NodeJS.Timeout }>()
 
-  const read = async ({ from, upTo }: CopyEffect): Promise<CopiedLines> => {
-    const ready = ahead?.from === from ? ahead.lines : null
-    ahead = null
-    const lines = await ready
+  const forget = (to: Instance): void => {
+    clearTimeout(ahead.get(to)?.timer)
+    ahead.delete(to)
+  }
+  const readAhead = (to: Instance, from: number, upTo: number): void => {
+    forget(to)
+    if (ahead.size >= MAX_COPIES) return
+    // If this fails, the piece is read again when it is asked for, and the error is reported then.
+    const lines = store.copy(from, upTo, COPY_BYTES).catch(() => null)
+    ahead.set(to, { from, lines, timer: setTimeout(forget, AHEAD_MS, to).unref() })
+  }
+  const read = async ({ to, from, upTo }: CopyEffect): Promise<CopiedLines> => {
+    const ready = ahead.get(to)
+    forget(to)
+    const lines = ready?.from === from ? await ready.lines : null
     return lines !== null && lines.to > from && lines.to <= upTo ? lines : store.copy(from, upTo, COPY_BYTES)
   }
   return async (effect) => {
@@ -37,9 +51,7 @@ export function createCopySender(
       const message = makeCopied(replica, effect.from, lines, effect.view)
       messages?.sent('server>server copied', message.instance, message.clock)
       peers.send(effect.to, message)
-      // If this fails, the piece is read again when it is asked for, and the error is reported then.
-      if (lines.to > effect.from && lines.to < effect.upTo)
-        ahead = { from: lines.to, lines: store.copy(lines.to, effect.upTo, COPY_BYTES).catch(() => null) }
+      if (lines.to > effect.from && lines.to < effect.upTo) readAhead(effect.to, lines.to, effect.upTo)
     } catch (error) {
       complainOfDamage(complain, error as Error)
     } finally {

@@ -86,8 +86,8 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   const readRaw = createRawReader(options.app)
   const tally = createTally(options.app)
   measure(() => ({
-    queue_length: { requests: unanswered, request_bytes: bytes },
-    queue_limit: { requests: MAX_UNANSWERED, request_bytes: MAX_BYTES },
+    queue_length: { requests: unanswered, request_bytes: bytes, raw_bytes: rawBytes },
+    queue_limit: { requests: MAX_UNANSWERED, request_bytes: MAX_BYTES, raw_bytes: MAX_RAW_BYTES },
   }))
 
   const isOpen = (): boolean => {
@@ -103,11 +103,14 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     const size = message.body.length
     const cameAt = performance.now()
     let tracedIds: string[] | null = null
+    const endRaw = (): void => {
+      if (batch.raw !== null) rawBytes -= size
+      if (stopped && isOpen()) setImmediate(resume)
+    }
     const letGo = (): void => {
       unanswered -= count
       bytes -= size
-      if (raw !== null) rawBytes -= size
-      if (stopped && isOpen()) setImmediate(resume)
+      endRaw()
     }
     const reply = (done: Batch): Frames => {
       letGo()
@@ -139,8 +142,10 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     if (requests.length > 0) options.onRequests(requests)
     if (raw === null) return
     rawBytes += size
-    const open = (): ClientRequest[] =>
-      toRequests(Object.assign(batch, decodeBody(raw.body, complain)), message.stamp, answerEarly)
+    const open = (): ClientRequest[] => {
+      endRaw()
+      return toRequests(Object.assign(batch, decodeBody(raw.body, complain)), message.stamp, answerEarly)
+    }
     options.onRaw?.({ raw, replyTo: { batch, index: 0 } satisfies ReplyTo, stamp: carried, open })
   }
   const openLink = (url: string): Link => {

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
-import { writeService } from '../../protocol/service.ts'
+import { type Verbatim, writeService } from '../../protocol/service.ts'
 import { name, text } from '../schema.ts'
 import type { ChatState } from './state.ts'
 
@@ -30,4 +30,4 @@ const service = writeService({
 })
 
 /** Course rule ◆: publishes a message in a channel. */
-export const publish: typeof service = { ...service, verbatim: 'message' }
+export const publish: typeof service & Verbatim = { ...service, verbatim: 'message' }

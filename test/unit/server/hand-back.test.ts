@@ -1,10 +1,15 @@
 /** Which requests stay when there are more than fit into the next step, and how large the next step is. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ClientRequest } from '../../../src/core/types.ts'
+import type { RawBatch } from '../../../src/core/raw/batch.ts'
+import type { ClientRequest, RawRequest } from '../../../src/core/types.ts'
+import type { Application } from '../../../src/protocol/service.ts'
 import { handBack } from '../../../src/server/clients/hand-back.ts'
 import { answerFound, type Batch, type ReplyTo } from '../../../src/server/clients/replies.ts'
-import { nextShare } from '../../../src/server/steps.ts'
+import { createSteps, nextShare } from '../../../src/server/steps.ts'
+import { createTime } from '../../../src/server/time.ts'
+import { createApplication } from '../../../src/services/index.ts'
+import { waitFor } from '../../support/wait.ts'
 
 const isWrite = (service: string): boolean => service === 'publish'
 let given: string[] = []
@@ -65,6 +70,31 @@ test('the answers of a body that is handed back are released, including later on
 
 test('a body that the broker forbids handing back stays', () => {
   assert.deepEqual(split(1, body('a', 3, { fixed: true }), body('b', 1)), { stays: ['a'], goes: ['b'] })
+})
+
+function rawBatch(name: string, count: number): RawRequest {
+  const replyTo = body(name, 1)[0]!.replyTo as ReplyTo
+  const raw = { count } as RawBatch
+  Object.assign(replyTo.batch, { raw, requests: [] })
+  return { raw, replyTo, stamp: 0, open: assert.fail }
+}
+
+test('a raw batch counts as its requests in a step, and is taken or handed back whole', async () => {
+  given = []
+  const counts: number[][] = []
+  const steps = createSteps<never, never, RawRequest>(
+    (_, inputs) => {
+      for (const { requests } of inputs) counts.push(requests.map(({ raw }) => raw.count))
+      return []
+    },
+    createApplication() as Application,
+    createTime(),
+    { announce: null, carryOut: () => null, stepDone() {} },
+  )
+  steps.request([900, 901, 902, 903, 904].map((count) => rawBatch(`of ${count}`, count)))
+  await waitFor(() => counts.flat().length + given.length === 5, 'all batches')
+  assert.deepEqual(counts[0], [900, 901])
+  assert.equal(given.at(-1), 'of 904')
 })
 
 test('a step takes as many requests as it can finish in time, and soon takes all again', () => {

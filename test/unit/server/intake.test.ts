@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { createClock } from '../../../src/core/lamport.ts'
-import type { ClientRequest } from '../../../src/core/types.ts'
+import type { ClientRequest, RawRequest } from '../../../src/core/types.ts'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { clusterGate } from '../../../src/platform/net/gates.ts'
 import { listen, type Peer } from '../../../src/platform/net/zmtp/zmtp.ts'
@@ -20,7 +20,7 @@ import { waitFor } from '../../support/wait.ts'
 const HOST = { server: 'server-1', version: '0', node: '20', os: 'linux', uptimeSeconds: () => 1 }
 const EMPTY = Buffer.alloc(0)
 
-test('a quick request that needs no replica is answered on arrival, and still advances the clock', async (t) => {
+async function setUp(t: TestContext) {
   const app = createApplication(HOST, []) as Application
   const { schema } = app.services.get('info')!
   const slow = statelessService({
@@ -48,7 +48,8 @@ test('a quick request that needs no replica is answered on arrival, and still ad
     onMessage: ([, stamp, , body]) => replies.push({ stamp: stamp!, body: decode(body!) as Envelope }),
   })
   t.after(() => broker.close())
-  let exchanged = 0
+  const counted = { exchanged: 0 }
+  const raws: RawRequest[] = []
   const context: ServerContext = {
     ...owner,
     name: 'server',
@@ -63,8 +64,9 @@ test('a quick request that needs no replica is answered on arrival, and still ad
     urls: [broker.endpoint],
     app: { ...app, services },
     onRequests: (requests) => passedOn.push(...requests),
+    onRaw: (request) => raws.push(request),
     onExchange: (messages) => {
-      exchanged += messages
+      counted.exchanged += messages
     },
   })
   t.after(() => intake.disconnect())
@@ -72,13 +74,17 @@ test('a quick request that needs no replica is answered on arrival, and still ad
   await waitFor(() => server !== null, 'the server')
   const ask = (body: unknown, at: number): void =>
     server!.send([Buffer.from('client'), writeStamp(Buffer.alloc(8), 1, at), EMPTY, Buffer.from(encode(body))])
+  return { ask, intake, passedOn, raws, replies, counted }
+}
 
+test('a quick request that needs no replica is answered on arrival, and still advances the clock', async (t) => {
+  const { ask, intake, passedOn, replies, counted } = await setUp(t)
   ask({ service: 'sum', id: 'one', data: { a: 1, b: 2, clock: 40 } }, 41)
   await waitFor(() => replies.length === 1, 'the sum')
   const { stamp, body } = replies[0]!
   const { data, id } = body as Envelope
   assert.deepEqual([id, data.result, data.clock, stampClock(stamp)], ['one', 3, 42, 42])
-  assert.deepEqual([passedOn.length, intake.unanswered, exchanged], [0, 0, 2])
+  assert.deepEqual([passedOn.length, intake.unanswered, counted.exchanged], [0, 0, 2])
 
   // A clock that the broker did not believe is judged by the replica.
   ask({ service: 'sum', data: { a: 1, b: 2, clock: 2 ** 40 } }, 50)
@@ -96,4 +102,24 @@ test('a quick request that needs no replica is answered on arrival, and still ad
     ['sucesso', 'late', 'late'],
   )
   assert.equal(intake.unanswered, 0)
+})
+
+test('reading stops at 2 MiB of raw batches, and goes on when one is answered or opened', async (t) => {
+  const { ask, intake, raws, replies } = await setUp(t)
+  const data = { user: 'ana', channel: 'samba', message: 'x'.repeat(60_000) }
+  for (let batch = 0; batch < 6; batch++)
+    ask(
+      Array.from({ length: 12 }, (_, i) => ({ service: 'publish', id: `${batch}-${i}`, data })),
+      1,
+    )
+  const hasRead = async (batches: number): Promise<void> => {
+    await waitFor(() => raws.length >= batches, `${batches} batches`)
+    assert.deepEqual([raws.length, intake.unanswered], [batches, 12 * (batches - replies.length)])
+  }
+  await hasRead(3)
+  assert.equal(raws[0]!.open().length, 12)
+  await hasRead(4)
+  answer(raws[1]!.replyTo as ReplyTo, { data: { status: 'OK' } })
+  await waitFor(() => replies.length === 1, 'the reply')
+  await hasRead(5)
 })
