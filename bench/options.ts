@@ -4,8 +4,7 @@ import { FAILOVER_WORKS, WORKS } from './works.ts'
 
 export const USAGE = `usage: npm run bench -- [options]
 
-  --work publish,sum-1,…   what to measure; by default everything:
-                           ${Object.keys(WORKS).join(', ')};
+  --work publish,sum-1,…   what to measure; by default all works below;
                            failover stands for ${FAILOVER_WORKS.join(', ')}
   --against REVISION       also measures another version of this repository, in turns; prints ratios
   --engines                also measures Compasso on three nodes of etcd and of RabbitMQ; prints ratios
@@ -18,7 +17,12 @@ export const USAGE = `usage: npm run bench -- [options]
   --rounds N               how often each work is measured (3)
   --seconds N              length of a round (4); publish-16k and publish-64k end theirs after 256 MiB
   --quick                  one round of 2 seconds
-  --json                   prints all measurements as JSON`
+  --json                   prints all measurements as JSON
+
+works:
+${Object.entries(WORKS)
+  .map(([key, { title }]) => `  ${key.padEnd(25)}${title}`)
+  .join('\n')}`
 
 export type Options = {
   works: string[]

@@ -63,10 +63,11 @@ export async function createBackEnd({
    */
   let waiting: Request[] = []
 
-  const next = (except: number): Worker | null => {
+  const next = (except: number, after: Worker | null): Worker | null => {
+    const from = after !== null && workers.includes(after) ? workers.indexOf(after) : last
     let best: Worker | null = null
     for (let i = 1; i <= workers.length; i++) {
-      const worker = workers[(last + i) % workers.length]!
+      const worker = workers[(from + i) % workers.length]!
       if (worker.number === except || worker.peer.unsent >= FULL_BYTES) continue
       if (worker.unanswered < (best?.unanswered ?? Infinity)) best = worker
     }
@@ -77,8 +78,8 @@ export async function createBackEnd({
   const hasRoom = (worker: Worker): boolean => worker.peer.unsent < FULL_BYTES && workers.includes(worker)
   /** @returns whether a worker took it */
   const give = (request: Request): boolean => {
-    const usual = (): Worker | null => next(request.worker) ?? next(NO_WORKER)
-    const worker = turns === null ? usual() : turns.choose(request, repliedAt, usual, hasRoom)
+    const usual = (after: Worker | null): Worker | null => next(request.worker, after) ?? next(NO_WORKER, after)
+    const worker = turns === null ? usual(null) : turns.choose(request, repliedAt, usual, hasRoom)
     if (worker === null) return false
     if (worker.unanswered++ === 0) worker.stall.begin(performance.now())
     request.worker = worker.number

@@ -26,22 +26,23 @@ export class Turns<Worker extends Taker> {
 
   /**
    * @param repliedAt the time of the last reply from any worker
-   * @param next chooses a worker as for any other request
+   * @param next chooses the least busy worker; among equals, the next after the given one or after its last choice
    * @param hasRoom whether a worker is connected and not full
    */
   choose(
     request: Request,
     repliedAt: number,
-    next: () => Worker | null,
+    next: (after: Worker | null) => Worker | null,
     hasRoom: (worker: Worker) => boolean,
   ): Worker | null {
     const { body, cameAt, attempts, returned } = request
-    if (attempts + returned > 0 || body[0]! >> 4 !== 8 || !isAt(body, 1, PUBLISH)) return next()
+    if (attempts + returned > 0 || body[0]! >> 4 !== 8 || !isAt(body, 1, PUBLISH)) return next(null)
     this.#length = cameAt - Math.max(repliedAt, this.#cameAt) < FOLLOWS_MS ? this.#length + 1 : 0
     this.#cameAt = cameAt
     const worker = this.#worker
     const goesOn = this.#length > STREAM_FROM && this.#length % TURN_REQUESTS !== 0
-    if (!goesOn || worker === null || !hasRoom(worker) || isBehind(worker, cameAt)) this.#worker = next()
+    // Publications have their own rotation. Otherwise a regular request of a monitor could take every turn of a server.
+    if (!goesOn || worker === null || !hasRoom(worker) || isBehind(worker, cameAt)) this.#worker = next(worker)
     return this.#worker
   }
 }

@@ -1,4 +1,4 @@
-/** Holds back broadcasts that a server does not need at once (urgency.ts). The server and the simulator bring the timer. */
+/** Holds back broadcasts that a server does not need at once (urgency.ts). The caller brings the timer. */
 
 /** No message is held back for longer, ms. */
 export const LATE_MS = 10

@@ -13,7 +13,7 @@ import { checkToken } from './authorise.ts'
 /** @param proven receives the queries for direct messages whose reader has shown a token */
 export function createReaderCheck(tokens: Tokens, state: ChatState, proven: WeakSet<Query>) {
   return ({ batch, index }: ReplyTo, outcome: Outcome): Outcome => {
-    if (batch.raw !== null) return outcome
+    if (batch.raw) return outcome
     const { service, data } = batch.requests[index]!
     if (service === account.name && 'data' in outcome) {
       const user = data.user as string

@@ -81,6 +81,16 @@ test("publications at a person's pace and short bursts take turns one by one", a
   assert.deepEqual(turnsOf(workers), ones(workers.length))
 })
 
+test('publications reach every server, whatever other requests come between them', async (t) => {
+  const { call } = await setUp(t)
+  const workers: number[] = []
+  for (let i = 0; i < 3; i++) {
+    workers.push(...(await call(1, afterPause)))
+    await call(2, () => ({ body: encode({ service: 'history' }) }))
+  }
+  assert.equal(new Set(workers).size, 3)
+})
+
 test('batches and other services take turns one by one, and so do the requests for routed workers', async (t) => {
   const { call } = await setUp(t)
   for (const body of [encode([PUBLISH, PUBLISH]), encode({ service: 'publisher' }), encode({ service: 'sum' })])

@@ -142,7 +142,7 @@ export class Inlet {
     return true
   }
 
-  /** Moves `#bytes` and as many later bytes as fit into a buffer, which is to replace `#bytes`. @returns their number */
+  /** Moves `#bytes` and as many later bytes as fit into the buffer that replaces `#bytes`. @returns their number */
   #moveInto(target: Buffer): number {
     let filled = this.#bytes.copy(target, 0, this.#at)
     this.#at = 0
