@@ -106,7 +106,8 @@ export function assertHistory(operations: readonly Operation[], senders: Senders
  * - one total order by clock, rank and incarnation, unless a log has decided the order;
  * - each origin's `seq` without a gap;
  * - each id takes effect at most once (docs/replication.md, R10): an event is a duplicate exactly if an event with its id
- *   came before, a refusal exactly if an event or a refusal did.
+ *   came before, a refusal exactly if an event or a refusal did. In a log, the first line of an id decides (L3), so every
+ *   later one is a duplicate.
  */
 export function assertOrder(files: PublicFiles, server: string, isByClock = true): void {
   const seqs = new Map<string, number>()
@@ -120,8 +121,11 @@ export function assertOrder(files: PublicFiles, server: string, isByClock = true
     assert.ok(!isByClock || index === 0 || precedes(lines[index - 1]!, line), `${place}: not in total order`)
     const isRepeat = line.skipped === 'duplicate'
     const isRefusal = line.log === 'refusals'
-    const cameBefore = events.has(line.id) || (isRefusal && refusals.has(line.id))
-    assert.equal(cameBefore, isRepeat, `${place}: id ${line.id} ${isRepeat ? 'is new' : 'came before'}`)
+    const cameBefore = events.has(line.id) || ((isRefusal || !isByClock) && refusals.has(line.id))
+    if (cameBefore !== isRepeat) {
+      const all = JSON.stringify(lines.filter(({ id }) => id === line.id))
+      assert.fail(`${place}: id ${line.id} ${isRepeat ? 'is new' : 'came before'}; its lines are ${all}`)
+    }
     ;(isRefusal ? refusals : events).add(line.id)
   }
 }

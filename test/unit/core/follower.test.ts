@@ -189,6 +189,26 @@ test('L2: a second server with the same rank replaces the first', () => {
   assertWhole(world)
 })
 
+test('L3: an accepted copy that reaches the log after a refusal of its id is a duplicate', () => {
+  const { world, first } = running()
+  const [, second, third] = world.servers
+  const results: string[] = []
+  const create = (server: Server, id: string): void =>
+    server.ask('channel', id, { channel: 'contested' }, (outcome) => void results.push(`${id} ${resultOf(outcome)}`))
+  create(first, 'slow')
+  world.appends = []
+  create(second!, 'quick')
+  world.run(200)
+  create(third!, 'slow')
+  world.run(3000)
+  assert.deepEqual(results, ['quick ok', 'slow already_exists', 'slow already_exists'])
+  const lines = linesIn(first.files).filter(({ id }) => id === 'slow')
+  assert.deepEqual(
+    lines.map(({ log, skipped }) => `${log} ${skipped}`),
+    ['refusals already_exists', 'channels duplicate'],
+  )
+})
+
 test('without the log, the queue is bounded and every request is answered unavailable', () => {
   const { world, first } = running()
   const results: string[] = []
