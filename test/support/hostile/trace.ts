@@ -16,7 +16,7 @@ export type FileEvent = { started: number; ended: number; atMs: number } & (
 type Action = FileEvent extends infer E ? (E extends FileEvent ? Omit<E, 'started' | 'ended' | 'atMs'> : never) : never
 
 const CALLS = 'openat,write,pwrite64,writev,pwritev,pwritev2,fsync,fdatasync,rename,renameat,renameat2,unlink,unlinkat'
-/** The most bytes of a write that are recorded. Only the filling of free journal files is longer in these tests. */
+/** The most bytes of a write that are recorded. A longer write must repeat one byte, as a filling does. */
 const WRITE_BYTES = 70_000
 
 /** The command to put in front of a process. It appends to the file, so the process may be started several times. */
@@ -61,6 +61,8 @@ const HEX = '((?:\\\\x[0-9a-f]{2})*)'
 const unhex = (text: string): Buffer => Buffer.from(text.replaceAll('\\x', ''), 'hex')
 const OPEN = new RegExp(`^openat\\(AT_FDCWD(?:<[^>]*>)?, "${HEX}", ([A-Z_|]+).*\\) += (\\d+)<`)
 const WRITE = new RegExp(`^(write|pwrite64)\\((\\d+)<${HEX}>, "${HEX}"(\\.\\.\\.)?, \\d+(?:, (\\d+))?\\) += (\\d+)`)
+const PIECE = new RegExp(`\\{iov_base="${HEX}", iov_len=\\d+\\}`, 'g')
+const WRITE_PIECES = new RegExp(`^pwritev\\((\\d+)<${HEX}>, \\[(.*)\\], (\\d+), (\\d+)\\) += (\\d+)`)
 const SYNC = new RegExp(`^(?:fsync|fdatasync)\\(\\d+<${HEX}>\\) += 0`)
 const SIZE = new RegExp(`^(?:ftruncate\\(\\d+<${HEX}>|truncate\\("${HEX}"), (\\d+)\\) += 0`)
 const RENAME = new RegExp(`^rename\\("${HEX}", "${HEX}"\\) += 0`)
@@ -79,6 +81,8 @@ function readCall(call: string, folder: string, trace: number): Action | null {
   }
   match = WRITE.exec(call)
   if (match !== null) return readWrite(match, trace)
+  match = WRITE_PIECES.exec(call)
+  if (match !== null) return readPieces(match, trace)
   match = SYNC.exec(call)
   if (match !== null) return { kind: 'sync', path: unhex(match[1]!).toString() }
   match = SIZE.exec(call)
@@ -99,4 +103,14 @@ function readWrite(match: RegExpExecArray, trace: number): Action {
   const bytes = cut === undefined ? recorded.subarray(0, length) : Buffer.alloc(length, recorded[0])
   const offset = name === 'write' ? null : Number(at)
   return { kind: 'write', descriptor: `${trace} ${descriptor}`, path: unhex(path!).toString(), bytes, at: offset }
+}
+
+function readPieces(match: RegExpExecArray, trace: number): Action {
+  const [, descriptor, hex, list, count, at, written] = match
+  const path = unhex(hex!).toString()
+  const pieces = [...list!.matchAll(PIECE)].map((piece) => unhex(piece[1]!))
+  if (pieces.length !== Number(count))
+    throw new Error(`a write of ${written} bytes to ${path} was recorded only in part`)
+  const bytes = Buffer.concat(pieces).subarray(0, Number(written))
+  return { kind: 'write', descriptor: `${trace} ${descriptor}`, path, bytes, at: Number(at) }
 }
