@@ -68,7 +68,7 @@ export const merge = (own: number, received: number): number =>
 export const mergeTrusted = (own: number, received: number): number =>
   received > own && received <= MAX_TRUSTED ? received : own
 
-const MAX_TRUSTED = 2 ** 51
+export const MAX_TRUSTED = 2 ** 51
 
 /**
  * The clock after a message from a client. A clock that is absurdly far ahead is ignored; the request is still

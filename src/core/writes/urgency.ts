@@ -6,6 +6,7 @@
  */
 import type { Instance, Runs, Seqs } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
+import { MAX_TRUSTED } from '../lamport.ts'
 import type { Replica } from '../state.ts'
 
 /** After somebody has waited for the order, no message is late for this long, ms. */
@@ -30,8 +31,10 @@ export function hurryFor(r: Replica, logs: Runs): void {
   for (const [log] of logs) if (!r.urgency.patientLogs.has(log)) hurry(r)
 }
 
-const isCalm = (r: Replica): boolean =>
-  r.active && r.now >= r.urgency.until && r.requests.reads.length === 0 && !r.requests.draining
+/** A forged clock can lead the servers beyond what brokers pass on. Then only the servers' own messages carry it. */
+function isCalm({ active, now, urgency, requests, clock }: Replica): boolean {
+  return active && now >= urgency.until && requests.reads.length === 0 && !requests.draining && clock < MAX_TRUSTED
+}
 
 /** The members that need own events at once; null for all. Those that have most of them on disk are chosen. */
 export function needEvents(r: Replica, bytes: number): Instance[] | null {

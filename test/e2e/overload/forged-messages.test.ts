@@ -163,5 +163,7 @@ for (const [what, attack] of ATTACKS) {
     await lives.settled()
     assert.ok(!lives.running.log().includes('damaged'), lives.running.log())
     assert.deepEqual(readdirSync(outside), ['data'])
+    // The folder is removed before the hook that would stop the cluster.
+    await lives.stop()
   })
 }

@@ -82,6 +82,12 @@ test('a server that is stopping holds nothing back', () => {
   assert.deepEqual(broadcasts(servers[1]!.effects), [['ack', ALL]])
 })
 
+test('a server whose clock is beyond what brokers pass on holds nothing back', () => {
+  const { servers, ask } = startBusy()
+  servers[0]!.replica.clock = 2 ** 51
+  assert.equal(eventsTo(ask(1, publish('a'))), ALL)
+})
+
 test('only files without an ordered service may wait', () => {
   const patient = patientLogs(app)
   assert.deepEqual(
