@@ -81,6 +81,7 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
     replace: 'if (false)',
     profile: 'rescaling',
     seeds: 40,
+    caughtBy: 8,
   },
   {
     name: 'V7: a rank is forgotten before all have installed the view',
@@ -97,7 +98,7 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
     replace: 'return false;',
     profile: 'many issuers',
     seeds: 40,
-    caughtBy: 6,
+    caughtBy: 4,
   },
   {
     name: 'V9: ref adopts nothing',

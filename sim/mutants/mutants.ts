@@ -33,7 +33,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '',
     profile: 'blackouts',
     seeds: 300,
-    caughtBy: 30,
+    caughtBy: 14,
   },
   {
     name: 'R8: an ack from another view counts',
@@ -66,6 +66,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'have[origin] = all',
     profile: 'blackouts',
     seeds: 300,
+    caughtBy: 4,
   },
   {
     name: 'answered before a quorum holds it',
@@ -138,7 +139,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '[flushes.reduce((a, b) => (a.position <= b.position ? a : b)).instance]',
     profile: 'all down',
     seeds: 40,
-    caughtBy: 9,
+    caughtBy: 11,
   },
   {
     name: 'R7 fetch skipped',
@@ -171,6 +172,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'r.installed.view.quorum',
     profile: 'scaling',
     seeds: 40,
+    caughtBy: 6,
   },
   {
     name: 'finished origins are remembered for ever',
@@ -203,7 +205,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'false',
     profile: 'lost disks',
     seeds: 300,
-    caughtBy: 13,
   },
   {
     name: 'R3: a disk that was set back counts',
@@ -212,6 +213,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'fresh',
     profile: 'old backups',
     seeds: 300,
+    caughtBy: 10,
   },
   {
     name: 'R3: join before the newest view is installed',
@@ -236,7 +238,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'return false && countsFor',
     profile: 'splits and kills',
     seeds: 20,
-    caughtBy: 10,
   },
   {
     name: 'ref throws out whom it has not heard because it stood still',
@@ -245,6 +246,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: ';',
     profile: 'one at a time',
     seeds: 10,
+    caughtBy: 4,
   },
   {
     name: 'ref tells of a view before it has it on disk',
@@ -293,6 +295,7 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'if (true)',
     profile: 'slow links',
     seeds: 50,
+    caughtBy: 6,
   },
   {
     name: 'no bound on what lags',

@@ -63,5 +63,6 @@ export const RAW_MUTANTS: readonly Mutant[] = [
     replace: ']',
     profile: 'pauses, batches',
     seeds: 20,
+    caughtBy: 4,
   },
 ]

@@ -17,7 +17,7 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
     find: 'if (waiter.seq > held)',
     replace: 'if (false)',
     ...LATE,
-    caughtBy: 6,
+    caughtBy: 9,
   },
   {
     name: 'R10: told before what was made meanwhile is ordered',
@@ -33,7 +33,7 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
     find: 'isRecorded(outcome) ? undefined : ',
     replace: '',
     ...LATE,
-    caughtBy: 7,
+    caughtBy: 14,
   },
   {
     name: 'R10: made all the same where it is held',
@@ -42,7 +42,7 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
     replace: 'if (false)',
     ...LATE,
     seeds: 300,
-    caughtBy: 60,
+    caughtBy: 16,
   },
   {
     name: 'R10: made all the same where it is ordered',

@@ -75,6 +75,6 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     find: '!sameView(message.view, view)',
     replace: 'false',
     ...clocks,
-    caughtBy: 8,
+    caughtBy: 12,
   },
 ]
