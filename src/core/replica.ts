@@ -125,6 +125,7 @@ export function createReplica(
 export function step(r: Replica, now: number, inputs: readonly Input[]): Effect[] {
   r.now = now
   r.effects = []
+  const { position } = r
   for (const input of inputs) take(r, input)
   broadcastEvents(r)
   progressCopy(r)
@@ -140,6 +141,8 @@ export function step(r: Replica, now: number, inputs: readonly Input[]): Effect[
   answerWaiting(r)
   // A write that waited for the state may have become an event just now.
   broadcastEvents(r)
+  // The sooner events are released, the more of them die young, which costs the garbage collector nothing.
+  if (r.position > position) releaseEvents(r)
   sendAck(r)
   checkpointIfDue(r)
   startCommit(r)

@@ -76,6 +76,13 @@ function move({ servers, ref, world, clients, check }: Whole, random: Random, co
   }
 }
 
+/** Whether one of the last publications is acknowledged, but in no public file yet. */
+function hasUnwritten({ clients, check }: Whole): boolean {
+  const last = clients.operations.slice(-10).filter(({ result, service }) => result === 'ok' && service === 'publish')
+  const written = new Set([...check.lines.values()].map(({ id }) => id))
+  return last.some(({ id }) => !written.has(id))
+}
+
 test('a move from any quorum of disks keeps every written line and every acknowledged write', (t) => {
   const counts: Counts = { moves: 0, refusals: 0, onlyInJournals: 0 }
   for (let seed = 1; seed <= SEEDS; seed++) {
@@ -84,6 +91,14 @@ test('a move from any quorum of disks keeps every written line and every acknowl
     const watch = (cluster: Whole): void => {
       const { schedule, weather } = cluster.world
       for (let at = EVERY_MS; at < weather.rage; at += EVERY_MS) schedule.after(at, () => move(cluster, random, counts))
+      // Such moments are short, so regular ones may all miss them.
+      const look = (left: number): void => {
+        const isRare = hasUnwritten(cluster)
+        if (isRare) move(cluster, random, counts)
+        if (left > 0 && schedule.now < weather.rage)
+          schedule.after(isRare ? EVERY_MS : 7, () => look(left - Number(isRare)))
+      }
+      look(2)
     }
     assert.deepEqual(runSeed(seed, { profile, watch, rage: 8000 }).failures, [], `seed ${seed}, ${profile}`)
   }

@@ -42,7 +42,6 @@ import {
 export function orderEvents(r: Replica): void {
   if (!r.active) return
   const bound = promiseOfAll(r)
-  const from = r.position
   for (;;) {
     const events = nextOrigin(r)
     if (events === null) break
@@ -52,8 +51,6 @@ export function orderEvents(r: Replica): void {
     order(r, events, event, seq)
   }
   flushWriters(r)
-  // The sooner events are released, the more of them die young, which costs the garbage collector nothing.
-  if (r.position > from) releaseEvents(r)
 }
 
 /**
