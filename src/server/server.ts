@@ -14,6 +14,7 @@ import { describeHost } from '../platform/process/host.ts'
 import { isLoopback } from '../platform/process/open-ports.ts'
 import { loadServices } from '../platform/process/plugins.ts'
 import type { RoleContext } from '../platform/process/role.ts'
+import { keepHeapSmall } from '../platform/process/v8.ts'
 import { createChanges } from '../platform/store/changes.ts'
 import { applyDataMode } from '../platform/store/data-mode.ts'
 import { watchSpace } from '../platform/store/disk-full.ts'
@@ -64,6 +65,7 @@ export async function startServer({
   setClock,
   fatal,
 }: RoleContext): Promise<void> {
+  keepHeapSmall()
   const { name } = config
   const host = describeHost(name)
   const app = (await loadServices(config.servicesDir, (modules) =>

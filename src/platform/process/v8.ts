@@ -12,3 +12,9 @@ export function tuneV8(): void {
   const isOldV8 = Number.parseInt(process.versions.node, 10) < 22
   setFlagsFromString(isOldV8 ? '--interrupt-budget=10000' : '--invocation-count-for-turbofan=1000')
 }
+
+/**
+ * Makes V8 collect all garbage when the heap has grown by half. The buffers of batches count towards that, and under
+ * heavy load a server would otherwise hold some 15 MB more of them.
+ */
+export const keepHeapSmall = (): void => setFlagsFromString('--heap-growing-percent=50')
