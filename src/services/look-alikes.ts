@@ -75,6 +75,11 @@ export class SpeltNames extends Names {
   readonly #spelt = new Texts()
   readonly #looks = new Names()
 
+  /** All that a snapshot needs. Each list only grows. */
+  get lists(): (Names | Texts)[] {
+    return [this, this.#spellings, this.#spelt, this.#looks]
+  }
+
   override add(name: string): number {
     const { size } = this
     const index = super.add(name)

@@ -57,6 +57,10 @@ export class Texts {
     this.#blocks[Math.floor(start / BLOCK_BYTES)]!.write(text, start % BLOCK_BYTES)
   }
 
+  push(text: string): void {
+    this.set(this.#size, text)
+  }
+
   /** All entries, to compare states. */
   toJSON(): string[] {
     return Array.from({ length: this.#size }, (_, index) => this.at(index))
@@ -126,7 +130,17 @@ export class Names {
     const table = this.#tableOf(hash)
     const place = this.#find(table.places, name, hash)
     const known = table.places[place]! - 1
-    if (known !== -1) return known
+    return known === -1 ? this.#enter(name, hash, table, place) : known
+  }
+
+  /** Adds a name of a snapshot, which is known to be new. */
+  push(name: string): void {
+    const hash = hashOf(name)
+    const table = this.#tableOf(hash)
+    this.#enter(name, hash, table, emptyPlace(table.places, hash))
+  }
+
+  #enter(name: string, hash: number, table: Table, place: number): number {
     const index = this.size
     if (index === this.#hashes.length) this.#hashes = extended(this.#hashes)
     this.#names.set(index, name)
@@ -165,17 +179,18 @@ export class Names {
 
   #grow(table: Table): void {
     const places = new Uint32Array(table.places.length * 2)
-    for (const one of table.places) {
-      if (one === 0) continue
-      let place = firstPlace(places, this.#hashes[one - 1]!)
-      while (places[place] !== 0) place = (place + 1) % places.length
-      places[place] = one
-    }
+    for (const one of table.places) if (one !== 0) places[emptyPlace(places, this.#hashes[one - 1]!)] = one
     table.places = places
   }
 }
 
 const firstPlace = (places: Uint32Array, hash: number): number => Math.floor(hash / TABLES) % places.length
+
+function emptyPlace(places: Uint32Array, hash: number): number {
+  let place = firstPlace(places, hash)
+  while (places[place] !== 0) place = (place + 1) % places.length
+  return place
+}
 
 /** A copy with twice the length. */
 function extended(array: Uint32Array): Uint32Array<ArrayBuffer> {

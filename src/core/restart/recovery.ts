@@ -17,6 +17,7 @@ import { readCode } from '../../protocol/errors.ts'
 import { NO_CLUSTER, type Origin } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
 import { readDigest, showDigest } from '../hash.ts'
+import { viewOf } from '../records/bytes.ts'
 import { holdEvent, idOf } from '../records/event.ts'
 import type { JournalRecord } from '../records/journal.ts'
 import {
@@ -30,6 +31,7 @@ import {
   takeLines,
   textOf,
 } from '../records/lines.ts'
+import { found as plain, originPart, readPlainEvent } from '../records/plain.ts'
 import { eventsOf, orderedSeqs, type Restored } from '../state.ts'
 import type { Checkpoint } from '../types.ts'
 import { absorbLine, foldEvent, nextOrigin, type Ordering, takePlace } from '../writes/ordering.ts'
@@ -112,8 +114,10 @@ function hold(r: Replay, record: Extract<JournalRecord, { type: 'events' }>): vo
   const events = eventsOf(r, record.origin)
   if (record.from > events.held + 1) return
   let seq = record.from
+  const [view, part] = [viewOf(record.lines), originPart(record.origin)]
   for (const [name, start, end] of eventLines(record)) {
-    const line = parseLine(textOf(record.lines, start, end), name)
+    const isPlain = readPlainEvent(view, start, part) === end
+    const line = isPlain ? { clock: plain.clock, id: plain } : parseLine(textOf(record.lines, start, end), name)
     if (line === null) throw new Error(`the journal has an unreadable event of ${record.origin}`)
     r.clock = Math.max(r.clock, line.clock)
     if (seq++ > events.held) appendEvent(events, holdEvent(line.clock, name, line.id, record.lines, start, end))

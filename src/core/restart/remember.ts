@@ -1,17 +1,27 @@
 /** The id window after a restart, rebuilt from the public files. */
-import { parseLine, SKIPPED, spans, textOf } from '../records/lines.ts'
-import { outcomeOfLine, rememberId, SUCCESS, type Window } from '../writes/window.ts'
+import { type Hash, hashAscii } from '../../protocol/hash.ts'
+import { after, plainUpTo, viewOf } from '../records/bytes.ts'
+import { parseLine, SKIPPED, textOf } from '../records/lines.ts'
+import { ID, POSITION } from '../records/plain.ts'
+import { findHash, outcomeOfLine, remember, rememberId, SUCCESS, type Window } from '../writes/window.ts'
+
+const NEWLINE = 10
+const QUOTE = 0x22
+const COMMA = 0x2c
 
 /** Puts the ids of public lines into a window, if their positions are among the last ones up to `position`. */
 export function rememberLines(window: Window, log: string, bytes: Uint8Array, position: number): void {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  const view = viewOf(bytes)
   const oldest = position - window.capacity
-  for (const [start, end] of spans(bytes)) {
-    const n = Number.parseInt(buffer.toString('latin1', start + 5, Math.min(start + 22, end)), 10)
+  const id: Hash = { hi: 0, lo: 0 }
+  for (let start = 0, end = 0; start < buffer.length; start = end) {
+    end = buffer.indexOf(NEWLINE, start) + 1
+    if (end === 0) return
+    const n = positionOf(buffer, start)
     if (!(n > oldest) || n > position) continue
-    const quick = log === SKIPPED ? null : quickId(buffer, start, end)
-    if (quick !== null) {
-      rememberId(window, quick, n, SUCCESS)
+    if (log !== SKIPPED && hashPlainId(view, start, end, id)) {
+      remember(window, findHash(window, id.hi, id.lo), n, SUCCESS)
       continue
     }
     const line = parseLine(textOf(bytes, start, end), log)
@@ -20,12 +30,23 @@ export function rememberLines(window: Window, log: string, bytes: Uint8Array, po
   }
 }
 
-/** The id of a line, without parsing the whole line; null if the id contains an escape. */
-function quickId(buffer: Buffer, start: number, end: number): string | null {
-  const at = buffer.indexOf('"id":"', start, 'latin1')
-  if (at === -1 || at >= end) return null
-  const from = at + 6
-  const to = buffer.indexOf(0x22, from)
-  const id = buffer.toString('utf8', from, to)
-  return id.includes('\\') ? null : id
+/** NaN if the line does not begin with a position. */
+function positionOf(buffer: Buffer, start: number): number {
+  let n = 0
+  for (let at = start + POSITION.length; buffer[at]! >= 0x30 && buffer[at]! <= 0x39; at++)
+    n = n * 10 + buffer[at]! - 0x30
+  return n || Number.NaN
+}
+
+/** Hashes the id of a line without making a string. @returns false if the id is not ASCII, or has an escape */
+function hashPlainId(view: DataView, start: number, end: number, out: Hash): boolean {
+  for (let at = start; at < end; at++) {
+    const from = view.getUint8(at) === COMMA ? after(view, at, ID) : -1
+    if (from < 0) continue
+    const to = plainUpTo(view, from, end)
+    if (view.getUint8(to) !== QUOTE) return false
+    hashAscii(view, from, to, out)
+    return true
+  }
+  return false
 }

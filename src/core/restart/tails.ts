@@ -3,10 +3,15 @@
  * that are in their place stay, missing lines are appended, and the rest is cut.
  */
 import type { Origin } from '../../protocol/replica.ts'
-import { type ParsedLine, parseLine, spans, textOf } from '../records/lines.ts'
+import { type Fixed, viewOf } from '../records/bytes.ts'
+import { type ParsedLine, parseLine, SKIPPED, spans, textOf } from '../records/lines.ts'
+import { found as plain, originPart, readPlainPublic } from '../records/plain.ts'
+
+/** What a restart needs to know of a line in a tail. */
+type Head = Pick<ParsedLine, 'n' | 'origin' | 'seq' | 'skipped'>
 
 /** A public line in the bytes of its file. */
-export type FoundLine = { line: ParsedLine; file: string; start: number; bytes: Uint8Array }
+export type FoundLine<Line = Head> = { line: Line; file: string; start: number; bytes: Uint8Array }
 
 export type Tails = {
   /** By the position in the line. */
@@ -18,10 +23,30 @@ export type Tails = {
 }
 
 /** The complete lines of a file, up to the first that cannot be read. */
-export function* linesOf(file: string, bytes: Uint8Array): Generator<FoundLine> {
+export function* linesOf(file: string, bytes: Uint8Array): Generator<FoundLine<ParsedLine>> {
   for (const [start, end] of spans(bytes)) {
     const line = parseLine(textOf(bytes, start, end), file)
     if (line === null) return
+    yield { line, file, start, bytes: bytes.subarray(start, end) }
+  }
+}
+
+/** How many origins are tried for each line. */
+const MAX_ORIGINS = 9
+
+/** The same lines, of which the plain ones are not parsed. A tail may have 100,000 of them. */
+function* headsOf(file: string, bytes: Uint8Array): Generator<FoundLine> {
+  const view = viewOf(bytes)
+  const origins: { origin: Origin; part: Fixed }[] = []
+  for (const [start, end] of spans(bytes)) {
+    const from = origins.find(({ part }) => readPlainPublic(view, start, part) === end)
+    const line = from
+      ? { n: plain.n, origin: from.origin, seq: plain.seq, skipped: null }
+      : parseLine(textOf(bytes, start, end), file)
+    if (line === null) return
+    const { origin } = line
+    if (file !== SKIPPED && !origins.some((one) => one.origin === origin))
+      if (origins.unshift({ origin, part: originPart(origin) }) > MAX_ORIGINS) origins.pop()
     yield { line, file, start, bytes: bytes.subarray(start, end) }
   }
 }
@@ -30,7 +55,7 @@ export function readTails(files: ReadonlyMap<string, Uint8Array>): Tails {
   const tails: Tails = { found: new Map(), last: 0, keep: new Map(), append: new Map() }
   for (const [file, bytes] of files) {
     tails.keep.set(file, 0)
-    for (const one of linesOf(file, bytes)) {
+    for (const one of headsOf(file, bytes)) {
       const { n } = one.line
       const others = tails.found.get(n)
       if (others === undefined) tails.found.set(n, [one])
@@ -42,7 +67,7 @@ export function readTails(files: ReadonlyMap<string, Uint8Array>): Tails {
 }
 
 /** The public line that has this event at this position, if there is one. */
-export const findLine = ({ found }: Tails, n: number, origin: Origin, seq: number): ParsedLine | undefined =>
+export const findLine = ({ found }: Tails, n: number, origin: Origin, seq: number): Head | undefined =>
   found.get(n)?.find(({ line }) => line.origin === origin && line.seq === seq)?.line
 
 /** Adds the next line of a file. If the line is already there, it stays; otherwise it is appended. */

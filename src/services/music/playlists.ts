@@ -68,6 +68,7 @@ export function applyPlaylist({ body, time }: AppliedEvent<PlaylistBody>, state:
   if (code !== null) return code
   state.checksPlaylists = checksTwins
   noteWriter(state, user)
+  state.playlists.old.keep(user)
   const lists: Map<string, Playlist> = state.playlists.get(body.user) ?? new Map()
   const tracks = lists.get(body.name)?.tracks
   if (body.operation === 'create') {

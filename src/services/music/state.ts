@@ -6,6 +6,7 @@
 import { LIMITS } from '../../protocol/limits.ts'
 import { isPlain, SpeltNames, visible } from '../look-alikes.ts'
 import { Names, Texts } from '../names.ts'
+import { OldValues } from '../old-values.ts'
 
 export type Playlist = {
   /** Counts the user's playlists from 1. It is never used again, so a late request cannot reach another playlist. */
@@ -20,8 +21,7 @@ export type Playlist = {
 export type Profile = { about: string | null; city: string | null; genre: string | null; updated: number }
 
 export type MusicState = {
-  /** User → name → playlist. */
-  playlists: Map<string, Map<string, Playlist>>
+  playlists: Playlists
   /** User → how many playlists the user has created, including deleted ones. */
   playlistsCreated: Map<string, number>
   profiles: Profiles
@@ -34,7 +34,7 @@ export type MusicState = {
 }
 
 export const createMusic = (): MusicState => ({
-  playlists: new Map(),
+  playlists: new Playlists(),
   playlistsCreated: new Map(),
   profiles: new Profiles(),
   plays: new Map(),
@@ -64,10 +64,38 @@ export function findOwner(state: OwnedMusic, user: string): string {
   return state.writers.find(user) ?? visible(user)
 }
 
+/** User → name → playlist. */
+export class Playlists extends Map<string, Map<string, Playlist>> {
+  readonly #old = new OldValues((user: string) => JSON.stringify(showLists(this.get(user) ?? new Map())))
+
+  /** For snapshots. It must be told before a user's playlists change. */
+  get old(): OldValues<string> {
+    return this.#old
+  }
+}
+
+type ShownLists = [name: string, playlist: Omit<Playlist, 'tracks'> & { tracks: [string, string | null][] }][]
+
+const showLists = (lists: ReadonlyMap<string, Playlist>): ShownLists =>
+  [...lists].map(([name, list]) => [name, { ...list, tracks: [...list.tracks] }])
+
+export const readLists = (lists: ShownLists): Map<string, Playlist> =>
+  new Map(lists.map(([name, list]) => [name, { ...list, tracks: new Map(list.tracks) }]))
+
 /** User → profile. */
 export class Profiles {
   readonly #users = new Names()
   readonly #profiles = new Texts()
+  readonly #old = new OldValues((at: number) => `[${JSON.stringify(this.#users.at(at))},${this.#profiles.at(at)}]`)
+
+  /** For snapshots: the user and the fields at an index, as JSON. */
+  get old(): OldValues<number> {
+    return this.#old
+  }
+
+  get size(): number {
+    return this.#users.size
+  }
 
   get(user: string): Profile | null {
     const index = this.#users.indexOf(user)
@@ -77,7 +105,15 @@ export class Profiles {
   }
 
   set(user: string, { about, city, genre, updated }: Profile): void {
-    this.#profiles.set(this.#users.add(user), JSON.stringify([about, city, genre, updated]))
+    const index = this.#users.add(user)
+    if (index < this.#profiles.size) this.#old.keep(index)
+    this.#profiles.set(index, JSON.stringify([about, city, genre, updated]))
+  }
+
+  /** Adds a profile of a snapshot. */
+  push(user: string, fields: string): void {
+    this.#users.push(user)
+    this.#profiles.push(fields)
   }
 
   /** All profiles, to compare states. */

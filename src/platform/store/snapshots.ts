@@ -1,0 +1,158 @@
+/**
+ * Snapshots of the built-in services' state, so that a start folds only the lines after the last one. Both engines use
+ * them. Each server writes its own, and needs none: the public files always have everything.
+ *
+ * - S1: A snapshot and the lines after it give the same state as a fold of all lines.
+ * - S2: A snapshot counts only if it is whole, has this version's format and rules, is not ahead of the checkpoint, and
+ *   was made from exactly the beginnings of these files. It replaces the last one only when a start would use it. No
+ *   failure with a snapshot stops a server.
+ * - S3: Making one causes no long step, and no second state in memory.
+ */
+import type { FoldFrom } from '../../core/restart/fold.ts'
+import { isWatched } from '../../core/writes/applying.ts'
+import { type Application, firstLine } from '../../protocol/service.ts'
+import type { Capture } from '../../protocol/snapshot.ts'
+import type { PublicFiles } from '../files/files.ts'
+import type { Readable } from '../files/lines.ts'
+import type { Logger } from '../logger/logger.ts'
+import { readState } from './fold.ts'
+import { headOf, readSnapshot, snapshotLogs, tidySnapshots, writeSnapshot } from './snapshot-file.ts'
+
+/** Fewer bytes of lines are not worth a snapshot: a start folds them in about a third of a second. */
+const SNAPSHOT_BYTES = 16 << 20
+/** The lines since a snapshot must also be this many times its size, so that a large state is written rarely. */
+const GROWTH = 3
+/** How long a stop waits for a snapshot. The whole process has 5 s. */
+const STOP_MS = 1000
+
+/** The state at a checkpoint, and how a start came by it. */
+export type Folded = {
+  state: unknown
+  /** The snapshot that was used. */
+  snapshot: { position: number; bytes: number } | null
+  /** Why the snapshot was not used, if there is one. */
+  ignored: string | null
+  /** How many bytes of the built-in services' files were read. */
+  read: number
+  /** The lengths of the files at the checkpoint. */
+  lengths: Map<string, number>
+}
+
+/**
+ * Finds the state at a checkpoint. Changes nothing in the directory.
+ * @param files all public files, up to the checkpoint
+ * @throws {DamageError} if a line cannot be read
+ */
+export async function loadState(
+  directory: string,
+  app: Application,
+  files: readonly Readable[],
+  position: number,
+): Promise<Folded> {
+  const lengths = new Map(files.map(({ log, length }) => [log, length]))
+  const folded: Folded = { state: null, snapshot: null, ignored: null, read: 0, lengths }
+  let from: FoldFrom | undefined
+  try {
+    const found = await readSnapshot(directory, app, files, position)
+    if (found !== null) {
+      const state = app.create()
+      app.snapshots.restore(found.body, state)
+      from = { state, position: found.position }
+      folded.snapshot = { position: found.position, bytes: found.body.length }
+    }
+  } catch (error) {
+    folded.ignored = firstLine(error)
+  }
+  const own = snapshotLogs(app)
+  const counted = files.map((file) => (own.includes(file.log) ? counting(file, folded) : file))
+  folded.state = await readState(app, counted, from)
+  return folded
+}
+
+const counting = (file: Readable, count: { read: number }): Readable => ({
+  ...file,
+  async read(start, end, room) {
+    const bytes = await file.read(start, end, room)
+    count.read += bytes.length
+    return bytes
+  },
+})
+
+export type SnapshotOptions = {
+  directory: string
+  app: Application
+  logger: Logger
+  /** `SNAPSHOT_BYTES` by default. */
+  snapshotBytes?: number
+}
+
+export type Snapshotter = {
+  /**
+   * Captures the state if a snapshot is due. Call this as a checkpoint begins.
+   * @param position where the state is now; it must be the checkpoint's
+   * @param lengths those of the public files at the checkpoint
+   * @returns what to call when the checkpoint is durable
+   */
+  begin(position: number, lengths: Readonly<Record<string, { bytes: number }>>): () => void
+  /** Lets a snapshot that is being written end, or gives it up. The public files must still be open. */
+  close(limitMs?: number): Promise<void>
+}
+
+/** Says what the start has found, and goes on from there. */
+export async function startSnapshots(
+  options: SnapshotOptions,
+  files: PublicFiles,
+  { state, snapshot, ignored, read, lengths }: Folded,
+): Promise<Snapshotter> {
+  const { directory, app, logger, snapshotBytes = SNAPSHOT_BYTES } = options
+  if (snapshot !== null) logger.info(snapshot, 'the state is loaded from the snapshot and the lines after it')
+  else if (ignored !== null) logger.warn(`the snapshot is ignored, and all lines were folded: ${ignored}`)
+  else if (read >= snapshotBytes) logger.info('there is no snapshot, so all lines were folded')
+  await tidySnapshots(directory, ignored !== null)
+
+  /** The bytes of lines that have been folded since the last snapshot, or the last attempt at one. */
+  let since = read
+  let size = snapshot?.bytes ?? 0
+  let capture: Capture | null = null
+  let writing = Promise.resolve()
+  const closing = new AbortController()
+
+  const complain = (error: unknown): void =>
+    logger.warn(`no snapshot was written, so the next start folds more lines: ${firstLine(error)}`)
+  const release = (): void => {
+    capture?.release()
+    capture = null
+  }
+  const write = async (position: number, { pieces }: Capture): Promise<void> => {
+    const head = await headOf(app, files.readable(), position)
+    size = await writeSnapshot(directory, head, pieces, closing.signal)
+    logger.info({ position, bytes: size }, 'wrote a snapshot')
+  }
+  return {
+    begin(position, now) {
+      for (const log of snapshotLogs(app)) {
+        const bytes = now[log]?.bytes ?? 0
+        const grown = bytes - (lengths.get(log) ?? 0)
+        if (grown > 0 && (app.folds.has(log) || isWatched({ app, state }, log))) since += grown
+        lengths.set(log, bytes)
+      }
+      if (capture !== null || since < Math.max(snapshotBytes, GROWTH * size)) return () => {}
+      since = 0
+      try {
+        capture = app.snapshots.capture(state)
+      } catch (error) {
+        complain(error)
+        return () => {}
+      }
+      return () => {
+        if (capture !== null) writing = write(position, capture).catch(complain).finally(release)
+      }
+    },
+    async close(limitMs = STOP_MS) {
+      const timer = setTimeout(() => closing.abort(new Error('the server stops')), limitMs)
+      await writing
+      clearTimeout(timer)
+      release()
+    },
+  }
+}

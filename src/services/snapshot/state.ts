@@ -1,0 +1,83 @@
+/**
+ * The built-in services' state as bytes. The fields follow each other in the order of `FIELDS`. Each is a row of
+ * pieces, with four bytes of length (little-endian) before each, and ends with a length of 0.
+ */
+import type { Capture } from '../../protocol/snapshot.ts'
+import type { ChatState } from '../chat/state.ts'
+import type { MusicState } from '../music/state.ts'
+import { type Codec, map, names, playlists, profiles, small, speltNames } from './codecs.ts'
+
+/** Raise this when the bytes of a state change. A snapshot of another format is ignored. */
+export const SNAPSHOT_FORMAT = 1
+
+/** The state without that of plug-ins. */
+export type OwnState = ChatState & MusicState
+
+const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
+  users: speltNames,
+  channels: speltNames,
+  checksChannels: small(),
+  passwords: map(),
+  passwordChanges: small(),
+  skeletons: names,
+  playlists,
+  playlistsCreated: map(),
+  profiles,
+  plays: map(),
+  writers: speltNames,
+  checksPlaylists: small(),
+}
+
+export const SNAPSHOT_FIELDS = Object.keys(FIELDS) as (keyof OwnState)[]
+
+const LENGTH_BYTES = 4
+
+export function captureState(state: OwnState): Capture {
+  const releases: (() => void)[] = []
+  const show = <Field extends keyof OwnState>(field: Field): Iterable<Uint8Array> =>
+    FIELDS[field].show(state[field], (release) => releases.push(release))
+  return {
+    pieces: framed(SNAPSHOT_FIELDS.map(show)),
+    release() {
+      for (const release of releases) release()
+    },
+  }
+}
+
+function* framed(fields: readonly Iterable<Uint8Array>[]): Generator<Uint8Array> {
+  for (const pieces of fields) {
+    for (const piece of pieces) {
+      const frame = Buffer.allocUnsafe(LENGTH_BYTES + piece.length)
+      frame.set(piece, frame.writeUInt32LE(piece.length))
+      yield frame
+    }
+    yield Buffer.alloc(LENGTH_BYTES)
+  }
+}
+
+/** All bytes of a state at once. */
+export function stateBytes(state: OwnState): Buffer {
+  const { pieces, release } = captureState(state)
+  const bytes = Buffer.concat([...pieces])
+  release()
+  return bytes
+}
+
+/** Fills a new state. @throws if the bytes are not those of a state */
+export function restoreState(shown: Uint8Array, state: OwnState): void {
+  const bytes = Buffer.from(shown.buffer, shown.byteOffset, shown.length)
+  let at = 0
+  const next = (): Buffer => {
+    const from = at + LENGTH_BYTES
+    at = from > bytes.length ? from : from + bytes.readUInt32LE(at)
+    if (at > bytes.length) throw new Error('the state is incomplete')
+    return bytes.subarray(from, at)
+  }
+  const read = <Field extends keyof OwnState>(field: Field): void => {
+    const pieces: Buffer[] = []
+    for (let piece = next(); piece.length > 0; piece = next()) pieces.push(piece)
+    state[field] = FIELDS[field].read(pieces, state[field])
+  }
+  for (const field of SNAPSHOT_FIELDS) read(field)
+  if (at < bytes.length) throw new Error('there are bytes after the state')
+}
