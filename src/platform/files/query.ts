@@ -8,6 +8,7 @@
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
+import { type JobQuery, namesJob } from '../../protocol/job-query.ts'
 import type { Query } from '../../protocol/service.ts'
 import { NEWLINE, offsetAfter, positionAt, type Readable } from './lines.ts'
 
@@ -33,7 +34,7 @@ export type Page = {
  * @param upTo the last position that the answer may contain
  * @throws {DamageError} if the bytes read are damaged
  */
-export async function queryLines(file: Readable | null, query: Query, upTo: number): Promise<Page> {
+export async function queryLines(file: Readable | null, query: Query | JobQuery, upTo: number): Promise<Page> {
   if (file === null) return { items: [], next: null }
   const last = Math.min(upTo, query.before === null ? upTo : query.before - 1)
   const end = await offsetAfter(file, last)
@@ -106,7 +107,7 @@ async function chunkAfter(file: Readable, start: number, end: number, size: numb
 type Match = { n: number; bytes: number; item: Data }
 
 /** The lines of a chunk that match, in order. */
-function matches(chunk: Buffer, query: Query): Match[] {
+function matches(chunk: Buffer, query: Query | JobQuery): Match[] {
   const found = new Map<number, Match>()
   for (const alternative of query.anyOf) {
     for (const text of textsOf(alternative))
@@ -120,7 +121,8 @@ function matches(chunk: Buffer, query: Query): Match[] {
         at = end === 0 ? -1 : chunk.indexOf(text, end)
       }
   }
-  return [...found.values()].sort((a, b) => a.n - b.n)
+  const all = [...found.values()].sort((a, b) => a.n - b.n)
+  return 'job' in query ? all.filter(({ item }) => namesJob(item, query.job)) : all
 }
 
 /** Every matching line contains at least one of these texts. */
