@@ -3,12 +3,13 @@
  *
  * A request goes to the worker with the fewest unanswered requests; equals take turns. So a slow worker gets fewer
  * requests, and a stuck one soon gets none. A request that is sent again goes to another worker, if one has room.
- * turns.ts has the one exception.
+ * There are two exceptions: turns.ts, and a woken request, which goes to the server that woke it.
  */
 
 import type { Gate } from '../platform/net/gates.ts'
 import type { PortLog } from '../platform/net/zmtp/port-log.ts'
 import { listen, type Peer } from '../platform/net/zmtp/zmtp.ts'
+import { isWake } from '../protocol/park.ts'
 import { GIVE_UP_MS, NO_WORKER, type Request } from './dispatch.ts'
 import { Stall } from './stall.ts'
 import type { Outlet } from './traffic.ts'
@@ -31,7 +32,7 @@ export type BackEndOptions = {
   log?: PortLog
   /** Makes the frames of a request at the moment it is sent. */
   toFrames(request: Request): Buffer[]
-  onReply(frames: Buffer[]): void
+  onReply(frames: Buffer[], worker: number): void
   /** Called when the connection to a worker has closed, with the number that its requests have as `worker`. */
   onClosed(worker: number): void
   onWorkers(count: number, before: number): void
@@ -76,10 +77,15 @@ export async function createBackEnd({
   }
   const turns = keepsTurns ? new Turns<Worker>() : null
   const hasRoom = (worker: Worker): boolean => worker.peer.unsent < FULL_BYTES && workers.includes(worker)
+  /** That server knows what the request waits for. Another one might first have to hear of it. */
+  const waker = ({ prefers, attempts, returned }: Request): Worker | undefined =>
+    prefers === NO_WORKER || attempts + returned > 0
+      ? undefined
+      : workers.find((worker) => worker.number === prefers && hasRoom(worker))
   /** @returns whether a worker took it */
   const give = (request: Request): boolean => {
     const usual = (after: Worker | null): Worker | null => next(request.worker, after) ?? next(NO_WORKER, after)
-    const worker = turns === null ? usual(null) : turns.choose(request, repliedAt, usual, hasRoom)
+    const worker = waker(request) ?? (turns === null ? usual(null) : turns.choose(request, repliedAt, usual, hasRoom))
     if (worker === null) return false
     if (worker.unanswered++ === 0) worker.stall.begin(performance.now())
     request.worker = worker.number
@@ -112,13 +118,13 @@ export async function createBackEnd({
     onDrained: goOn,
     onMessage(frames, peer) {
       const worker = workers.find((one) => one.peer === peer)
-      if (worker !== undefined) {
+      if (worker !== undefined && !isWake(frames)) {
         worker.unanswered = Math.max(0, worker.unanswered - 1)
         worker.isHeard = true
         repliedAt = performance.now()
         worker.stall.replied(repliedAt)
       }
-      onReply(frames)
+      onReply(frames, worker?.number ?? NO_WORKER)
     },
   })
   // A worker that has not replied at all for this long will not answer its old requests. They must not count against it

@@ -18,6 +18,9 @@ export function requestsIn(body: Buffer): number {
   return Math.min(Math.max(1, body.readUInt16BE(1)), LIMITS.batchEnvelopes)
 }
 
+/** Whether a body is a map: one envelope, and not a batch. */
+export const isSingle = (body: Buffer): boolean => body[0]! >> 4 === 8 || body[0] === 0xde || body[0] === 0xdf
+
 /**
  * The service that a body asks for.
  * @returns null if the body cannot be read, or is a batch for several services. Such a body goes to our own servers,

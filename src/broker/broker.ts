@@ -7,6 +7,7 @@ import { createFront } from '../platform/net/zmtp/front.ts'
 import { createPortLog } from '../platform/net/zmtp/port-log.ts'
 import type { RoleContext } from '../platform/process/role.ts'
 import { type BackEnd, createBackEnd } from './backend.ts'
+import { MAX_PARKED, MAX_PARKED_BYTES } from './parking.ts'
 import { MAX_WAITING, Traffic } from './traffic.ts'
 
 export type Broker = {
@@ -35,11 +36,12 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
     limits: { redispatchMs: config.redispatchMs, maxRequests: MAX_REQUESTS, maxBytes: MAX_BYTES },
     logger,
     toClient: (frames) => front.send(frames),
+    isConnected: (identity) => front.has(identity),
     wallTime: Date.now,
   })
   const backEnds = await startBackEnds(context, traffic, onWorkers)
   let stopping = false
-  /** Runs only while requests are unanswered. */
+  /** Runs only while requests are unanswered or parked. */
   let sweeper: NodeJS.Timeout | null = null
   const sweep = (): void => {
     const now = performance.now()
@@ -49,7 +51,7 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
       for (const worker of backEnd.findStalled(now, config.redispatchMs)) traffic.workerLost(index, worker)
     }
     front.resume()
-    if (traffic.unanswered > 0) return
+    if (traffic.unanswered + traffic.parking.size > 0) return
     clearInterval(sweeper!)
     sweeper = null
   }
@@ -62,13 +64,20 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
       traffic.request(frames, performance.now())
       sweeper ??= setInterval(sweep, SWEEP_MS)
     },
+    onClose: (identity) => traffic.parking.clientLost(identity),
     onDrop: () => traffic.counts.undeliverable++,
   })
   logger.tell('info', 'taking requests', { endpoint: front.endpoint, routes: [...traffic.routes.keys()] })
   const summary = setInterval(() => traffic.summarise(), SUMMARY_MS)
   measure(() => ({
     ...traffic.readings(),
-    queue_limit: { requests: MAX_REQUESTS, request_bytes: MAX_BYTES, unsent: MAX_WAITING },
+    queue_limit: {
+      requests: MAX_REQUESTS,
+      request_bytes: MAX_BYTES,
+      unsent: MAX_WAITING,
+      parked: MAX_PARKED,
+      parked_bytes: MAX_PARKED_BYTES,
+    },
     connections: { clients: front.clients, workers: backEnds.reduce((sum, { workers }) => sum + workers, 0) },
   }))
 
@@ -78,6 +87,7 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
     },
     async stop(graceMs) {
       stopping = true
+      traffic.parking.close(performance.now())
       const until = performance.now() + graceMs
       while (traffic.unanswered > 0 && performance.now() < until)
         await new Promise((next) => setTimeout(next, SWEEP_MS))
@@ -111,7 +121,7 @@ async function startBackEnds(
       gate,
       log: createPortLog(logger, `the port for ${name}`),
       toFrames: (request) => traffic.toFrames(request, performance.now()),
-      onReply: (frames) => traffic.reply(frames, performance.now(), index),
+      onReply: (frames, worker) => traffic.reply(frames, performance.now(), index, worker),
       onClosed: (worker) => traffic.workerLost(index, worker),
       onWorkers(workers, before) {
         logger.tell('info', `a worker ${workers > before ? 'connected' : 'disconnected'}`, { backEnd: name, workers })

@@ -30,8 +30,17 @@ export type Request = {
   readonly isJson: boolean
   /** The number of requests in the body. */
   readonly count: number
-  /** When the request arrived, ms. */
+  /** When the request arrived, or came back from being parked, ms. */
   readonly cameAt: number
+  readonly firstCameAt: number
+  /** Whether a server may park it (parking.ts). */
+  mayPark: boolean
+  /** How many wakes had come when it was first sent after `cameAt`. */
+  wakesSeen: number
+  /** The worker whose wake has brought it back, and which should get it; otherwise NO_WORKER. */
+  readonly prefers: number
+  /** The key whose timer has brought it back, or null. */
+  readonly looksAt: string | null
   /** When it was first sent to a worker, ms; valid once `attempts` > 0. */
   firstSentAt: number
   /** When it was last sent to a worker, ms; valid once `attempts` > 0. */
@@ -77,12 +86,43 @@ export class Dispatch {
   /** Adds a request to the table. The caller must still send it. */
   add(backEnd: number, route: readonly Buffer[], body: Buffer, count: number, now: number, isJson = false): Request {
     const number = ++this.#lastNumber
-    const unsent = { firstSentAt: 0, sentAt: 0, attempts: 0, worker: NO_WORKER, returned: 0, done: false }
-    const request: Request = { number, backEnd, route, body, isJson, count, cameAt: now, ...unsent }
-    this.#waiting.set(number, request)
+    return this.#put({
+      number,
+      backEnd,
+      route,
+      body,
+      isJson,
+      count,
+      cameAt: now,
+      firstCameAt: now,
+      mayPark: false,
+      wakesSeen: 0,
+      prefers: NO_WORKER,
+      looksAt: null,
+      firstSentAt: 0,
+      sentAt: 0,
+      attempts: 0,
+      worker: NO_WORKER,
+      returned: 0,
+      done: false,
+    })
+  }
+
+  /** Adds a request that was parked. It keeps its number, and otherwise counts as new. The caller must still send it. */
+  resume(parked: Request, now: number): Request {
+    return this.#put({ ...parked, cameAt: now, attempts: 0, worker: NO_WORKER, returned: 0, done: false })
+  }
+
+  #put(request: Request): Request {
+    this.#waiting.set(request.number, request)
     this.#bytes += sizeOf(request)
-    this.#requests += count
+    this.#requests += request.count
     return request
+  }
+
+  /** The unanswered requests, in the order of their arrival. */
+  all(): Iterable<Request> {
+    return this.#waiting.values()
   }
 
   /** Records that a request is being sent to a worker. */

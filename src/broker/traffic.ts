@@ -15,10 +15,20 @@ import { endsWithWideClock, firstClock, withLastClock } from '../protocol/carrie
 import { noWorkerFor, type Refusal, refuse } from '../protocol/errors.ts'
 import { fromJson, isJson, toJson } from '../protocol/json.ts'
 import type { BrokerCounts, LogFields, LogMessage } from '../protocol/log-messages.ts'
-import { mayHandBack, stampClock, stampedBy, stampNumber, writeStamp } from '../protocol/stamp.ts'
-import { refusalReply, requestsIn, serviceOf, unavailableReply } from './bodies.ts'
-import { Dispatch, type DispatchLimits, type Request } from './dispatch.ts'
+import { isPark, isWake, isWithdrawal, readPark } from '../protocol/park.ts'
+import {
+  mayHandBack,
+  mayPark,
+  offerParking,
+  stampClock,
+  stampedBy,
+  stampNumber,
+  writeStamp,
+} from '../protocol/stamp.ts'
+import { isSingle, refusalReply, requestsIn, serviceOf, unavailableReply } from './bodies.ts'
+import { Dispatch, type DispatchLimits, NO_WORKER, type Request } from './dispatch.ts'
 import { isFromLibrary, readClient, readWorker, whyNotClient } from './frames.ts'
+import { isSameRoute, Parking } from './parking.ts'
 
 /** The part of a back end that `Traffic` uses. */
 export type Outlet = {
@@ -37,6 +47,8 @@ export type TrafficOptions = {
   limits: DispatchLimits
   logger: Logger
   toClient(frames: Uint8Array[]): void
+  /** Whether the client with this identity is still connected. */
+  isConnected?(identity: Buffer): boolean
   /** The time for timestamps, ms since 1970, if the `now` of the methods counts from another moment. */
   wallTime?(): number
 }
@@ -74,6 +86,7 @@ export class Traffic {
   readonly routes = new Map<string, number>()
   /** Since the start. */
   readonly counts = { ...NOTHING }
+  readonly parking: Parking
   #summarised = NOTHING
   readonly #durations = createHistogram()
   readonly #wallTime: (() => number) | undefined
@@ -85,7 +98,12 @@ export class Traffic {
   readonly #toClient: (frames: Uint8Array[]) => void
   #clock = 0
 
-  constructor({ boot, limits, logger, toClient, wallTime }: TrafficOptions) {
+  constructor({ boot, limits, logger, toClient, isConnected = () => true, wallTime }: TrafficOptions) {
+    this.parking = new Parking({
+      send: (request, now) => this.outlets[MAIN]!.send(this.#dispatch.resume(request, now)),
+      answer: (request, reply, now) => this.#pass(request, reply, now),
+      isConnected,
+    })
     this.#wallTime = wallTime
     this.#boot = boot
     this.#dispatch = new Dispatch(limits)
@@ -100,7 +118,7 @@ export class Traffic {
     return this.#dispatch.full || this.outlets[MAIN]!.waiting >= MAX_WAITING
   }
 
-  /** The number of unanswered messages. */
+  /** The number of unanswered messages, without the parked ones. */
   get unanswered(): number {
     return this.#dispatch.size
   }
@@ -117,6 +135,8 @@ export class Traffic {
         requests: this.#dispatch.requests,
         request_bytes: this.#dispatch.bytes,
         unsent: this.outlets[MAIN]!.waiting,
+        parked: this.parking.size,
+        parked_bytes: this.parking.bytes,
       },
     }
   }
@@ -129,6 +149,7 @@ export class Traffic {
       this.#complain(`dropped a message from a client: ${whyNotClient(frames)}`, this.#about(frames))
       return
     }
+    if (isWithdrawal(message.body)) return this.#withdraw(message.route, now)
     this.counts.requests++
     const { route } = message
     const wantsJson = isJson(message.body)
@@ -140,6 +161,7 @@ export class Traffic {
     const index = this.routes.size === 0 ? MAIN : (this.routes.get(serviceOf(body) ?? '') ?? MAIN)
     const outlet = this.outlets[index]!
     const request = this.#dispatch.add(index, route, body, requestsIn(body), now, wantsJson)
+    request.mayPark = index === MAIN && isSingle(body)
     const reason = index === MAIN ? null : whyNotQueued(outlet, route)
     if (reason === null) return outlet.send(request)
     if (outlet.workers === 0) this.#complain(...noWorker(outlet.name))
@@ -149,19 +171,22 @@ export class Traffic {
 
   /** Makes the frames of a request for a worker. The request is stamped, and counted as sent. */
   toFrames(request: Request, now: number): Buffer[] {
+    if (request.attempts === 0) request.wakesSeen = this.parking.wakes
     this.#dispatch.sent(request, now)
     this.#clock = tick(this.#clock)
     this.#messages?.sent(request.backEnd === MAIN ? 'broker>server' : 'broker>worker', request.body, this.#clock)
-    return [
-      ...request.route,
-      writeStamp(this.#boot, request.number, this.#clock, this.#dispatch.mayReturn(request)),
-      EMPTY,
-      request.body,
-    ]
+    const stamp = writeStamp(this.#boot, request.number, this.#clock, this.#dispatch.mayReturn(request))
+    if (request.backEnd === MAIN) offerParking(stamp, request.mayPark)
+    return [...request.route, stamp, EMPTY, request.body]
   }
 
-  /** Handles a message from a worker. @param backEnd the index of the back end that it came from */
-  reply(frames: Buffer[], now: number, backEnd = MAIN): void {
+  /**
+   * Handles a message from a worker.
+   * @param backEnd the index of the back end that it came from
+   * @param worker the worker's number there
+   */
+  reply(frames: Buffer[], now: number, backEnd = MAIN, worker = NO_WORKER): void {
+    if (backEnd === MAIN && isWake(frames)) return this.parking.wake(frames[1]!, worker, now)
     const message = readWorker(frames)
     if (message === null) {
       this.counts.malformed++
@@ -177,13 +202,30 @@ export class Traffic {
     }
     this.#clock = (backEnd === MAIN ? mergeTrusted : mergeClient)(this.#clock, stampClock(stamp))
     if (body.length === 0 && mayHandBack(stamp)) return this.#handedBack(stamp, now)
-    this.#hearWorker(stampClock(stamp), body)
+    const parked = backEnd === MAIN && mayPark(stamp) && isPark(body) ? readPark(body) : null
+    this.#hearWorker(stampClock(stamp), parked?.reply ?? body)
     // A stamp of another run of the broker belongs to a request from before a restart. Its client has sent it again.
-    const request = stampedBy(stamp, this.#boot) ? this.#dispatch.reply(stampNumber(stamp), now) : null
+    const number = stampedBy(stamp, this.#boot) ? stampNumber(stamp) : 0
+    const isFinal = backEnd === MAIN && parked === null
+    const request = this.#dispatch.reply(number, now) ?? (isFinal ? this.parking.take(number) : null)
     if (request === null) {
       this.counts.late++
       return
     }
+    if (parked !== null) return this.parking.park(request, parked.park, parked.reply, now)
+    this.#pass(request, body, now)
+    this.parking.answered(request, now)
+  }
+
+  /** Ends the wait of a client's requests. One that is under way gets whatever its server says. */
+  #withdraw(route: Buffer[], now: number): void {
+    for (const request of this.#dispatch.all())
+      if (request.mayPark && isSameRoute(request.route, route)) request.mayPark = false
+    this.parking.withdraw(route, now)
+  }
+
+  /** Passes a worker's reply on to the client. */
+  #pass(request: Request, body: Buffer, now: number): void {
     this.counts.replies++
     observe(this.#durations, now - request.cameAt, request.count)
     this.#clock = tick(this.#clock)
@@ -232,6 +274,7 @@ export class Traffic {
 
   /** Sends lost requests again and refuses those that nobody answered. */
   sweep(now: number): void {
+    this.parking.sweep(now)
     const { again, givenUp } = this.#dispatch.sweep(now, (index) => this.outlets[index]!.open)
     this.#sendAgain(again)
     for (const request of givenUp) {

@@ -5,7 +5,8 @@
  *
  * Layout, 24 bytes big-endian: the broker's boot id (8), the request number (8), the clock (8). The request number uses
  * 53 of its 64 bits. The highest bit says that the worker may hand the request back, by replying with an empty body.
- * The broker then gives it to another worker.
+ * The broker then gives it to another worker. The next bit says that it may park the request, and the third that the
+ * broker takes wakes (park.ts).
  */
 export const STAMP_BYTES = 24
 
@@ -26,7 +27,16 @@ export function writeStamp(boot: Uint8Array, number: number, clock: number, retu
 }
 
 const RETURNABLE = 0x80
+const PARKABLE = 0x40
+const TAKES_WAKES = 0x20
 export const mayHandBack = (stamp: Uint8Array): boolean => (stamp[8]! & RETURNABLE) !== 0
+export const mayPark = (stamp: Uint8Array): boolean => (stamp[8]! & PARKABLE) !== 0
+export const takesWakes = (stamp: Uint8Array): boolean => (stamp[8]! & TAKES_WAKES) !== 0
+
+/** Marks a stamp for a server: the broker takes wakes, and may allow the request to be parked. */
+export function offerParking(stamp: Buffer, isParkable: boolean): void {
+  stamp[8] = stamp[8]! | TAKES_WAKES | (isParkable ? PARKABLE : 0)
+}
 
 /** Whether a frame has the length of a stamp. Its clock is checked by `stampClock`. */
 export const isStamp = (frame: Uint8Array): boolean => frame.length === STAMP_BYTES

@@ -15,8 +15,18 @@ import { type Connection, dial, type Frames } from '../../platform/net/zmtp/zmtp
 import { decodeRequest } from '../../protocol/codec.ts'
 import { type Request, readBody } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
+import { type Wakes, writePark, writeWakes } from '../../protocol/park.ts'
 import { type Application, checkRequest } from '../../protocol/service.ts'
-import { isStamp, isStampId, mayHandBack, restamp, stampClock, stampId } from '../../protocol/stamp.ts'
+import {
+  isStamp,
+  isStampId,
+  mayHandBack,
+  mayPark,
+  restamp,
+  stampClock,
+  stampId,
+  takesWakes,
+} from '../../protocol/stamp.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
 import { type Answer, answer, type Batch, encodeReply, type ReplyTo } from './replies.ts'
 import { createReplyLine, type ReplyLine } from './reply-line.ts'
@@ -40,6 +50,8 @@ const LINGER_MS = 1000
 const LOOK_MS = 20
 /** A shorter message gains nothing by staying bytes, because its events would not travel together with others. */
 const RAW_FROM_BYTES = 2048
+/** A broker with so many unsent bytes gets no wakes. It looks at its parked requests every second anyway. */
+const MAX_UNSENT = 1 << 20
 const EMPTY = Buffer.alloc(0)
 const RESERVED_ID = refuse('bad_request', 'ids of this form are reserved for brokers; use a random id, such as a UUID')
 
@@ -62,6 +74,8 @@ export type Intake = {
   connect(): void
   /** Gives all replies to the kernel now. Call this before something that takes long. */
   flush(): void
+  /** Tells the brokers to send parked requests again: for each key, up to so many. */
+  wake(counts: Wakes): void
   /** Closes the connections after the last replies were sent. */
   disconnect(): Promise<void>
   /** Replaces the brokers' addresses. Connections to those that stay are not disturbed. */
@@ -70,7 +84,7 @@ export type Intake = {
   drain(): void
 }
 
-type Link = { url: string; connection: Connection; replies: ReplyLine }
+type Link = { url: string; connection: Connection; replies: ReplyLine; takesWakes: boolean }
 
 export function createIntake(context: ServerContext, options: IntakeOptions): Intake {
   const { time, complain, clock, messages } = context
@@ -97,9 +111,11 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   const resume = (): void => {
     for (const { connection } of links) connection.resume()
   }
-  const receive = (replies: ReplyLine, frames: Buffer[]): void => {
+  const receive = (link: Link, frames: Buffer[]): void => {
+    const { replies } = link
     const message = readMessage(frames)
     if (message === null) return complain('dropped a message from a broker: an empty frame and a body were expected')
+    if (message.stamp !== null) link.takesWakes = takesWakes(message.stamp)
     const size = message.body.length
     const cameAt = performance.now()
     let tracedIds: string[] | null = null
@@ -114,11 +130,12 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     }
     const reply = (done: Batch): Frames => {
       letGo()
-      tally(done, performance.now() - cameAt)
+      const park = message.stamp !== null && mayPark(message.stamp) ? done.answers[0]!.park : undefined
+      if (park === undefined || park.waitMs <= 0) tally(done, performance.now() - cameAt)
       const body = encodeReply(done, time.now(), clock.tick())
       messages?.sent('server>broker', body, clock.now)
       trace.tag(tracedIds)
-      return toFrames(message, body, clock.now)
+      return toFrames(message, park === undefined ? body : writePark(park, body), clock.now)
     }
     const carried = message.stamp === null ? 0 : stampClock(message.stamp)
     clock.merge(carried)
@@ -154,11 +171,15 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
       // A server that is full stops reading for a while. Heartbeats would then cut it off.
       heartbeats: false,
       isOpen,
-      onMessage: (frames) => receive(replies, frames),
+      onOpen() {
+        link.takesWakes = false
+      },
+      onMessage: (frames) => receive(link, frames),
       onRoom: () => replies.goOn(),
     })
     const replies = createReplyLine(connection)
-    return { url, connection, replies }
+    const link: Link = { url, connection, replies, takesWakes: false }
+    return link
   }
   return {
     get connected() {
@@ -169,6 +190,13 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     },
     flush() {
       for (const { connection } of links) connection.flush()
+    },
+    wake(counts) {
+      const messages = writeWakes(counts)
+      for (const { connection, takesWakes } of links) {
+        if (!takesWakes || !connection.isOpen || connection.unsent >= MAX_UNSENT) continue
+        for (const frames of messages) connection.send(frames)
+      }
     },
     connect() {
       if (links.length === 0 && !draining) links = urls.map(openLink)

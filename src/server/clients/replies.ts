@@ -13,10 +13,16 @@ import { encode } from '../../protocol/codec.ts'
 import { type Data, errorReply, extend, type Request } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import type { Park } from '../../protocol/park.ts'
 import type { Found } from './lookups.ts'
 
-/** The answer to a request. The result of a query has already been looked up and encoded. */
-export type Answer = Exclude<Outcome, { query: unknown }> | { found: Found; stale: boolean }
+/**
+ * The answer to a request. The result of a query has already been looked up and encoded. With `park`, the request waits
+ * in the broker for a better answer, if the broker allows that.
+ */
+export type Answer = (Exclude<Outcome, { query: unknown }> | { found: Found; stale: boolean }) & {
+  park?: Park | undefined
+}
 
 /** The requests of one message, and their answers so far. */
 export type Batch = {

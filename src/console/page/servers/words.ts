@@ -69,6 +69,8 @@ export function labelNamed(label: string): string {
   const names: Record<string, string> = {
     requests: t('open requests', 'pedidos abertos'),
     request_bytes: t('size of open requests', 'tamanho dos pedidos abertos'),
+    parked: t('parked requests', 'pedidos estacionados'),
+    parked_bytes: t('size of parked requests', 'tamanho dos pedidos estacionados'),
     raw_bytes: t('size of open raw batches', 'tamanho dos lotes brutos abertos'),
     unsent: t('requests without a server', 'pedidos sem servidor'),
     unordered: t('events to order', 'eventos a ordenar'),

@@ -18,6 +18,8 @@ export type FrontOptions = {
   isOpen?(): boolean
   /** Called with `[identity, …]`. */
   onMessage(frames: Buffer[], hasKey: boolean): void
+  /** Called when a client's connection has closed, or a new one has taken its identity. */
+  onClose?(identity: Buffer): void
   /** Called for every reply that is dropped. */
   onDrop(): void
 }
@@ -26,6 +28,8 @@ export type Front = {
   readonly endpoint: string
   /** The number of connected clients. */
   readonly clients: number
+  /** Whether a client is connected. */
+  has(identity: Buffer): boolean
   /** Sends a reply `[identity, …]`. */
   send(frames: Frames): void
   resume(): void
@@ -40,7 +44,8 @@ const ALL_BYTES = 32 << 20
 const FREE_BYTES = 16 * 1024
 const IDENTITY_BYTES = 5
 
-export async function createFront({ url, gate, log, onMessage, onDrop, ...reading }: FrontOptions): Promise<Front> {
+export async function createFront(options: FrontOptions): Promise<Front> {
+  const { url, gate, log, onMessage, onClose, onDrop, ...reading } = options
   const clients = new Map<string, Peer>()
   let lastNumber = 0
   /** Assigned identities have ZeroMQ's own form: a zero byte and a number. */
@@ -70,11 +75,14 @@ export async function createFront({ url, gate, log, onMessage, onDrop, ...readin
       const key = keyOf(client.identity)
       // A client that returns under its own identity replaces its old, half-open connection.
       clients.get(key)?.fail('a new connection has the same identity')
+      if (clients.has(key)) onClose?.(client.identity)
       clients.set(key, client)
     },
     onClose(client) {
       const key = keyOf(client.identity)
-      if (clients.get(key) === client) clients.delete(key)
+      if (clients.get(key) !== client) return
+      clients.delete(key)
+      onClose?.(client.identity)
     },
   })
   return {
@@ -82,6 +90,7 @@ export async function createFront({ url, gate, log, onMessage, onDrop, ...readin
     get clients() {
       return clients.size
     },
+    has: (identity) => clients.has(keyOf(identity)),
     resume,
     close,
     send([identity, ...frames]) {
