@@ -3,9 +3,9 @@
  * servers.
  */
 import { createHash } from 'node:crypto'
-import { showDigest } from '../../src/core/hash.ts'
 import type { Replica } from '../../src/core/replica.ts'
 import { NO_OUTCOME } from '../../src/core/writes/window.ts'
+import { showDigest } from '../../src/protocol/hash.ts'
 import { contents } from '../cluster/file.ts'
 import type { Cluster, SimServer } from '../cluster/types.ts'
 import { leftOver } from './memory.ts'

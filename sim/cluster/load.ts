@@ -5,7 +5,8 @@
  * - damaged public file: it is repaired from another server before anything else.
  */
 import { type JournalRecord, readSegment } from '../../src/core/records/journal.ts'
-import { foldFiles } from '../../src/core/restart/fold.ts'
+import { spans, textOf } from '../../src/core/records/lines.ts'
+import { foldedLogs, foldFiles } from '../../src/core/restart/fold.ts'
 import { EMPTY_CHECKPOINT, type Recovery, recover } from '../../src/core/restart/recovery.ts'
 import { rememberLines } from '../../src/core/restart/remember.ts'
 import { createWindow } from '../../src/core/writes/window.ts'
@@ -78,12 +79,20 @@ function readJournal(disk: Disk): JournalRecord[] | null {
 function readState(app: Application, files: ReadonlyMap<string, Uint8Array>): unknown {
   const folding = foldFiles(
     app,
-    [...files.keys()].filter((log) => app.folds.has(log)),
+    foldedLogs(app).filter((log) => files.has(log)),
   )
   let step = folding.next()
   while (!step.done) {
-    const { log, from } = step.value
-    step = folding.next(files.get(log)!.subarray(from, from + PIECE_BYTES))
+    const wanted = step.value
+    const bytes = files.get(wanted.log)!
+    if ('after' in wanted) step = folding.next(offsetAfter(bytes, wanted.after))
+    else step = folding.next(bytes.subarray(wanted.from, wanted.from + PIECE_BYTES))
   }
   return step.value
+}
+
+/** The offset of the first line with a position above `n`. */
+export function offsetAfter(bytes: Uint8Array, n: number): number {
+  for (const [start, end] of spans(bytes)) if (Number.parseInt(textOf(bytes, start + 5, end), 10) > n) return start
+  return bytes.length
 }

@@ -3,6 +3,8 @@
  * and returns what to do; `types.ts` has the contract. It uses no sockets, files, timers or random numbers, so the
  * simulator runs the same code as a server. R1 … R10 are the rules of docs/replication.md.
  */
+
+import { readDigest } from '../protocol/hash.ts'
 import {
   type From,
   type Instance,
@@ -12,7 +14,6 @@ import {
   readOrigin,
 } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
-import { readDigest } from './hash.ts'
 import { merge, mergeClient } from './lamport.ts'
 import { takeRaw } from './raw/take.ts'
 import { DEFAULT_OPTIONS, type Options, type OtherMember, type Replica, type Restored, stamp, tell } from './state.ts'
@@ -63,6 +64,7 @@ export function createReplica(
     state,
     now: 0,
     time: 0,
+    agreed: 0,
     clock: checkpoint.clock,
     cluster: checkpoint.cluster,
     known,
@@ -153,6 +155,7 @@ function take(r: Replica, input: Input): void {
   switch (input.type) {
     case 'requests':
       r.time = input.time
+      r.agreed = input.agreed ?? input.time
       for (const request of input.requests) {
         if ('raw' in request) takeRaw(r, request)
         else takeRequest(r, request)

@@ -1,6 +1,7 @@
 /** The replica's state and the types of its parts, with the few functions that all chapters use. */
 import type { Data } from '../protocol/envelope.ts'
 import type { Refusal } from '../protocol/errors.ts'
+import type { Digest } from '../protocol/hash.ts'
 import type { Level, LogFields, LogMessage } from '../protocol/log-messages.ts'
 import type {
   Cluster,
@@ -19,7 +20,6 @@ import type {
   ViewId,
 } from '../protocol/replica.ts'
 import type { Application, ReadService, WriteService } from '../protocol/service.ts'
-import type { Digest } from './hash.ts'
 import { tick } from './lamport.ts'
 import type { CopiedLine } from './records/copied.ts'
 import type { LineWriter } from './records/lines.ts'
@@ -154,6 +154,8 @@ export type Replica = {
   now: number
   /** The time that new events get, in ms since 1970. It comes with the requests. */
   time: number
+  /** The time on which the servers agree. `time` may take long to get there, because it never jumps back. */
+  agreed: number
   /** The Lamport clock. It also changes between steps, because every message of the process moves it. */
   clock: number
   /** The cluster that this server's disk belongs to. */

@@ -30,7 +30,7 @@ export type ClientRequest = { replyTo: unknown; service: string; id: string; dat
 export type RawRequest = { raw: RawBatch; replyTo: unknown; stamp: number; open(): ClientRequest[] }
 
 export type Input =
-  | { type: 'requests'; requests: (ClientRequest | RawRequest)[]; time: number }
+  | { type: 'requests'; requests: (ClientRequest | RawRequest)[]; time: number; agreed?: number }
   | { type: 'message'; message: ReplicaMessage }
   | { type: 'committed'; commitId: number }
   | { type: 'checkpointed'; commitId: number }

@@ -1,11 +1,12 @@
 /** Where the order ends, for each engine, and whether these directories are enough to know it (M1). */
-import { hashText, mixDigest, readDigest, showDigest } from '../core/hash.ts'
+
 import type { Persisted } from '../core/ref/state.ts'
 import { quorumOf } from '../core/ref/state.ts'
 import { settleOrder, Unsettled } from '../core/restart/settle.ts'
 import { type FoundLine, linesOf } from '../core/restart/tails.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { publicPath } from '../platform/files/files.ts'
+import { hashText, mixDigest, readDigest, showDigest } from '../protocol/hash.ts'
 import { readOrigin } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import type { Plan } from './plan.ts'

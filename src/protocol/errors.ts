@@ -16,6 +16,8 @@ export const ERROR_CODES = [
   'expelled',
   'unauthorised',
   'internal',
+  'lease_lost',
+  'full',
 ] as const
 
 export type ErrorCode = (typeof ERROR_CODES)[number]

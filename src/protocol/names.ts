@@ -9,8 +9,10 @@ export const RESERVED_PREFIXES = ['replica', 'servers'] as const
 export const PASSWORDS_LOG = 'passwords'
 /** The public file of direct messages. */
 export const MESSAGES_LOG = 'messages'
-/** The service that writes it. Clients cannot call it. */
+/** The service that writes the password hashes. */
 export const STORE_HASH = '(store hash)'
+/** Whether only a server may call a service. No list of services shows it. */
+export const isInternal = (service: string): boolean => service.startsWith('(')
 
 // Control characters, and the separators and overrides that could make a name look like another name or another line.
 const FORBIDDEN = /[\p{Cc}\u2028\u2029\u200e\u200f\u202a-\u202e\u2066-\u2069]/u

@@ -27,6 +27,8 @@ export const RPC_ERROR_OF: Readonly<Record<ErrorCode, RpcErrorKind>> = {
   too_large: { code: -32005, message: 'Too large' },
   not_found: { code: -32006, message: 'Not found' },
   unauthorised: { code: -32007, message: 'Unauthorised' },
+  lease_lost: { code: -32008, message: 'Lease lost' },
+  full: { code: -32009, message: 'Full' },
   unavailable: { code: -32010, message: 'Unavailable' },
   timeout: { code: -32011, message: 'Timeout' },
   expelled: { code: -32012, message: 'Expelled' },

@@ -5,7 +5,7 @@
 import { closest } from './closest.ts'
 import type { Data } from './envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from './errors.ts'
-import { STORE_HASH } from './names.ts'
+import { isInternal } from './names.ts'
 
 /** An ordered event as `apply` sees it: the body that `prepare` made, and when it was made. */
 export type AppliedEvent<Body = Data> = { time: number; clock: number; body: Body }
@@ -232,9 +232,21 @@ type DataOf<A> = Extract<A, { data: unknown }>['data']
 type Page = { items: (Item & Data)[]; next: number | null; position: number | null }
 type ReadReply<A> = (A extends { query: Query } ? Page : DataOf<A>) & { stale?: boolean }
 
+/** A line of a watched log. `fields` has its body without the last value, and `bytes` is the size of the whole body. */
+export type WatchedLine = { n: number; rank: number; time: number; bytes: number; fields: Data }
+
+/** A log whose lines change the state only while `isOn`. At other times they are not even read. */
+export type Watch<State> = {
+  log: string
+  isOn(state: State): boolean
+  apply(line: WatchedLine, state: State): ErrorCode | null
+}
+
 /** All services of a server, with the replicated state that they share. */
 export type Application<State = unknown> = {
   services: ReadonlyMap<string, Service<State>>
+  /** The services that only a server may call. Only a server adds them to `services`. */
+  internal?: readonly Service<State>[]
   host: Host
   /** The public files, in a fixed order. The core adds `skipped`. */
   logs: readonly string[]
@@ -245,6 +257,11 @@ export type Application<State = unknown> = {
   writes: readonly string[]
   /** For each log, the write service whose `apply` changes the state. The lines of other logs are never parsed. */
   folds: ReadonlyMap<string, WriteService<State>>
+  watch?: Watch<State> | undefined
+  /** The logs of plug-ins. Their state is in no snapshot. */
+  pluginLogs?: readonly string[]
+  /** Says what of Compasso's own is switched off, because a plug-in has one of its names. */
+  switchedOff?: readonly string[]
   /** How many plug-ins are loaded. */
   plugins?: number
   /** The state before the first event. Each start rebuilds the state from the public files. */
@@ -252,7 +269,7 @@ export type Application<State = unknown> = {
 }
 
 export function unknownService({ services, plugins }: Application, name: string): Refusal {
-  const names = [...services.keys()].filter((one) => one !== STORE_HASH).sort()
+  const names = [...services.keys()].filter((one) => !isInternal(one)).sort()
   const meant = closest(name.toLowerCase(), names)
   const guess = meant === undefined ? '' : ` (did you mean ${meant}?)`
   const hint = meant === undefined && plugins === 0 && /^[\w.]{1,16}$/.test(name) ? '; see SERVICES_DIR' : ''

@@ -25,7 +25,7 @@ import type { StoreOptions } from '../platform/store/store.ts'
 import type { Data } from '../protocol/envelope.ts'
 import type { Endpoint, Instance } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
-import { createApplication, withStoreHash } from '../services/index.ts'
+import { createApplication, withInternal } from '../services/index.ts'
 import { type Authoriser, createAuthoriser } from './accounts/authorise.ts'
 import { startBuiltinEngine } from './builtin/start.ts'
 import { createIntake } from './clients/intake.ts'
@@ -69,8 +69,9 @@ export async function startServer({
   const { name } = config
   const host = describeHost(name)
   const app = (await loadServices(config.servicesDir, (modules) =>
-    withStoreHash(createApplication(host, modules)),
+    withInternal(createApplication(host, modules)),
   )) as Application
+  for (const why of app.switchedOff ?? []) logger.warn(why)
   const instance = `${name}-${randomBytes(8).toString('hex')}` as Instance
   let lamport = { clock: 0 }
   const clock = createClock(() => lamport)

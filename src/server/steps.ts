@@ -9,7 +9,7 @@ import type { Application } from '../protocol/service.ts'
 import { countOf, handBack } from './clients/hand-back.ts'
 import type { ClusterTime } from './time.ts'
 
-type Requests<Request> = { type: 'requests'; requests: Request[]; time: number }
+type Requests<Request> = { type: 'requests'; requests: Request[]; time: number; agreed: number }
 
 export type Effects<Input, Effect> = {
   /** Called with all effects of a step before the first is carried out; null if not needed. */
@@ -65,7 +65,7 @@ export function createSteps<Input, Effect, Request extends ClientRequest | RawRe
       let entries = 0
       do taking += countOf(requests[entries++]!)
       while (entries < requests.length && taking + countOf(requests[entries]!) <= share)
-      taken.push({ type: 'requests', requests: requests.splice(0, entries), time: time.now() })
+      taken.push({ type: 'requests', requests: requests.splice(0, entries), time: time.now(), agreed: time.agreed() })
     }
     const from = performance.now()
     const todo = step(from, taken)

@@ -1,6 +1,7 @@
 /** All services that come with Compasso. To add one, write its file and add it to this list. */
+import { isInternal } from '../protocol/names.ts'
 import type { Module } from '../protocol/plugin.ts'
-import type { Application, Host, Service, WriteService } from '../protocol/service.ts'
+import type { Application, Host, Service, Watch, WriteService } from '../protocol/service.ts'
 import { account, storeHash } from './chat/account.ts'
 import { channel } from './chat/channel.ts'
 import { channels } from './chat/channels.ts'
@@ -73,6 +74,11 @@ export const ALIASES = {
 /** A plug-in may have a service with the name of one of these, and then wins. */
 const REPLACEABLE: readonly Service<State>[] = [getHistory, privateHistory, online]
 
+/** Services that belong together. If a plug-in has one of their names or files, it wins, and the group is off. */
+export type Group = { name: string; services: readonly Service<State>[]; watch?: Watch<State> }
+
+const OPTIONAL: readonly Group[] = []
+
 export type State = ChatState &
   MusicState & {
     /** Plug-in's name → its state. */
@@ -89,22 +95,29 @@ export const NO_HOST: Host = { server: 'none', version: '0', node: '0', os: 'non
  * @throws {PluginError} if a plug-in is invalid, or uses a name that is already taken
  */
 export function createApplication(host: Host = NO_HOST, modules: readonly Module[] = []): Application<State> {
-  const own: readonly Service<State>[] = [...SERVICES, storeHash]
-  const taken = { services: [...own.map(({ name }) => name), ...Object.keys(ALIASES)], logs: logsOf(own) }
+  const fixed: readonly Service<State>[] = [...SERVICES, storeHash]
+  const taken = { services: [...fixed.map(({ name }) => name), ...Object.keys(ALIASES)], logs: logsOf(fixed) }
   const plugins = readPlugins(modules, taken)
   const guarded = plugins.flatMap(({ name, services }) =>
     services.map((service) => guard<State>(service, (state) => state.plugins[name])),
   )
+  const groups = OPTIONAL.filter((group) => clashOf(group, guarded) === null)
+  const own = [...fixed, ...groups.flatMap((group) => group.services)]
   const all = [...own, ...guarded]
   const services = new Map(all.map((service): [string, Service<State>] => [service.name, service]))
   for (const [alias, service] of Object.entries(ALIASES)) services.set(alias, service)
   for (const service of REPLACEABLE) if (!services.has(service.name)) services.set(service.name, service)
-  services.delete(storeHash.name)
+  const internal = own.filter(({ name }) => isInternal(name))
+  for (const { name } of internal) services.delete(name)
   const folding = all.filter(isWriter).filter((service) => service.apply !== undefined)
   return {
     services,
     host,
+    internal,
     plugins: plugins.length,
+    pluginLogs: logsOf(guarded),
+    switchedOff: OPTIONAL.flatMap((group) => clashOf(group, guarded) ?? []),
+    watch: groups.find(({ watch }) => watch !== undefined)?.watch,
     logs: logsOf(all),
     folds: new Map(folding.map((service) => [service.log, service])),
     writes: [`rules ${RULES}`, ...own.filter(isWriter).map(describeWriter), ...plugins.flatMap(describeWriters)].sort(),
@@ -116,11 +129,21 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
   }
 }
 
-/** Adds the service that only a server may call, and that no list of services shows. */
-export const withStoreHash = (app: Application<State>): Application<State> => ({
-  ...app,
-  services: new Map(app.services).set(storeHash.name, storeHash),
-})
+/** Adds the services that only a server may call, and that no list of services shows. */
+export function withInternal(app: Application<State>): Application<State> {
+  const services = new Map(app.services)
+  for (const service of app.internal ?? []) services.set(service.name, service)
+  return { ...app, services }
+}
+
+/** Why a group is off, or null. */
+function clashOf(group: Group, ofPlugins: readonly Service<State>[]): string | null {
+  const service = ofPlugins.find((one) => group.services.some(({ name }) => name === one.name))
+  const log = logsOf(ofPlugins).find((one) => logsOf(group.services).includes(one))
+  if (service === undefined && log === undefined) return null
+  const taken = service === undefined ? `the file ${log}.jsonl` : `the service ${service.name}`
+  return `${group.name} are switched off, because a plug-in has ${taken}`
+}
 
 const isWriter = (service: Service<State>): service is WriteService<State> => 'log' in service
 const logsOf = (services: readonly Service<State>[]): string[] =>
@@ -132,7 +155,7 @@ const logsOf = (services: readonly Service<State>[]): string[] =>
  * changes its meaning. Servers with different versions are never in the same view, so the cluster can then not be
  * upgraded one server at a time.
  */
-export const RULES = 4
+export const RULES = 5
 
 const describeWriter = ({ name, log }: { name: string; log: string }): string => `${name} (${log}.jsonl)`
 

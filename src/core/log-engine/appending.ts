@@ -5,6 +5,7 @@
 import type { Runs } from '../../protocol/replica.ts'
 import { tick } from '../lamport.ts'
 import { addRun } from '../records/journal.ts'
+import { isFollowUp } from '../writes/chains.ts'
 import { hasSameWrites } from './fold.ts'
 import { type Content, makeRecord } from './record.ts'
 import { type Follower, LONG_AGO } from './state.ts'
@@ -17,7 +18,7 @@ const IDLE_MS = 5000
  * a batch of a member in between (L7). That takes longer than a member needs to reconnect.
  */
 const ABANDONED_PROBES = 20
-/** A batch ends with the event that makes it this large. etcd accepts 1.5 MiB. */
+/** A batch ends with the event or chain that makes it this large. etcd accepts 1.5 MiB. */
 const BATCH_BYTES = 256 * 1024
 
 export function appendIfDue(f: Follower): void {
@@ -41,7 +42,8 @@ const mayJoin = (f: Follower): boolean =>
 function makeBatch(f: Follower): void {
   let count = 0
   let bytes = 0
-  while (count < f.queue.length && bytes < BATCH_BYTES) bytes += f.queue[count++]!.bytes
+  while (count < f.queue.length && (bytes < BATCH_BYTES || isFollowUp(f.queue[count]!.id)))
+    bytes += f.queue[count++]!.bytes
   f.queuedBytes -= bytes
   f.batch = { events: f.queue.splice(0, count), madeAt: f.now }
   f.batches++

@@ -1,12 +1,12 @@
 /** The fold: what a record of this cluster does to ledger, state, id window and public files (L1, L2, L3). */
 import { isUtf8 } from 'node:buffer'
-import type { ErrorCode } from '../../protocol/errors.ts'
+import { mixDigest } from '../../protocol/hash.ts'
 import { makeOrigin } from '../../protocol/replica.ts'
 import { describeWrites } from '../../protocol/service.ts'
-import { mixDigest } from '../hash.ts'
 import { merge } from '../lamport.ts'
-import { createEventReader, type HeldEvent, idOf, lineOf } from '../records/event.ts'
-import { addLine, codeOfRefusal, createLineWriter, DUPLICATE, REFUSALS, SKIPPED } from '../records/lines.ts'
+import { createEventReader, type HeldEvent, idOf } from '../records/event.ts'
+import { addLine, createLineWriter, DUPLICATE, SKIPPED } from '../records/lines.ts'
+import { foldEvent } from '../writes/applying.ts'
 import { advance, findId, NO_OUTCOME, outcomeOfFirst } from '../writes/window.ts'
 import { requireNothingHeld, writeLines } from './held.ts'
 import type { LogRecord } from './record.ts'
@@ -96,7 +96,7 @@ function foldBatch(f: Follower, batch: Batch): void {
   for (let index = 0; index < events.length; index++) {
     const own = isOwn ? f.batch?.events[index] : undefined
     const replyTo = own && f.waiters.get(own.id)?.replyTos[0]
-    const hasEffect = foldEvent(f, batch, events[index]!)
+    const hasEffect = placeEvent(f, batch, events[index]!)
     if (hasEffect && own?.service.publication !== undefined)
       f.effects.push({ type: 'notify', event: own, origin: member.origin, replyTo })
   }
@@ -126,12 +126,12 @@ function readEvents({ logs, lines }: Batch, member: Member): Event[] | null {
 }
 
 /** Gives an event the next position. @returns whether it has an effect */
-function foldEvent(f: Follower, { rank, lines }: Batch, { held: event, seq }: Event): boolean {
+function placeEvent(f: Follower, { rank, lines }: Batch, { held: event, seq }: Event): boolean {
   const { log } = event
   const id = idOf(event)
   const known = findId(f.window, id)
   const isFirst = known === NO_OUTCOME
-  const code = isFirst ? apply(f, event) : null
+  const code = isFirst ? foldEvent(f, event, rank) : null
   const outcome = isFirst ? outcomeOfFirst(log, code) : known
   const reason = isFirst ? code : DUPLICATE
   advance(f.window, ++f.position, isFirst ? outcome : NO_OUTCOME)
@@ -148,9 +148,4 @@ function foldEvent(f: Follower, { rank, lines }: Batch, { held: event, seq }: Ev
   )
   settle(f, id, outcome)
   return reason === null
-}
-
-function apply(f: Follower, event: HeldEvent): ErrorCode | null {
-  if (event.log === REFUSALS) return codeOfRefusal(lineOf(event))
-  return f.app.folds.get(event.log)?.apply?.(lineOf(event), f.state) ?? null
 }

@@ -1,6 +1,7 @@
 /** A follower: a server's core on a log that another cluster replicates. The README states the invariants L1 to L8. */
+
+import { readDigest, showDigest } from '../../protocol/hash.ts'
 import type { Cluster } from '../../protocol/replica.ts'
-import { readDigest, showDigest } from '../hash.ts'
 import { appendIfDue } from './appending.ts'
 import { takeEntry, watchSilence } from './reading.ts'
 import { expireRequests, takeRequest } from './requests.ts'
@@ -71,6 +72,7 @@ export function createFollower(
     clock,
     now,
     time: 0,
+    agreed: 0,
     effects: [],
   }
 }
@@ -93,6 +95,7 @@ function take(f: Follower, input: FollowerInput): void {
   switch (input.type) {
     case 'requests':
       f.time = input.time
+      f.agreed = input.agreed ?? input.time
       for (const request of input.requests) takeRequest(f, request)
       return
     case 'entry':

@@ -1,11 +1,13 @@
 /** Requests: each is checked, and then answered, deferred or made into an event. */
 import type { Data } from '../../protocol/envelope.ts'
 import { isRetriable, type Refusal } from '../../protocol/errors.ts'
+import { type FollowUp, prepareWrite, runRead } from '../../protocol/own-service.ts'
 import { checkRequest, unknownService } from '../../protocol/service.ts'
 import { mergeClient, mergeTrusted, tick } from '../lamport.ts'
 import { makeLine, REFUSALS } from '../records/lines.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
 import { outcomeOf, UNAVAILABLE } from '../writes/answers.ts'
+import { followUpPrefix } from '../writes/chains.ts'
 import { codeOf, findId, NO_OUTCOME } from '../writes/window.ts'
 import { type Deferred, type Follower, stateOf, type Write } from './state.ts'
 
@@ -40,26 +42,40 @@ function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
   const waiter = f.waiters.get(id)
   if (waiter !== undefined) return void waiter.replyTos.push(replyTo)
   const known = findId(f.window, id)
-  if (known !== NO_OUTCOME) return reply(f, replyTo, outcomeOf(known, service, request))
+  if (known !== NO_OUTCOME) return reply(f, replyTo, outcomeOf(f, known, write))
   if (f.queuedBytes >= f.options.queueBytes) return reply(f, replyTo, UNAVAILABLE('too many events wait for the log'))
-  const prepared = service.prepare(request, f.state)
-  if ('body' in prepared) return addEvent(f, write, service.log, prepared.body, null)
+  const prepared = prepareWrite(service, request, f.state, { id, now: f.agreed })
+  if ('body' in prepared) {
+    addEvent(f, write, service.log, prepared.body, null)
+    if (prepared.followUps !== undefined) addFollowUps(f, id, prepared.followUps)
+    return
+  }
   if (!isFresh) return defer(f, write)
+  if ('data' in prepared) return reply(f, replyTo, prepared)
   const { refusal } = prepared
   if (isRetriable(refusal.code)) return reply(f, replyTo, prepared)
   addEvent(f, write, REFUSALS, { service: service.name, code: refusal.code }, refusal)
 }
 
 function addEvent(f: Follower, write: Write, log: string, body: Data, refusal: Refusal | null): void {
+  queueEvent(f, write, log, body)
+  f.waiters.set(write.id, { write, replyTos: [write.replyTo], refusal })
+}
+
+function addFollowUps(f: Follower, id: string, followUps: readonly FollowUp[]): void {
+  const prefix = followUpPrefix(id)
+  for (const [index, { service, body }] of followUps.entries())
+    queueEvent(f, { id: prefix + index, service }, service.log, body)
+}
+
+function queueEvent(f: Follower, { id, service }: Pick<Write, 'id' | 'service'>, log: string, body: Data): void {
   f.clock = tick(f.clock)
   const { clock, time } = f
-  const { id, service } = write
   const seq = ++f.events
   const line = makeLine({ clock, origin: f.origin!, seq, id, time }, body)
   const bytes = Buffer.byteLength(line)
   f.queue.push({ service, body, id, seq, time, clock, log, line, bytes })
   f.queuedBytes += bytes
-  f.waiters.set(id, { write, replyTos: [write.replyTo], refusal })
 }
 
 /** L3. Answers the clients that wait for an id, whichever server's event has decided it. */
@@ -69,7 +85,7 @@ export function settle(f: Follower, id: string, outcome: number): void {
   f.waiters.delete(id)
   const { write, replyTos, refusal } = waiter
   const isOwnRefusal = refusal !== null && refusal.code === codeOf(outcome)
-  const answer = isOwnRefusal ? { refusal } : outcomeOf(outcome, write.service, write.request)
+  const answer = isOwnRefusal ? { refusal } : outcomeOf(f, outcome, write)
   for (const replyTo of replyTos) reply(f, replyTo, answer)
 }
 
@@ -78,7 +94,7 @@ export function resumeDeferred(f: Follower): void {
   for (const asked of takeDeferred(f, ({ batch }) => batch <= f.batches)) {
     const { service, replyTo, request } = asked
     if (service.ack === 'read') {
-      const result = service.read(request, f.state)
+      const result = runRead(service, request, f.state, f.agreed)
       reply(f, replyTo, 'query' in result ? { query: result.query, stale: false } : result)
     } else takeWrite(f, { ...asked, service }, true)
   }

@@ -1,10 +1,10 @@
 /** The state of a follower, what goes into it, and what it asks for. */
 import type { Data } from '../../protocol/envelope.ts'
 import type { Refusal } from '../../protocol/errors.ts'
+import type { Digest } from '../../protocol/hash.ts'
 import type { Cluster, Origin, Position, Rank } from '../../protocol/replica.ts'
 import type { Application, ReadService, WriteService } from '../../protocol/service.ts'
 import type { LogEngineState } from '../../protocol/status.ts'
-import type { Digest } from '../hash.ts'
 import type { LineWriter } from '../records/lines.ts'
 import type { ClientRequest, Effect, Input, Notice } from '../types.ts'
 import type { Window } from '../writes/window.ts'
@@ -36,7 +36,7 @@ export type Ledger = {
 export type FollowerCheckpoint = { cluster: Cluster; position: Position; digest: string; clock: number; ledger: Ledger }
 
 export type FollowerInput =
-  | { type: 'requests'; requests: ClientRequest[]; time: number }
+  | { type: 'requests'; requests: ClientRequest[]; time: number; agreed?: number }
   | Extract<Input, { type: 'drain' | 'tick' }>
   /** There is a new connection. It begins at the last folded entry if the log has that one. */
   | { type: 'connected' }
@@ -130,10 +130,11 @@ export type Follower = {
 
   /** After `stop` or `behind`, nothing is folded or appended. */
   hasEnded: boolean
-  /** The Lamport clock, the monotonic time of this step, and the time for new events. */
+  /** The Lamport clock, the monotonic time of this step, the time for new events, and that for deadlines. */
   clock: number
   now: number
   time: number
+  agreed: number
   effects: FollowerEffect[]
 }
 

@@ -1,8 +1,8 @@
 /** Makes the events of a raw batch: the same as if its requests had been taken one by one. */
 import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
+import { type Hash, hashAscii } from '../../protocol/hash.ts'
 import { checkRequest } from '../../protocol/service.ts'
-import { type Hash, hashAscii } from '../hash.ts'
 import { mergeTrusted, tick } from '../lamport.ts'
 import { copy, fixed, put, putDigits, viewOf } from '../records/bytes.ts'
 import { holdEvent } from '../records/event.ts'

@@ -2,7 +2,7 @@
  * The raw batches whose events are not ordered yet. Each has one waiter. A further copy of one of its requests must
  * find that waiter, as it would find an ordinary one, so that it makes no second event.
  */
-import type { Hash } from '../hash.ts'
+import type { Hash } from '../../protocol/hash.ts'
 import type { RawWaiter, Replica } from '../state.ts'
 import { eventAt } from '../writes/origin-events.ts'
 

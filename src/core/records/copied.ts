@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { type CopiedMessage, type Origin, readOrigin } from '../../protocol/replica.ts'
 import { type Fixed, viewOf } from './bytes.ts'
-import { type ParsedLine, parseLine, REFUSALS, SKIPPED, textOf } from './lines.ts'
+import { type ParsedLine, parseLine, REFUSALS, SKIPPED, type Span, textOf } from './lines.ts'
 import { found, originPart, readPlainPublic } from './plain.ts'
 
 /** A plain line that had its effect. Of its id, only the hash is known. */
@@ -12,7 +12,7 @@ export type PlainLine = Pick<ParsedLine, 'n' | 'clock' | 'origin' | 'seq' | 'log
   hi: number
   lo: number
 }
-export type CopiedLine = ParsedLine | PlainLine
+export type CopiedLine = (ParsedLine | PlainLine) & Span
 
 type Source = { origin: Origin; rank: number; part: Fixed }
 /** How many origins are tried for each line. */
@@ -33,12 +33,12 @@ export function readCopied(
     /** The origins of the last lines that were parsed. Their further lines are read as bytes. */
     const sources: Source[] = []
     for (let start = 0, end = 0; start < bytes.length; start = end) {
-      end = addPlain(lines, view, start, log, sources)
+      end = addPlain(lines, bytes, view, start, log, sources)
       if (end > 0) continue
       end = bytes.indexOf(10, start) + 1
       const line = end === 0 ? null : parseLine(textOf(bytes, start, end), log)
       if (line === null) return null
-      lines.push(line)
+      lines.push(Object.assign(line, { blob: bytes, start, end }))
       const { origin } = line
       if (!isPlain || sources.some((source) => source.origin === origin)) continue
       if (sources.unshift({ origin, rank: readOrigin(origin)!.rank, part: originPart(origin) }) > MAX_SOURCES)
@@ -50,12 +50,19 @@ export function readCopied(
 }
 
 /** @returns where the line ends, or -1 if it is no plain line of these origins */
-function addPlain(lines: CopiedLine[], view: DataView, start: number, log: string, sources: Source[]): number {
+function addPlain(
+  lines: CopiedLine[],
+  blob: Uint8Array,
+  view: DataView,
+  start: number,
+  log: string,
+  sources: Source[],
+): number {
   for (const { origin, rank, part } of sources) {
     const end = readPlainPublic(view, start, part)
     if (end < 0) continue
     const { n, clock, seq, hi, lo } = found
-    lines.push({ n, clock, origin, seq, log, skipped: null, rank, hi: hi | 0, lo: lo | 0 })
+    lines.push({ n, clock, origin, seq, log, skipped: null, rank, hi: hi | 0, lo: lo | 0, blob, start, end })
     return end
   }
   return -1

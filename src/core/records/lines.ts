@@ -35,6 +35,9 @@ export function makeLine(head: LineHead, body: Data): string {
 export const startOf = ({ clock, origin, seq, id }: Omit<LineHead, 'time'>): string =>
   `{"clock":${clock},"origin":"${origin}","seq":${seq},"id":${JSON.stringify(id)},"time":`
 
+/** The bytes of a line are `blob[start, end)`. */
+export type Span = { blob: Uint8Array; start: number; end: number }
+
 export type ParsedLine = LineHead & { n: number; log: string; skipped: string | null; body: Data }
 
 /**

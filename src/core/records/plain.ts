@@ -3,9 +3,10 @@
  * body has only texts, and no key of the body has a meaning in a public line. Nearly all lines are plain. The functions
  * here return -1 for any other line, valid or not, and their callers then parse it as JSON.
  */
+
+import { type Hash, hashAscii } from '../../protocol/hash.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Origin } from '../../protocol/replica.ts'
-import { type Hash, hashAscii } from '../hash.ts'
 import { after, type Fixed, fixed, plainUpTo, unescapedUpTo } from './bytes.ts'
 
 export const POSITION = fixed('{"n":')
@@ -35,6 +36,11 @@ export function readPlainPublic(view: DataView, start: number, origin: Fixed): n
   return readFromClock(view, after(view, at, LATER_CLOCK), origin)
 }
 
+/** A follow-up is never plain, so that its id is at hand (writes/chains.ts). */
+const TILDE = 0x7e
+const MARK = 0x46
+const MARK_AT = 18
+
 function readFromClock(view: DataView, start: number, origin: Fixed): number {
   const clockEnd = readDigits(view, start)
   found.clock = number
@@ -43,6 +49,7 @@ function readFromClock(view: DataView, start: number, origin: Fixed): number {
   if (idAt < 0) return -1
   const idEnd = plainUpTo(view, idAt, view.byteLength)
   if (idEnd === idAt || idEnd - idAt > LIMITS.idLength) return -1
+  if (view.getUint8(idAt) === TILDE && idEnd > idAt + MARK_AT && view.getUint8(idAt + MARK_AT) === MARK) return -1
   hashAscii(view, idAt, idEnd, found)
   return readBody(view, readDigits(view, after(view, idEnd, TIME)))
 }

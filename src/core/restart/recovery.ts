@@ -14,9 +14,9 @@
  * a position, each origin up to its first gap and its seal.
  */
 import { readCode } from '../../protocol/errors.ts'
+import { readDigest, showDigest } from '../../protocol/hash.ts'
 import { NO_CLUSTER, type Origin } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
-import { readDigest, showDigest } from '../hash.ts'
 import { holdEvent, idOf } from '../records/event.ts'
 import type { JournalRecord } from '../records/journal.ts'
 import {
@@ -32,7 +32,8 @@ import {
 } from '../records/lines.ts'
 import { eventsOf, orderedSeqs, type Restored } from '../state.ts'
 import type { Checkpoint } from '../types.ts'
-import { absorbLine, foldEvent, nextOrigin, type Ordering, takePlace } from '../writes/ordering.ts'
+import { foldEvent } from '../writes/applying.ts'
+import { absorbLine, nextOrigin, type Ordering, takePlace } from '../writes/ordering.ts'
 import { appendEvent, cutAt, eventAt, type OriginEvents, releaseUpTo } from '../writes/origin-events.ts'
 import type { Window } from '../writes/window.ts'
 import { findLine, linesOf, putLine, readTails, type Tails } from './tails.ts'
@@ -126,7 +127,7 @@ function absorb(r: Replay, record: Extract<JournalRecord, { type: 'copied' }>): 
   const lines = record.files.flatMap(([file, bytes]) => [...linesOf(file, bytes)])
   for (const { line, file, bytes } of lines.sort((a, b) => a.line.n - b.line.n)) {
     if (line.n !== r.position + 1) continue
-    absorbLine(r, line)
+    absorbLine(r, { ...line, blob: bytes, start: 0, end: bytes.length })
     putLine(r.tails, line.n, file, bytes)
   }
 }

@@ -3,13 +3,15 @@
  * origin ends (R6), and the furthest one orders all events up to there. If the disks are a quorum, no seal cuts off an
  * event that was answered `OK`, and the files of the other servers are prefixes of the result.
  */
+
+import { readDigest, showDigest } from '../../protocol/hash.ts'
 import type { FlushMessage, Origin, Seqs, View } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
-import { readDigest, showDigest } from '../hash.ts'
 import { addLine, createLineWriter, type LineWriter, REFUSALS, SKIPPED, takeLines } from '../records/lines.ts'
 import type { Restored } from '../state.ts'
 import { decide } from '../views/decision.ts'
-import { foldEvent, nextOrigin, takePlace } from '../writes/ordering.ts'
+import { foldEvent } from '../writes/applying.ts'
+import { nextOrigin, takePlace } from '../writes/ordering.ts'
 import { appendEvent, createOriginEvents, eventAt, type OriginEvents } from '../writes/origin-events.ts'
 
 /** The end of the order, and the lines that each public file of the furthest disk lacks up to there. */

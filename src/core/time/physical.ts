@@ -100,6 +100,9 @@ export function syncedAt(clock: PhysicalClock, mono: number): number {
   return clock.shown
 }
 
+/** The time that the synchronised clock is moving towards, ms since 1970. It jumps with every correction. */
+export const agreedAt = (clock: PhysicalClock, mono: number): number => rawAt(clock, mono) + clock.goal
+
 export function readingAt(clock: PhysicalClock, mono: number): Reading {
   slew(clock, mono)
   const { adjust, goal, jumped, fresh, epoch, driftBound } = clock

@@ -2,8 +2,9 @@
  * Acknowledgements: with an ack, a server says what it has on disk, promises that its future events will have larger
  * clocks, and shows that it is alive.
  */
+
+import { showDigest } from '../../protocol/hash.ts'
 import { type AckMessage, type Origin, type Seqs, sameView } from '../../protocol/replica.ts'
-import { showDigest } from '../hash.ts'
 import { merge } from '../lamport.ts'
 import { type OtherMember, promisingView, type Replica, say, stamp } from '../state.ts'
 import { isOnTrial } from '../views/basis.ts'

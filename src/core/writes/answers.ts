@@ -3,11 +3,12 @@
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, type Refusal, refuse } from '../../protocol/errors.ts'
+import { replyMaker } from '../../protocol/own-service.ts'
 import type { WriteService } from '../../protocol/service.ts'
 import { forgetOrdered } from '../raw/waiters.ts'
 import type { RawWaiter, Replica, Waiter } from '../state.ts'
 import type { Outcome } from '../types.ts'
-import { codeOf, isRecorded, SUCCESS } from './window.ts'
+import { codeOf, findId, isRecorded, positionOfId, SUCCESS } from './window.ts'
 
 export const UNAVAILABLE = (why: string): Outcome => ({ refusal: refuse('unavailable', `${why}; try again`) })
 
@@ -41,7 +42,7 @@ export function settle(r: Replica, id: string, outcome: number): void {
   if (waiter === undefined) return
   r.requests.writes.delete(id)
   waiter.settled = waiter.replyTos[0]
-  for (const replyTo of waiter.replyTos) reply(r, replyTo, outcomeOf(outcome, waiter.service, waiter.request))
+  for (const replyTo of waiter.replyTos) reply(r, replyTo, outcomeOf(r, outcome, waiter))
   waiter.replyTos.length = 0
   if (waiter.refusal !== null) forgetDropped(r)
   else if (waiter.service.ack === 'ordered' && outcome === SUCCESS) notify(r, waiter)
@@ -97,9 +98,16 @@ function notifyRaw(r: Replica, waiter: RawWaiter): void {
 }
 
 /** The answer for an id's outcome. */
-export function outcomeOf(outcome: number, service: WriteService<unknown>, request: Data): Outcome {
-  if (outcome === SUCCESS) return { data: service.success }
-  return { refusal: refusalOf(codeOf(outcome) ?? 'internal', service, request) }
+export function outcomeOf(
+  { window, position, state }: Pick<Replica, 'window' | 'position' | 'state'>,
+  outcome: number,
+  { id, service, request }: Pick<Waiter, 'id' | 'service' | 'request'>,
+): Outcome {
+  if (outcome !== SUCCESS) return { refusal: refusalOf(codeOf(outcome) ?? 'internal', service, request) }
+  const makeReply = replyMaker(service)
+  if (makeReply === undefined) return { data: service.success }
+  findId(window, id)
+  return { data: makeReply(positionOfId(window, position), request, state) }
 }
 
 /** A refusal with the service's own description, if it has one. */

@@ -1,5 +1,5 @@
 /** Checkpoints: when to make one, and what the new journal begins with. */
-import { showDigest } from '../hash.ts'
+import { showDigest } from '../../protocol/hash.ts'
 import { eventsRecord, installedRecord, knownRecord } from '../records/journal.ts'
 import { orderedSeqs, type Replica } from '../state.ts'
 import type { Effect } from '../types.ts'

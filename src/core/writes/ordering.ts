@@ -6,23 +6,23 @@
  * - R2, the event survives: a quorum of the view's ranks, this one included, has it on disk.
  */
 import type { ErrorCode } from '../../protocol/errors.ts'
+import { mixDigest } from '../../protocol/hash.ts'
 import { readOrigin } from '../../protocol/replica.ts'
-import type { AppliedEvent } from '../../protocol/service.ts'
-import { mixDigest } from '../hash.ts'
 import type { CopiedLine, PlainLine } from '../records/copied.ts'
-import { type HeldEvent, idOf, lineOf } from '../records/event.ts'
+import { type HeldEvent, idOf } from '../records/event.ts'
 import {
   addLine,
-  codeOfRefusal,
   createLineWriter,
   DUPLICATE,
   lendLines,
   type ParsedLine,
   REFUSALS,
   SKIPPED,
+  type Span,
 } from '../records/lines.ts'
 import type { Replica } from '../state.ts'
 import { settle } from './answers.ts'
+import { foldEvent, foldWatched } from './applying.ts'
 import { eventAt, isBefore, type OriginEvents, oldest, releaseUpTo } from './origin-events.ts'
 import {
   advance,
@@ -125,16 +125,16 @@ export function takePlace(
   event: HeldEvent,
   rank: number,
   seq: number,
-  apply: (r: Folding, event: HeldEvent) => ErrorCode | null,
+  apply: (r: Folding, event: HeldEvent, rank: number) => ErrorCode | null,
 ): { outcome: number; reason: string | null } {
   const n = r.position + 1
   const known = findHash(r.window, event.hi, event.lo)
   const hash = r.window.scratch
   const isFirst = known === NO_OUTCOME || (isRecorded(known) && event.log !== REFUSALS)
-  const code = isFirst ? apply(r, event) : null
+  const code = isFirst ? apply(r, event, rank) : null
   const outcome = isFirst ? outcomeOfFirst(event.log, code) : known
   const reason = isFirst ? code : DUPLICATE
-  // `apply` cannot touch the window, so `scratch` still holds this id's hash.
+  // `scratch` still holds this id's hash.
   if (isFirst && known !== NO_OUTCOME) forgetId(r.window)
   advance(r.window, n, isFirst ? outcome : NO_OUTCOME)
   mixDigest(r.digest, hash, event.clock, rank, seq, reason !== null)
@@ -143,19 +143,10 @@ export function takePlace(
 }
 
 /**
- * Applies an event to the services' state. If no service needs its line, the line is not even parsed.
- * @returns why the event has no effect, or null
- */
-export function foldEvent(r: Folding, event: HeldEvent): ErrorCode | null {
-  if (event.log === REFUSALS) return codeOfRefusal(lineOf(event))
-  return r.app.folds.get(event.log)?.apply?.(lineOf(event) satisfies AppliedEvent, r.state) ?? null
-}
-
-/**
  * Takes a public line that another server ordered. State, window and digest change as if it had been ordered here. The
  * caller writes the line's bytes.
  */
-export function absorbLine(r: Ordering, line: ParsedLine): void {
+export function absorbLine(r: Ordering, line: ParsedLine & Span): void {
   const outcome = outcomeOfLine(line)
   if (line.skipped === null) r.app.folds.get(line.log)?.apply?.(line, r.state)
   rememberId(r.window, line.id, line.n, outcome)
@@ -165,15 +156,16 @@ export function absorbLine(r: Ordering, line: ParsedLine): void {
     settle(r as Replica, line.id, outcome === NO_OUTCOME ? findId(r.window, line.id) : outcome)
 }
 
-/** The same for a line that changes no state, on a server where no client waits. */
-export function absorbPlain(r: Ordering, line: PlainLine): void {
+/** The same for a line whose log has no `apply`, on a server where no client waits. */
+export function absorbPlain(r: Ordering, line: PlainLine & Span): void {
   remember(r.window, findHash(r.window, line.hi, line.lo), line.n, SUCCESS)
   passLine(r, line, line.rank)
 }
 
-/** Moves digest, position and origin on. The hash of the line's id must be in the window's `scratch`. */
+/** Moves a watch, digest, position and origin on. The hash of the line's id must be in the window's `scratch`. */
 function passLine(r: Ordering, line: CopiedLine, rank: number): void {
   if (line.n !== r.position + 1) throw new Error(`a copied line has position ${line.n}, expected ${r.position + 1}`)
+  if (line.skipped === null) foldWatched(r, line.log, line.n, rank, line)
   mixDigest(r.digest, r.window.scratch, line.clock, rank, line.seq, line.skipped !== null)
   r.position = line.n
   if (line.clock > r.clock) r.clock = line.clock

@@ -6,6 +6,7 @@ import { type Origin, type Rank, type Runs, readOrigin } from '../../protocol/re
 import { type HeldEvent, idOf } from '../records/event.ts'
 import { addRun } from '../records/journal.ts'
 import { REFUSALS } from '../records/lines.ts'
+import { isFollowUp } from './chains.ts'
 
 export type OriginEvents = {
   origin: Origin
@@ -138,19 +139,32 @@ export function roughBytes(events: OriginEvents, from: number, to: number): numb
  */
 export type Batch = { next: number; logs: Runs; lines: Uint8Array }
 
-/** The events from `from` on, at most up to `to`: at least one, and more while their lines fit into `maxBytes`. */
+/** The last seq of a batch. C3: it ends before a chain that does not fit, or after the chain with which it begins. */
+function endOfBatch(events: OriginEvents, from: number, to: number, maxBytes: number): number {
+  const goesOn = (seq: number): boolean => seq < events.held && isFollowUp(eventAt(events, seq + 1).id)
+  let last = from
+  let bytes = 0
+  for (let seq = from; seq <= to; seq++) {
+    const { start, end } = eventAt(events, seq)
+    bytes += end - start
+    if (bytes > maxBytes) break
+    last = seq
+  }
+  while (last > from && goesOn(last)) last--
+  while (goesOn(last)) last++
+  return last
+}
+
+/** The events from `from` to `to`: at least one with its chain, and more while their lines fit into `maxBytes`. */
 export function takeBatch(events: OriginEvents, from: number, to: number, maxBytes: number): Batch {
+  const next = endOfBatch(events, from, to, maxBytes) + 1
   const logs: Runs = []
   // Lines that are adjacent in memory form one part.
   const parts: Uint8Array[] = []
   let { blob, start } = eventAt(events, from)
   let end = start
-  let bytes = 0
-  let next = from
-  for (; next <= to; next++) {
-    const event = eventAt(events, next)
-    bytes += event.end - event.start
-    if (next > from && bytes > maxBytes) break
+  for (let seq = from; seq < next; seq++) {
+    const event = eventAt(events, seq)
     if (event.blob !== blob || event.start !== end) {
       parts.push(blob.subarray(start, end))
       blob = event.blob

@@ -1,11 +1,13 @@
 /** Requests: each is checked, and then answered or made into an event. */
 import type { Data } from '../../protocol/envelope.ts'
+import { type FollowUp, prepareWrite } from '../../protocol/own-service.ts'
 import { checkRequest, unknownService } from '../../protocol/service.ts'
 import { mergeClient, mergeTrusted } from '../lamport.ts'
 import { findRaw } from '../raw/waiters.ts'
 import { type Replica, type Waiter, type WriteItem, waitForState } from '../state.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
 import { outcomeOf, refusalOf, reply, UNAVAILABLE } from './answers.ts'
+import { followUpPrefix } from './chains.ts'
 import { addEvent } from './events.ts'
 import { EVENT_BYTES, type OriginEvents } from './origin-events.ts'
 import { recordedRefusal, refuseWrite } from './refusals.ts'
@@ -42,7 +44,7 @@ export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
     return
   }
   const known = findId(r.window, id)
-  if (known !== NO_OUTCOME && !isRecorded(known)) return reply(r, replyTo, outcomeOf(known, service, request))
+  if (known !== NO_OUTCOME && !isRecorded(known)) return reply(r, replyTo, outcomeOf(r, known, item))
   const raw = findRaw(r, r.window.scratch)
   if (raw !== null) {
     if (raw.seq <= r.own!.stable) reply(r, replyTo, { data: service.success })
@@ -53,10 +55,13 @@ export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
   if (hindrance !== null) return reply(r, replyTo, hindrance)
   const before = codeOf(known) ?? recordedRefusal(r, id)
   if (before !== null) return refuseWrite(r, item, refusalOf(before, service, request))
-  const prepared = service.prepare(request, r.state)
-  if ('body' in prepared) makeEvent(r, item, prepared.body)
-  else if (settled) refuseWrite(r, item, prepared.refusal)
-  else waitForState(r, item)
+  const prepared = prepareWrite(service, request, r.state, { id, now: r.agreed })
+  if ('body' in prepared) {
+    makeEvent(r, item, prepared.body)
+    if (prepared.followUps !== undefined) makeFollowUps(r, id, prepared.followUps)
+  } else if (!settled) waitForState(r, item)
+  else if ('data' in prepared) reply(r, replyTo, prepared)
+  else refuseWrite(r, item, prepared.refusal)
 }
 
 /**
@@ -100,4 +105,11 @@ export function hearsQuorum(r: Replica): boolean {
 
 function makeEvent(r: Replica, item: WriteItem, body: Data): void {
   r.requests.undurable.push(addEvent(r, item, item.service.log, body))
+}
+
+/** No client waits for a follow-up. Its waiter only tells the subscribers. */
+function makeFollowUps(r: Replica, id: string, followUps: readonly FollowUp[]): void {
+  const prefix = followUpPrefix(id)
+  for (const [index, { service, body }] of followUps.entries())
+    addEvent(r, { replyTo: undefined, id: prefix + index, request: body, service }, service.log, body).replyTos.pop()
 }

@@ -8,16 +8,18 @@ import type { Instance, Runs, Seqs } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
 import { MAX_TRUSTED } from '../lamport.ts'
 import type { Replica } from '../state.ts'
+import { isWatched } from './applying.ts'
 
 /** After somebody has waited for the order, no message is late for this long, ms. */
 const HURRY_MS = 100
 /** With more bytes of lines than this, waking a server is the smaller part of the cost. */
 const FEW_BYTES = 16 * 1024
 
-/** The public files whose events no client waits to see ordered. */
-export function patientLogs({ services, logs }: Application): Set<string> {
+/** The public files whose events no client waits to see ordered, unless the file is being watched. */
+export function patientLogs({ services, logs, watch }: Application): Set<string> {
   const patient = new Set(logs)
-  for (const service of services.values()) if (service.ack === 'ordered') patient.delete(service.log)
+  for (const service of services.values())
+    if (service.ack === 'ordered' && service.log !== watch?.log) patient.delete(service.log)
   return patient
 }
 
@@ -28,7 +30,7 @@ export function hurry(r: Replica): void {
 }
 
 export function hurryFor(r: Replica, logs: Runs): void {
-  for (const [log] of logs) if (!r.urgency.patientLogs.has(log)) hurry(r)
+  for (const [log] of logs) if (!r.urgency.patientLogs.has(log) || isWatched(r, log)) hurry(r)
 }
 
 /** A forged clock can lead the servers beyond what brokers pass on. Then only the servers' own messages carry it. */

@@ -3,7 +3,7 @@
  * to find them.
  */
 import { ERROR_CODES, type ErrorCode } from '../../protocol/errors.ts'
-import { type Hash, hashText } from '../hash.ts'
+import { type Hash, hashText } from '../../protocol/hash.ts'
 import { DUPLICATE, type ParsedLine, REFUSALS } from '../records/lines.ts'
 
 /**
@@ -96,6 +96,11 @@ export function findHash(window: Window, hi: number, lo: number): number {
   window.scratch.lo = lo >>> 0
   const slot = slotOf(window)
   return slot < 0 ? NO_OUTCOME : window.outcome[slot]!
+}
+
+/** The position of the id of the last `findId`, which must have found it. @param last the newest position */
+export function positionOfId(window: Window, last: number): number {
+  return last - ((last - slotOf(window)) % window.capacity)
 }
 
 /** The ring slot of the hash in `scratch`, or -1. */

@@ -100,10 +100,9 @@ async function recoverFrom(directory: string, { saved, journal, files }: Loaded,
     const tail = (): Promise<Buffer> => readRange(handle.fd, bytes, size)
     tails.set(log, await reading(`${log}.jsonl, bytes ${bytes} to ${size}`, tail))
   }
-  const folded = [...files].filter(([log]) => app.folds.has(log))
   const state = await readState(
     app,
-    folded.map(([log, { handle, sums }]) => sums.readable(log, handle.fd)),
+    [...files].map(([log, { handle, sums }]) => sums.readable(log, handle.fd)),
   )
   const found = { checkpoint, state, window, tails, journal: journal.records }
   const recovery = believing('the journal', () => recover(app, found))

@@ -3,7 +3,7 @@ import type { ClientRequest, RawRequest } from '../../core/types.ts'
 import { createTokens, type Tokens } from '../../platform/keys/tokens.ts'
 import { type Data, isAboutPassword } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
-import { checkName, STORE_HASH } from '../../protocol/names.ts'
+import { checkName, isInternal } from '../../protocol/names.ts'
 import { type Application, unknownService } from '../../protocol/service.ts'
 import { checkActor, findUser } from '../../services/actors.ts'
 import type { ChatState } from '../../services/chat/state.ts'
@@ -36,7 +36,7 @@ export function createAuthoriser({ clusterKey, audit }: ServerContext, app: Appl
    * @param state null if it may lack a password
    */
   const check = (name: string, data: Data, state: ChatState | null): Refusal | null => {
-    if (name === STORE_HASH) return unknownService(app, name)
+    if (isInternal(name)) return unknownService(app, name)
     const service = app.services.get(name)
     if (service === undefined || service.ack === 'stateless' || service.actor === undefined) return null
     for (const field of service.actor) {

@@ -1,12 +1,12 @@
 /** What a replica says about itself, to tools and to the health server. */
 
-import { showDigest } from '../../core/hash.ts'
 import type { Replica } from '../../core/replica.ts'
 import { silentPeers } from '../../core/views/silence.ts'
 import { nextOrigin } from '../../core/writes/ordering.ts'
 import { hearsQuorum } from '../../core/writes/requests.ts'
 import type { Readings } from '../../platform/metrics/measure.ts'
 import type { ClockStatus } from '../../protocol/clock-status.ts'
+import { showDigest } from '../../protocol/hash.ts'
 import type { BuiltinState, ServerStatus } from '../../protocol/status.ts'
 import type { Condition } from '../readiness.ts'
 

@@ -139,10 +139,7 @@ export async function openDirectory(
   await syncPath(disk.directory)
   const window = createWindow()
   for (const file of files.readable()) await remember(file, window, saved.checkpoint.position)
-  const state = await readState(
-    app,
-    files.readable().filter(({ log }) => app.folds.has(log)),
-  )
+  const state = await readState(app, files.readable())
 
   let last: Saved = { checkpoint: saved.checkpoint, files: saved.files }
   if (saved.stopped === true) await save(disk, last)

@@ -1,5 +1,5 @@
 /** Starts the log engine, whose servers follow a log on etcd or RabbitMQ. src/core/log-engine has its rules. */
-import { showDigest } from '../../core/hash.ts'
+
 import { firstCheckpoint } from '../../core/log-engine/follower.ts'
 import { stateOf } from '../../core/log-engine/state.ts'
 import { followWall } from '../../core/time/physical.ts'
@@ -8,6 +8,7 @@ import type { LogAddress } from '../../platform/config/log-url.ts'
 import type { CheckedFile } from '../../platform/files/check.ts'
 import { measure } from '../../platform/metrics/measure.ts'
 import { readTlsFiles } from '../../platform/net/tls-files.ts'
+import { showDigest } from '../../protocol/hash.ts'
 import { NO_CLUSTER } from '../../protocol/replica.ts'
 import type { ServerState } from '../../protocol/status.ts'
 import type { ChatState } from '../../services/chat/state.ts'

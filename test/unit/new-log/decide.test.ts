@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { appendFileSync, cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { after, test } from 'node:test'
-import { hashText, mixDigest, showDigest } from '../../../src/core/hash.ts'
+import { hashText, mixDigest, showDigest } from '../../../src/protocol/hash.ts'
 import { readOrigin } from '../../../src/protocol/replica.ts'
 import { loadState, saveState } from '../../../src/ref/state-file.ts'
 import { readSaved, showSaved } from '../../../src/server/log-engine/directory.ts'

@@ -88,7 +88,7 @@ test('the state does not depend on the size of the pieces in which the files are
   await server.close()
   const app = createApplication() as Application
   const files = [...app.folds.keys()].filter((log) => readdirSync(directory).includes(`${log}.jsonl`)).map(readable)
-  for (const size of [200, 333, 4096]) assert.equal(showState(await readState(app, files, size)), state)
+  for (const size of [200, 333, 4096]) assert.equal(showState(await readState(app, files, undefined, size)), state)
 
   function readable(log: string): Readable {
     const bytes = readFileSync(join(directory, `${log}.jsonl`))

@@ -16,7 +16,7 @@ import { loadServices } from '../../../platform/process/plugins.ts'
 import { maskOf } from '../../../platform/store/data-mode.ts'
 import { planPath } from '../../../platform/store/format.ts'
 import type { Application } from '../../../protocol/service.ts'
-import { createApplication, NO_HOST, withStoreHash } from '../../../services/index.ts'
+import { createApplication, NO_HOST, withInternal } from '../../../services/index.ts'
 import { EXIT, Failure, fileError } from '../../cluster/failure.ts'
 import { probe } from '../../cluster/probe.ts'
 import { print } from '../../terminal/output.ts'
@@ -68,7 +68,7 @@ async function moveLocked(config: Config, address: LogAddress, isConfirmed: bool
   const { dataDir, replicas } = config
   const where = readCompose()?.dataDir ?? dataDir
   const app = (await loadServices(config.servicesDir, (modules) =>
-    withStoreHash(createApplication(NO_HOST, modules)),
+    withInternal(createApplication(NO_HOST, modules)),
   )) as Application
   const begun = await loadPlan(dataDir)
   const { plan, oldLog } =

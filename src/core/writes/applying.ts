@@ -1,0 +1,37 @@
+/** What an event does to the services' state. Both engines and every restart come here. */
+import type { ErrorCode } from '../../protocol/errors.ts'
+import type { Application } from '../../protocol/service.ts'
+import { type HeldEvent, lineOf } from '../records/event.ts'
+import { readHead } from '../records/head.ts'
+import { codeOfRefusal, REFUSALS, type Span } from '../records/lines.ts'
+import { isOrphan, ORPHAN } from './chains.ts'
+import type { Window } from './window.ts'
+
+type Stateful = { app: Application; state: unknown }
+
+/**
+ * Applies the event that gets the next position. If no service needs its line, the line is not even parsed.
+ * @returns why the event has no effect, or null
+ */
+export function foldEvent(
+  r: Stateful & { window: Window; position: number },
+  event: HeldEvent,
+  rank: number,
+): ErrorCode | null {
+  const { log } = event
+  if (log === REFUSALS) return codeOfRefusal(lineOf(event))
+  if (isOrphan(r.window, event.id)) return ORPHAN
+  const service = r.app.folds.get(log)
+  if (service?.apply === undefined) return foldWatched(r, log, r.position + 1, rank, event)
+  const line = lineOf(event)
+  line.n = r.position + 1
+  return service.apply(line, r.state) ?? null
+}
+
+/** Applies a line if its log is being watched. */
+export function foldWatched(r: Stateful, log: string, n: number, rank: number, line: Span): ErrorCode | null {
+  return isWatched(r, log) ? r.app.watch!.apply(readHead(n, rank, line.blob, line.start, line.end), r.state) : null
+}
+
+export const isWatched = ({ app: { watch }, state }: Stateful, log: string): boolean =>
+  watch !== undefined && watch.log === log && watch.isOn(state)

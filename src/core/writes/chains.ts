@@ -1,0 +1,39 @@
+/**
+ * Chains: an event with follow-ups, which are events of their own and have an effect exactly if the first one has.
+ *
+ * - C1. A server makes all events of a chain in one step, so they have consecutive seqs.
+ * - C2. The id of a follow-up consists of the hash of the first event's id and an index. So if two servers make the same
+ *   chain, each follow-up counts once. It has an effect only if the id window has success for that hash.
+ * - C3. No message, journal record or batch of a log ends inside a chain. So whoever has its first event on disk has
+ *   all of them, and no seal (R6) cuts it.
+ */
+import type { ErrorCode } from '../../protocol/errors.ts'
+import { type Hash, hashText, readDigest, showDigest } from '../../protocol/hash.ts'
+import { findHash, SUCCESS, type Window } from './window.ts'
+
+/** Why a follow-up has no effect. */
+export const ORPHAN: ErrorCode = 'lease_lost'
+
+/** Clients cannot send ids that begin like this (protocol/stamp.ts), and those of brokers have no capital letter. */
+const FOLLOW_UP = /^~[0-9a-f]{16}-F/
+
+/** How the ids of an event's follow-ups begin. Each ends with its index. */
+export function followUpPrefix(id: string): string {
+  const hash: Hash = { hi: 0, lo: 0 }
+  hashText(id, hash)
+  return `~${showDigest(hash)}-F`
+}
+
+/** @param id null stands for the id of a plain line, which is never a follow-up */
+export const isFollowUp = (id: string | null): id is string => id !== null && id[0] === '~' && FOLLOW_UP.test(id)
+
+/** C2: whether this is a follow-up of an event that had no effect. The window's `scratch` stays as it is. */
+export function isOrphan(window: Window, id: string | null): boolean {
+  if (!isFollowUp(id)) return false
+  const { hi, lo } = window.scratch
+  const head = readDigest(id.slice(1, 17))
+  const outcome = findHash(window, head.hi, head.lo)
+  window.scratch.hi = hi
+  window.scratch.lo = lo
+  return outcome !== SUCCESS
+}
