@@ -5,6 +5,9 @@
  */
 import { Unpackr } from 'msgpackr'
 import { withoutMeaningless } from './extensions.ts'
+import { decodeAround } from './payload/cut.ts'
+import { type Layout, REQUESTS } from './payload/places.ts'
+import { toPayload } from './payload/to-json.ts'
 import { NO_EXTENSIONS, scan } from './scan.ts'
 
 export { encode } from './encoder.ts'
@@ -34,10 +37,18 @@ const NOT_A_KEY =
   "the keys of a map must be text (str), not bin, maps or arrays; in Perl, pack with Data::MessagePack's option utf8"
 
 /**
- * Decodes a client's request, which may also have the extensions of extensions.ts.
+ * Decodes a client's request, which may also have the extensions of extensions.ts. Each of its payloads becomes a
+ * `Payload` or a `BadPayload`.
  * @throws {MalformedError} as `decode`
  */
-export function decodeRequest(bytes: Uint8Array): unknown {
+export const decodeRequest = (bytes: Uint8Array, layout: Layout = REQUESTS): unknown =>
+  decodeAround(bytes, layout, readPayload, decodeLeniently)
+
+/** A payload that is JavaScript's `undefined`, as msgpackr and notepack write it, is missing. */
+const readPayload = (bytes: Buffer, start: number, end: number): unknown =>
+  bytes[start] === 0xd4 && bytes[start + 1] === 0 ? undefined : toPayload(bytes, start, end)
+
+function decodeLeniently(bytes: Uint8Array): unknown {
   try {
     return decode(bytes)
   } catch (error) {

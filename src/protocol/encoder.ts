@@ -4,6 +4,8 @@
  */
 import { Encoder } from '@msgpack/msgpack'
 import { LIMITS } from './limits.ts'
+import { packJson } from './payload/from-json.ts'
+import { Payload } from './payload/payload.ts'
 
 const library = new Encoder({ ignoreUndefined: true })
 /** The library's limit, which ends a cycle. */
@@ -34,7 +36,8 @@ let out = SCRATCH
 let isWriting = false
 
 /**
- * Encodes a value. Safe integers stay integers, and `undefined` fields are left out.
+ * Encodes a value. Safe integers stay integers, and `undefined` fields are left out. A `Payload` is exact, a bigint
+ * becomes an integer, and a `Map` may have keys of any type.
  * @returns bytes that belong to the caller
  */
 export function encode(value: unknown): Buffer {
@@ -74,11 +77,15 @@ function write(value: unknown, at: number, depth: number): number {
   }
   if (value.constructor === Object) return writeMap(value as Record<string, unknown>, at, depth)
   if (Array.isArray(value)) return writeArray(value, at, depth)
+  if (value instanceof Payload) return writeEncoded(packJson(value.text), at)
+  if (typeof value === 'bigint') return writeEncoded(packJson(String(value)), at)
+  if (value instanceof Map) return writeEntries(value, at, depth)
   return value instanceof Uint8Array ? writeBytes(value, at) : writeOther(value, at)
 }
 
-function writeOther(value: unknown, at: number): number {
-  const bytes = library.encodeSharedRef(value)
+const writeOther = (value: unknown, at: number): number => writeEncoded(library.encodeSharedRef(value), at)
+
+function writeEncoded(bytes: Uint8Array, at: number): number {
   reserve(at, bytes.length)
   out.set(bytes, at)
   return at + bytes.length
@@ -166,6 +173,13 @@ function writeArray(items: readonly unknown[], at: number, depth: number): numbe
   out[at] = FIXARRAY | length
   let end = length < 16 ? at + 1 : writeWideSize(ARRAY16, length, at)
   for (let i = 0; i < length; i++) end = write(items[i], end, depth + 1)
+  return end
+}
+
+function writeEntries(map: ReadonlyMap<unknown, unknown>, at: number, depth: number): number {
+  out[at] = FIXMAP | map.size
+  let end = map.size < 16 ? at + 1 : writeWideSize(MAP16, map.size, at)
+  for (const [key, value] of map) end = write(value, write(key, end, depth + 1), depth + 1)
   return end
 }
 

@@ -12,6 +12,11 @@ export const LIMITS = {
   passwordLength: { least: 8, most: 256 },
   /** Longest message text, bytes of UTF-8. */
   messageBytes: 64 * 1024,
+  /** Largest payload or result, bytes of JSON, and its deepest nesting. */
+  payloadBytes: 256 * 1024,
+  payloadDepth: 10,
+  /** Longest `key` or `dedupe` of a message, UTF-16 code units. */
+  keyLength: 128,
   /** Longest `id`, UTF-16 code units. */
   idLength: 64,
   /** If a client's clock is further ahead than this, the request is answered, but the clock is ignored. */

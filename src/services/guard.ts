@@ -21,12 +21,20 @@ const QUERY = z.strictObject({
   after: position,
 })
 
+/** Whether a service is from a plug-in. */
+export const isGuarded = (service: object | undefined): boolean => service !== undefined && GUARDED in service
+
+const GUARDED = Symbol('guarded')
+
 /**
  * Wraps a plug-in's service.
  * @param stateOf finds the plug-in's own part of the whole state
  * @returns the service as the core calls it
  */
-export function guard<State>(service: Service<unknown>, stateOf: (state: State) => unknown): Service<State> {
+export const guard = <State>(service: Service<unknown>, stateOf: (state: State) => unknown): Service<State> =>
+  Object.assign(wrap(service, stateOf), { [GUARDED]: true })
+
+function wrap<State>(service: Service<unknown>, stateOf: (state: State) => unknown): Service<State> {
   const { name } = service
   if (service.ack === 'stateless')
     return {

@@ -1,9 +1,12 @@
 /** Building blocks for the schemas of requests, with the protocol's error messages and with descriptions for people. */
 import { z } from 'zod'
+import { encode } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
-import { type ErrorCode, quote, type Refusal } from '../protocol/errors.ts'
+import { type ErrorCode, quote, type Refusal, refuse } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { checkName, checkText } from '../protocol/names.ts'
+import { BadPayload, Payload } from '../protocol/payload/payload.ts'
+import { toPayload } from '../protocol/payload/to-json.ts'
 import type { Query } from '../protocol/service.ts'
 import { findAmong } from './look-alikes.ts'
 
@@ -26,6 +29,35 @@ export function checked(check: (value: unknown) => Refusal | null) {
 /** An issue with one of the protocol's error codes. */
 const issueOf = (input: unknown, code: ErrorCode, message: string) =>
   ({ code: 'custom', input, message, params: { code } }) as const
+
+/** A field with a payload. nil is one. A server's intake has made it from the bytes; any other value is encoded. */
+export const payloadField = (field: string, description: string) =>
+  z
+    .unknown()
+    .transform((value, { issues }): Payload => {
+      const payload = value === undefined || value instanceof Payload ? value : asPayload(value)
+      const refusal = checkPayload(payload)
+      if (refusal === null) return payload as Payload
+      issues.push(issueOf(value, refusal.code, `${field} ${refusal.description}`))
+      return z.NEVER
+    })
+    .describe(description)
+
+function asPayload(value: unknown): Payload | BadPayload {
+  if (value instanceof BadPayload) return value
+  const bytes = encode(value)
+  return toPayload(bytes, 0, bytes.length)
+}
+
+function checkPayload(payload: Payload | BadPayload | undefined): Refusal | null {
+  if (payload === undefined) return refuse('bad_request', 'is missing; it may be any value, also nil')
+  if (payload instanceof BadPayload) return payload.refusal
+  // A code unit has at most three bytes in UTF-8, so most texts need no exact count.
+  if (payload.text.length * 3 <= LIMITS.payloadBytes) return null
+  const bytes = Buffer.byteLength(payload.text)
+  if (bytes <= LIMITS.payloadBytes) return null
+  return refuse('too_large', `must have at most ${LIMITS.payloadBytes} bytes as JSON, got ${bytes}`)
+}
 
 const DECIMAL = /^\s*[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?\s*$/i
 

@@ -5,7 +5,7 @@
  */
 import { type Data, parseJson } from '../../protocol/envelope.ts'
 import { type ErrorCode, readCode } from '../../protocol/errors.ts'
-import { escapeJson } from '../../protocol/escape.ts'
+import { stringify } from '../../protocol/payload/text.ts'
 import { type Origin, readOrigin } from '../../protocol/replica.ts'
 import { put, putDigits, viewOf } from './bytes.ts'
 import { POSITION } from './plain.ts'
@@ -26,7 +26,7 @@ export type LineHead = { clock: number; origin: Origin; seq: number; id: string;
  */
 export function makeLine(head: LineHead, body: Data): string {
   // The id needs no escaping: `checkId` allows only printable characters.
-  const rest = escapeJson(JSON.stringify(body))
+  const rest = stringify(body)
   const start = startOf(head) + head.time
   return rest === '{}' ? `${start}}\n` : `${start},${rest.slice(1)}\n`
 }

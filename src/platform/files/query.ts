@@ -10,6 +10,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { type JobQuery, namesJob } from '../../protocol/job-query.ts'
 import type { Query } from '../../protocol/service.ts'
+import { readItem } from './item.ts'
 import { NEWLINE, offsetAfter, positionAt, type Readable } from './lines.ts'
 
 /**
@@ -115,7 +116,7 @@ function matches(chunk: Buffer, query: Query | JobQuery): Match[] {
         const start = chunk.lastIndexOf(NEWLINE, at) + 1
         const end = chunk.indexOf(NEWLINE, at) + 1
         if (!found.has(start)) {
-          const item = readItem(chunk.toString('utf8', start, end), alternative)
+          const item = readMatch(chunk.toString('utf8', start, end), query.log, alternative)
           if (item !== null) found.set(start, { n: Number(item.n), bytes: end - start, item })
         }
         at = end === 0 ? -1 : chunk.indexOf(text, end)
@@ -134,8 +135,8 @@ function textsOf(alternative: Data): Iterable<string> {
 }
 
 /** A line as clients see it, or null if it does not have all fields of the alternative. */
-function readItem(line: string, alternative: Data): Data | null {
-  const { n, clock, origin, seq, id, time, ...body } = JSON.parse(line) as Data
-  for (const [name, value] of Object.entries(alternative)) if (body[name] !== value) return null
-  return { n, clock, origin, seq, id, timestamp: time, ...body }
+function readMatch(line: string, log: string, alternative: Data): Data | null {
+  const item = readItem(line, log)
+  for (const [name, value] of Object.entries(alternative)) if (item[name] !== value) return null
+  return item
 }

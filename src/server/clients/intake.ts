@@ -16,6 +16,7 @@ import { decodeRequest } from '../../protocol/codec.ts'
 import { type Request, readBody } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { type Wakes, writePark, writeWakes } from '../../protocol/park.ts'
+import { envelopes, IN_REQUESTS, type Layout } from '../../protocol/payload/places.ts'
 import { type Application, checkRequest } from '../../protocol/service.ts'
 import {
   isStamp,
@@ -27,6 +28,7 @@ import {
   stampId,
   takesWakes,
 } from '../../protocol/stamp.ts'
+import { isGuarded } from '../../services/guard.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
 import { type Answer, answer, type Batch, encodeReply, type ReplyTo } from './replies.ts'
 import { createReplyLine, type ReplyLine } from './reply-line.ts'
@@ -98,6 +100,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   let stopped = false
   const answerEarly = createEarlyAnswer(options.app, clock)
   const readRaw = createRawReader(options.app)
+  const layout = envelopes(IN_REQUESTS, (name) => !isGuarded(options.app.services.get(name)))
   const tally = createTally(options.app)
   measure(() => ({
     queue_length: { requests: unanswered, request_bytes: bytes, raw_bytes: rawBytes },
@@ -141,7 +144,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     clock.merge(carried)
     messages?.received('broker>server', message.body, carried, clock.now)
     const raw = size >= RAW_FROM_BYTES && options.onRaw !== undefined ? readRaw(message.body) : null
-    const content = raw === null ? decodeBody(message.body, complain) : undecoded(raw)
+    const content = raw === null ? decodeBody(message.body, layout, complain) : undecoded(raw)
     const complete = (done: Batch): void => replies.add(() => reply(done))
     const batch: Batch = { found: 0, complete, handBack: null, isGivenBack: false, ...content }
     const count = raw?.count ?? batch.requests.length
@@ -161,7 +164,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     rawBytes += size
     const open = (): ClientRequest[] => {
       endRaw()
-      return toRequests(Object.assign(batch, decodeBody(raw.body, complain)), message.stamp, answerEarly)
+      return toRequests(Object.assign(batch, decodeBody(raw.body, layout, complain)), message.stamp, answerEarly)
     }
     options.onRaw?.({ raw, replyTo: { batch, index: 0 } satisfies ReplyTo, stamp: carried, open })
   }
@@ -275,10 +278,10 @@ const undecoded = (raw: RawBatch): Content => ({ requests: [], raw, isArray: raw
 const idsOf = (raw: RawBatch): { id: string }[] => Array.from({ length: raw.count }, (_, i) => ({ id: idAt(raw, i) }))
 
 /** Decodes a body into requests. */
-function decodeBody(bytes: Buffer, complain: Complain): Content {
+function decodeBody(bytes: Buffer, layout: Layout, complain: Complain): Content {
   let read: ReturnType<typeof readBody>
   try {
-    read = readBody(decodeRequest(bytes))
+    read = readBody(decodeRequest(bytes, layout))
   } catch (error) {
     const description = (error as Error).message
     complain('a request could not be read', { wrong: description })

@@ -1,20 +1,46 @@
 import { z } from 'zod'
+import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
 import { type Verbatim, writeService } from '../../protocol/service.ts'
-import { name, text } from '../schema.ts'
+import { name, optionalText, payloadField, text } from '../schema.ts'
 import type { ChatState } from './state.ts'
 
 const missing = (channel: string): string => `there is no channel ${quote(channel)}`
 
-const schema = z.object({
+const withMessage = z.object({
   user: name('user', 'the user who publishes'),
   channel: name('channel', 'the channel'),
   message: text('message', 'the text of the message'),
 })
 
+const withPayload = z.object({
+  user: withMessage.shape.user.nullish(),
+  channel: withMessage.shape.channel,
+  key: optionalText(LIMITS.keyLength, 'only with a payload: jobs with the same key run one at a time, in order'),
+  payload: payloadField('payload', 'any value, instead of message; then user is optional'),
+})
+
+type Forms = typeof withMessage | typeof withPayload
+
+const { key, payload } = withPayload.shape
+/** A request has one of two forms. The object only describes their fields, in the order of parameters by position. */
+const schema = Object.defineProperty(withMessage.extend({ payload, key }).partial(), 'safeParse', {
+  value: (data: Data) =>
+    (data.message == null && data.payload !== undefined ? withPayload : withMessage).safeParse(data),
+}) as unknown as z.ZodType<z.output<Forms>, z.input<Forms>>
+
+/** The map for subscribers. It always has `user` and `message`, because some subscribers know nothing of payloads. */
+export function publicationOf(body: Data): Data {
+  if (body.payload === undefined) return { type: 'publication', ...body }
+  const map: Data = { type: 'publication', user: body.user ?? '', channel: body.channel, message: '' }
+  for (const name in body) if (body[name] !== undefined && name !== 'user') map[name] = body[name]
+  return map
+}
+
 const service = writeService({
   name: 'publish',
-  summary: 'Publishes a message in a channel.',
+  summary: 'Publishes a text or a payload in a channel.',
   schema,
   actor: ['user'],
   ack: 'durable',
@@ -22,11 +48,13 @@ const service = writeService({
   prepare(request, state: ChatState) {
     const channel = state.channels.find(request.channel)
     if (channel === undefined) return { refusal: refuse('unknown_channel', missing(request.channel)) }
-    return { body: channel === request.channel ? request : { ...request, channel } }
+    if ('message' in request) return { body: channel === request.channel ? request : { ...request, channel } }
+    const { user, key, payload } = request
+    return { body: { user: user ?? undefined, channel, key: key ?? undefined, payload } }
   },
   describe: (_, { channel }) => missing(channel),
   success: { status: 'OK' },
-  publication: { topic: ({ channel }) => channel, map: (body) => ({ type: 'publication', ...body }) },
+  publication: { topic: ({ channel }) => channel, map: publicationOf },
 })
 
 /** Course rule ◆: publishes a message in a channel. */

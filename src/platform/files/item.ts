@@ -1,0 +1,30 @@
+/** Turns a public line into an item as clients see it. */
+import type { Data } from '../../protocol/envelope.ts'
+import { Payload } from '../../protocol/payload/payload.ts'
+import { RESULTS } from '../../protocol/payload/places.ts'
+import { restorePayloads } from '../../protocol/payload/text.ts'
+
+/** Only a key can look like this, because quotes in texts are escaped. Nothing before a payload is nested. */
+const PAYLOAD_KEY = ',"payload":'
+
+/**
+ * The `payload` of a publication and the results of jobs are exact, as `Payload`.
+ * @param log the file that the line is from, without `.jsonl`
+ */
+export function readItem(line: string, log: string): Data {
+  const key = log === 'publications' ? line.indexOf(PAYLOAD_KEY) : -1
+  if (key !== -1) return readPublication(line, key)
+  const { n, clock, origin, seq, id, time, ...body } = JSON.parse(line) as Data
+  if (log === 'queues' && body.op === 'finish') restorePayloads(body, line, 0, [RESULTS], (text) => new Payload(text))
+  return { n, clock, origin, seq, id, timestamp: time, ...body }
+}
+
+/** The payload is last in its line, and is not parsed. */
+function readPublication(line: string, key: number): Data {
+  const head = JSON.parse(`${line.slice(0, key)}}`) as Data
+  const { n, clock, origin, seq, id, time, user = '', channel } = head
+  const item: Data = { n, clock, origin, seq, id, timestamp: time, user, channel, message: '' }
+  for (const name in head) if (name !== 'time' && item[name] === undefined) item[name] = head[name]
+  item.payload = new Payload(line.slice(key + PAYLOAD_KEY.length, line.lastIndexOf('}')))
+  return item
+}

@@ -1,0 +1,128 @@
+/** Decodes a message without its payloads, and then puts them back in the form that the caller wants. */
+import { LIMITS } from '../limits.ts'
+import {
+  asBuffer,
+  contentAt,
+  endOfValue,
+  isArrayType,
+  isBytesType,
+  isMapType,
+  isText,
+  isTextType,
+  sizeAt,
+} from './bytes.ts'
+import type { Layout, Place } from './places.ts'
+
+/** Reads the payload `bytes[start, end)`. @returns KEEP to leave it to the decoder */
+export type ReadPayload = (bytes: Buffer, start: number, end: number) => unknown
+export const KEEP = Symbol('keep')
+
+type Path = (string | number)[]
+type Cut = { start: number; end: number; path: Path; value: unknown }
+type Search = { bytes: Buffer; read: ReadPayload; path: Path; cuts: Cut[] }
+
+const NIL = 0xc0
+/** Each place has one of these names, and a search for them is much faster than a walk. */
+const NAMES = [Buffer.from('payload'), Buffer.from('result')] as const
+
+export const mayHavePayloads = (bytes: Buffer): boolean => bytes.includes(NAMES[0]) || bytes.includes(NAMES[1])
+
+/** @param decode gets the message with nil for each payload, and refuses it if it is malformed */
+export function decodeAround(
+  message: Uint8Array,
+  layout: Layout,
+  read: ReadPayload,
+  decode: (bytes: Uint8Array) => unknown,
+): unknown {
+  const bytes = asBuffer(message)
+  if (bytes.length > LIMITS.frameBytes || !mayHavePayloads(bytes)) return decode(message)
+  const search: Search = { bytes, read, path: [], cuts: [] }
+  const inOne = (at: number): number => inMap(search, at, placesFor(bytes, at, layout))
+  const end = isArrayType(bytes[0]!) ? inList(search, 0, inOne) : inOne(0)
+  if (end !== bytes.length || search.cuts.length === 0) return decode(message)
+  const value = decode(without(bytes, search.cuts))
+  for (const cut of search.cuts) putBack(value, cut)
+  return value
+}
+
+const NOWHERE: readonly Place[] = []
+
+function placesFor(bytes: Buffer, start: number, { by, kinds }: Layout): readonly Place[] {
+  if (!isMapType(bytes[start]!)) return NOWHERE
+  let at = contentAt(bytes, start)
+  for (let left = sizeAt(bytes, start); left > 0; left--) {
+    const valueAt = endOfValue(bytes, at)
+    const end = valueAt < 0 ? -1 : endOfValue(bytes, valueAt)
+    if (end < 0) break
+    if (isTextType(bytes[at]!) && isText(bytes, contentAt(bytes, at), valueAt, by)) {
+      if (!isTextType(bytes[valueAt]!) && !isBytesType(bytes[valueAt]!)) break
+      for (const { kind, places } of kinds) if (isText(bytes, contentAt(bytes, valueAt), end, kind)) return places
+      break
+    }
+    at = end
+  }
+  return NOWHERE
+}
+
+/** This function and the next two return where the value ends, or -1 if it is incomplete. */
+function inList({ bytes, path }: Search, start: number, inElement: (at: number) => number): number {
+  const count = sizeAt(bytes, start)
+  let at = contentAt(bytes, start)
+  for (let index = 0; index < count && at >= 0; index++) {
+    path.push(index)
+    at = inElement(at)
+    path.pop()
+  }
+  return at
+}
+
+function inMap(search: Search, start: number, places: readonly Place[]): number {
+  const { bytes } = search
+  if (places.length === 0 || !isMapType(bytes[start]!)) return endOfValue(bytes, start)
+  let at = contentAt(bytes, start)
+  for (let left = sizeAt(bytes, start); left > 0 && at >= 0; left--) {
+    const valueAt = endOfValue(bytes, at)
+    if (valueAt < 0) return -1
+    let found: Place | null = null
+    if (isTextType(bytes[at]!))
+      for (const place of places) if (isText(bytes, contentAt(bytes, at), valueAt, place.name)) found = place
+    at = found === null ? endOfValue(bytes, valueAt) : inPlace(search, valueAt, found)
+  }
+  return at
+}
+
+function inPlace(search: Search, start: number, { name, inner, isList }: Place): number {
+  const { bytes, path } = search
+  let end: number
+  path.push(name)
+  if (inner === null) {
+    end = endOfValue(bytes, start)
+    const value = end < 0 ? KEEP : search.read(bytes, start, end)
+    if (value !== KEEP) search.cuts.push({ start, end, path: path.slice(), value })
+  } else if (!isList) end = inMap(search, start, inner)
+  else if (isArrayType(bytes[start]!)) end = inList(search, start, (at) => inMap(search, at, inner))
+  else end = endOfValue(bytes, start)
+  path.pop()
+  return end
+}
+
+function without(bytes: Buffer, cuts: readonly Cut[]): Buffer {
+  const rest = Buffer.from(bytes)
+  let used = cuts[0]!.start
+  for (let i = 0; i < cuts.length; i++) {
+    const from = cuts[i]!.end
+    const to = cuts[i + 1]?.start ?? bytes.length
+    rest[used++] = NIL
+    rest.copyWithin(used, from, to)
+    used += to - from
+  }
+  return rest.subarray(0, used)
+}
+
+/** If a key on the path occurs twice, the last one counts, as for the decoder. So the place may be gone. */
+function putBack(message: unknown, { path, value }: Cut): void {
+  let parent = message as Record<string, unknown> | null | undefined
+  for (let i = 0; i < path.length - 1; i++) parent = parent?.[path[i]!] as typeof parent
+  const name = path[path.length - 1]!
+  if (parent?.[name] !== undefined) parent[name] = value
+}

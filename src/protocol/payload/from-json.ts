@@ -1,0 +1,211 @@
+/** Turns a payload's JSON into MessagePack, with the shortest form of each value. to-json.ts is the way back. */
+import { quote } from '../errors.ts'
+import { LIMITS } from '../limits.ts'
+import { scan } from '../scan.ts'
+import { isText } from './bytes.ts'
+import { BIN, MSGPACK } from './payload.ts'
+
+/** Valid JSON that is no payload. The message says why, and does not name the field. */
+export class PayloadError extends Error {}
+
+/** The most bytes of MessagePack for one byte of JSON: `1.0` takes nine. */
+const GROWTH = 3
+const INPUT = Buffer.allocUnsafeSlow(48 * 1024)
+const OUTPUT = Buffer.allocUnsafeSlow(GROWTH * INPUT.length + 16)
+const QUOTE = 0x22
+const BACKSLASH = 0x5c
+
+/** The JSON, and a zero after it, at which every loop ends. */
+let input: Buffer = INPUT
+let at = 0
+let out: Buffer = OUTPUT
+let used = 0
+
+/**
+ * @param json must be valid JSON
+ * @returns bytes that are valid until the next call
+ * @throws {PayloadError}
+ */
+export function packJson(json: string): Buffer {
+  if (3 * json.length >= INPUT.length) {
+    input = Buffer.allocUnsafeSlow(Buffer.byteLength(json) + 1)
+    out = Buffer.allocUnsafeSlow(GROWTH * input.length + 16)
+  }
+  input[input.write(json)] = 0
+  at = 0
+  used = 0
+  try {
+    convert(0)
+    return out.subarray(0, used)
+  } finally {
+    input = INPUT
+    out = OUTPUT
+  }
+}
+
+/** Skips white space, commas and colons. @returns the byte after them */
+function next(): number {
+  for (let byte = input[at]!; ; byte = input[++at]!)
+    if (byte === 0 || (byte > 0x20 && byte !== 0x2c && byte !== 0x3a)) return byte
+}
+
+/** @param depth the number of maps and arrays around the value */
+function convert(depth: number): void {
+  const byte = next()
+  if (byte === QUOTE) return convertText()
+  if (byte === 0x2d || (byte >= 0x30 && byte <= 0x39)) return convertNumber()
+  if (byte === 0x7b || byte === 0x5b) {
+    if (depth > LIMITS.payloadDepth) throw new PayloadError(`must be nested at most ${LIMITS.payloadDepth} deep`)
+    return byte === 0x7b ? convertObject(depth + 1) : convertArray(depth + 1)
+  }
+  if (byte !== 0x6e && byte !== 0x66 && byte !== 0x74) throw new PayloadError('is not valid JSON')
+  out[used++] = byte === 0x6e ? 0xc0 : byte === 0x66 ? 0xc2 : 0xc3
+  at += byte === 0x66 ? 5 : 4
+}
+
+function convertArray(depth: number): void {
+  const head = used++
+  let count = 0
+  for (at++; next() !== 0x5d; count++) convert(depth)
+  at++
+  if (count < 16) out[head] = 0x90 | count
+  else putHead(head, 0xdc - 1, count, false)
+}
+
+function convertObject(depth: number): void {
+  const head = used++
+  let count = 0
+  for (at++; next() !== 0x7d; count++) {
+    convert(depth)
+    const tag = count === 0 && out[head + 2] === 0x24 ? tagAt(head + 2) : null
+    const value = at
+    convert(depth)
+    if (tag !== null && next() === 0x7d) return convertTagged(tag, head, value)
+  }
+  at++
+  if (count < 16) out[head] = 0x80 | count
+  else putHead(head, 0xde - 1, count, false)
+}
+
+const tagAt = (start: number): string | null => [BIN, MSGPACK].find((tag) => isText(out, start, used, tag)) ?? null
+
+/** Replaces the object that was written from `head` on. Its value's JSON begins after `value`. */
+function convertTagged(tag: string, head: number, value: number): void {
+  const json = input.toString('utf8', input.indexOf(0x3a, value) + 1, at++)
+  const text: unknown = JSON.parse(json)
+  const bytes = typeof text === 'string' ? Buffer.from(text, 'base64') : null
+  // Node's decoder skips what it does not understand.
+  if (bytes === null || bytes.toString('base64') !== text)
+    throw new PayloadError(`has a ${tag} that is not Base64 with padding: ${quote(text)}`)
+  const wrong = tag === MSGPACK ? scan(bytes) : null
+  if (wrong !== null) throw new PayloadError(`has a ${tag} that is not one MessagePack value: ${wrong}`)
+  used = tag === BIN ? head + 1 : head
+  used += bytes.copy(out, used)
+  if (tag === BIN) putHead(head, 0xc4, bytes.length, true)
+}
+
+function convertText(): void {
+  const from = input
+  const to = out
+  const head = used
+  let written = head + 1
+  let i = at + 1
+  for (let byte = from[i]!; byte !== QUOTE; byte = from[++i]!) {
+    if (byte === 0) throw new PayloadError('is not valid JSON')
+    if (byte !== BACKSLASH) to[written++] = byte
+    else if (from[++i] !== 0x75) to[written++] = UNESCAPED[from[i]!]!
+    else {
+      const first = unitAt(i + 1)
+      const isPair = first >> 10 === 0x36 && from[i + 5] === BACKSLASH && from[i + 6] === 0x75
+      const text = isPair ? String.fromCharCode(first, unitAt(i + 7)) : String.fromCharCode(first)
+      if (!text.isWellFormed()) throw new PayloadError('has a text that is not well-formed Unicode')
+      written += to.write(text, written)
+      i += isPair ? 10 : 4
+    }
+  }
+  at = i + 1
+  used = written
+  const size = written - head - 1
+  if (size < 32) to[head] = 0xa0 | size
+  else putHead(head, 0xd9, size, true)
+}
+
+const unitAt = (start: number): number => Number.parseInt(input.toString('latin1', start, start + 4), 16)
+
+/** What the byte after a backslash stands for. */
+const UNESCAPED = Uint8Array.from({ length: 256 }, (_, byte) => {
+  const index = 'bfnrt'.indexOf(String.fromCharCode(byte))
+  return index === -1 ? byte : '\b\f\n\r\t'.charCodeAt(index)
+})
+
+/**
+ * Writes a type and a size where one byte was left for them, and moves what follows.
+ * @param type for a size of one byte; those for two and four bytes follow it
+ * @param hasShortest whether that type exists
+ */
+function putHead(head: number, type: number, size: number, hasShortest: boolean): void {
+  const step = size < 0x100 && hasShortest ? 0 : size < 0x10000 ? 1 : 2
+  const width = 1 << step
+  out.copyWithin(head + 1 + width, head + 1, used)
+  out[head] = type + step
+  out.writeUIntBE(size, head + 1, width)
+  used += width
+}
+
+/** With so many digits, a double holds a whole number exactly, and a division by a power of ten rounds correctly. */
+const EXACT_DIGITS = 15
+const TENS = Array.from({ length: EXACT_DIGITS + 1 }, (_, power) => Number(`1e${power}`))
+
+function convertNumber(): void {
+  const start = at
+  const isNegative = input[at] === 0x2d
+  if (isNegative) at++
+  let whole = 0
+  let digits = 0
+  let point = -1
+  for (let byte = input[at]!; (byte >= 0x30 && byte <= 0x39) || byte === 0x2e; byte = input[++at]!) {
+    if (byte === 0x2e) point = digits
+    else {
+      whole = whole * 10 + (byte - 0x30)
+      digits++
+    }
+  }
+  const hasExponent = (input[at]! | 0x20) === 0x65
+  if (hasExponent) for (at += 2; input[at]! >= 0x30 && input[at]! <= 0x39; ) at++
+  const signed = isNegative ? -whole : whole
+  if (!hasExponent && digits <= EXACT_DIGITS)
+    return point === -1 ? putInteger(signed) : putFloat(signed / TENS[digits - point]!)
+  const text = input.toString('latin1', start, at)
+  if (point === -1 && !hasExponent) return putLongInteger(text)
+  const value = Number(text)
+  if (!Number.isFinite(value)) throw new PayloadError(`has a number that does not fit into a float: ${quote(text)}`)
+  putFloat(value)
+}
+
+function putFloat(value: number): void {
+  out[used] = 0xcb
+  used = out.writeDoubleBE(value, used + 1)
+}
+
+function putInteger(value: number): void {
+  if (value >= -32 && value < 0x80) {
+    out[used++] = value
+    return
+  }
+  const size = value < 0 ? -2 * value - 1 : value
+  const step = size < 0x100 ? 0 : size < 0x10000 ? 1 : size < 2 ** 32 ? 2 : 3
+  out[used++] = (value < 0 ? 0xd0 : 0xcc) + step
+  if (step === 3) used = out.writeInt32BE(Math.floor(value / 2 ** 32), used)
+  for (let shift = 8 * Math.min(1 << step, 4) - 8; shift >= 0; shift -= 8) out[used++] = value >> shift
+}
+
+/** The longest integer of 64 bits. */
+const LONGEST = '-9223372036854775808'.length
+
+function putLongInteger(text: string): void {
+  const value = text.length <= LONGEST ? BigInt(text) : null
+  if (value === null || value < -(2n ** 63n) || value >= 2n ** 64n)
+    throw new PayloadError(`has an integer that does not fit into 64 bits: ${quote(text)}`)
+  out[used] = value < 0n ? 0xd3 : 0xcf
+  used = out.writeBigUInt64BE(BigInt.asUintN(64, value), used + 1)
+}

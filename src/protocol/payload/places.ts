@@ -1,0 +1,54 @@
+/**
+ * The places of payloads in requests, replies and publications. Everything that decodes or translates these leaves the
+ * values at these places exact.
+ */
+
+/** A field of a map. Without `inner`, it is a payload. Otherwise it is a map, or a list of maps, with such fields. */
+export type Place = { name: string; inner: readonly Place[] | null; isList: boolean }
+
+/** The places in a message, which is a map or a list of maps. They depend on the text in the field `by` of each. */
+export type Layout = { by: string; kinds: readonly { kind: string; places: readonly Place[] }[] }
+
+/** By service: the places in the `data` of its requests or replies. */
+export type Places = Readonly<Record<string, readonly Place[]>>
+
+const field = (name: string): Place => ({ name, inner: null, isList: false })
+const each = (name: string, inner: Place): Place => ({ name, inner: [inner], isList: true })
+export const within = (name: string, inner: readonly Place[]): Place => ({ name, inner, isList: false })
+
+export const PAYLOAD = field('payload')
+const RESULT = field('result')
+export const RESULTS = each('done', RESULT)
+
+export const IN_REQUESTS: Places = {
+  enqueue: [PAYLOAD],
+  publish: [PAYLOAD],
+  'queue.finish': [RESULTS, each('send', PAYLOAD)],
+}
+
+export const IN_REPLIES: Places = {
+  'queue.take': [each('jobs', PAYLOAD)],
+  'queue.job': [RESULT],
+  history: [each('items', PAYLOAD)],
+  publications: [each('items', PAYLOAD)],
+  get_history: [each('messages', PAYLOAD)],
+}
+
+export const placesOf = (places: Places, service: string): readonly Place[] =>
+  Object.hasOwn(places, service) ? places[service]! : []
+
+/** The layout of envelopes. @param isOurs false for a name that a plug-in has taken */
+export const envelopes = (places: Places, isOurs: (service: string) => boolean = () => true): Layout => ({
+  by: 'service',
+  kinds: Object.keys(places)
+    .filter(isOurs)
+    .map((kind) => ({ kind, places: [within('data', places[kind]!)] })),
+})
+
+export const REQUESTS = envelopes(IN_REQUESTS)
+export const REPLIES = envelopes(IN_REPLIES)
+/** With PUBLICATION_ENVELOPE, a publication has its fields a second time in `data`. */
+export const PUBLICATIONS: Layout = {
+  by: 'type',
+  kinds: [{ kind: 'publication', places: [PAYLOAD, within('data', [PAYLOAD])] }],
+}

@@ -1,0 +1,110 @@
+/** Reads and writes JSON that has payloads in it, and keeps their texts. All JSON that is read here must be valid. */
+import { escapeJson } from '../escape.ts'
+import { Payload } from './payload.ts'
+import type { Place } from './places.ts'
+
+const QUOTE = 0x22
+const BACKSLASH = 0x5c
+
+/** Like `JSON.stringify` for plain values, but escaped as lines are, and with each payload as its text. */
+export function stringify(value: unknown): string {
+  if (typeof value === 'string') return isPlain(value) ? `"${value}"` : escapeJson(JSON.stringify(value))
+  if (value instanceof Payload) return value.text
+  if (!hasPayload(value)) return escapeJson(JSON.stringify(value) ?? 'null')
+  if (Array.isArray(value)) return `[${value.map(stringify).join(',')}]`
+  let text = ''
+  for (const key in value as object) {
+    const inner = (value as Record<string, unknown>)[key]
+    if (inner !== undefined) text += `${text === '' ? '{' : ','}${stringify(key)}:${stringify(inner)}`
+  }
+  return `${text}}`
+}
+
+function isPlain(text: string): boolean {
+  if (text.length > 32) return false
+  for (let i = 0; i < text.length; i++) {
+    const unit = text.charCodeAt(i)
+    if (unit < 0x20 || unit > 0x7e || unit === QUOTE || unit === BACKSLASH) return false
+  }
+  return true
+}
+
+export function hasPayload(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return false
+  if (value instanceof Payload) return true
+  if (Array.isArray(value)) return value.some(hasPayload)
+  for (const key in value) if (hasPayload((value as Record<string, unknown>)[key])) return true
+  return false
+}
+
+/** The first position from `at` on that is not white space, a comma or a colon. */
+export function nextToken(json: string, start: number): number {
+  let at = start
+  for (let unit = json.charCodeAt(at); unit <= 0x20 || unit === 0x2c || unit === 0x3a; ) unit = json.charCodeAt(++at)
+  return at
+}
+
+/** Where the value that begins at `start` ends. */
+export function endOfJson(json: string, start: number): number {
+  let depth = 0
+  let at = start
+  while (at < json.length) {
+    const unit = json.charCodeAt(at)
+    if (depth === 0 && at > start && (unit <= 0x20 || unit === 0x2c || (unit | 0x20) === 0x7d)) break
+    at++
+    if (unit === QUOTE) {
+      while (at < json.length && json.charCodeAt(at) !== QUOTE) at += json.charCodeAt(at) === BACKSLASH ? 2 : 1
+      at++
+    } else if ((unit | 0x20) === 0x7b) depth++
+    else if ((unit | 0x20) === 0x7d) depth--
+    else continue
+    if (depth === 0) break
+  }
+  return at
+}
+
+/** Where each element of the array at `start` begins. */
+export function elementsAt(json: string, start: number): number[] {
+  const starts: number[] = []
+  let at = nextToken(json, start + 1)
+  for (; at < json.length && json[at] !== ']'; at = nextToken(json, endOfJson(json, at))) starts.push(at)
+  return starts
+}
+
+/** Where the value of a key begins in the object at `start`, or -1. Of equal keys, the last one counts. */
+export function memberAt(json: string, start: number, name: string): number {
+  let found = -1
+  for (let at = nextToken(json, start + 1); json[at] === '"'; ) {
+    const keyEnd = endOfJson(json, at)
+    const key = json.slice(at + 1, keyEnd - 1)
+    const valueAt = nextToken(json, keyEnd)
+    if (key === name || (key.includes('\\') && JSON.parse(`"${key}"`) === name)) found = valueAt
+    at = nextToken(json, endOfJson(json, valueAt))
+  }
+  return found
+}
+
+/**
+ * Replaces the payloads in a value that `JSON.parse` has made of the text at `start`.
+ * @param read gets the JSON of a payload, and its place for a message, such as `done.0.result`
+ */
+export function restorePayloads(
+  value: unknown,
+  json: string,
+  start: number,
+  places: readonly Place[],
+  read: (json: string, field: string) => unknown,
+  prefix = '',
+): void {
+  if (json[start] !== '{') return
+  const map = value as Record<string, unknown>
+  for (const { name, inner, isList } of places) {
+    if (map[name] === undefined) continue
+    const at = memberAt(json, start, name)
+    if (inner === null) map[name] = read(json.slice(at, endOfJson(json, at)), prefix + name)
+    else if (!isList) restorePayloads(map[name], json, at, inner, read, prefix)
+    else if (json[at] === '[')
+      for (const [index, one] of elementsAt(json, at).entries())
+        restorePayloads((map[name] as unknown[])[index], json, one, inner, read, `${prefix}${name}.${index}.`)
+  }
+}

@@ -1,0 +1,174 @@
+/** Turns a payload's MessagePack into its JSON, and checks it on the way. from-json.ts is the way back. */
+import { isUtf8 } from 'node:buffer'
+import { type ErrorCode, refuse } from '../errors.ts'
+import { escapeJson } from '../escape.ts'
+import { LIMITS } from '../limits.ts'
+import { scan } from '../scan.ts'
+import { contentAt, endOfValue, isArrayType, isBytesType, isMapType, isText, isTextType, sizeAt } from './bytes.ts'
+import { BadPayload, BIN, MSGPACK, Payload } from './payload.ts'
+
+/** The most bytes of JSON for one byte of MessagePack: the three of `{0: 0}` become `{"$msgpack":"gQAA"},`. */
+const GROWTH = 7
+const SCRATCH = Buffer.allocUnsafeSlow(64 * 1024)
+const NONE = Buffer.alloc(0)
+const QUOTE = 0x22
+const BACKSLASH = 0x5c
+
+let input: Buffer = NONE
+let at = 0
+let out: Buffer = SCRATCH
+let used = 0
+/** Whether the JSON may have characters outside ASCII. */
+let isWide = false
+
+/** @param bytes has one complete value from `start` to `end`, as `endOfValue` finds it */
+export function toPayload(bytes: Buffer, start: number, end: number): Payload | BadPayload {
+  const room = GROWTH * (end - start) + 32
+  input = bytes
+  at = start
+  out = room <= SCRATCH.length ? SCRATCH : Buffer.allocUnsafeSlow(room)
+  used = 0
+  isWide = false
+  try {
+    convert(0)
+    return new Payload(isWide ? escapeJson(out.toString('utf8', 0, used)) : out.toString('latin1', 0, used))
+  } catch (error) {
+    if (error instanceof BadPayload) return error
+    throw error
+  } finally {
+    input = NONE
+    out = SCRATCH
+  }
+}
+
+const bad = (code: ErrorCode, description: string): BadPayload => new BadPayload(refuse(code, description))
+
+export const TOO_DEEP = bad('too_large', `must be nested at most ${LIMITS.payloadDepth} deep`)
+
+/** @param depth the number of maps and arrays around the value */
+function convert(depth: number): void {
+  const type = input[at]!
+  if (isTextType(type)) return convertText()
+  if (type < 0x80 || type >= 0xe0) return putInteger((input[at++]! << 24) >> 24)
+  if (isMapType(type)) return convertMap(depth + 1)
+  if (isArrayType(type)) return convertArray(depth + 1)
+  if (type >= 0xcc && type <= 0xd3) return convertInteger(type >= 0xd0, 1 << (type & 3))
+  if (type === 0xcb || type === 0xca) return convertFloat(type)
+  if (type <= 0xc3) {
+    at++
+    return put(type === 0xc0 ? 'null' : type === 0xc2 ? 'false' : 'true')
+  }
+  const start = at
+  at = endOfValue(input, start)
+  if (isBytesType(type)) return putTagged(BIN, contentAt(input, start))
+  const wrong = scan(input.subarray(start, at))
+  if (wrong !== null) throw bad('bad_request', `cannot be stored: ${wrong}`)
+  putTagged(MSGPACK, start)
+}
+
+function convertText(): void {
+  const from = input
+  const to = out
+  const start = contentAt(from, at)
+  const end = start + sizeAt(from, at)
+  let written = used
+  let high = 0
+  to[written++] = QUOTE
+  for (let i = start; i < end; i++) {
+    const byte = from[i]!
+    high |= byte
+    if (byte >= 0x20 && byte !== QUOTE && byte !== BACKSLASH && byte !== 0x7f) to[written++] = byte
+    else {
+      const escaped = ESCAPES[byte]!
+      for (let k = 0; k < escaped.length; k++) to[written++] = escaped.charCodeAt(k)
+    }
+  }
+  to[written++] = QUOTE
+  used = written
+  at = end
+  if (high < 0x80) return
+  isWide = true
+  if (!isUtf8(from.subarray(start, end))) throw bad('bad_request', 'has a text that is not UTF-8; send it as bytes')
+}
+
+const ESCAPES = Array.from({ length: 0x80 }, (_, c) => escapeJson(JSON.stringify(String.fromCharCode(c))).slice(1, -1))
+
+function convertArray(depth: number): void {
+  if (depth > LIMITS.payloadDepth) throw TOO_DEEP
+  const count = sizeAt(input, at)
+  at = contentAt(input, at)
+  out[used++] = 0x5b
+  for (let i = 0; i < count; i++) {
+    if (i > 0) out[used++] = 0x2c
+    convert(depth)
+  }
+  out[used++] = 0x5d
+}
+
+/** Whether a map can be an object is known only at its end. If it cannot, what was written of it is replaced. */
+function convertMap(depth: number): void {
+  if (depth > LIMITS.payloadDepth) throw TOO_DEEP
+  const start = at
+  const before = used
+  const count = sizeAt(input, at)
+  let isObject = true
+  let bins = 0
+  let packs = 0
+  at = contentAt(input, at)
+  out[used++] = 0x7b
+  for (let i = 0; i < count; i++) {
+    if (i > 0) out[used++] = 0x2c
+    if (!isTextType(input[at]!)) isObject = false
+    const key = used + 1
+    convert(depth)
+    if (out[key] === 0x24) {
+      if (isText(out, key, used - 1, BIN)) bins++
+      if (isText(out, key, used - 1, MSGPACK)) packs++
+    }
+    out[used++] = 0x3a
+    convert(depth)
+  }
+  out[used++] = 0x7d
+  // To most readers of JSON, a key that is repeated is one key.
+  if (isObject && (count === 0 || (bins < count && packs < count))) return
+  used = before
+  putTagged(MSGPACK, start)
+}
+
+function convertInteger(isSigned: boolean, width: number): void {
+  const start = at + 1
+  at = start + width
+  let value = isSigned ? (input[start]! << 24) >> 24 : input[start]!
+  for (let i = start + 1; i < at; i++) value = value * 256 + input[i]!
+  if (Number.isSafeInteger(value)) putInteger(value)
+  else put(String(isSigned ? input.readBigInt64BE(start) : input.readBigUInt64BE(start)))
+}
+
+function convertFloat(type: number): void {
+  const start = at
+  const value = type === 0xcb ? input.readDoubleBE(at + 1) : input.readFloatBE(at + 1)
+  at += type === 0xcb ? 9 : 5
+  if (!Number.isFinite(value)) return putTagged(MSGPACK, start)
+  put(Object.is(value, -0) ? '-0' : String(value))
+  // From 1e21 on, the text has an exponent.
+  if (Number.isInteger(value) && Math.abs(value) < 1e21) put('.0')
+}
+
+function putInteger(value: number): void {
+  if (value < 0 || value > 0x7fffffff) return put(String(value))
+  let end = used + 1
+  for (let limit = 10; limit <= value; limit *= 10) end++
+  for (let i = end - 1, rest = value | 0; i >= used; i--, rest = (rest / 10) | 0) out[i] = 0x30 + (rest % 10)
+  used = end
+}
+
+function put(ascii: string): void {
+  for (let i = 0; i < ascii.length; i++) out[used++] = ascii.charCodeAt(i)
+}
+
+/** Writes the bytes from `start` to the current position. */
+function putTagged(tag: string, start: number): void {
+  put(`{"${tag}":"`)
+  used += out.write(input.toString('base64', start, at), used, 'latin1')
+  put('"}')
+}
