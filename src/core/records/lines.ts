@@ -5,7 +5,7 @@
  */
 import { type Data, parseJson } from '../../protocol/envelope.ts'
 import { type ErrorCode, readCode } from '../../protocol/errors.ts'
-import { escapeJson } from '../../protocol/escape.ts'
+import { stringify } from '../../protocol/payload/text.ts'
 import { type Origin, readOrigin } from '../../protocol/replica.ts'
 import { put, putDigits, viewOf } from './bytes.ts'
 import { POSITION } from './plain.ts'
@@ -26,7 +26,7 @@ export type LineHead = { clock: number; origin: Origin; seq: number; id: string;
  */
 export function makeLine(head: LineHead, body: Data): string {
   // The id needs no escaping: `checkId` allows only printable characters.
-  const rest = escapeJson(JSON.stringify(body))
+  const rest = stringify(body)
   const start = startOf(head) + head.time
   return rest === '{}' ? `${start}}\n` : `${start},${rest.slice(1)}\n`
 }
@@ -34,6 +34,9 @@ export function makeLine(head: LineHead, body: Data): string {
 /** How an event's line begins. */
 export const startOf = ({ clock, origin, seq, id }: Omit<LineHead, 'time'>): string =>
   `{"clock":${clock},"origin":"${origin}","seq":${seq},"id":${JSON.stringify(id)},"time":`
+
+/** The bytes of a line are `blob[start, end)`. */
+export type Span = { blob: Uint8Array; start: number; end: number }
 
 export type ParsedLine = LineHead & { n: number; log: string; skipped: string | null; body: Data }
 

@@ -5,17 +5,17 @@
 import type { Origin } from '../../protocol/replica.ts'
 import { type Fixed, viewOf } from '../records/bytes.ts'
 import { type ParsedLine, parseLine, SKIPPED, spans, textOf } from '../records/lines.ts'
-import { found as plain, originPart, readPlainPublic } from '../records/plain.ts'
+import { originPart, found as plain, readPlainPublic } from '../records/plain.ts'
 
 /** What a restart needs to know of a line in a tail. */
 type Head = Pick<ParsedLine, 'n' | 'origin' | 'seq' | 'skipped'>
 
 /** A public line in the bytes of its file. */
-export type FoundLine<Line = Head> = { line: Line; file: string; start: number; bytes: Uint8Array }
+export type FoundLine<Line = ParsedLine> = { line: Line; file: string; start: number; bytes: Uint8Array }
 
 export type Tails = {
   /** By the position in the line. */
-  found: Map<number, FoundLine[]>
+  found: Map<number, FoundLine<Head>[]>
   last: number
   /** For each public file: how many bytes of its tail stay, and the lines to append after those. */
   keep: Map<string, number>
@@ -23,7 +23,7 @@ export type Tails = {
 }
 
 /** The complete lines of a file, up to the first that cannot be read. */
-export function* linesOf(file: string, bytes: Uint8Array): Generator<FoundLine<ParsedLine>> {
+export function* linesOf(file: string, bytes: Uint8Array): Generator<FoundLine> {
   for (const [start, end] of spans(bytes)) {
     const line = parseLine(textOf(bytes, start, end), file)
     if (line === null) return
@@ -35,7 +35,7 @@ export function* linesOf(file: string, bytes: Uint8Array): Generator<FoundLine<P
 const MAX_ORIGINS = 9
 
 /** The same lines, of which the plain ones are not parsed. A tail may have 100,000 of them. */
-function* headsOf(file: string, bytes: Uint8Array): Generator<FoundLine> {
+function* headsOf(file: string, bytes: Uint8Array): Generator<FoundLine<Head>> {
   const view = viewOf(bytes)
   const origins: { origin: Origin; part: Fixed }[] = []
   for (const [start, end] of spans(bytes)) {

@@ -98,7 +98,7 @@ export async function readSnapshot(
   app: Application,
   files: readonly Readable[],
   upTo: number,
-): Promise<{ position: number; body: Buffer } | null> {
+): Promise<{ head: Head; body: Buffer } | null> {
   const bytes = await readFile(snapshotPath(directory)).catch(ifMissing(null))
   if (bytes === null) return null
   const { head, body } = splitSnapshot(bytes)
@@ -108,9 +108,11 @@ export async function readSnapshot(
   if (!isDeepStrictEqual(head.rules, snapshots.rules)) throw new Error('it was made with other rules or services')
   if (!(position <= upTo)) throw new Error(`its position ${position} is ahead of the checkpoint at ${upTo}`)
   const found = await headOf(app, files, position)
-  const other = Object.keys({ ...head.files, ...found.files }).find((log) => !isDeepStrictEqual(head.files[log], found.files[log]))
+  const other = Object.keys({ ...head.files, ...found.files }).find(
+    (log) => !isDeepStrictEqual(head.files[log], found.files[log]),
+  )
   if (other !== undefined) throw new Error(`it was made from another ${other}.jsonl`)
-  return { position, body }
+  return { head, body }
 }
 
 /** Removes what a crash has left of a new snapshot, and if `all`, the snapshot too. */

@@ -16,7 +16,7 @@ import type { PublicFiles } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
 import type { Logger } from '../logger/logger.ts'
 import { readState } from './fold.ts'
-import { headOf, readSnapshot, snapshotLogs, tidySnapshots, writeSnapshot } from './snapshot-file.ts'
+import { type Head, headOf, readSnapshot, snapshotLogs, tidySnapshots, writeSnapshot } from './snapshot-file.ts'
 
 /** Fewer bytes of lines are not worth a snapshot: a start folds them in about a third of a second. */
 const SNAPSHOT_BYTES = 16 << 20
@@ -32,7 +32,7 @@ export type Folded = {
   snapshot: { position: number; bytes: number } | null
   /** Why the snapshot was not used, if there is one. */
   ignored: string | null
-  /** How many bytes of the built-in services' files were read. */
+  /** How many bytes of the built-in services' files were folded. */
   read: number
   /** The lengths of the files at the checkpoint. */
   lengths: Map<string, number>
@@ -52,31 +52,37 @@ export async function loadState(
   const lengths = new Map(files.map(({ log, length }) => [log, length]))
   const folded: Folded = { state: null, snapshot: null, ignored: null, read: 0, lengths }
   let from: FoldFrom | undefined
+  let covered: Head['files'] = {}
   try {
     const found = await readSnapshot(directory, app, files, position)
     if (found !== null) {
+      const { head, body } = found
       const state = app.create()
-      app.snapshots.restore(found.body, state)
-      from = { state, position: found.position }
-      folded.snapshot = { position: found.position, bytes: found.body.length }
+      app.snapshots.restore(body, state)
+      from = { state, position: head.position }
+      covered = head.files
+      folded.snapshot = { position: head.position, bytes: body.length }
     }
   } catch (error) {
     folded.ignored = firstLine(error)
   }
-  const own = snapshotLogs(app)
-  const counted = files.map((file) => (own.includes(file.log) ? counting(file, folded) : file))
+  const counted = files.map(counting)
   folded.state = await readState(app, counted, from)
+  // The search for a position reads bytes too, which are not folded.
+  for (const { log, length, count } of counted)
+    if (snapshotLogs(app).includes(log)) folded.read += Math.min(count.bytes, length - (covered[log]?.[0] ?? 0))
   return folded
 }
 
-const counting = (file: Readable, count: { read: number }): Readable => ({
-  ...file,
-  async read(start, end, room) {
+function counting(file: Readable): Readable & { count: { bytes: number } } {
+  const count = { bytes: 0 }
+  const read: Readable['read'] = async (start, end, room) => {
     const bytes = await file.read(start, end, room)
-    count.read += bytes.length
+    count.bytes += bytes.length
     return bytes
-  },
-})
+  }
+  return { ...file, read, count }
+}
 
 export type SnapshotOptions = {
   directory: string
@@ -89,13 +95,13 @@ export type SnapshotOptions = {
 export type Snapshotter = {
   /**
    * Captures the state if a snapshot is due. Call this as a checkpoint begins.
-   * @param position where the state is now; it must be the checkpoint's
+   * @param position the checkpoint's; the state must be there
    * @param lengths those of the public files at the checkpoint
    * @returns what to call when the checkpoint is durable
    */
   begin(position: number, lengths: Readonly<Record<string, { bytes: number }>>): () => void
   /** Lets a snapshot that is being written end, or gives it up. The public files must still be open. */
-  close(limitMs?: number): Promise<void>
+  close(): Promise<void>
 }
 
 /** Says what the start has found, and goes on from there. */
@@ -148,8 +154,8 @@ export async function startSnapshots(
         if (capture !== null) writing = write(position, capture).catch(complain).finally(release)
       }
     },
-    async close(limitMs = STOP_MS) {
-      const timer = setTimeout(() => closing.abort(new Error('the server stops')), limitMs)
+    async close() {
+      const timer = setTimeout(() => closing.abort(new Error('the server stops')), STOP_MS)
       await writing
       clearTimeout(timer)
       release()

@@ -113,7 +113,9 @@ export const playlists: Codec<Playlists> = {
     return showRows(users.length, (index) => `[${JSON.stringify(users[index])},${at(users[index]!)}]`)
   },
   read(pieces, playlists) {
-    readRows<[string, Parameters<typeof readLists>[0]]>(pieces, ([user, lists]) => playlists.set(user, readLists(lists)))
+    readRows<[string, Parameters<typeof readLists>[0]]>(pieces, ([user, lists]) =>
+      playlists.set(user, readLists(lists)),
+    )
     return playlists
   },
 }

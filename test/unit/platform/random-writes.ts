@@ -27,6 +27,9 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
   'playlist.delete': (random) => (random.chance(0.3) ? list(random) : { user: 'nobody', name: 'a' }),
   'playlist.add': (random) => ({ ...list(random), track: track(random), ...noted(random) }),
   'playlist.remove': (random) => ({ ...list(random), track: track(random) }),
-  'profile.set': (random) => ({ user: name(random), [random.pick(['about', 'city'])]: 'é'.repeat(random.between(1, 30)) }),
+  'profile.set': (random) => ({
+    user: name(random),
+    [random.pick(['about', 'city'])]: 'é'.repeat(random.between(1, 30)),
+  }),
   play: (random) => ({ user: name(random), track: track(random) }),
 }

@@ -1,7 +1,6 @@
 /** A start from a snapshot: it gives the state of all lines (S1), and a snapshot that does not fit is ignored (S2). */
 import assert from 'node:assert/strict'
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { showState } from '../../../sim/checks/whole.ts'
 import { createRandom, type Random } from '../../../sim/random.ts'
@@ -215,7 +214,10 @@ test('what a crash has left of a new snapshot is removed, and the last one is us
   writeFileSync(`${snapshotPath(directory)}.new`, 'half')
   assert.equal((await load(directory)).snapshot?.position, 50)
   await (await open(directory)).close()
-  assert.deepEqual(['', '.new'].map((end) => existsSync(snapshotPath(directory) + end)), [true, false])
+  assert.deepEqual(
+    ['', '.new'].map((end) => existsSync(snapshotPath(directory) + end)),
+    [true, false],
+  )
 })
 
 const FAILURES: [what: string, block: (path: string) => void, said: RegExp, skip: boolean][] = [
