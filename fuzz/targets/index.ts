@@ -3,7 +3,8 @@ import type { Targets } from '../target.ts'
 import { CONNECTIONS } from './connections.ts'
 import { FILES } from './files.ts'
 import { MESSAGES } from './messages.ts'
+import { PAYLOADS } from './payloads.ts'
 import { RAW } from './raw.ts'
 import { REQUESTS } from './requests.ts'
 
-export const TARGETS: Targets = { ...CONNECTIONS, ...REQUESTS, ...RAW, ...MESSAGES, ...FILES }
+export const TARGETS: Targets = { ...CONNECTIONS, ...REQUESTS, ...RAW, ...PAYLOADS, ...MESSAGES, ...FILES }

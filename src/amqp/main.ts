@@ -18,7 +18,7 @@ runRole('amqp', async ({ config, logger, clientKey, clusterKey, onStop, setHealt
   // A wrong file stops the start. Later it only fails a connection, because it may be in the middle of its renewal.
   if (tls !== undefined) readTlsFiles(tls)
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
-  const client = connect({ broker: config.brokerUrls, key: clientKey, log: logger })
+  const client = connect({ broker: config.brokerUrls, key: clientKey, log: logger, exactPayloads: true })
   setClock(() => client.clock)
 
   const problems = new Map<string, string | null>()

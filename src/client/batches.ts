@@ -1,7 +1,8 @@
 /** Groups calls into batches and encodes them: by service, and small enough that every server gets some of the work. */
 import { encode } from '../protocol/codec.ts'
-import type { Data } from '../protocol/envelope.ts'
+import { type Data, isMap } from '../protocol/envelope.ts'
 import { LIMITS } from '../protocol/limits.ts'
+import { hasPayloads } from '../protocol/payload/input.ts'
 import type { Call } from './call.ts'
 import { CallError } from './error.ts'
 
@@ -38,7 +39,8 @@ function divide(calls: Call[], most: number): Call[][] {
   let first = 0
   let length = 0
   for (let end = 1; end < calls.length; end++) {
-    length += lengthOf(calls[end - 1]!.envelope.data)
+    const { data } = calls[end - 1]!.envelope
+    length += lengthOf(data) + (isMap(data.payload) ? lengthOf(data.payload) : 0)
     if (end - first < most && length < PIECE_LENGTH) continue
     pieces.push(calls.slice(first, end))
     first = end
@@ -48,7 +50,7 @@ function divide(calls: Call[], most: number): Call[][] {
   return pieces
 }
 
-/** The length of the texts and bytes in a request's own fields. */
+/** The length of the texts and bytes in a map's own fields. */
 function lengthOf(data: Data): number {
   let length = 0
   for (const key in data) {
@@ -77,7 +79,8 @@ function encodePiece(calls: Call[], stamp: Stamp, send: Send, refuse: Refuse): v
   let body: Uint8Array | null = null
   let wrong = `the request has more than ${LIMITS.frameBytes} bytes`
   try {
-    body = encode(calls.length === 1 ? calls[0]!.envelope : calls.map((call) => call.envelope))
+    const isExact = calls.some(({ envelope }) => hasPayloads(envelope.service, envelope.data))
+    body = encode(calls.length === 1 ? calls[0]!.envelope : calls.map((call) => call.envelope), isExact)
   } catch (error) {
     wrong = error instanceof Error ? error.message : String(error)
   }

@@ -13,6 +13,9 @@ import type { Clock } from '../core/lamport.ts'
 import { decode } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { lacksWorker } from '../protocol/errors.ts'
+import { decodeAround, type ReadPayload } from '../protocol/payload/cut.ts'
+import { IN_REPLIES, placesOf, REPLIES } from '../protocol/payload/places.ts'
+import { asValue } from '../protocol/payload/values.ts'
 import { readAlike } from './alike.ts'
 import { encodeBatches } from './batches.ts'
 import { type Batch, type Call, firstDeadline } from './call.ts'
@@ -27,6 +30,8 @@ export type CallTableOptions = {
   transmit(broker: number, batch: number, body: Uint8Array): void
   /** Whether there is a connection to any broker. */
   isConnected?(): boolean
+  /** Makes the payloads of replies. Default: JavaScript values. */
+  readPayload?: ReadPayload
   /** The `timestamp` for requests, in milliseconds since 1970. */
   timestamp(now: number): number
   /** A number in [0, 1), for jitter. */
@@ -110,7 +115,10 @@ export class CallTable {
     if (batch === undefined) return null
     hearReply(broker, batch.sentAt, now)
     const { calls } = batch
-    const reply = readAlike(body) ?? dataIn(decode(body))
+    const reply =
+      placesOf(IN_REPLIES, calls[0]!.envelope.service).length === 0
+        ? (readAlike(body) ?? dataIn(decode(body)))
+        : dataIn(decodeAround(body, REPLIES, this.#options.readPayload ?? asValue, decode))
     if (Array.isArray(reply) && reply.length !== calls.length)
       return `${reply.length} replies to ${calls.length} requests`
     this.#batches.delete(number)

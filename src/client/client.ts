@@ -12,6 +12,7 @@ import { createComplaints } from '../platform/logger/complaints.ts'
 import { createMessageLog } from '../platform/logger/message-log.ts'
 import type { Data } from '../protocol/envelope.ts'
 import { quote } from '../protocol/errors.ts'
+import { asExact, asValue } from '../protocol/payload/values.ts'
 import { HISTORY_DEADLINE_MS, subscribeOrdered } from './ordered.ts'
 import { isDirectMessage, topicOf } from './pages.ts'
 import { createRequests } from './requests.ts'
@@ -22,6 +23,8 @@ import { withTokens } from './tokens.ts'
 import type { Client, ClientOptions, OfUser, SubscribeOptions } from './types.ts'
 
 export type { Data } from '../protocol/envelope.ts'
+export { parsePayload } from '../protocol/payload/input.ts'
+export type { Payload } from '../protocol/payload/payload.ts'
 export { CallError } from './error.ts'
 export type {
   CallOptions,
@@ -58,8 +61,9 @@ export function connect(options: ClientOptions): Client {
   const clock = clockFor(options)
   const complain = createComplaints(options.log)
   const messages = createMessageLog(options.log)
-  const requests = createRequests(brokers, credentials, clock, complain, messages)
-  const subscriptions = createSubscriptions(proxies, credentials, clock, complain, messages)
+  const readPayload = options.exactPayloads === true ? asExact : asValue
+  const requests = createRequests(brokers, credentials, clock, complain, messages, readPayload)
+  const subscriptions = createSubscriptions(proxies, credentials, clock, complain, messages, readPayload)
   const ending = new AbortController()
   let closing: Promise<void> | null = null
 

@@ -6,6 +6,7 @@ import type { Complain } from '../platform/logger/complaints.ts'
 import type { MessageLog } from '../platform/logger/message-log.ts'
 import { firstClock, lastClock } from '../protocol/carried.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
+import type { ReadPayload } from '../protocol/payload/cut.ts'
 import type { Call } from './call.ts'
 import { CallTable } from './calls.ts'
 import { CallError } from './error.ts'
@@ -33,11 +34,13 @@ export function createRequests(
   clock: Clock,
   complain: Complain,
   messages: MessageLog | null,
+  readPayload: ReadPayload,
 ): Requests {
   const nextUlid = createUlids()
   const table = new CallTable({
     clock,
     brokers: urls.length,
+    readPayload,
     transmit(broker, batch, body) {
       messages?.sent('client>broker', body, clock.now)
       links[broker]!.send(batch, body)

@@ -13,6 +13,8 @@ import { firstClock, lastClock } from '../protocol/carried.ts'
 import { decode } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { quote } from '../protocol/errors.ts'
+import { decodeAround, mayHavePayloads, type ReadPayload } from '../protocol/payload/cut.ts'
+import { PUBLICATIONS } from '../protocol/payload/places.ts'
 import { TOPIC_BYTES } from '../protocol/topics.ts'
 import { WELCOME_TOPIC } from '../protocol/welcome.ts'
 import { createConfirmations } from './confirmations.ts'
@@ -55,6 +57,7 @@ export function createSubscriptions(
   clock: Clock,
   complain: Complain,
   messages: MessageLog | null,
+  readPayload: ReadPayload,
 ): Subscriptions {
   const topics = new Map<string, Topic>()
   const closed = new AbortController()
@@ -82,7 +85,9 @@ export function createSubscriptions(
     if (frames.length !== 2) return
     let body: unknown
     try {
-      body = readSimilar(frames[1]!) ?? decode(frames[1]!)
+      body = mayHavePayloads(frames[1]!)
+        ? decodeAround(frames[1]!, PUBLICATIONS, readPayload, decode)
+        : (readSimilar(frames[1]!) ?? decode(frames[1]!))
     } catch (error) {
       complain('a publication could not be read', { topic: name, error: String(error) })
       return

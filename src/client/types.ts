@@ -26,6 +26,11 @@ export type ClientOptions = {
    * whenever it acts as that user. Leave it out if the client makes calls for strangers.
    */
   tokens?: TokenStore | undefined
+  /**
+   * Gives payloads and the results of jobs as `Payload`, whose `text` is their exact JSON, instead of JavaScript values.
+   * Every client can send a `Payload`.
+   */
+  exactPayloads?: boolean | undefined
 } & ({ broker: string | string[] } | { key: string })
 
 export type TokenStore = { get(user: string): string | undefined; set(user: string, token: string): unknown }
@@ -55,9 +60,12 @@ export type ReplyOf<Name extends string> = Name extends ServiceName ? ServiceTyp
 /** A message in a channel. */
 export type Publication = {
   type: 'publication'
+  /** `user` and `message` are empty if a message with a payload has none. */
   user: string
   channel: string
   message: string
+  payload?: unknown
+  key?: string
 } & EventFields
 
 /** A message to a user. `from` and `user` are the same as `src` (the sender), `to` is the same as `dst` (the receiver). */

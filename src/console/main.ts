@@ -41,7 +41,7 @@ const LEAVE_MS = 200
 runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop, setHealth, setClock }) => {
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
   const options = { broker: config.brokerUrls, proxy: config.proxyOutUrls, key: clientKey, [SHARED_CLOCK]: ownClock }
-  const client = connect({ ...options, log: logger })
+  const client = connect({ ...options, log: logger, exactPayloads: true })
   setClock(() => client.clock)
   const methods = createMethods(app.services)
   const openRpc = openRpcOf(methods, version())

@@ -34,16 +34,19 @@ const SCRATCH: Buffer = Buffer.allocUnsafeSlow(LIMITS.frameBytes)
 /** The document that is being written. Each `write…` takes the position of a value, and returns where it ends. */
 let out = SCRATCH
 let isWriting = false
+let isExact = false
 
 /**
- * Encodes a value. Safe integers stay integers, and `undefined` fields are left out. A `Payload` is exact, a bigint
- * becomes an integer, and a `Map` may have keys of any type.
+ * Encodes a value. Safe integers stay integers, and `undefined` fields are left out. A `Payload` is exact.
+ * @param exact for payloads that are JavaScript values: takes bigints, `Map`s and -0, and throws instead of changing a
+ * lone surrogate or emptying a `Set`
  * @returns bytes that belong to the caller
  */
-export function encode(value: unknown): Buffer {
+export function encode(value: unknown, exact = false): Buffer {
   // A getter of the value that is being written has called this.
   if (isWriting) return Buffer.from(library.encodeSharedRef(value))
   isWriting = true
+  isExact = exact
   try {
     const end = write(value, 0, 1)
     if (out !== SCRATCH && out.length - end <= 2 * SPARE_BYTES) return out.subarray(0, end)
@@ -78,9 +81,13 @@ function write(value: unknown, at: number, depth: number): number {
   if (value.constructor === Object) return writeMap(value as Record<string, unknown>, at, depth)
   if (Array.isArray(value)) return writeArray(value, at, depth)
   if (value instanceof Payload) return writeEncoded(packJson(value.text), at)
-  if (typeof value === 'bigint') return writeEncoded(packJson(String(value)), at)
+  if (value instanceof Uint8Array) return writeBytes(value, at)
+  if (!isExact || value instanceof Date || ArrayBuffer.isView(value)) return writeOther(value, at)
+  if (typeof value === 'bigint') return writeBigInt(value, at)
   if (value instanceof Map) return writeEntries(value, at, depth)
-  return value instanceof Uint8Array ? writeBytes(value, at) : writeOther(value, at)
+  const kind = Object.prototype.toString.call(value).slice('[object '.length, -1)
+  if (kind !== 'Object') throw new TypeError(`MessagePack has no value for a ${kind}`)
+  return writeMap(value as Record<string, unknown>, at, depth)
 }
 
 const writeOther = (value: unknown, at: number): number => writeEncoded(library.encodeSharedRef(value), at)
@@ -91,8 +98,13 @@ function writeEncoded(bytes: Uint8Array, at: number): number {
   return at + bytes.length
 }
 
+function writeBigInt(value: bigint, at: number): number {
+  if (value < -(2n ** 63n) || value >= 2n ** 64n) throw new TypeError('an integer does not fit into 64 bits')
+  return writeEncoded(packJson(String(value)), at)
+}
+
 function writeNumber(value: number, at: number): number {
-  if (!Number.isSafeInteger(value)) {
+  if (!Number.isSafeInteger(value) || (isExact && Object.is(value, -0))) {
     out[at] = 0xcb
     return out.writeDoubleBE(value, at + 1)
   }
@@ -149,6 +161,7 @@ const headOfText = (size: number): number => (size <= SHORT_TEXT ? 1 : size < 0x
 
 /** The size is known only afterwards. In the rare case that it needs a longer head, the text is moved. */
 function writeUtf8(text: string, at: number): number {
+  if (isExact && !text.isWellFormed()) throw new TypeError('a text is not well-formed Unicode')
   if (text.length <= UNREPAIRED_TEXT && !text.isWellFormed()) return writeOther(text, at)
   const guess = at + headOfText(text.length)
   const size = out.write(text, guess)

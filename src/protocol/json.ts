@@ -4,9 +4,14 @@
  */
 import { decodeBody, describeNotUtf8, isWellFormed } from './body-text.ts'
 import { decode, encode, MalformedError } from './codec.ts'
-import { asText, isDeeper } from './envelope.ts'
+import { asText, isDeeper, isMap } from './envelope.ts'
 import { quote, type Refusal, refuse } from './errors.ts'
 import { LIMITS } from './limits.ts'
+import { decodeAround } from './payload/cut.ts'
+import { hasPayloads, makeExact } from './payload/input.ts'
+import { REPLIES } from './payload/places.ts'
+import { elementsAt, memberAt, nextToken, stringify, valueAt } from './payload/text.ts'
+import { asExact } from './payload/values.ts'
 
 const BLANKS = Buffer.from(' \t\r\n')
 const OPENERS = Buffer.from('{[')
@@ -38,6 +43,8 @@ export function fromJson(body: Uint8Array): Buffer | Refusal {
   }
   if (isDeeper(value, LIMITS.depth))
     return refuse('bad_request', `the document is nested more than ${LIMITS.depth} deep`)
+  const refusal = keepPayloads(value, text)
+  if (refusal !== null) return refusal
   if (!isWellFormed(value)) return refuse('bad_request', 'a text is not well-formed Unicode')
   const packed = encode(value)
   if (packed.length <= LIMITS.frameBytes) return packed
@@ -45,6 +52,21 @@ export function fromJson(body: Uint8Array): Buffer | Refusal {
     'too_large',
     `as MessagePack the request has ${packed.length} bytes, at most ${LIMITS.frameBytes} are allowed`,
   )
+}
+
+/** Makes the payloads of a parsed envelope or batch exact. @returns why one cannot be a payload, or null */
+function keepPayloads(body: unknown, json: string): Refusal | null {
+  const isBatch = Array.isArray(body)
+  let starts: number[] | undefined
+  for (const [index, envelope] of (isBatch ? body : [body]).entries()) {
+    if (!isMap(envelope) || typeof envelope.service !== 'string') continue
+    if (!hasPayloads(envelope.service, envelope.data)) continue
+    starts ??= isBatch ? elementsAt(json, nextToken(json, 0)) : [nextToken(json, 0)]
+    const refusal = makeExact(envelope.service, envelope.data, valueAt(json, memberAt(json, starts[index]!, 'data')))
+    if (refusal !== null)
+      return isBatch ? refuse(refusal.code, `request ${index + 1}: ${refusal.description}`) : refusal
+  }
+  return null
 }
 
 /** Where the parser stopped. Its own message is not used, because it quotes the body, which may have a password. */
@@ -58,7 +80,8 @@ function placeOf({ message }: Error): string {
 /** Translates a reply into JSON. @returns null if the reply is not MessagePack */
 export function toJson(body: Uint8Array): Buffer | null {
   try {
-    return Buffer.from(JSON.stringify(decode(body), withoutBytes))
+    const reply = decodeAround(body, REPLIES, asExact, decode)
+    return Buffer.from(stringify(reply, (part) => JSON.stringify(part, withoutBytes)))
   } catch (error) {
     if (error instanceof MalformedError) return null
     throw error

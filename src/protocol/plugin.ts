@@ -5,3 +5,8 @@ export type Module = { file: string; sha256: string; exports: Readonly<Record<st
 
 /** An error in a plug-in. Its message is one line that names the file and says what is wrong. */
 export class PluginError extends Error {}
+
+/** Marks the services of plug-ins. Their fields are never payloads, whatever their names are. */
+export const OF_PLUGIN = Symbol('of a plug-in')
+
+export const isOfPlugin = (service: object | undefined): boolean => service !== undefined && OF_PLUGIN in service

@@ -5,7 +5,7 @@ import { type ErrorCode, isRetriable, readCode } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { RPC_ERROR_OF, RPC_ERRORS, RPC_OTHER } from '../protocol/rpc-errors.ts'
 import type { Invocation, Invoke, RpcError } from './json-rpc.ts'
-import { dataOf, type Methods } from './methods.ts'
+import { dataOf, keepPayloads, type Methods } from './methods.ts'
 import { createTurns, type Turns } from './turns.ts'
 
 /** The method with which OpenRPC clients ask for the list of services. */
@@ -44,6 +44,8 @@ export function createInvoke(options: CallsOptions, key: string | null, noRoom: 
     if (!isServiceName(method)) return { error: RPC_ERRORS.methodNotFound }
     const named = dataOf(methods, method, params)
     if ('wrong' in named) return { error: refusal('bad_request', named.wrong) }
+    const unfit = keepPayloads(methods, invocation, named.data)
+    if (unfit !== null) return { error: refusal(unfit.code, unfit.description) }
     try {
       // Ids are public, and a key may be a digest of the request. A login can be repeated without one.
       const id =

@@ -6,6 +6,8 @@
 import { decodeBody, describeNotUtf8, isWellFormed } from '../protocol/body-text.ts'
 import { parseJson } from '../protocol/envelope.ts'
 import { LIMITS } from '../protocol/limits.ts'
+import { IN_REQUESTS, placesOf } from '../protocol/payload/places.ts'
+import { elementsAt, memberAt, nextToken, valueAt } from '../protocol/payload/text.ts'
 import { RPC_ERRORS } from '../protocol/rpc-errors.ts'
 import { firstOf, scanJson } from './json-scan.ts'
 import { toJson } from './to-json.ts'
@@ -13,8 +15,14 @@ import { toJson } from './to-json.ts'
 export type RpcError = { code: number; message: string; data?: Record<string, unknown> }
 export type Params = Record<string, unknown> | unknown[]
 
-/** One call. `index` is its place in the batch, or null if it is not in a batch. */
-export type Invocation = { method: string; params: Params | undefined; index: number | null }
+export type Invocation = {
+  method: string
+  params: Params | undefined
+  /** Its place in the batch, or null if it is not in a batch. */
+  index: number | null
+  /** Finds the text of `params`. Only methods that may take payloads have it. */
+  paramsText?: () => string
+}
 export type Invoke = (invocation: Invocation) => Promise<{ result: unknown } | { error: RpcError }>
 
 /** Called before a result becomes part of the response. @returns an error to send instead, or null */
@@ -62,11 +70,21 @@ export function readMessage(body: Uint8Array, hasRoom = (_: number): boolean => 
   if (message === undefined) return refused(RPC_ERRORS.parse)
   // The body is valid UTF-8, so only an escape such as \ud800 can produce half a character.
   const isWhole = HALF_ESCAPED.test(text) ? isWellFormed : () => true
-  if (!Array.isArray(message)) return { entries: [readEntry(message, null, isWhole)], batch: false }
+  let starts: number[] | undefined
+  const paramsOf = (index: number | null): string => {
+    starts ??= index === null ? [nextToken(text, 0)] : elementsAt(text, nextToken(text, 0))
+    return valueAt(text, memberAt(text, starts[index ?? 0]!, 'params'))
+  }
+  const read = (value: unknown, index: number | null): Entry => {
+    const entry = readEntry(value, index, isWhole)
+    if ('method' in entry && placesOf(IN_REQUESTS, entry.method).length > 0) entry.paramsText = () => paramsOf(index)
+    return entry
+  }
+  if (!Array.isArray(message)) return { entries: [read(message, null)], batch: false }
   if (message.length === 0) return refused(RPC_ERRORS.invalidRequest)
   if (message.length > LIMITS.batchEnvelopes)
     return refused(invalid(`a batch must have at most ${LIMITS.batchEnvelopes} requests, got ${message.length}`))
-  return { entries: message.map((one, index) => readEntry(one, index, isWhole)), batch: true }
+  return { entries: message.map(read), batch: true }
 }
 
 /** A message that is answered with one error. */

@@ -1,9 +1,12 @@
 /** Describes the services as JSON-RPC methods. Their parameters come from the services' schemas. */
 import { z } from 'zod'
 import { type Data, isMap } from '../protocol/envelope.ts'
-import { quote } from '../protocol/errors.ts'
+import { quote, type Refusal } from '../protocol/errors.ts'
+import { hasPayloads, makeExact } from '../protocol/payload/input.ts'
+import { elementsAt, valueAt } from '../protocol/payload/text.ts'
+import { isOfPlugin } from '../protocol/plugin.ts'
 import type { Schema } from '../protocol/service.ts'
-import type { Params } from './json-rpc.ts'
+import type { Invocation, Params } from './json-rpc.ts'
 
 export type JsonSchema = Record<string, unknown>
 export type Parameter = { name: string; required: boolean; schema: JsonSchema }
@@ -16,6 +19,7 @@ export type Method = {
   largeReplies: boolean
   /** Whether subscribers get its events. */
   publishes: boolean
+  isOfPlugin: boolean
 }
 /** By name. */
 export type Methods = ReadonlyMap<string, Method>
@@ -29,7 +33,10 @@ export function createMethods(services: ReadonlyMap<string, Asked>): Methods {
     names.map((name) => {
       const { summary, schema, largeReplies = false, publication } = services.get(name)!
       const traits = { hasNoOthers: hasNoOthers(schema), largeReplies, publishes: publication !== undefined }
-      return [name, { name, summary, parameters: parametersOf(schema), ...traits }]
+      return [
+        name,
+        { name, summary, parameters: parametersOf(schema), ...traits, isOfPlugin: isOfPlugin(services.get(name)) },
+      ]
     }),
   )
 }
@@ -67,6 +74,16 @@ export function dataOf(methods: Methods, name: string, params: Params | undefine
   const names = namesInOrder(methods.get(name))
   if (params.length > names.length) return { wrong: tooMany(methods, name, params.length) }
   return { data: Object.fromEntries(params.map((value, index) => [names[index]!, value])) }
+}
+
+/** Makes the payloads in the result of `dataOf` exact. @returns why one cannot be a payload, or null */
+export function keepPayloads(methods: Methods, { method, paramsText }: Invocation, data: Data): Refusal | null {
+  if (paramsText === undefined || methods.get(method)?.isOfPlugin || !hasPayloads(method, data)) return null
+  const json = paramsText()
+  if (json[0] === '{') return makeExact(method, data, json)
+  const names = namesInOrder(methods.get(method))
+  const members = elementsAt(json, 0).map((at, index) => `"${names[index]}":${valueAt(json, at)}`)
+  return makeExact(method, data, `{${members.join(',')}}`)
 }
 
 /** The names of the parameters by position. Aliases of fields, which exist for old clients, are left out. */

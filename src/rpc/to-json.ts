@@ -1,10 +1,12 @@
 /** Converts MessagePack values to JSON. Control characters are escaped, because many people read the output of `curl` in a terminal. */
 import { escapeJson } from '../protocol/escape.ts'
+import { stringify } from '../protocol/payload/text.ts'
 
-/** Bytes become text in base64. NaN and infinite numbers become null, as usual in JSON. */
-export function toJson(value: unknown): string {
-  return escapeJson(JSON.stringify(hasBytes(value) ? withoutBytes(value) : value))
-}
+/** Bytes become text in base64. NaN and infinite numbers become null, as usual in JSON. Payloads are exact. */
+export const toJson = (value: unknown): string => stringify(value, plainToJson)
+
+const plainToJson = (value: unknown): string =>
+  escapeJson(JSON.stringify(hasBytes(value) ? withoutBytes(value) : value))
 
 function hasBytes(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false

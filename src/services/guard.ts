@@ -7,6 +7,7 @@ import { encode } from '../protocol/codec.ts'
 import { type Data, isDeeper, isMap } from '../protocol/envelope.ts'
 import { type ErrorCode, type Refusal, readCode, refuse } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
+import { OF_PLUGIN } from '../protocol/plugin.ts'
 import { type Answer, firstLine, type Prepared, type Service, type WriteService } from '../protocol/service.ts'
 import { returned } from './plugins.ts'
 
@@ -21,18 +22,13 @@ const QUERY = z.strictObject({
   after: position,
 })
 
-/** Whether a service is from a plug-in. */
-export const isGuarded = (service: object | undefined): boolean => service !== undefined && GUARDED in service
-
-const GUARDED = Symbol('guarded')
-
 /**
  * Wraps a plug-in's service.
  * @param stateOf finds the plug-in's own part of the whole state
  * @returns the service as the core calls it
  */
 export const guard = <State>(service: Service<unknown>, stateOf: (state: State) => unknown): Service<State> =>
-  Object.assign(wrap(service, stateOf), { [GUARDED]: true })
+  Object.assign(wrap(service, stateOf), { [OF_PLUGIN]: true })
 
 function wrap<State>(service: Service<unknown>, stateOf: (state: State) => unknown): Service<State> {
   const { name } = service

@@ -41,11 +41,11 @@ export const payloadField = (field: string, description: string) =>
       issues.push(issueOf(value, refusal.code, `${field} ${refusal.description}`))
       return z.NEVER
     })
-    .describe(description)
+    .meta({ description, type: ['object', 'array', 'string', 'number', 'boolean', 'null'] })
 
 function asPayload(value: unknown): Payload | BadPayload {
   if (value instanceof BadPayload) return value
-  const bytes = encode(value)
+  const bytes = encode(value, true)
   return toPayload(bytes, 0, bytes.length)
 }
 

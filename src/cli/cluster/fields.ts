@@ -1,4 +1,5 @@
 import { type Data, parseJson } from '../../protocol/envelope.ts'
+import { hasPayloads, makeExact } from '../../protocol/payload/input.ts'
 import { EXIT, Failure } from './failure.ts'
 
 export type Field = {
@@ -77,17 +78,33 @@ export function readWords(service: KnownService | null, words: readonly string[]
     const ownName = field?.ownName ?? name
     if (given.has(ownName)) throw new Failure(`the field ${ownName} is given twice`, EXIT.usage)
     given.add(ownName)
-    data[name] = readValue(field, text)
+    data[name] = readField(service, field, text)
   }
   const fields = inOrder(service?.fields ?? []).filter(({ name }) => !given.has(name))
   for (const field of fields) {
     if (rest.length === 0) break
-    const takesAll = field.types.has('array') && rest.length > 1
-    data[field.name] = takesAll ? readItems(field, rest.splice(0)) : readValue(field, rest.shift()!)
+    const takesAll = field.types.has('array') && !field.types.has('string') && rest.length > 1
+    data[field.name] = takesAll ? readItems(field, rest.splice(0)) : readField(service, field, rest.shift()!)
   }
   if (rest.length === 0) return data
   const wrong = 'the fields of this service are not known — give each value as field=value'
   throw new Failure(service === null ? wrong : tooMany(service, rest[0]!), EXIT.usage)
+}
+
+/** Like `readValue`, but JSON in the place of a payload stays exact. Any other text is a payload too: a text. */
+function readField(service: KnownService | null, field: Field | null, text: string): unknown {
+  if (service === null || field === null) return readValue(field, text)
+  if (!field.types.has('array') || !hasPayloads(service.name, { [field.name]: text })) return readValue(field, text)
+  const data = { [field.name]: parseJson(text) }
+  if (data[field.name] === undefined) return text
+  return withExactPayloads(service.name, data, `{"${field.name}":${text}}`)[field.name]
+}
+
+/** @param json the text of `data` @throws {Failure} if a value cannot be a payload */
+export function withExactPayloads(service: string, data: Data, json: string): Data {
+  const refusal = makeExact(service, data, json)
+  if (refusal !== null) throw new Failure(refusal.description, EXIT.usage)
+  return data
 }
 
 function readItems(field: Field, words: readonly string[]): unknown[] {

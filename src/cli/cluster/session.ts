@@ -44,6 +44,7 @@ export async function withClient<T>(use: (client: Client) => Promise<T>, options
     broker: brokerUrls,
     tokens: options.anonymous === true ? undefined : savedTokens(brokerUrls),
     key: clientCredentials(config),
+    exactPayloads: true,
     ...(options.proxy === true && { proxy: proxyOutUrls }),
   })
   try {

@@ -9,7 +9,7 @@ import { escapeControls } from '../../platform/logger/phrases.ts'
 import { closest } from '../../protocol/closest.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
-import { inOrder, readWords, usageOf } from '../cluster/fields.ts'
+import { inOrder, readWords, usageOf, withExactPayloads } from '../cluster/fields.ts'
 import { DEADLINE_OPTION, inMs, newId, undecided } from '../cluster/repeat.ts'
 import { allServices, servicesOfGateway } from '../cluster/services.ts'
 import { withClient } from '../cluster/session.ts'
@@ -18,7 +18,7 @@ import { explainUnloaded } from '../cluster/unloaded.ts'
 import { printJson, printTable, say } from '../terminal/output.ts'
 import { printReply } from '../terminal/reply.ts'
 
-type Options = { data?: Data; id?: string; deadline?: number; json?: true }
+type Options = { data?: string; id?: string; deadline?: number; json?: true }
 
 const HELP = `
 Give the values in the order of the service's fields, or as field=value. A text that contains "=" needs field=value too.
@@ -32,6 +32,7 @@ Examples:
   ./compasso call mean 3 4 8
   ./compasso call search name=joão
   ./compasso call publish user=ana channel=choro message='1 + 1 = 2' --id first
+  ./compasso call publish channel=choro payload='{"bpm": 96.0}'
   ./compasso call history --data '{"channel": "choro", "limit": 2}' --json
 `
 
@@ -41,7 +42,7 @@ export function addCall(program: Command): void {
     .description('Call a service: call sum 10 5.')
     .argument('[service]', "the service's name")
     .argument('[values...]', 'the values of its fields in order, or field=value')
-    .option('--data <json>', 'fields as a JSON object; values on the command line take precedence', readData)
+    .option('--data <json>', 'fields as a JSON object; values on the command line take precedence', checkData)
     .option('--id <id>', 'idempotency key (default: a new one)')
     .option(...DEADLINE_OPTION)
     .option('--json', 'print all data of the reply as JSON')
@@ -59,7 +60,7 @@ export function addCall(program: Command): void {
 async function call(
   name: string,
   words: readonly string[],
-  { data = {}, id = newId(), deadline }: Options,
+  { data = '{}', id = newId(), deadline }: Options,
 ): Promise<Data> {
   const services = await allServices()
   const service = services.find((one) => one.name === name) ?? null
@@ -78,7 +79,7 @@ async function call(
     if (unloaded !== null && (await servicesOfGateway()) !== null) throw new Failure(unloaded, EXIT.usage)
     if (meant !== undefined) throw typo
   }
-  const all = { ...data, ...readWords(service, words) }
+  const all = { ...withExactPayloads(name, JSON.parse(data), data), ...readWords(service, words) }
   // Such a worker may also replace a service of the servers, and have further fields.
   if (service !== null && !loadConfig().brokerRoutes.has(name)) refuseUnknownFields(service, all)
   try {
@@ -115,7 +116,7 @@ async function listServices(json: boolean): Promise<void> {
     )
 }
 
-function readData(text: string): Data {
+function checkData(text: string): string {
   let data: unknown
   try {
     data = JSON.parse(text)
@@ -123,5 +124,5 @@ function readData(text: string): Data {
     throw new InvalidArgumentError(`it must be JSON: ${escapeControls((error as Error).message)}.`)
   }
   if (!isMap(data)) throw new InvalidArgumentError('it must be a JSON object, such as {"a": 1}.')
-  return data
+  return text
 }

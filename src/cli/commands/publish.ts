@@ -1,4 +1,4 @@
-/** `compasso publish` and `compasso message`: send a text, or the lines of standard input. */
+/** `compasso publish` and `compasso message`: send a text or a payload, or those on standard input. */
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Data } from '../../client/client.ts'
 import { CallError } from '../../client/error.ts'
@@ -8,8 +8,12 @@ import { DEADLINE_OPTION, inMs, newId, undecided } from '../cluster/repeat.ts'
 import { userOption, withClient } from '../cluster/session.ts'
 import { linesOfInput } from '../terminal/input.ts'
 import { JSON_OPTION, print, printJson, printJsonLine, say } from '../terminal/output.ts'
+import { payloadsOfInput, readPayload } from '../terminal/payloads.ts'
 
 type Options = { user: string; count: number; id?: string; deadline?: number; json?: true }
+type PublishOptions = Options & { payload?: string; key?: string }
+/** What is sent, as fields of requests. `isTyped`: it is one message, from the command line. */
+type Contents = { fields: Iterable<Data> | AsyncIterable<Data>; isTyped: boolean; ifNone: Failure }
 
 const MAX_REPEATS = 1_000_000
 /** Leaves room in the protocol's limit for the number of the message. */
@@ -22,11 +26,16 @@ Put the text in quotes, so that none of its words is taken for an option.
 `
 
 const PUBLISH_HELP = `${HELP}
+--payload sends any JSON value instead of a text, exactly as it is written. Bytes are {"$bin": "BASE64"}. With
+"--payload -", each JSON value on standard input is a message.
+
 Examples:
   ./compasso publish choro 'Good evening'
   ./compasso publish choro 'It is 5 > 4, no?' --user ana --json
   ./compasso publish choro 'Once more' -n 100
   ./compasso publish choro < lyrics.txt
+  ./compasso publish choro --payload '{"bpm": 96.0}' --key tempo
+  ./compasso publish choro --payload - < events.jsonl
 `
 
 export function addPublish(program: Command): void {
@@ -35,9 +44,16 @@ export function addPublish(program: Command): void {
     .description('Publish a message in a channel.')
     .argument('<channel>', 'an existing channel; ./compasso channels lists them')
     .addHelpText('after', PUBLISH_HELP)
-  withText(command).action((channel: string, words: string[], options: Options) =>
-    send('publish', { user: options.user, channel }, unbroken(words, command), options),
-  )
+  withText(command)
+    .option('--payload <json>', 'a JSON value instead of a text; "-" reads values from standard input')
+    .option('--key <key>', 'with --payload: jobs with the same key run one at a time, in order')
+    .action((channel: string, words: string[], { payload, key, ...options }: PublishOptions) => {
+      if (payload === undefined && key !== undefined) throw new Failure('--key needs --payload', EXIT.usage)
+      if (payload !== undefined && words.length > 0)
+        throw new Failure('give either a text or --payload — put the JSON in single quotes', EXIT.usage)
+      const contents = payload === undefined ? texts(unbroken(words, command)) : payloads(payload)
+      return send('publish', { user: options.user, channel, key }, contents, options)
+    })
 }
 
 const MESSAGE_HELP = `${HELP}
@@ -53,7 +69,7 @@ export function addMessage(program: Command): void {
     .argument('<to>', 'a user who has logged in; ./compasso users lists them')
     .addHelpText('after', MESSAGE_HELP)
   withText(command).action((to: string, words: string[], options: Options) =>
-    send('message', { src: options.user, dst: to }, unbroken(words, command), options),
+    send('message', { src: options.user, dst: to }, texts(unbroken(words, command)), options),
   )
 }
 
@@ -82,20 +98,41 @@ function unbroken(words: readonly string[], command: Command): readonly string[]
   )
 }
 
+function texts(words: readonly string[]): Contents {
+  const ifNone = new Failure('there is no text — give one, or lines on standard input', EXIT.usage)
+  if (words.length > 0) return { fields: [{ message: words.join(' ') }], isTyped: true, ifNone }
+  async function* lines(): AsyncGenerator<Data> {
+    for await (const message of linesOfInput()) if (message.trim() !== '') yield { message }
+  }
+  return { fields: lines(), isTyped: false, ifNone }
+}
+
+function payloads(json: string): Contents {
+  const ifNone = new Failure('there is no payload on standard input', EXIT.usage)
+  if (json !== '-') return { fields: [{ payload: readPayload(json) }], isTyped: true, ifNone }
+  async function* values(): AsyncGenerator<Data> {
+    for await (const payload of payloadsOfInput()) yield { payload }
+  }
+  return { fields: values(), isTyped: false, ifNone }
+}
+
 /** Sends one message after the other, so that they keep their order. */
-async function send(service: string, address: Data, words: readonly string[], options: Options): Promise<void> {
+async function send(
+  service: string,
+  address: Data,
+  { fields, isTyped, ifNone }: Contents,
+  options: Options,
+): Promise<void> {
   const { count, id = newId(), deadline, json } = options
-  const noText = new Failure('there is no text — give one, or lines on standard input', EXIT.usage)
-  if (words.length === 0 && process.stdin.isTTY) throw noText
-  const printReply = words.length > 0 && count === 1 ? printJson : printJsonLine
+  if (!isTyped && process.stdin.isTTY) throw ifNone
+  const printReply = isTyped && count === 1 ? printJson : printJsonLine
   let sent = 0
   try {
     await withClient(async (client) => {
-      for await (const message of words.length > 0 ? [words.join(' ')] : linesOfInput()) {
-        if (words.length === 0 && message.trim() === '') continue
+      for await (const content of fields) {
         for (let repeat = 0; repeat < count; repeat++) {
           const key = sent === 0 ? id : `${id}#${sent + 1}`
-          const reply = await client.call(service, { ...address, message }, { id: key, deadlineMs: inMs(deadline) })
+          const reply = await client.call(service, { ...address, ...content }, { id: key, deadlineMs: inMs(deadline) })
           sent++
           if (json === true) printReply(reply)
         }
@@ -105,6 +142,6 @@ async function send(service: string, address: Data, words: readonly string[], op
     if (sent > 0) say(`stopped at message ${sent + 1}; those before it are OK`)
     throw error instanceof CallError && error.retriable ? undecided(error, 'the message may still appear', id) : error
   }
-  if (sent === 0) throw noText
+  if (sent === 0) throw ifNone
   if (json !== true) print(sent === 1 ? 'OK' : `OK, ${sent} messages`)
 }

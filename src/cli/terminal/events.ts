@@ -4,6 +4,7 @@ import type { Data } from '../../client/client.ts'
 import { escapeControls } from '../../platform/logger/phrases.ts'
 import { COLOURS, coloured, isColorSupported } from '../../platform/text/colours.ts'
 import { readTimestamp } from '../../protocol/envelope.ts'
+import { stringify } from '../../protocol/payload/text.ts'
 
 const GRAY = 90
 
@@ -16,9 +17,10 @@ export function describeEvent(event: Data, colours: boolean = isColorSupported):
   const who = (name: unknown): string => paint(escapeControls(String(name)), colourOf(String(name)))
   const parts = [paint(timeOf(event), GRAY)]
   if (typeof event.n === 'number') parts.push(paint(`#${event.n}`, GRAY))
-  const text = escapeControls(String(event.message))
-  if (event.channel !== undefined)
-    parts.push(paint(escapeControls(String(event.channel)), GRAY), `${who(event.user)}: ${text}`)
+  const text = escapeControls(event.payload === undefined ? String(event.message) : stringify(event.payload))
+  const sender = event.user === '' ? '' : `${who(event.user)}: `
+  const key = typeof event.key === 'string' ? `${paint(`[${escapeControls(event.key)}]`, GRAY)} ` : ''
+  if (event.channel !== undefined) parts.push(paint(escapeControls(String(event.channel)), GRAY), sender + key + text)
   else parts.push(`${who(event.src)} → ${who(event.dst)}: ${text}`)
   return parts.join('  ')
 }

@@ -6,6 +6,8 @@
 import { escapeControls } from '../../platform/logger/phrases.ts'
 import { wrapAt } from '../../platform/text/wrap.ts'
 import { escapeJson } from '../../protocol/escape.ts'
+import { Payload } from '../../protocol/payload/payload.ts'
+import { hasPayload, stringify } from '../../protocol/payload/text.ts'
 import { fitTable } from './fit.ts'
 
 /** The option `--json` of commands that print the data of one reply. */
@@ -18,12 +20,24 @@ export function print(text: string): void {
 
 /** Prints an indented JSON document, for `--json`. */
 export function printJson(value: unknown): void {
-  print(escapeJson(JSON.stringify(value, null, 2)))
+  print(escapeJson(indented(value)))
+}
+
+/** A payload is printed as it is, on one line. */
+function indented(value: unknown): string {
+  if (value instanceof Payload) return value.text
+  if (!hasPayload(value)) return JSON.stringify(value, null, 2)
+  const isList = Array.isArray(value)
+  const parts = Object.entries(value as object)
+    .filter(([, inner]) => inner !== undefined)
+    .map(([key, inner]) => `${isList ? '' : `${JSON.stringify(key)}: `}${indented(inner)}`)
+  const lines = `\n${parts.join(',\n')}`.replaceAll('\n', '\n  ')
+  return isList ? `[${lines}\n]` : `{${lines}\n}`
 }
 
 /** Prints one line of JSON, for commands that print several values with `--json`. */
 export function printJsonLine(value: unknown): void {
-  print(escapeJson(JSON.stringify(value)))
+  print(stringify(value))
 }
 
 type Rows = readonly (readonly (string | number)[])[]

@@ -2,6 +2,8 @@
 import type { Data } from '../../client/client.ts'
 import { escapeControls } from '../../platform/logger/phrases.ts'
 import { isMap } from '../../protocol/envelope.ts'
+import { Payload } from '../../protocol/payload/payload.ts'
+import { stringify } from '../../protocol/payload/text.ts'
 import { print, printTable } from './output.ts'
 
 /** Portuguese names of other fields, for older clients. */
@@ -38,7 +40,8 @@ export function printReply(data: Data): void {
   }
 }
 
-const isListOfMaps = (value: unknown): value is Data[] => Array.isArray(value) && value.length > 0 && value.every(isMap)
+const isListOfMaps = (value: unknown): value is Data[] =>
+  Array.isArray(value) && value.length > 0 && value.every((one) => isMap(one) && !(one instanceof Payload))
 
 /** Prints a table with a column for every field that occurs. */
 function printMaps(maps: readonly Data[]): void {
@@ -53,6 +56,6 @@ function printMaps(maps: readonly Data[]): void {
 export function show(value: unknown): string {
   if (value === undefined || value === null) return ''
   if (Array.isArray(value) && value.every((one) => typeof one !== 'object')) return value.map(show).join(', ')
-  if (isMap(value) || Array.isArray(value)) return escapeControls(JSON.stringify(value))
+  if (isMap(value) || Array.isArray(value)) return escapeControls(stringify(value, JSON.stringify))
   return escapeControls(String(value))
 }

@@ -1,4 +1,5 @@
 /** Requests from the page to the gateway. */
+import { parseKeepingPayloads } from './payloads.ts'
 import { t } from './words.ts'
 
 /** A request failed. `code` is the cluster's error code, `http_<status>`, or `unreachable`. */
@@ -19,7 +20,10 @@ export async function request<Answer>(path: string, body?: unknown, headers: Rec
     body: JSON.stringify(body),
   }
   const response = await fetch(path, body === undefined ? {} : post).catch(() => null)
-  const answer = await response?.json().catch(() => undefined)
+  const answer = await response
+    ?.text()
+    .then(path === '/rpc' ? parseKeepingPayloads : JSON.parse)
+    .catch(() => undefined)
   if (response === null || answer === undefined)
     throw new ApiError('unreachable', t('the console does not answer', 'o console não responde'))
   if (!response.ok) throw new ApiError(`http_${response.status}`, String(answer.error))

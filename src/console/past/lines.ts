@@ -3,6 +3,7 @@ import type { Readable } from '../../platform/files/lines.ts'
 import { queryLines } from '../../platform/files/query.ts'
 import type { PastLine } from '../../protocol/console/past.ts'
 import type { Data } from '../../protocol/envelope.ts'
+import { Payload } from '../../protocol/payload/payload.ts'
 import { describeTrack } from '../../services/music/tracks.ts'
 import type { Files } from './fold.ts'
 
@@ -30,8 +31,9 @@ function toLine(log: string, item: Data): PastLine {
     clock: Number(item.clock),
     origin: String(item.origin),
   }
-  for (const field of log === 'publications' ? ([...SHOWN, 'message'] as const) : SHOWN) {
-    const text = item[field]
+  for (const field of log === 'publications' ? ([...SHOWN, 'message', 'payload'] as const) : SHOWN) {
+    const value = item[field]
+    const text = value instanceof Payload ? value.text : value
     if (typeof text === 'string') line[field] = text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}…` : text
   }
   if (line.track !== undefined) line.title = describeTrack(line.track).title ?? line.track

@@ -6,8 +6,10 @@ import { shareStreams } from '../../gateway/access/shares.ts'
 import { readPosition, startEventStream } from '../../gateway/events/events-route.ts'
 import { HttpError } from '../../gateway/http-error.ts'
 import { HTTP_LIMITS } from '../../gateway/limits.ts'
+import { readItem } from '../../platform/files/item.ts'
 import { AskError, ask } from '../../platform/net/ask.ts'
 import type { PublicLine } from '../../protocol/console/live.ts'
+import type { Payload } from '../../protocol/payload/payload.ts'
 import { at } from './servers.ts'
 import { type Listener, type Watched, watch } from './watcher.ts'
 
@@ -85,9 +87,14 @@ export function addLineRoute(app: FastifyInstance, { roster, logs }: Watched): v
   })
 }
 
+const SHOWN_PAYLOAD = 500
+
 /** Leaves out the body, which may be private, unless the line is a publication. */
 function publicPartOf(log: string, line: string): PublicLine {
-  const { n, clock, origin, seq, id, user, channel, message } = JSON.parse(line) as Required<PublicLine>
+  const item = readItem(line, log)
+  const { n, clock, origin, seq, id, user, channel, message } = item as Required<PublicLine>
   const head = { log, n, clock, origin, seq, id }
-  return log === 'publications' ? { ...head, user, channel, message } : head
+  if (log !== 'publications') return head
+  const payload = (item.payload as Payload | undefined)?.text.slice(0, SHOWN_PAYLOAD)
+  return { ...head, user, channel, message, ...(payload !== undefined && { payload }) }
 }

@@ -1,7 +1,7 @@
 /** Turns a public line into an item as clients see it. */
 import type { Data } from '../../protocol/envelope.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
-import { RESULTS } from '../../protocol/payload/places.ts'
+import { PAYLOAD, type Place, RESULTS } from '../../protocol/payload/places.ts'
 import { restorePayloads } from '../../protocol/payload/text.ts'
 
 /** Only a key can look like this, because quotes in texts are escaped. Nothing before a payload is nested. */
@@ -15,8 +15,15 @@ export function readItem(line: string, log: string): Data {
   const key = log === 'publications' ? line.indexOf(PAYLOAD_KEY) : -1
   if (key !== -1) return readPublication(line, key)
   const { n, clock, origin, seq, id, time, ...body } = JSON.parse(line) as Data
-  if (log === 'queues' && body.op === 'finish') restorePayloads(body, line, 0, [RESULTS], (text) => new Payload(text))
+  if (log === 'queues') keepPayloads(body, line, log)
   return { n, clock, origin, seq, id, timestamp: time, ...body }
+}
+
+/** Makes the payloads of a parsed line exact, and changes nothing else. */
+export function keepPayloads(parsed: Data, line: string, log: string): void {
+  const place: Place | null =
+    log === 'publications' ? PAYLOAD : log === 'queues' && parsed.op === 'finish' ? RESULTS : null
+  if (place !== null) restorePayloads(parsed, line, 0, [place], (text) => new Payload(text))
 }
 
 /** The payload is last in its line, and is not parsed. */

@@ -73,4 +73,6 @@ export type PublicLine = {
   user?: string
   channel?: string
   message?: string
+  /** The beginning of its JSON. */
+  payload?: string
 }

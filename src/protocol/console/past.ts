@@ -9,9 +9,12 @@ export type PastName = { name: string; n: number }
 /** `tracks` has the titles. */
 export type PastPlaylist = { user: string; name: string; tracks: string[] }
 
-/** A line of the public file `log`. Only a publication has its `message`. */
+/** A line of the public file `log`. Only a publication has its `message`, or its `payload` as JSON. */
 export type PastLine = { n: number; log: string; time: number; clock: number; origin: string } & Partial<
-  Record<'user' | 'channel' | 'message' | 'src' | 'dst' | 'operation' | 'name' | 'track' | 'title' | 'skipped', string>
+  Record<
+    'user' | 'channel' | 'message' | 'payload' | 'src' | 'dst' | 'operation' | 'name' | 'track' | 'title' | 'skipped',
+    string
+  >
 >
 
 export type PastState = { users: Listing<PastName>; channels: Listing<PastName>; playlists: Listing<PastPlaylist> }

@@ -1,12 +1,19 @@
 /** Turns a payload's JSON into MessagePack, with the shortest form of each value. to-json.ts is the way back. */
-import { quote } from '../errors.ts'
+import { type ErrorCode, quote } from '../errors.ts'
 import { LIMITS } from '../limits.ts'
 import { scan } from '../scan.ts'
 import { isText } from './bytes.ts'
 import { BIN, MSGPACK } from './payload.ts'
 
-/** Valid JSON that is no payload. The message says why, and does not name the field. */
-export class PayloadError extends Error {}
+/** JSON that is no payload. Here, the message does not name the field. */
+export class PayloadError extends TypeError {
+  readonly code: ErrorCode
+
+  constructor(message: string, code: ErrorCode = 'bad_request') {
+    super(message)
+    this.code = code
+  }
+}
 
 /** The most bytes of MessagePack for one byte of JSON: `1.0` takes nine. */
 const GROWTH = 3
@@ -55,7 +62,8 @@ function convert(depth: number): void {
   if (byte === QUOTE) return convertText()
   if (byte === 0x2d || (byte >= 0x30 && byte <= 0x39)) return convertNumber()
   if (byte === 0x7b || byte === 0x5b) {
-    if (depth > LIMITS.payloadDepth) throw new PayloadError(`must be nested at most ${LIMITS.payloadDepth} deep`)
+    if (depth > LIMITS.payloadDepth)
+      throw new PayloadError(`must be nested at most ${LIMITS.payloadDepth} deep`, 'too_large')
     return byte === 0x7b ? convertObject(depth + 1) : convertArray(depth + 1)
   }
   if (byte !== 0x6e && byte !== 0x66 && byte !== 0x74) throw new PayloadError('is not valid JSON')

@@ -3,7 +3,7 @@ import type { Refusal } from '../errors.ts'
 
 /** A payload in its exact form. */
 export class Payload {
-  /** Its JSON, as it is in a public line. */
+  /** Its JSON, as it is in a public line. `parsePayload` makes a payload from any other JSON. */
   readonly text: string
 
   constructor(text: string) {

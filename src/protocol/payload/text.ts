@@ -6,16 +6,21 @@ import type { Place } from './places.ts'
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
 
-/** Like `JSON.stringify` for plain values, but escaped as lines are, and with each payload as its text. */
-export function stringify(value: unknown): string {
-  if (typeof value === 'string') return isPlain(value) ? `"${value}"` : escapeJson(JSON.stringify(value))
+const escaped = (value: unknown): string => escapeJson(JSON.stringify(value) ?? 'null')
+
+/**
+ * Like `JSON.stringify` for plain values, with each payload as its text.
+ * @param other writes the parts without payloads; by default, they are escaped as lines are
+ */
+export function stringify(value: unknown, other: (value: unknown) => string = escaped): string {
+  if (typeof value === 'string') return isPlain(value) ? `"${value}"` : other(value)
   if (value instanceof Payload) return value.text
-  if (!hasPayload(value)) return escapeJson(JSON.stringify(value) ?? 'null')
-  if (Array.isArray(value)) return `[${value.map(stringify).join(',')}]`
+  if (!hasPayload(value)) return other(value)
+  if (Array.isArray(value)) return `[${value.map((one) => stringify(one, other)).join(',')}]`
   let text = ''
   for (const key in value as object) {
     const inner = (value as Record<string, unknown>)[key]
-    if (inner !== undefined) text += `${text === '' ? '{' : ','}${stringify(key)}:${stringify(inner)}`
+    if (inner !== undefined) text += `${text === '' ? '{' : ','}${stringify(key, other)}:${stringify(inner, other)}`
   }
   return `${text}}`
 }
@@ -45,7 +50,7 @@ export function nextToken(json: string, start: number): number {
 }
 
 /** Where the value that begins at `start` ends. */
-export function endOfJson(json: string, start: number): number {
+function endOfJson(json: string, start: number): number {
   let depth = 0
   let at = start
   while (at < json.length) {
@@ -63,6 +68,8 @@ export function endOfJson(json: string, start: number): number {
   return at
 }
 
+export const valueAt = (json: string, start: number): string => json.slice(start, endOfJson(json, start))
+
 /** Where each element of the array at `start` begins. */
 export function elementsAt(json: string, start: number): number[] {
   const starts: number[] = []
@@ -77,9 +84,9 @@ export function memberAt(json: string, start: number, name: string): number {
   for (let at = nextToken(json, start + 1); json[at] === '"'; ) {
     const keyEnd = endOfJson(json, at)
     const key = json.slice(at + 1, keyEnd - 1)
-    const valueAt = nextToken(json, keyEnd)
-    if (key === name || (key.includes('\\') && JSON.parse(`"${key}"`) === name)) found = valueAt
-    at = nextToken(json, endOfJson(json, valueAt))
+    const value = nextToken(json, keyEnd)
+    if (key === name || (key.includes('\\') && JSON.parse(`"${key}"`) === name)) found = value
+    at = nextToken(json, endOfJson(json, value))
   }
   return found
 }
@@ -101,7 +108,7 @@ export function restorePayloads(
   for (const { name, inner, isList } of places) {
     if (map[name] === undefined) continue
     const at = memberAt(json, start, name)
-    if (inner === null) map[name] = read(json.slice(at, endOfJson(json, at)), prefix + name)
+    if (inner === null) map[name] = read(valueAt(json, at), prefix + name)
     else if (!isList) restorePayloads(map[name], json, at, inner, read, prefix)
     else if (json[at] === '[')
       for (const [index, one] of elementsAt(json, at).entries())

@@ -43,7 +43,7 @@ export function toPayload(bytes: Buffer, start: number, end: number): Payload | 
 
 const bad = (code: ErrorCode, description: string): BadPayload => new BadPayload(refuse(code, description))
 
-export const TOO_DEEP = bad('too_large', `must be nested at most ${LIMITS.payloadDepth} deep`)
+const TOO_DEEP = bad('too_large', `must be nested at most ${LIMITS.payloadDepth} deep`)
 
 /** @param depth the number of maps and arrays around the value */
 function convert(depth: number): void {

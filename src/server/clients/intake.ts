@@ -17,6 +17,7 @@ import { type Request, readBody } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { type Wakes, writePark, writeWakes } from '../../protocol/park.ts'
 import { envelopes, IN_REQUESTS, type Layout } from '../../protocol/payload/places.ts'
+import { isOfPlugin } from '../../protocol/plugin.ts'
 import { type Application, checkRequest } from '../../protocol/service.ts'
 import {
   isStamp,
@@ -28,7 +29,6 @@ import {
   stampId,
   takesWakes,
 } from '../../protocol/stamp.ts'
-import { isGuarded } from '../../services/guard.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
 import { type Answer, answer, type Batch, encodeReply, type ReplyTo } from './replies.ts'
 import { createReplyLine, type ReplyLine } from './reply-line.ts'
@@ -100,7 +100,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   let stopped = false
   const answerEarly = createEarlyAnswer(options.app, clock)
   const readRaw = createRawReader(options.app)
-  const layout = envelopes(IN_REQUESTS, (name) => !isGuarded(options.app.services.get(name)))
+  const layout = envelopes(IN_REQUESTS, (name) => !isOfPlugin(options.app.services.get(name)))
   const tally = createTally(options.app)
   measure(() => ({
     queue_length: { requests: unanswered, request_bytes: bytes, raw_bytes: rawBytes },

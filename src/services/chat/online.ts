@@ -47,7 +47,8 @@ export async function findOnline(look: (query: Query) => Promise<Data>, now: num
       const items = page.items as (Data & { timestamp: number })[]
       stale ||= page.stale === true
       for (const { [field]: user, timestamp } of items)
-        if (typeof user === 'string' && timestamp > (lastSeen.get(user) ?? from)) lastSeen.set(user, timestamp)
+        if (typeof user === 'string' && user !== '' && timestamp > (lastSeen.get(user) ?? from))
+          lastSeen.set(user, timestamp)
       const oldest = items[0]?.timestamp ?? from
       if (typeof page.next !== 'number' || oldest <= from) break
       if (pages === MAX_PAGES) {

@@ -14,18 +14,27 @@ const withMessage = z.object({
   message: text('message', 'the text of the message'),
 })
 
+const PAYLOAD = 'any value, instead of message; in JSON, bytes are {"$bin": Base64}'
 const withPayload = z.object({
   user: withMessage.shape.user.nullish(),
   channel: withMessage.shape.channel,
   key: optionalText(LIMITS.keyLength, 'only with a payload: jobs with the same key run one at a time, in order'),
-  payload: payloadField('payload', 'any value, instead of message; then user is optional'),
+  payload: payloadField('payload', PAYLOAD),
 })
 
 type Forms = typeof withMessage | typeof withPayload
 
-const { key, payload } = withPayload.shape
-/** A request has one of two forms. The object only describes their fields, in the order of parameters by position. */
-const schema = Object.defineProperty(withMessage.extend({ payload, key }).partial(), 'safeParse', {
+/** Parameters by position need this order, and none that is optional may come first. So two may be nil instead. */
+const described = z.object({
+  user: withMessage.shape.user.nullable().describe('the user who publishes; with a payload, it may be nil or left out'),
+  channel: withMessage.shape.channel,
+  message: withMessage.shape.message.nullable().describe('the text of the message; with a payload, nil or left out'),
+  payload: withPayload.shape.payload.optional().describe(PAYLOAD),
+  key: withPayload.shape.key,
+})
+
+/** A request has one of two forms, and each has its own errors. */
+const schema = Object.defineProperty(described, 'safeParse', {
   value: (data: Data) =>
     (data.message == null && data.payload !== undefined ? withPayload : withMessage).safeParse(data),
 }) as unknown as z.ZodType<z.output<Forms>, z.input<Forms>>
@@ -40,7 +49,7 @@ export function publicationOf(body: Data): Data {
 
 const service = writeService({
   name: 'publish',
-  summary: 'Publishes a text or a payload in a channel.',
+  summary: 'Publishes a message in a channel.',
   schema,
   actor: ['user'],
   ack: 'durable',

@@ -9,6 +9,7 @@ import { after, before, describe, type TestContext, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
+import { AWKWARD } from '../../support/payloads.ts'
 import { freePorts } from '../../support/ports.ts'
 import { type Rabbit, rabbitIsMissing, startRabbit } from '../../support/rabbitmq.ts'
 import {
@@ -206,6 +207,24 @@ describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () 
       received.map(({ properties }) => properties.messageId),
       ids,
     )
+  })
+
+  test('keeps a payload exact, from compasso.rpc to compasso.events and back in the history', async (t) => {
+    const { channel, inbox, received } = await openSender(t, rabbit.url)
+    await channel.bindQueue(inbox, 'compasso.events', 'exact')
+    const calls = [
+      ['channel', '["exact"]'],
+      ['publish', `{"channel":"exact","payload":${AWKWARD}}`],
+      ['history', '["exact"]'],
+    ]
+    const texts = () => received.map(({ content }) => content.toString())
+    for (const [method, params] of calls) {
+      const body = `{"jsonrpc":"2.0","method":"${method}","params":${params},"id":"${method}"}`
+      channel.sendToQueue('compasso.rpc', Buffer.from(body), { replyTo: inbox })
+      await waitFor(() => texts().some((text) => text.endsWith(`"id":"${method}"}`)), `${method}'s reply`, LIMIT_MS)
+    }
+    await waitFor(() => received.length > calls.length, 'the event', LIMIT_MS)
+    assert.equal(texts().filter((text) => text.includes(`"message":"","payload":${AWKWARD}}`)).length, 2)
   })
 
   test('publishes each channel event once with two AMQP gateways, and misses none while neither runs', async (t) => {

@@ -80,7 +80,7 @@ test('the fields of every built-in service can be listed', () => {
     for (const field of known.fields) assert.ok(field.types.size > 0, `${name}.${field.name} takes anything`)
     assert.notEqual(known.summary, '')
   }
-  assert.equal(usageOf(knownService('publish')!), '<user> <channel> <message>')
+  assert.equal(usageOf(knownService('publish')!), '<user> <channel> <message> [payload] [key]')
   // Names that only old clients use are understood, not shown.
   assert.equal(usageOf(knownService('message')!), '<src> <dst> <message>')
   assert.deepEqual(readWords(knownService('mean'), ['valores=3,4,8']), { valores: [3, 4, 8] })

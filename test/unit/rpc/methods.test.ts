@@ -71,6 +71,8 @@ test('the description of a parameter matches its schema', () => {
       ['user', true],
       ['channel', true],
       ['message', true],
+      ['payload', false],
+      ['key', false],
     ],
   )
   const [user] = all.get('publish')!.parameters

@@ -8,6 +8,7 @@
  * cells. So a cell may also begin after any semicolon, tab or line end within a value, and a formula there gets an apostrophe too.
  */
 import { escapeJson, escapeUnit } from '../../../protocol/escape.ts'
+import { stringify } from '../../../protocol/payload/text.ts'
 
 const CONTROLS = /\r(?!\n)|(?![\t\r\n])\p{Cc}/gu
 // Spreadsheets ignore leading spaces, and some also accept the full-width signs.
@@ -23,7 +24,7 @@ export const csvRow = (values: readonly unknown[]): string => `${values.map(cell
 
 function cell(value: unknown): string {
   if (value === undefined || value === null) return ''
-  const whole = typeof value === 'string' ? harmless(value) : escapeJson(JSON.stringify(value))
+  const whole = typeof value === 'string' ? harmless(value) : stringify(value)
   const text = whole.replace(BEFORE_FORMULA, harmlessWithin)
   return /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
 }

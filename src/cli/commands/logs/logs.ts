@@ -5,7 +5,7 @@ import { rename, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { loadConfig } from '../../../platform/config/config.ts'
-import { escapeJson } from '../../../protocol/escape.ts'
+import { stringify } from '../../../protocol/payload/text.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
 import { say } from '../../terminal/output.ts'
 import { createProgress, type Progress } from '../../terminal/progress.ts'
@@ -127,7 +127,7 @@ async function reportRest({ dataDir, files }: Export, end: End): Promise<void> {
   say(`the cluster is still writing, so the export ends at a gap: ${describeGap(end)}`)
 }
 
-const jsonLine = (event: MergedEvent): string => `${escapeJson(JSON.stringify(event))}\n`
+const jsonLine = (event: MergedEvent): string => `${stringify(event)}\n`
 
 const FIRST_COLUMNS = ['n', 'log', 'time', 'clock', 'origin', 'seq', 'id']
 

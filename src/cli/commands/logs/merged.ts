@@ -3,6 +3,7 @@
  * longest one, so the longest copy is enough, whichever server has it. Every position is in exactly one file. The stream ends
  * before the first position that is in none, and is complete up to there.
  */
+import { keepPayloads } from '../../../platform/files/item.ts'
 import { PASSWORDS_LOG } from '../../../protocol/names.ts'
 import { Damage, type Line, type LogFile, linesIn, parseEvent } from './lines.ts'
 
@@ -70,6 +71,7 @@ export function mergeEvents(
   return mergeLines(files, onBytes, ({ text, file, number }) => {
     const event = parseEvent(text)
     if (event === null) throw new Damage(file, number)
+    keepPayloads(event, text, file.log)
     const { n, ...rest } = event
     // If the event has a field `log`, that one stays.
     return file.log === SKIPPED || file.log === PASSWORDS_LOG ? undefined : take({ n, log: file.log, ...rest })

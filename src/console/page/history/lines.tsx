@@ -15,7 +15,12 @@ export function Lines({ lines }: { lines: PastLine[] }) {
               {number(line.n)}
             </a>
             <span>
-              {sentenceOf(line)} {line.message !== undefined && <q>{line.message}</q>}
+              {sentenceOf(line)}{' '}
+              {line.payload !== undefined ? (
+                <code>{line.payload}</code>
+              ) : (
+                line.message !== undefined && <q>{line.message}</q>
+              )}
             </span>
             <code class="faint">{line.log}.jsonl</code>
           </li>
@@ -32,6 +37,7 @@ function sentenceOf({ log, user, channel, src, dst, operation, name, title, skip
     case 'channels':
       return t(`#${channel} is created`, `#${channel} é criado`)
     case 'publications':
+      if (user === '') return t(`a message in #${channel}`, `uma mensagem em #${channel}`)
       return t(`${user} in #${channel}`, `${user} em #${channel}`)
     case 'messages':
       return t(`${src} writes privately to ${dst}`, `${src} escreve em particular para ${dst}`)

@@ -7,7 +7,16 @@ import { duration, t } from '../words.ts'
 /** Where messages are: in a channel, or between this page's user and another one. These are parameters of `history`. */
 export type Place = { channel: string } | { user: string; with: string }
 
-export type Message = { n: number; id: string; timestamp: number; message: string; user?: string; src?: string }
+export type Message = {
+  n: number
+  id: string
+  timestamp: number
+  message: string
+  user?: string
+  src?: string
+  /** As JSON. */
+  payload?: string
+}
 export type MessagePage = { items: Message[]; next: number | null; stale?: boolean }
 
 /** The position of a message that was just sent; null if it cannot be read now. */

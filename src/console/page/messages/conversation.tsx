@@ -16,8 +16,10 @@ const TYPING_MS = 250
 /** One page of a search reads at most this many pieces of the history. "Older" goes on from there. */
 const SEARCH_PIECES = 20
 const SEARCH_PIECE = 1000
+const SHOWN_PAYLOAD = 2000
 
 const authorOf = (message: Message): string => message.user ?? message.src ?? ''
+const shortened = (json: string): string => (json.length > SHOWN_PAYLOAD ? `${json.slice(0, SHOWN_PAYLOAD)}…` : json)
 const lastOf = ({ items }: MessagePage): number => items.at(-1)?.n ?? 0
 const plain = (text: string): string => text.normalize('NFD').replace(/\p{M}/gu, '').toLowerCase()
 
@@ -36,7 +38,10 @@ async function readPage(
   for (let piece = 0; piece < SEARCH_PIECES && !signal.aborted; piece++) {
     const page = await call<MessagePage>('history', { ...place, before: next, limit: SEARCH_PIECE })
     stale ||= page.stale === true
-    items = [...page.items.filter((item) => plain(`${authorOf(item)} ${item.message}`).includes(wanted)), ...items]
+    items = [
+      ...page.items.filter((item) => plain(`${authorOf(item)} ${item.payload ?? item.message}`).includes(wanted)),
+      ...items,
+    ]
     if (items.length > PAGE) return { items: items.slice(-PAGE), next: items.at(-PAGE)!.n, stale }
     next = page.next
     if (next === null) break
@@ -140,7 +145,7 @@ export function Conversation({ place }: { place: Place }) {
             <li key={item.n}>
               <time>{describeTime(new Date(item.timestamp))}</time>
               <b>{authorOf(item)}</b>
-              <p>{item.message}</p>
+              <p>{item.payload === undefined ? item.message : <code>{shortened(item.payload)}</code>}</p>
               <a href={linkTo('now', isDirect ? 'messages' : 'publications', item.n)}>
                 <span>{t('how did it get here?', 'como chegou aqui?')}</span> {number(item.n)} ›
               </a>

@@ -239,12 +239,13 @@ function Title({ line, children }: { line: PublicLine; children: ComponentChildr
     skipped: t('A request that had no effect', 'Um pedido que não teve efeito'),
   }
   const isSaid = line.message !== undefined
-  const title = isSaid ? `“${line.message}”` : (kinds[line.log] ?? t('An event', 'Um evento'))
+  const title = line.payload ?? (isSaid ? `“${line.message}”` : (kinds[line.log] ?? t('An event', 'Um evento')))
+  const sender = line.user === '' ? '' : `${line.user} ${t('in', 'em')} `
   const [box, width] = useWidth()
   const size = Math.max(TITLE_SIZES.least, Math.min(TITLE_SIZES.most, width / (title.length * TITLE_LETTER)))
   return (
     <div class="story-title" ref={box}>
-      <p class="faint byline">{isSaid ? `${line.user} ${t('in', 'em')} #${line.channel}` : `${line.log}.jsonl`}</p>
+      <p class="faint byline">{isSaid ? `${sender}#${line.channel}` : `${line.log}.jsonl`}</p>
       <h2 class={size === TITLE_SIZES.least ? 'long' : ''} style={{ fontSize: `${size}px` }} title={title}>
         {title}
       </h2>

@@ -1,0 +1,55 @@
+/** Reads payloads that a person gives as JSON. */
+import { decodeLines } from '../../platform/text/decode.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { PayloadError } from '../../protocol/payload/from-json.ts'
+import { parsePayload } from '../../protocol/payload/input.ts'
+import type { Payload } from '../../protocol/payload/payload.ts'
+import { EXIT, Failure } from '../cluster/failure.ts'
+
+/** @param what names the payload in an error @throws {Failure} */
+export function readPayload(json: string, what = 'the payload'): Payload {
+  try {
+    return parsePayload(json, what)
+  } catch (error) {
+    throw error instanceof PayloadError ? new Failure(error.message, EXIT.usage) : error
+  }
+}
+
+/**
+ * The JSON values on standard input. Each begins on a new line, and may have several lines.
+ * @throws {Failure} at the first one that is not a payload
+ */
+export async function* payloadsOfInput(): AsyncGenerator<Payload, void> {
+  let json = ''
+  let open = 0
+  let number = 0
+  let what = ''
+  for await (const line of decodeLines(process.stdin, 'standard input', { maxBytes: LIMITS.frameBytes })) {
+    number++
+    if (json === '' && line.trim() === '') continue
+    if (json === '') what = `standard input, line ${number}: the payload`
+    json += `${line}\n`
+    open += opened(line)
+    if (json.length > LONGEST) throw new Failure(`${what} has more than ${LONGEST} characters`, EXIT.usage)
+    if (open > 0) continue
+    yield readPayload(json, what)
+    json = ''
+  }
+  if (json !== '') yield readPayload(json, what)
+}
+
+/** Indentation makes JSON longer than the payload in it. */
+const LONGEST = 16 * LIMITS.payloadBytes
+
+/** How many more brackets a line opens than it closes. */
+function opened(line: string): number {
+  let open = 0
+  let isInText = false
+  for (let at = 0; at < line.length; at++) {
+    const character = line[at]!
+    if (character === '"') isInText = !isInText
+    else if (isInText) at += Number(character === '\\')
+    else open += Number('[{'.includes(character)) - Number(']}'.includes(character))
+  }
+  return open
+}

@@ -1,0 +1,24 @@
+/** `JSON.parse` would round the numbers of a payload and reorder its keys, so the page keeps its text. */
+
+/** A text, with its colon if it is a key; or a sign that nests or separates values. */
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*":?|[[\]{},]/g
+const KEYS = ['"payload":', '"result":']
+
+/** Parses a response of the gateway. Each `payload` and `result` within its result becomes a string with its JSON. */
+export function parseKeepingPayloads(json: string): unknown {
+  let quoted = ''
+  let copied = 0
+  let depth = 0
+  let payload = null as { start: number; depth: number } | null
+  for (const { 0: token, index } of json.matchAll(TOKEN)) {
+    if (payload?.depth === depth && (token === ',' || token === '}')) {
+      quoted += json.slice(copied, payload.start) + JSON.stringify(json.slice(payload.start, index))
+      copied = index
+      payload = null
+    }
+    if (token === '{' || token === '[') depth++
+    else if (token === '}' || token === ']') depth--
+    else if (payload === null && depth > 1 && KEYS.includes(token)) payload = { start: index + token.length, depth }
+  }
+  return JSON.parse(quoted + json.slice(copied))
+}

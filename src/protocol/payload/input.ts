@@ -1,0 +1,56 @@
+/** Reads the payloads in JSON that people and programs send. */
+import { type Data, isMap } from '../envelope.ts'
+import { type Refusal, refuse } from '../errors.ts'
+import { PayloadError, packJson } from './from-json.ts'
+import { Payload } from './payload.ts'
+import { IN_REQUESTS, placesOf } from './places.ts'
+import { nextToken, restorePayloads } from './text.ts'
+import { toPayload } from './to-json.ts'
+
+/**
+ * Makes a payload from JSON. Nothing is rounded or reordered, and `$bin` and `$msgpack` have their meaning.
+ * @param field what an error calls it
+ * @throws {PayloadError} if the text is not JSON, or cannot be a payload
+ */
+export function parsePayload(json: string, field = 'the payload'): Payload {
+  try {
+    JSON.parse(json)
+  } catch (error) {
+    throw new PayloadError(`${field} is not valid JSON: ${(error as Error).message}`)
+  }
+  if (!json.isWellFormed()) throw new PayloadError(`${field} has a text that is not well-formed Unicode`)
+  return fromValidJson(json, field)
+}
+
+function fromValidJson(json: string, field: string): Payload {
+  try {
+    const bytes = packJson(json)
+    const payload = toPayload(bytes, 0, bytes.length)
+    if (payload instanceof Payload) return payload
+    throw new PayloadError(payload.refusal.description, payload.refusal.code)
+  } catch (error) {
+    throw error instanceof PayloadError ? new PayloadError(`${field} ${error.message}`, error.code) : error
+  }
+}
+
+/** Whether the data of a request has payloads. `publish` with a message ignores its payload. */
+export const hasPayloads = (service: string, data: unknown): data is Data =>
+  isMap(data) &&
+  !(service === 'publish' && data.message != null) &&
+  placesOf(IN_REQUESTS, service).some(({ name }) => data[name] !== undefined)
+
+/**
+ * Replaces the payloads in the data of a request by exact ones.
+ * @param json the text that `JSON.parse` has made the data of
+ * @returns why one cannot be a payload, or null
+ */
+export function makeExact(service: string, data: Data, json: string): Refusal | null {
+  if (!hasPayloads(service, data)) return null
+  try {
+    restorePayloads(data, json, nextToken(json, 0), placesOf(IN_REQUESTS, service), fromValidJson)
+    return null
+  } catch (error) {
+    if (error instanceof PayloadError) return refuse(error.code, error.message)
+    throw error
+  }
+}
