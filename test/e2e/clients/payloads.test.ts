@@ -12,10 +12,10 @@ import { areEqual, type Cluster, startCluster, waitFor } from '../../support/clu
 import { compasso, startCommand } from '../../support/command.ts'
 import { AWKWARD, AWKWARD_BYTES, HERE, withBytes } from '../../support/payloads.ts'
 
-const PLUGIN = `export default ({ statelessService, z }) => [statelessService({
+const PLUGIN = `export const plugin = ({ statelessService, z }) => ({ services: [statelessService({
   name: 'enqueue', summary: 'Echoes.', schema: z.object({ payload: z.any() }),
   answer: ({ payload }) => ({ data: { keys: Object.keys(payload) } }),
-})]`
+})] })`
 const folder = mkdtempSync(join(tmpdir(), 'compasso-payloads-'))
 let cluster: Cluster
 let client: Client
@@ -30,7 +30,7 @@ before(async () => {
   for (const channel of ['exact', 'values', 'input']) await client.call('channel', { channel })
 })
 after(async () => {
-  await client.close(0)
+  await client?.close(0)
   await cluster.stop()
   rmSync(folder, { recursive: true })
 })
