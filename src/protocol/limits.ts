@@ -17,6 +17,21 @@ export const LIMITS = {
   payloadDepth: 10,
   /** Longest `key` or `dedupe` of a message, UTF-16 code units. */
   keyLength: 128,
+  /** Most queues of a cluster. */
+  queues: 1000,
+  /** Most jobs in a lease, and most follow-ups of one `queue.finish`. */
+  leaseJobs: 1000,
+  /** Most bytes in the lines of one lease. As MessagePack, a list of floats can take more than twice as much. */
+  leaseBytes: 384 * 1024,
+  /** Most bytes in the lines of one `queue.finish` and its follow-ups. */
+  chainBytes: 512 * 1024,
+  leaseMs: { least: 1000, most: 12 * 3_600_000 },
+  /** Longest delay of a job. */
+  delayMs: 400 * 86_400_000,
+  /** A job's error is cut to so many UTF-16 code units. */
+  errorLength: 1024,
+  /** Longest wait of a long poll. */
+  waitMs: 30_000,
   /** Longest `id`, UTF-16 code units. */
   idLength: 64,
   /** If a client's clock is further ahead than this, the request is answered, but the clock is ignored. */

@@ -33,6 +33,10 @@ import { setProfile } from './music/profile-set.ts'
 import { createMusic, type MusicState } from './music/state.ts'
 import { top } from './music/top.ts'
 import { type Plugin, readPlugins } from './plugins.ts'
+import { withinLimits } from './queues/full.ts'
+import { QUEUES } from './queues/index.ts'
+import { createQueues } from './queues/snapshot.ts'
+import type { Queues } from './queues/types.ts'
 
 export const SERVICES = [
   login,
@@ -40,7 +44,7 @@ export const SERVICES = [
   users,
   channel,
   channels,
-  publish,
+  withinLimits(publish),
   message,
   history,
   publications,
@@ -77,10 +81,11 @@ const REPLACEABLE: readonly Service<State>[] = [getHistory, privateHistory, onli
 /** Services that belong together. If a plug-in has one of their names or files, it wins, and the group is off. */
 export type Group = { name: string; services: readonly Service<State>[]; watch?: Watch<State> }
 
-const OPTIONAL: readonly Group[] = []
+const OPTIONAL: readonly Group[] = [QUEUES]
 
 export type State = ChatState &
   MusicState & {
+    queues: Queues
     /** Plug-in's name → its state. */
     plugins: Record<string, unknown>
   }
@@ -124,6 +129,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
     create: () => ({
       ...createChat(),
       ...createMusic(),
+      queues: createQueues(),
       plugins: Object.fromEntries(plugins.map(({ name, create }): [string, unknown] => [name, create()])),
     }),
   }

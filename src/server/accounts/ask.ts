@@ -1,4 +1,4 @@
-/** Requests that a server makes to its own engine, on behalf of a client's request. */
+/** Requests that a server makes to its own engine. */
 import { randomUUID } from 'node:crypto'
 import type { ClientRequest } from '../../core/types.ts'
 import type { Data } from '../../protocol/envelope.ts'
@@ -20,8 +20,8 @@ export const UNCERTAIN = refuse('unavailable', 'this server is not certain who h
 
 /** @throws {Refused} if the request is refused, or answered from an old state */
 export async function ask(
-  engine: Engine,
-  cause: ClientRequest,
+  engine: Pick<Engine, 'onRequests'>,
+  cause: Pick<ClientRequest, 'clock' | 'stamp'>,
   service: string,
   data: Data,
   id: string = randomUUID(),

@@ -1,18 +1,19 @@
 /** Carries out the core's effects: disk, other servers, clients, subscribers, ref, log output. */
 import type { Replica } from '../../core/replica.ts'
-import type { Effect, Input } from '../../core/types.ts'
+import type { ClientRequest, Effect, Input } from '../../core/types.ts'
 import { trace } from '../../platform/logger/trace.ts'
 import type { Store } from '../../platform/store/store.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
 import { replicaTopic } from '../../protocol/topics.ts'
-import type { ChatState } from '../../services/chat/state.ts'
+import type { State } from '../../services/index.ts'
 import { isPublic } from '../accounts/privacy.ts'
 import type { Intake } from '../clients/intake.ts'
 import { createOutcomes } from '../clients/outcomes.ts'
 import type { Publisher } from '../clients/publisher.ts'
 import type { ServerContext } from '../context.ts'
 import type { Peers } from '../peers/peers.ts'
+import { createDesk } from '../queues/desk.ts'
 import type { Effects } from '../steps.ts'
 import { createCopySender } from './copies.ts'
 
@@ -23,6 +24,7 @@ export type EffectsOptions = {
   publisher: Publisher
   intake: Intake
   post(input: Input): void
+  onRequests(requests: readonly ClientRequest[]): void
   /** Ends this server's process. */
   stop(why: string): void
   /** Sends a heartbeat to ref soon. */
@@ -36,9 +38,18 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
   const { replica, store, peers, publisher, intake, post } = options
   const topic = replicaTopic(replica.rank)
   const give = createCopySender(context, options)
-  const outcomes = createOutcomes(context, publisher, replica.state as ChatState, (query, upTo) =>
-    store.query(query, upTo),
-  )
+  const state = replica.state as State
+  const desk = createDesk(context, {
+    app: replica.app,
+    state,
+    rank: replica.rank,
+    files: store,
+    intake,
+    position: () => replica.position,
+    canWrite: () => replica.active && !replica.requests.draining,
+    onRequests: options.onRequests,
+  })
+  const outcomes = createOutcomes(context, publisher, state, (query, upTo) => store.query(query, upTo), desk)
   const carryOut = (effect: Effect): Input | null => {
     switch (effect.type) {
       case 'broadcast': {
@@ -100,6 +111,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
     carryOut,
     stepDone() {
       publisher.flush()
+      desk?.stepDone()
       options.stepDone()
     },
   }

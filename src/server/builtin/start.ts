@@ -58,6 +58,7 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
     publisher,
     intake,
     post,
+    onRequests: (requests) => steps.request(requests),
     report: () => membership.report(),
     stop: fatal,
     stepDone() {

@@ -11,9 +11,9 @@ import type { Query } from '../../protocol/service.ts'
 /** An encoded answer. Call `release` once, after copying it into a reply or when it is not needed. */
 export type Found = { bytes: Uint8Array; stale: boolean; release(): void }
 
-export type Lookups = {
+export type Lookups<Question = Query> = {
   /** Runs a query. @returns the answer, or null if there are too many queries; rejects if the files cannot be read */
-  ask(query: Query, upTo: number): Promise<Found | null>
+  ask(query: Question, upTo: number): Promise<Found | null>
 }
 
 const AT_ONCE = 4
@@ -30,10 +30,10 @@ type Waiting = { start(): void; giveUp(): void; since: number }
  * @param look finds an answer; `stale` means that it may lack the newest lines
  * @param now a monotonic clock, ms
  */
-export function createLookups(
-  look: (query: Query, upTo: number) => Promise<Data & { stale?: boolean }>,
+export function createLookups<Question = Query>(
+  look: (query: Question, upTo: number) => Promise<Data & { stale?: boolean }>,
   now: () => number = () => performance.now(),
-): Lookups {
+): Lookups<Question> {
   const waiting: Waiting[] = []
   let running = 0
   let held = 0
@@ -57,7 +57,7 @@ export function createLookups(
       else first.start()
     }
   }
-  const run = async (query: Query, upTo: number): Promise<Found> => {
+  const run = async (query: Question, upTo: number): Promise<Found> => {
     running++
     try {
       const { stale = false, ...data } = await look(query, upTo)

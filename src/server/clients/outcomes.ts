@@ -14,6 +14,7 @@ import { withoutPrivateText } from '../accounts/privacy.ts'
 import { createReaderCheck } from '../accounts/reader.ts'
 import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
+import type { Desk } from '../queues/desk.ts'
 import { createChat } from './chat-log.ts'
 import { createLookups, type Lookups } from './lookups.ts'
 import type { Publisher } from './publisher.ts'
@@ -30,12 +31,13 @@ export function createOutcomes(
   context: ServerContext,
   publisher: Publisher,
   state: ChatState,
-  look: Parameters<typeof createLookups>[0],
+  look: Parameters<typeof createLookups<Query>>[0],
+  desk: Desk | null = null,
 ): Outcomes {
   const chat = createChat(context.logger)
   const proven = new WeakSet<Query>()
   const checkReader = createReaderCheck(createTokens(context.clusterKey), state, proven)
-  const lookups = createLookups(async (query, upTo) => {
+  const lookups = createLookups<Query>(async (query, upTo) => {
     if (isOnlineQuery(query)) return findOnline((page) => look(page, upTo), context.time.now())
     const page = await lookPrivately(query, upTo)
     return isCourseQuery(query) ? asMessages(page) : page
@@ -46,8 +48,10 @@ export function createOutcomes(
     return { ...page, items: (page.items as Data[]).map((item) => withoutPrivateText(item, state)) }
   }
   return {
-    reply: ({ replyTo, outcome }, position) =>
-      reply(context, position, lookups, replyTo as ReplyTo, checkReader(replyTo as ReplyTo, outcome)),
+    reply({ replyTo, outcome }, position) {
+      if (desk?.reply(replyTo as ReplyTo, outcome)) return
+      reply(context, position, lookups, replyTo as ReplyTo, checkReader(replyTo as ReplyTo, outcome))
+    },
     notify(effect) {
       chat.tell(effect.event)
       const { event, origin, replyTo } = effect

@@ -68,11 +68,11 @@ export function answer({ batch, index }: ReplyTo, answered: Answer): void {
  * Records the result of a query, or a refusal if the reply has no room for it.
  * @param found null if the query was not run, because `hasRoom` was false
  */
-export function answerFound(replyTo: ReplyTo, found: Found | null, stale: boolean): void {
+export function answerFound(replyTo: ReplyTo, found: Found | null, stale: boolean, park?: Park): void {
   const { batch } = replyTo
   if (found !== null && batch.found + found.bytes.length <= LIMITS.frameBytes) {
     batch.found += found.bytes.length
-    return answer(replyTo, { found, stale })
+    return answer(replyTo, { found, stale, park })
   }
   found?.release()
   batch.found = LIMITS.frameBytes

@@ -6,10 +6,12 @@ import { type Follower, type FollowerEffect, type FollowerInput, stateOf } from 
 import { quorumOf } from '../../core/ref/state.ts'
 import type { LogAddress } from '../../platform/config/log-url.ts'
 import { trace } from '../../platform/logger/trace.ts'
-import type { ChatState } from '../../services/chat/state.ts'
+import type { State } from '../../services/index.ts'
 import { createOutcomes } from '../clients/outcomes.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
+import type { Files } from '../queues/completion.ts'
+import { createDesk } from '../queues/desk.ts'
 import { createSteps } from '../steps.ts'
 import type { Directory } from './directory.ts'
 import { type Connection, connectLog } from './drivers/connection.ts'
@@ -53,9 +55,19 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   const session = randomBytes(8).toString('hex')
   const follower = createFollower({ app, rank, session, options: limits, now: performance.now() }, options.found)
   parts.keepClockIn(follower)
-  const outcomes = createOutcomes(context, publisher, follower.state as ChatState, (query, upTo) =>
-    directory.files.query(query, upTo),
-  )
+  const state = follower.state as State
+  const query: Files['query'] = (asked, upTo) => directory.files.query(asked, upTo)
+  const desk = createDesk(context, {
+    app,
+    state,
+    rank,
+    files: { query, readable: directory.readable },
+    intake,
+    position: () => follower.position,
+    canWrite: () => closing === null && stateOf(follower) === 'following',
+    onRequests: (requests) => steps.request(requests),
+  })
+  const outcomes = createOutcomes(context, publisher, state, query, desk)
   const guard = disk.guard?.(directory.files)
   let connection: Connection | null = null
   let closing: Promise<void> | null = null
@@ -104,6 +116,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
       },
       stepDone() {
         publisher.flush()
+        desk?.stepDone()
         options.stepDone()
       },
     },

@@ -1,0 +1,159 @@
+/**
+ * What a server does for queues beside its core: it completes answers from its files, loads backlogs, parks long polls
+ * in the brokers and wakes them. The rules are in services/queues.
+ */
+import type { ClientRequest, Outcome } from '../../core/types.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { refuse } from '../../protocol/errors.ts'
+import type { Park } from '../../protocol/park.ts'
+import type { Application } from '../../protocol/service.ts'
+import { findQueue, lacksQueue } from '../../services/queues/fields.ts'
+import { listJobs, noJob, readJob } from '../../services/queues/reads.ts'
+import type { JobStory } from '../../services/queues/story.ts'
+import { nextChange, type Taken, take, unusedId } from '../../services/queues/take.ts'
+import type { Queue, QueueState } from '../../services/queues/types.ts'
+import type { OpenJob } from '../../services/queues/view.ts'
+import { createWaking } from '../../services/queues/waking.ts'
+import { ask } from '../accounts/ask.ts'
+import type { Intake } from '../clients/intake.ts'
+import { createLookups } from '../clients/lookups.ts'
+import { answer, answerFound, type ReplyTo } from '../clients/replies.ts'
+import type { ServerContext } from '../context.ts'
+import { complainOfDamage } from '../peers/file-service.ts'
+import { createCompletion, type Files, type Known, MissingLines } from './completion.ts'
+import { createLoader } from './loader.ts'
+
+/** How long a `take` that finds no job waits for the loads of its queue, ms. The broker repeats a slower one. */
+const LOADING_MS = 300
+
+const BUSY = refuse('unavailable', 'too many requests wait for the files; try again')
+const UNREADABLE = refuse('unavailable', 'this server cannot read the lines of the jobs; try again')
+const UNCERTAIN = refuse('unavailable', 'it is not certain whether there is such a job; try again')
+
+export type DeskOptions = {
+  app: Application
+  state: QueueState
+  rank: number
+  files: Files
+  intake: Pick<Intake, 'wake'>
+  position(): number
+  /** Whether this server can make events now. */
+  canWrite(): boolean
+  onRequests(requests: readonly ClientRequest[]): void
+}
+
+export type Desk = {
+  /** Takes over the answer to a request if it needs more than the state. @returns whether it has */
+  reply(replyTo: ReplyTo, outcome: Outcome): boolean
+  /** Call this when all effects of a step are carried out. */
+  stepDone(): void
+}
+
+/** Stands for a job that does not exist. */
+class NoJob extends Error {}
+
+/** @returns null if queues are switched off */
+export function createDesk({ time, complain }: ServerContext, options: DeskOptions): Desk | null {
+  if (options.app.watch === undefined) return null
+  const { state, rank, files, intake, position, canWrite } = options
+  const waking = createWaking(rank)
+  const completion = createCompletion(files)
+  const lookups = createLookups<(upTo: number) => Promise<Data>>(async (complete, upTo) => {
+    // The lines of the current step are written first.
+    await Promise.resolve()
+    return complete(upTo)
+  })
+  const onError = (error: Error): void => {
+    if (!(error instanceof MissingLines)) complainOfDamage(complain, error)
+  }
+  const loader = createLoader({
+    all: state.queues,
+    rank,
+    files,
+    position,
+    canWrite,
+    ask: (service, data) => ask(options, { clock: 0, stamp: 0 }, service, data),
+    onError,
+  })
+  const hasWaited = new WeakSet<ReplyTo>()
+
+  const complete = (replyTo: ReplyTo, stale: boolean, work: (upTo: number) => Promise<Data>, park?: Park): void => {
+    lookups.ask(work, position()).then(
+      (found) => (found === null ? answer(replyTo, { refusal: BUSY }) : answerFound(replyTo, found, stale, park)),
+      (error: Error) => {
+        if (error instanceof NoJob)
+          return answer(replyTo, { refusal: stale ? UNCERTAIN : refuse('not_found', error.message) })
+        onError(error)
+        answer(replyTo, { refusal: UNREADABLE })
+      },
+    )
+  }
+
+  const parkTake = (replyTo: ReplyTo, queue: Queue, data: Data): void =>
+    answer(replyTo, { data, park: waking.parkTake(queue, waitOf(replyTo), time.agreed()) })
+
+  /** The queue's next jobs may be only in the files. */
+  const takeAfterLoads = async (replyTo: ReplyTo, queue: Queue, data: Data, id: string): Promise<void> => {
+    hasWaited.add(replyTo)
+    replyTo.batch.handBack = null
+    const until = performance.now() + LOADING_MS
+    const isIdle = (): boolean => nextChange(queue) > time.agreed()
+    while (isIdle() && performance.now() < until && (await loader.awaited(queue)));
+    if (isIdle()) return parkTake(replyTo, queue, data)
+    options.onRequests([{ ...replyTo.batch.requests[replyTo.index]!, replyTo, id, stamp: 0 }])
+  }
+
+  const replyToTake = (replyTo: ReplyTo, queue: Queue | undefined, data: Taken): void => {
+    if (data.jobs.length > 0) return complete(replyTo, false, (upTo) => completion.take(data, upTo))
+    const id = unusedId(data)
+    if (queue === undefined || id === undefined) return answer(replyTo, { data })
+    if (hasWaited.has(replyTo) || loader.awaited(queue) === null) return parkTake(replyTo, queue, data)
+    void takeAfterLoads(replyTo, queue, data, id)
+  }
+
+  const replyToJob = (replyTo: ReplyTo, queue: Queue, seen: JobStory, stale: boolean): void => {
+    const { n } = seen
+    const job = queue.jobs.get(n)
+    const isAbsent = seen.timestamp === undefined
+    const known: Known = {
+      queue,
+      is: isAbsent ? (seen.state === 'done' ? 'closed' : 'unloaded') : job?.namedAt === 0 ? 'new' : 'named',
+    }
+    const isOver = known.is === 'closed' || seen.state === 'dead' || (job === undefined && n <= queue.loaded)
+    const park = isOver || waitOf(replyTo) === 0 ? undefined : waking.parkJob(queue, n, waitOf(replyTo), time.agreed())
+    const work = async (upTo: number): Promise<Data> => {
+      const story = await completion.job(seen, known, upTo)
+      if (story === null) throw new NoJob(noJob(queue.name, n))
+      return story
+    }
+    complete(replyTo, stale, work, park)
+  }
+
+  return {
+    reply(replyTo, outcome) {
+      const request = replyTo.batch.requests[replyTo.index]
+      const service = request?.service
+      if (!('data' in outcome) || (service !== take.name && service !== readJob.name && service !== listJobs.name))
+        return false
+      const { data, stale = false } = outcome
+      const name = request!.data.queue as string
+      const queue = findQueue(state, name)
+      if (service === take.name) replyToTake(replyTo, queue, data as Taken)
+      else if (queue === undefined) answer(replyTo, lacksQueue(name))
+      else if (service === readJob.name) replyToJob(replyTo, queue, data as JobStory, stale)
+      else {
+        const failedAt = (data.jobs as OpenJob[]).map(({ n }) => queue.jobs.get(n)?.failedAt ?? 0)
+        complete(replyTo, stale, (upTo) => completion.jobs(data, failedAt, upTo))
+      }
+      return true
+    },
+    stepDone() {
+      if (state.queues.byName.size === 0) return
+      const wakes = waking.wakes(state.queues, time.agreed())
+      if (wakes !== null) intake.wake(wakes)
+      loader.look()
+    },
+  }
+}
+
+const waitOf = ({ batch, index }: ReplyTo): number => Number(batch.requests[index]!.data.wait_ms ?? 0)

@@ -1,0 +1,68 @@
+/** Reads the next messages of queues that have fallen behind, and tells all servers of them. */
+import { load, loadOf, queryOf, wantsLoad } from '../../services/queues/load.ts'
+import type { Queue, Queues } from '../../services/queues/types.ts'
+import { Refused } from '../accounts/ask.ts'
+import { type Files, MissingLines } from './completion.ts'
+
+/** The pause after a load that has failed, ms. */
+const AGAIN_MS = 500
+const AT_ONCE = 4
+
+export type LoaderOptions = {
+  all: Queues
+  rank: number
+  files: Files
+  position(): number
+  canWrite(): boolean
+  /** Makes a request to this server's engine. @throws {Refused} */
+  ask(service: string, data: Record<string, unknown>): Promise<void>
+  onError(error: Error): void
+}
+
+export type Loader = {
+  /** Begins the loads that are wanted. */
+  look(): void
+  /** Resolves when the load that a queue needs has ended, with whether it has succeeded; null if it needs none. */
+  awaited(queue: Queue): Promise<boolean> | null
+}
+
+export function createLoader({ all, rank, files, position, canWrite, ask, onError }: LoaderOptions): Loader {
+  const running = new Map<Queue, Promise<boolean>>()
+  let failedAt = Number.NEGATIVE_INFINITY
+
+  const run = async (queue: Queue): Promise<boolean> => {
+    // The lines of the current step are written first.
+    await Promise.resolve()
+    const [query, upTo] = [queryOf(all, queue), position()]
+    try {
+      const { items, next, stale } = await files.query(query, upTo)
+      if (stale) throw new MissingLines()
+      await ask(load.name, loadOf(queue, query, items, next ?? upTo))
+      return true
+    } catch (error) {
+      // Another server was faster.
+      if (error instanceof Refused && error.refusal.code === 'already_exists') return true
+      failedAt = performance.now()
+      if (!(error instanceof Refused)) onError(error as Error)
+      return false
+    } finally {
+      running.delete(queue)
+      look()
+    }
+  }
+  const start = (queue: Queue): void => {
+    if (running.has(queue) || !wantsLoad(all, queue, rank)) return
+    if (!canWrite() || all.byName.get(queue.name) !== queue || performance.now() - failedAt < AGAIN_MS) return
+    running.set(queue, run(queue))
+  }
+  const look = (): void => {
+    for (const queue of all.byName.values()) if (running.size < AT_ONCE) start(queue)
+  }
+  return {
+    look,
+    awaited(queue) {
+      start(queue)
+      return running.get(queue) ?? null
+    },
+  }
+}

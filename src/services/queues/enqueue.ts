@@ -1,0 +1,59 @@
+/** Publishes a message as a job. Unlike `publish`, it waits for its position, so it can return that, and refuse. */
+import { z } from 'zod'
+import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { orderedService } from '../../protocol/own-service.ts'
+import { publicationOf } from '../chat/publish.ts'
+import { name, optionalText } from '../schema.ts'
+import { findDedupe, isAtLimit, PUBLICATIONS } from './feed.ts'
+import { dueOf, message } from './fields.ts'
+import { describeFull } from './full.ts'
+import type { QueueState } from './types.ts'
+
+const schema = z.object({
+  ...message,
+  dedupe: optionalText(LIMITS.keyLength, "the sender's name for the job; a second one with this name is refused"),
+  user: name('user', 'the user who sends it').nullish(),
+})
+
+function describe(code: ErrorCode, { channel, dedupe }: z.output<typeof schema>): string {
+  if (code === 'full') return describeFull(channel)
+  if (code === 'already_exists') return `channel ${quote(channel)} has a job with the dedupe ${quote(dedupe)} already`
+  return code === 'not_found' ? `channel ${quote(channel)} has no queue; queue.set makes one` : code
+}
+
+const NO_ROOM = refuse('full', 'the queues keep as many jobs in memory as they can; delayed ones must wait')
+
+export const enqueue = orderedService({
+  name: 'enqueue',
+  summary: 'Adds a job to the queues of a channel, and returns its number.',
+  schema,
+  actor: ['user'],
+  log: PUBLICATIONS,
+  prepare(request, { queues, channels }: QueueState, { now }) {
+    const { user, key, dedupe, payload } = request
+    const refused = (code: ErrorCode) => ({ refusal: refuse(code, describe(code, request)) })
+    const due = dueOf(request, now)
+    if (typeof due === 'object') return { refusal: due }
+    const channel = queues.channels.get(request.channel) ?? queues.channels.get(channels.find(request.channel) ?? '')
+    if (channel === undefined) return refused('not_found')
+    if (dedupe != null && findDedupe(queues, channel.name, dedupe) !== 0) return refused('already_exists')
+    const limited = channel.queues.some(({ settings }) => settings.limit > 0) || undefined
+    if (limited && channel.queues.some(isAtLimit)) return refused('full')
+    if (due !== undefined && due > now && queues.entries >= queues.sizes.entries) return { refusal: NO_ROOM }
+    return {
+      body: {
+        user: user ?? undefined,
+        channel: channel.name,
+        key: key ?? undefined,
+        due,
+        dedupe: dedupe ?? undefined,
+        limited,
+        payload,
+      },
+    }
+  },
+  describe,
+  reply: (n) => ({ status: 'OK' as const, n }),
+  publication: { topic: ({ channel }) => channel as string, map: publicationOf },
+})

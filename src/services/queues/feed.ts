@@ -1,0 +1,99 @@
+/**
+ * How messages become jobs. A queue that keeps up gets them as they are ordered. One that has enough ready jobs leaves
+ * them in the channel's tail, and when that overflows, only in the files. From there, `load` events bring them back.
+ */
+import type { ErrorCode } from '../../protocol/errors.ts'
+import { type Hash, hashText } from '../../protocol/hash.ts'
+import { isCount } from '../../protocol/replica.ts'
+import type { Watch, WatchedLine } from '../../protocol/service.ts'
+import { Dedupe } from './dedupe.ts'
+import { addJob, letWait } from './jobs.ts'
+import type { Channel, Message, Queue, QueueState, Queues } from './types.ts'
+
+export const PUBLICATIONS = 'publications'
+
+const hash: Hash = { hi: 0, lo: 0 }
+
+/** 52 bits of a text's hash, and never 0. */
+export function hashOf(text: string): number {
+  hashText(text, hash)
+  return (hash.hi >>> 12) * 2 ** 32 + hash.lo + 1
+}
+
+export const keyOf = (key: unknown): number => (typeof key === 'string' ? hashOf(key) : 0)
+
+/** @returns the message of a channel that has this `dedupe`, or 0 */
+export const findDedupe = ({ dedupe }: Queues, channel: string, name: string): number =>
+  dedupe?.find(hashOf(`${channel}\n${name}`)) ?? 0
+
+export const openJobs = (queue: Queue): number => queue.jobs.size + queue.unloaded
+
+export const isAtLimit = (queue: Queue): boolean => queue.settings.limit > 0 && openJobs(queue) >= queue.settings.limit
+
+/** Publications are read only while there is a queue. */
+export const watch: Watch<QueueState> = {
+  log: PUBLICATIONS,
+  isOn: ({ queues }) => queues.byName.size > 0,
+  apply: (line, { queues }) => takeMessage(queues, line),
+}
+
+/** Only `enqueue` writes `dedupe` and `limited`. Other messages were answered before they came here, so they all count. */
+function takeMessage(all: Queues, { n, rank, time, bytes, fields }: WatchedLine): ErrorCode | null {
+  const channel = all.channels.get(fields.channel as string)
+  if (channel === undefined) return null
+  const { dedupe, due } = fields
+  if (typeof dedupe === 'string' && findDedupe(all, channel.name, dedupe) !== 0) return 'already_exists'
+  if (fields.limited === true && channel.queues.some(isAtLimit)) return 'full'
+  if (typeof dedupe === 'string') {
+    all.dedupe ??= new Dedupe(all.sizes.dedupe)
+    all.dedupe.add(hashOf(`${channel.name}\n${dedupe}`), n)
+  }
+  channel.tail.push({ n, bytes, time, key: keyOf(fields.key), due: isCount(due) ? due : 0 })
+  for (const queue of channel.queues) {
+    queue.unloaded++
+    queue.stirredAt = n
+    queue.stirredBy = rank
+    refill(all, queue, time)
+  }
+  trimTail(all, channel)
+  return null
+}
+
+/** The jobs that count as ready. In a serial queue nearly all are behind another one, so all count. */
+export const stockOf = (queue: Queue): number => (queue.settings.serial ? queue.jobs.size : queue.ready.size)
+
+/** Q10. */
+export function hasRoom({ sizes, entries }: Queues, queue: Queue): boolean {
+  return stockOf(queue) < sizes.ready && (entries < sizes.entries || queue.jobs.size < sizes.load)
+}
+
+/** Whether the channel may have messages that the queue has not loaded. */
+export const isBehind = ({ loaded, since, unloaded }: Queue): boolean => unloaded > 0 || loaded < since
+
+export function admit(all: Queues, queue: Queue, message: Message, now: number): void {
+  letWait(queue, addJob(all, queue, message), message.due, now)
+  queue.loaded = message.n
+  if (message.n > queue.since) queue.unloaded--
+}
+
+/** Takes messages from the tail, unless some before them are missing. */
+export function refill(all: Queues, queue: Queue, now: number): void {
+  const { tail, tailAfter } = queue.channel
+  if (queue.loaded < tailAfter) return
+  let at = tail.length
+  if (!hasRoom(all, queue)) return
+  while (at > queue.channel.skip && tail[at - 1]!.n > queue.loaded) at--
+  for (; at < tail.length && hasRoom(all, queue); at++) admit(all, queue, tail[at]!, now)
+}
+
+/** Drops the messages that every queue has loaded, and the oldest ones if there are too many. */
+function trimTail(all: Queues, channel: Channel): void {
+  const { tail } = channel
+  let loaded = Number.POSITIVE_INFINITY
+  for (const queue of channel.queues) loaded = Math.min(loaded, queue.loaded)
+  while (channel.skip < tail.length && (tail[channel.skip]!.n <= loaded || tail.length - channel.skip > all.sizes.tail))
+    channel.tailAfter = tail[channel.skip++]!.n
+  if (channel.skip < all.sizes.tail) return
+  tail.splice(0, channel.skip)
+  channel.skip = 0
+}

@@ -1,0 +1,176 @@
+/** Ends the work on some jobs of a lease, and sends their follow-ups. It is all or nothing. */
+import { z } from 'zod'
+import { type Data, isMap } from '../../protocol/envelope.ts'
+import { type ErrorCode, quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { type FollowUp, type Occasion, orderedService } from '../../protocol/own-service.ts'
+import { stringify } from '../../protocol/payload/text.ts'
+import { isCount } from '../../protocol/replica.ts'
+import type { WriteService } from '../../protocol/service.ts'
+import { payloadField, shown } from '../schema.ts'
+import { enqueue } from './enqueue.ts'
+import {
+  delayField,
+  dueOf,
+  findQueue,
+  flag,
+  jobField,
+  lacksQueue,
+  leaseField,
+  listOf,
+  mapOf,
+  message,
+  noQueue,
+  QUEUES_LOG,
+  queueField,
+} from './fields.ts'
+import { backoffOf, closeJob, hasAttempts, letWait, move, noteWorker } from './jobs.ts'
+import { DEAD, type Job, LEASED, type Queue, type QueueEvent, type QueueState, type Queues } from './types.ts'
+
+const error = z
+  .string({ error: ({ input }) => `must be text, got ${shown(input)}` })
+  .transform((text) => text.slice(0, LIMITS.errorLength).toWellFormed())
+  .describe('what went wrong')
+
+const fields = z.object({
+  queue: queueField,
+  lease: leaseField,
+  done: listOf(
+    mapOf({ n: jobField, result: payloadField('result', 'any value').optional() }),
+    'the jobs that are done',
+  ).nullish(),
+  failed: listOf(
+    mapOf({
+      n: jobField,
+      error,
+      delay_ms: delayField("the pause before the next attempt, ms; by default the queue's back-off"),
+      final: flag('whether the job is dead at once'),
+    }),
+    'the jobs that have failed',
+  ).nullish(),
+  released: listOf(jobField, 'the jobs to give back without using up an attempt').nullish(),
+  send: listOf(mapOf(message), 'messages that are published exactly if this request counts').nullish(),
+})
+
+type Request = z.output<typeof fields>
+
+const numbersOf = ({ done, failed, released }: Request): number[] => [
+  ...(done ?? []).map(({ n }) => n),
+  ...(failed ?? []).map(({ n }) => n),
+  ...(released ?? []),
+]
+
+const schema = fields.check(({ value, issues }) => {
+  const numbers = numbersOf(value)
+  const wrong = (message: string): void => void issues.push({ code: 'custom', input: value, message })
+  if (numbers.length === 0) wrong('name at least one job in done, failed or released')
+  else if (new Set(numbers).size < numbers.length) wrong('name each job only once')
+})
+
+const lost = ({ queue, lease }: Request, what = 'a job'): string =>
+  `${what} of queue ${quote(queue)} is not in lease ${lease}: it was finished, taken again, dropped or retried; nothing was changed`
+
+export const finish = orderedService({
+  name: 'queue.finish',
+  summary: 'Reports jobs of a lease as done, failed or released, and sends their follow-ups.',
+  schema,
+  log: QUEUES_LOG,
+  prepare(request, state: QueueState, occasion) {
+    const queue = findQueue(state, request.queue)
+    if (queue === undefined) return lacksQueue(request.queue)
+    const gone = numbersOf(request).find((n) => queue.jobs.get(n)?.lease !== request.lease)
+    if (gone !== undefined) return { refusal: refuse('lease_lost', lost(request, `job ${gone}`)) }
+    const body = bodyOf(request, queue, occasion.now)
+    const followUps = followUpsOf(request, state, occasion)
+    if ('code' in followUps) return { refusal: followUps }
+    let bytes = 0
+    for (const one of [body, ...followUps.map(({ body }) => body)])
+      bytes += HEAD_BYTES + Buffer.byteLength(stringify(one))
+    if (bytes <= LIMITS.chainBytes) return { body, followUps }
+    const why = `the results, errors and follow-ups take ${bytes} bytes in the files, at most ${LIMITS.chainBytes} are allowed`
+    return { refusal: refuse('too_large', why) }
+  },
+  describe(code, request) {
+    if (code === 'not_found') return noQueue(request.queue)
+    return code === 'lease_lost' ? lost(request) : `this request was refused with ${code}`
+  },
+})
+
+/** The size of a follow-up's line before its body. */
+const HEAD_BYTES = 128
+
+/** The line also says who worked on the jobs, and in which attempt, because a `take` names none. */
+function bodyOf({ lease, done, failed, released }: Request, queue: Queue, now: number): Data {
+  const attemptOf = (n: number): number => queue.jobs.get(n)!.attempt
+  const body: Data = {
+    op: 'finish',
+    queue: queue.name,
+    now,
+    lease,
+    worker: queue.leases.get(lease)?.worker || undefined,
+  }
+  if (released?.length) body.released = released
+  if (failed?.length)
+    body.failed = failed.map(({ n, error, delay_ms, final }) => ({
+      n,
+      attempt: attemptOf(n),
+      error,
+      delay_ms: delay_ms ?? undefined,
+      final: final || undefined,
+    }))
+  if (done?.length)
+    body.done = done.map(({ n, result }) => ({ n, attempt: attemptOf(n) > 1 ? attemptOf(n) : undefined, result }))
+  return body
+}
+
+/** No limit of a queue applies to follow-ups, so that a pipeline cannot block itself. */
+function followUpsOf({ send }: Request, state: QueueState, { id, now }: Occasion): FollowUp[] | Refusal {
+  const followUps: FollowUp[] = []
+  for (const [index, one] of (send ?? []).entries()) {
+    const channel = state.channels.find(one.channel)
+    if (channel === undefined)
+      return refuse('unknown_channel', `send.${index}.channel: there is no channel ${quote(one.channel)}`)
+    const due = dueOf(one, now, `send.${index}.`)
+    if (typeof due === 'object') return due
+    const body = { channel, key: one.key ?? undefined, due, with: id, payload: one.payload }
+    followUps.push({ service: enqueue as WriteService<unknown>, body })
+  }
+  return followUps
+}
+
+export function applyFinish({ n, now, body }: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {
+  const { lease, done = [], failed = [], released = [], worker } = body
+  if (!isMaps(done) || !isMaps(failed) || !Array.isArray(released) || !isCount(lease) || lease === 0)
+    return 'bad_request'
+  const numbers = [...done.map((one) => one.n), ...failed.map((one) => one.n), ...released]
+  const jobs = numbers.map((number) => queue.jobs.get(number as number))
+  // Q3.
+  if (jobs.some((job) => job === undefined || job.lease !== lease)) return 'lease_lost'
+  if (jobs.length === 0 || new Set(jobs).size < jobs.length) return 'bad_request'
+  if (typeof worker === 'string') noteWorker(queue, worker, now)
+  queue.done += done.length
+  for (const [index, job] of (jobs as Job[]).entries()) {
+    const failure = failed[index - done.length]
+    if (index < done.length) closeJob(all, queue, job, now)
+    else if (failure !== undefined) fail(queue, job, failure, n, now)
+    else release(queue, job, now)
+    job.lease = 0
+    job.namedAt = n
+  }
+  return null
+}
+
+const isMaps = (list: unknown): list is Data[] => Array.isArray(list) && list.every(isMap)
+
+function fail(queue: Queue, job: Job, { delay_ms: delay, final }: Data, n: number, now: number): void {
+  // The end of an expired lease has counted as a failure already.
+  if (job.place === LEASED) queue.failed++
+  job.failedAt = n
+  if (final === true || !hasAttempts(queue, job)) move(queue, job, DEAD)
+  else letWait(queue, job, now + (isCount(delay) ? delay : backoffOf(queue, job)), now)
+}
+
+function release(queue: Queue, job: Job, now: number): void {
+  job.attempt--
+  letWait(queue, job, 0, now)
+}

@@ -1,0 +1,57 @@
+/** The services of queues, and the one `apply` for all events of `queues.jsonl`. */
+import type { ErrorCode } from '../../protocol/errors.ts'
+import type { PlacedEvent } from '../../protocol/own-service.ts'
+import { isCount, readOrigin } from '../../protocol/replica.ts'
+import type { AppliedEvent } from '../../protocol/service.ts'
+import { enqueue } from './enqueue.ts'
+import { refill, watch } from './feed.ts'
+import { applyFinish, finish } from './finish.ts'
+import { applyLoad, load } from './load.ts'
+import { applyDelete, applyDrop, applyRetry, deleteQueue, drop, retry } from './manage.ts'
+import { listJobs, listQueues, readJob } from './reads.ts'
+import { applySet, setQueue } from './set.ts'
+import { applyExtend, applyTake, extend, take } from './take.ts'
+import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
+
+export const QUEUE_SERVICES = [
+  setQueue,
+  enqueue,
+  take,
+  finish,
+  extend,
+  readJob,
+  listQueues,
+  listJobs,
+  retry,
+  drop,
+  deleteQueue,
+] as const
+
+export const QUEUES = { name: 'queues', services: [...QUEUE_SERVICES, { ...load, apply }], watch }
+
+const CHANGES = new Map<unknown, (event: QueueEvent, queue: Queue, all: Queues) => ErrorCode | null>([
+  ['take', applyTake],
+  ['finish', applyFinish],
+  ['extend', applyExtend],
+  ['load', applyLoad],
+  ['retry', applyRetry],
+  ['drop', applyDrop],
+])
+
+function apply(applied: AppliedEvent, state: QueueState): ErrorCode | null {
+  const { n, origin, body } = applied as PlacedEvent
+  const { now, op } = body
+  if (!isCount(now)) return 'bad_request'
+  const event: QueueEvent = { n, rank: readOrigin(origin)!.rank, now, body }
+  const all = state.queues
+  const queue = op === 'set' ? applySet(event, state) : (all.byName.get(body.queue as string) ?? 'not_found')
+  if (typeof queue === 'string') return queue
+  if (op === 'delete') return applyDelete(queue, all)
+  const change = CHANGES.get(op)
+  const code = op === 'set' ? null : change === undefined ? 'bad_request' : change(event, queue, all)
+  if (code !== null) return code
+  queue.stirredAt = n
+  queue.stirredBy = event.rank
+  refill(all, queue, now)
+  return null
+}

@@ -1,0 +1,145 @@
+/** The way of a job through a queue: where it waits, when it is free, and what a failure does. */
+import { Heap } from './heap.ts'
+import {
+  BLOCKED,
+  type Channel,
+  CLOSED,
+  type Counts,
+  DEAD,
+  type Job,
+  LEASED,
+  type Lease,
+  type Message,
+  type Queue,
+  type Queues,
+  READY,
+  type Settings,
+  TIMED,
+} from './types.ts'
+
+const LONGEST_BACKOFF_MS = 3_600_000
+const MAX_WORKERS = 32
+
+const byNumber = (): number => 0
+const byDue = (job: Job): number => job.due
+const byEnd = (lease: Lease): number => lease.until
+
+export function addQueue(all: Queues, name: string, channel: Channel, settings: Settings, counts: Counts): Queue {
+  const queue: Queue = {
+    name,
+    channel,
+    settings,
+    jobs: new Map(),
+    ready: new Heap<Job>(byNumber),
+    timers: new Heap(byDue),
+    lastOfKey: new Map(),
+    leases: new Map(),
+    deadlines: new Heap(byEnd),
+    leased: 0,
+    dead: 0,
+    workers: new Map(),
+    ...counts,
+  }
+  all.byName.set(name, queue)
+  all.channels.set(channel.name, channel)
+  channel.queues.push(queue)
+  return queue
+}
+
+/** Makes a job that is nowhere yet. Its number must be above all others of the queue. */
+export function addJob(all: Queues, queue: Queue, { n, bytes, time, key, due }: Message): Job {
+  const before = key === 0 ? null : (queue.lastOfKey.get(key) ?? null)
+  const job: Job = {
+    n,
+    bytes,
+    time,
+    key,
+    due,
+    place: CLOSED,
+    attempt: 0,
+    lease: 0,
+    failedAt: 0,
+    namedAt: 0,
+    before,
+    after: null,
+    at: 0,
+  }
+  if (before !== null) before.after = job
+  if (key !== 0) queue.lastOfKey.set(key, job)
+  queue.jobs.set(n, job)
+  all.entries++
+  return job
+}
+
+/** Takes a job from where it is, and puts it somewhere else. To become LEASED, it must have its lease's number. */
+export function move(queue: Queue, job: Job, place: number): void {
+  if (job.place === READY) queue.ready.remove(job)
+  else if (job.place === TIMED) queue.timers.remove(job)
+  else if (job.place === DEAD) queue.dead--
+  else if (job.place === LEASED) leaveLease(queue, queue.leases.get(job.lease)!)
+  job.place = place
+  if (place === READY) queue.ready.add(job)
+  else if (place === TIMED) queue.timers.add(job)
+  else if (place === DEAD) queue.dead++
+  else if (place === LEASED) enterLease(queue, queue.leases.get(job.lease)!, job)
+}
+
+export function addLease(queue: Queue, n: number, until: number, worker: string): void {
+  const lease: Lease = { n, until, worker, jobs: [], held: 0, at: 0 }
+  queue.leases.set(n, lease)
+  queue.deadlines.add(lease)
+}
+
+function enterLease(queue: Queue, lease: Lease, job: Job): void {
+  lease.jobs.push(job)
+  lease.held++
+  queue.leased++
+}
+
+function leaveLease(queue: Queue, lease: Lease): void {
+  queue.leased--
+  if (--lease.held > 0) return
+  queue.leases.delete(lease.n)
+  queue.deadlines.remove(lease)
+}
+
+export const heldBy = ({ n, jobs }: Lease): Job[] => jobs.filter((job) => job.place === LEASED && job.lease === n)
+
+export const isWaiting = ({ place }: Job): boolean => place <= BLOCKED
+
+/** Lets a job wait until `due`, and for the earlier ones of its key. A serial queue needs no keys. */
+export function letWait(queue: Queue, job: Job, due: number, now: number): void {
+  move(queue, job, CLOSED)
+  job.due = due
+  move(queue, job, job.before !== null && !queue.settings.serial ? BLOCKED : due > now ? TIMED : READY)
+}
+
+export function closeJob(all: Queues, queue: Queue, job: Job, now: number): void {
+  const { before, after, key } = job
+  move(queue, job, CLOSED)
+  queue.jobs.delete(job.n)
+  all.entries--
+  if (key === 0) return
+  job.before = null
+  job.after = null
+  if (before !== null) before.after = after
+  if (after !== null) after.before = before
+  else if (before !== null) queue.lastOfKey.set(key, before)
+  else queue.lastOfKey.delete(key)
+  if (after?.place === BLOCKED) letWait(queue, after, after.due, now)
+}
+
+export const hasAttempts = (queue: Queue, job: Job): boolean => job.attempt < queue.settings.attempts
+
+/** The pause after a failure. Jobs that failed together come back at different times. */
+export function backoffOf(queue: Queue, job: Job): number {
+  const pause = Math.min(queue.settings.backoff_ms * 2 ** Math.min(job.attempt - 1, 32), LONGEST_BACKOFF_MS)
+  return Math.floor(pause * (1 + (Math.imul(job.n, 2654435761) >>> 22) / 4096))
+}
+
+export function noteWorker({ workers }: Queue, worker: string, now: number): void {
+  if (worker === '') return
+  workers.delete(worker)
+  workers.set(worker, now)
+  if (workers.size > MAX_WORKERS) workers.delete(workers.keys().next().value!)
+}

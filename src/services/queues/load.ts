@@ -1,0 +1,90 @@
+/** A queue that has fallen behind its channel's tail gets its messages from events that a server makes from its files. */
+import { z } from 'zod'
+import type { Data } from '../../protocol/envelope.ts'
+import type { ErrorCode } from '../../protocol/errors.ts'
+import { orderedService } from '../../protocol/own-service.ts'
+import { Payload } from '../../protocol/payload/payload.ts'
+import { isCount } from '../../protocol/replica.ts'
+import type { Query } from '../../protocol/service.ts'
+import { admit, hasRoom, isBehind, keyOf, PUBLICATIONS, stockOf } from './feed.ts'
+import { QUEUES_LOG } from './fields.ts'
+import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
+
+/** A message in a `load`. Position and time are differences from the message before; key and due may be missing. */
+type Row = [n: number, bytes: number, time: number, key?: number, due?: number]
+
+/** `messages` are all messages of the channel with positions above `from` and up to `to`. */
+export type LoadRequest = { queue: string; since: number; from: number; to: number; messages: Row[] }
+
+/**
+ * Whether this server should load messages now. One server keeps the queue well stocked. The others step in only if
+ * the stock runs low, because that server may be gone.
+ */
+export function wantsLoad(all: Queues, queue: Queue, rank: number): boolean {
+  if (!isBehind(queue) || !hasRoom(all, queue)) return false
+  const { ready, load } = all.sizes
+  return stockOf(queue) <= (queue.loadedBy === rank ? ready - load : ready / 4)
+}
+
+/** The question for the files, whose answer `loadOf` takes. */
+export function queryOf({ sizes }: Queues, { channel, loaded }: Queue): Query {
+  return { log: PUBLICATIONS, anyOf: [{ channel: channel.name }], limit: sizes.load, before: null, after: loaded }
+}
+
+/** The most bytes of a body apart from its texts and its payload. */
+const FIELDS_BYTES = 100
+
+/** @param to the position up to which `items` are complete */
+export function loadOf({ name, since }: Queue, query: Query, items: readonly Data[], to: number): LoadRequest {
+  let [position, time] = [query.after!, 0]
+  const messages = items.map((item): Row => {
+    const { n, timestamp, channel, user, key, due, dedupe, payload, message } = item
+    const last = payload instanceof Payload ? payload.text : JSON.stringify(payload ?? message ?? '')
+    const bytes =
+      FIELDS_BYTES + Buffer.byteLength(`${channel}${user}${key}${dedupe}${item.with}`) + Buffer.byteLength(last)
+    const row: Row = [(n as number) - position, bytes, Math.floor(timestamp as number) - time]
+    if (key !== undefined || due !== undefined) row.push(keyOf(key), isCount(due) ? due : 0)
+    position += row[0]
+    time += row[2]
+    return row
+  })
+  return { queue: name, since, from: query.after!, to, messages }
+}
+
+/** Whether a load continues the queue. Its beginning may be loaded already. */
+const continues = (queue: Queue, { since, from, to }: Data): boolean =>
+  since === queue.since && isCount(from) && isCount(to) && from <= queue.loaded && queue.loaded < to
+
+export const load = orderedService({
+  name: '(load jobs)',
+  summary: "Tells all servers a queue's next messages.",
+  schema: z.custom<LoadRequest>(),
+  log: QUEUES_LOG,
+  prepare({ queue: name, ...rest }, { queues }: QueueState, { now }) {
+    const queue = queues.byName.get(name)
+    const isNeeded = queue !== undefined && continues(queue, rest)
+    return isNeeded ? { body: { op: 'load', queue: name, now, ...rest } } : { data: {} }
+  },
+})
+
+export function applyLoad({ n: position, rank, now, body }: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {
+  if (!continues(queue, body)) return 'already_exists'
+  const { from, to, messages } = body as LoadRequest
+  if (to >= position || !Array.isArray(messages) || !messages.every(isRow)) return 'bad_request'
+  if (messages.reduce((n, [step]) => n + step, from) > to) return 'bad_request'
+  queue.loadedBy = rank
+  let [n, time] = [from, 0]
+  for (const [step, bytes, later, key = 0, due = 0] of messages) {
+    n += step
+    time += later
+    if (n <= queue.loaded) continue
+    if (!hasRoom(all, queue)) return null
+    admit(all, queue, { n, bytes, time, key, due }, now)
+  }
+  queue.loaded = to
+  return null
+}
+
+function isRow(row: unknown): boolean {
+  return Array.isArray(row) && row.length >= 3 && row.every(Number.isSafeInteger) && row[0] > 0 && row[1] >= 0
+}

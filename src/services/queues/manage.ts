@@ -1,0 +1,83 @@
+/** What an operator does: give jobs a new start, drop them, or delete a queue. No message is removed by it. */
+import { z } from 'zod'
+import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import { orderedService } from '../../protocol/own-service.ts'
+import { findQueue, jobField, lacksQueue, listOf, noQueue, QUEUES_LOG, queueField } from './fields.ts'
+import { closeJob, letWait } from './jobs.ts'
+import type { Job, Queue, QueueEvent, QueueState, Queues } from './types.ts'
+
+const schema = z.object({
+  queue: queueField,
+  jobs: listOf(jobField, "the jobs' numbers").refine((jobs) => jobs.length > 0, 'must name at least one job'),
+})
+
+function notOpen(queue: Queue, n: number): string {
+  const job = `job ${n} of queue ${quote(queue.name)}`
+  const why = n > queue.loaded && queue.unloaded > 0 ? 'is too far back in the queue' : 'is not open'
+  return `${job} ${why}; nothing was changed`
+}
+
+const forJobs = <const Op extends 'retry' | 'drop'>(op: Op, summary: string) =>
+  orderedService({
+    name: `queue.${op}` as const,
+    summary,
+    schema,
+    log: QUEUES_LOG,
+    prepare(request, state: QueueState, { now }) {
+      const queue = findQueue(state, request.queue)
+      if (queue === undefined) return lacksQueue(request.queue)
+      const missing = request.jobs.find((n) => !queue.jobs.has(n))
+      if (missing !== undefined) return { refusal: refuse('not_found', notOpen(queue, missing)) }
+      return { body: { op, queue: queue.name, now, jobs: [...new Set(request.jobs)] } }
+    },
+    describe: (_, { queue }) => `one of these jobs is not open in queue ${quote(queue)}; nothing was changed`,
+  })
+
+export const retry = forJobs('retry', 'Makes open jobs due at once, with all their attempts.')
+export const drop = forJobs('drop', 'Closes open jobs without running them.')
+
+/** @returns null unless all are open, and each is named once */
+function jobsOf({ body: { jobs: numbers } }: QueueEvent, queue: Queue): Job[] | null {
+  if (!Array.isArray(numbers) || new Set(numbers).size < numbers.length) return null
+  const jobs = numbers.map((n) => queue.jobs.get(n))
+  return jobs.every((job) => job !== undefined) ? jobs : null
+}
+
+export function applyRetry(event: QueueEvent, queue: Queue): ErrorCode | null {
+  const jobs = jobsOf(event, queue)
+  if (jobs === null) return 'not_found'
+  for (const job of jobs) {
+    letWait(queue, job, 0, event.now)
+    Object.assign(job, { attempt: 0, lease: 0, failedAt: 0, namedAt: event.n })
+  }
+  return null
+}
+
+export function applyDrop(event: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {
+  const jobs = jobsOf(event, queue)
+  if (jobs === null) return 'not_found'
+  for (const job of jobs) closeJob(all, queue, job, event.now)
+  queue.dropped += jobs.length
+  return null
+}
+
+export const deleteQueue = orderedService({
+  name: 'queue.delete',
+  summary: 'Deletes a queue. Its channel and the messages stay.',
+  schema: z.object({ queue: queueField }),
+  log: QUEUES_LOG,
+  prepare(request, state: QueueState, { now }) {
+    const queue = findQueue(state, request.queue)
+    return queue === undefined ? lacksQueue(request.queue) : { body: { op: 'delete', queue: queue.name, now } }
+  },
+  describe: (_, { queue }) => noQueue(queue),
+})
+
+export function applyDelete(queue: Queue, all: Queues): null {
+  const { channel } = queue
+  all.byName.delete(queue.name)
+  all.entries -= queue.jobs.size
+  channel.queues.splice(channel.queues.indexOf(queue), 1)
+  if (channel.queues.length === 0) all.channels.delete(channel.name)
+  return null
+}

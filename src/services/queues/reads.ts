@@ -1,0 +1,96 @@
+/** Questions about queues and jobs. The server adds what only the files have: results, errors and a job's story. */
+import { z } from 'zod'
+import { quote, refuse } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { timedRead } from '../../protocol/own-service.ts'
+import { name, oneOf, optional, optionalText } from '../schema.ts'
+import { findDedupe } from './feed.ts'
+import { findQueue, jobField, lacksQueue, queueField, waitField } from './fields.ts'
+import type { JobStory } from './story.ts'
+import type { QueueState } from './types.ts'
+import { OPEN_STATES, type OpenJob, viewJob, viewQueue } from './view.ts'
+
+/** So many queues with all their workers fit into a frame, and so many jobs with their errors. */
+const MOST_IN_PAGE = 100
+const limitField = (what: string) =>
+  optional(1, LIMITS.historyItems, `the maximum number of ${what}; a page has at most ${MOST_IN_PAGE}`)
+const pageSize = (limit: number | null | undefined): number => Math.min(limit ?? MOST_IN_PAGE, MOST_IN_PAGE)
+
+export const listQueues = timedRead({
+  name: 'queues',
+  summary: 'The queues, with their settings and the numbers of their jobs, in pages.',
+  schema: z.object({
+    limit: limitField('queues'),
+    after: name('after', 'the value of `next` in the previous page').nullish(),
+  }),
+  read({ limit, after }, { queues: all }: QueueState, now) {
+    const names = [...all.byName.keys()].filter((one) => after == null || one > after).sort()
+    const page = names.slice(0, pageSize(limit))
+    const queues = page.map((one) => viewQueue(all.byName.get(one)!, now))
+    return { data: { queues, next: names.length > page.length ? page.at(-1)! : null, entries: all.entries } }
+  },
+})
+
+/** A page that has looked at so many jobs ends early, with `next`. */
+const MOST_LOOKS = 100_000
+
+export const listJobs = timedRead({
+  name: 'queue.jobs',
+  summary: 'The open jobs of a queue, oldest first, in pages. The far end of a long backlog is not listed.',
+  largeReplies: true,
+  schema: z.object({
+    queue: queueField,
+    state: oneOf(OPEN_STATES, 'only jobs in this state'),
+    limit: limitField('jobs'),
+    after: optional(0, Number.MAX_SAFE_INTEGER, 'only jobs with a higher number, such as `next` of the previous page'),
+  }),
+  read(request, state: QueueState, now) {
+    const queue = findQueue(state, request.queue)
+    if (queue === undefined) return lacksQueue(request.queue)
+    const jobs: OpenJob[] = []
+    let [looks, last] = [0, request.after ?? 0]
+    for (const job of queue.jobs.values()) {
+      if (job.n <= last) continue
+      const seen = viewJob(queue, job, now)
+      const isWanted = request.state == null || seen.state === request.state
+      if (++looks > MOST_LOOKS || (isWanted && jobs.length === pageSize(request.limit)))
+        return { data: { jobs, next: last as number | null } }
+      if (isWanted) jobs.push(seen)
+      last = job.n
+    }
+    return { data: { jobs, next: null } }
+  },
+})
+
+export const noJob = (queue: string, n: number): string => `queue ${quote(queue)} has no job ${n}`
+
+export const readJob = timedRead({
+  name: 'queue.job',
+  summary: 'The state of a job, with its result or its last error, and all its attempts.',
+  largeReplies: true,
+  schema: z
+    .object({
+      queue: queueField,
+      n: jobField.nullish(),
+      dedupe: optionalText(LIMITS.keyLength, "instead of n: the sender's name for the job"),
+      wait_ms: waitField('until the job is done, dead or dropped'),
+    })
+    .refine(({ n, dedupe }) => (n == null) !== (dedupe == null), 'give either n or dedupe'),
+  read(request, state: QueueState, now) {
+    const queue = findQueue(state, request.queue)
+    if (queue === undefined) return lacksQueue(request.queue)
+    const n = request.n ?? findDedupe(state.queues, queue.channel.name, request.dedupe!)
+    if (n === 0)
+      return {
+        refusal: refuse(
+          'not_found',
+          `queue ${quote(queue.name)} knows no job with the dedupe ${quote(request.dedupe)}`,
+        ),
+      }
+    const job = queue.jobs.get(n)
+    // For a job that is not in memory, only the files can tell whether there is such a job, and how it was closed.
+    const seen =
+      job === undefined ? { n, state: n > queue.loaded ? 'waiting' : 'done', attempt: 0 } : viewJob(queue, job, now)
+    return { data: seen as JobStory }
+  },
+})

@@ -1,0 +1,114 @@
+/** Makes a queue, or changes its settings. */
+import { z } from 'zod'
+import type { Data } from '../../protocol/envelope.ts'
+import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { type FollowUp, orderedService } from '../../protocol/own-service.ts'
+import type { WriteService } from '../../protocol/service.ts'
+import { channel as channelService } from '../chat/channel.ts'
+import { markOf } from '../look-alikes.ts'
+import { name, optional, shown } from '../schema.ts'
+import { findQueue, flag, QUEUES_LOG, queueField } from './fields.ts'
+import { addQueue, isWaiting, letWait } from './jobs.ts'
+import type { Queue, QueueEvent, QueueState, Settings } from './types.ts'
+
+const DEFAULTS: Settings = { lease_ms: 30_000, attempts: 15, backoff_ms: 1000, serial: false, limit: 0, paused: false }
+
+const schema = z.object({
+  queue: queueField,
+  channel: name('channel', "the channel whose messages are its jobs; the queue's own name by default").nullish(),
+  from: z
+    .union([z.int().min(0), z.literal('last')], {
+      error: ({ input }) => `must be a position or "last", got ${shown(input)}`,
+    })
+    .nullish()
+    .describe('for a new queue: the position after which it begins, or "last"; 0 by default'),
+  lease_ms: optional(LIMITS.leaseMs.least, LIMITS.leaseMs.most, 'how long a worker may keep a job without a word, ms'),
+  attempts: optional(1, 1_000_000, 'after how many attempts a job is dead'),
+  backoff_ms: optional(0, 3_600_000, 'the pause after the first failure, ms; it doubles each time'),
+  serial: flag('whether all jobs run one after the other, in order'),
+  limit: optional(0, Number.MAX_SAFE_INTEGER, 'with so many open jobs, further ones are refused; 0 for no limit'),
+  paused: flag('whether workers get no jobs'),
+})
+
+type Request = z.output<typeof schema>
+
+/** The settings that a request names. Others stay as they are, so a program's start does not undo a pause. */
+function settingsOf(request: Data): Partial<Settings> {
+  const given = Object.keys(DEFAULTS).filter((setting) => request[setting] != null)
+  return Object.fromEntries(given.map((setting) => [setting, request[setting]]))
+}
+
+function describe(code: ErrorCode, { queue, channel, from }: Request): string {
+  if (code === 'too_large') return `a cluster may have at most ${LIMITS.queues} queues`
+  if (code === 'bad_request') return `from: the cluster has not reached position ${from}`
+  const twin = `a channel whose name looks like ${quote(channel ?? queue)} exists`
+  return channel == null ? twin : `queue ${quote(queue)} exists on another channel, or ${twin}`
+}
+
+/** Why a queue cannot be set on a channel, or null. */
+function check({ queues, channels }: QueueState, queue: Queue | undefined, channel: string): ErrorCode | null {
+  if (queue !== undefined) return queue.channel.name === channel ? null : 'already_exists'
+  if (queues.byName.size >= LIMITS.queues) return 'too_large'
+  return !channels.has(channel) && channels.hasTwin(channel) ? 'already_exists' : null
+}
+
+export const setQueue = orderedService({
+  name: 'queue.set',
+  summary: 'Makes a queue and its channel, or changes the settings of a queue.',
+  schema,
+  log: QUEUES_LOG,
+  prepare(request, state: QueueState, { id, now }) {
+    const queue = request.queue.normalize()
+    const existing = findQueue(state, queue)
+    const wanted = request.channel ?? existing?.channel.name ?? queue
+    const channel = state.channels.find(wanted) ?? wanted
+    const code = check(state, existing, channel)
+    if (code !== null) return { refusal: refuse(code, describe(code, request)) }
+    const named = request.channel == null && channel === queue ? {} : { channel }
+    const body = { op: 'set', queue, now, ...named, from: request.from ?? undefined, ...settingsOf(request) }
+    if (state.channels.has(channel)) return { body }
+    const service = channelService as WriteService<unknown>
+    return { body, followUps: [{ service, body: { channel, ...markOf(channel), with: id } } satisfies FollowUp] }
+  },
+  describe,
+})
+
+export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState): Queue | ErrorCode {
+  const { data: request } = schema.safeParse(body)
+  if (request === undefined) return 'bad_request'
+  const existing = state.queues.byName.get(request.queue)
+  const channel = request.channel ?? existing?.channel.name ?? request.queue
+  const code = check(state, existing, channel)
+  if (code !== null) return code
+  if (existing !== undefined) return change(existing, settingsOf(request), now)
+  const from = request.from === 'last' ? n : (request.from ?? 0)
+  if (from > n) return 'bad_request'
+  const watched = state.queues.channels.get(channel) ?? { name: channel, queues: [], tail: [], skip: 0, tailAfter: n }
+  return addQueue(
+    state.queues,
+    request.queue,
+    watched,
+    { ...DEFAULTS, ...settingsOf(request) },
+    {
+      since: n,
+      loaded: state.channels.has(channel) || watched.queues.length > 0 ? from : n,
+      unloaded: 0,
+      done: 0,
+      failed: 0,
+      dropped: 0,
+      appetite: 1,
+      stirredAt: n,
+      stirredBy: rank,
+      loadedBy: rank,
+    },
+  )
+}
+
+function change(queue: Queue, settings: Partial<Settings>, now: number): Queue {
+  const { serial } = queue.settings
+  Object.assign(queue.settings, settings)
+  if (queue.settings.serial === serial) return queue
+  for (const job of queue.jobs.values()) if (job.key !== 0 && isWaiting(job)) letWait(queue, job, job.due, now)
+  return queue
+}

@@ -1,0 +1,97 @@
+/** The state of all queues as bytes. Equal states have equal bytes, however their heaps are arranged. */
+import { Dedupe } from './dedupe.ts'
+import { addJob, addLease, addQueue, move } from './jobs.ts'
+import type { Channel, Counts, Job, Message, Queue, Queues, Settings, Sizes } from './types.ts'
+
+export const SIZES: Sizes = { ready: 10_000, tail: 2000, load: 1000, entries: 2_000_000, dedupe: 1_000_000 }
+
+/** The first part is JSON. The numbers of all jobs and then of all dedupe names follow, as 64-bit floats. */
+type Head = {
+  sizes: Sizes
+  channels: Pick<Channel, 'name' | 'tail' | 'tailAfter'>[]
+  queues: {
+    name: string
+    channel: string
+    settings: Settings
+    counts: Counts
+    workers: [string, number][]
+    leases: [n: number, until: number, worker: string][]
+    jobs: number
+  }[]
+}
+
+const JOB_FIELDS = ['n', 'bytes', 'time', 'key', 'due', 'place', 'attempt', 'lease', 'failedAt', 'namedAt'] as const
+
+export function createQueues(sizes: Sizes = SIZES): Queues {
+  const all: Queues = { sizes, byName: new Map(), channels: new Map(), entries: 0, dedupe: null }
+  // Jobs refer to each other, so states are compared by this.
+  const toJSON = (): unknown => [headOf(all), [...jobsOf(all)], [...(all.dedupe?.show() ?? [])]]
+  return Object.defineProperty(all, 'toJSON', { value: toJSON })
+}
+
+function headOf({ sizes, channels, byName }: Queues): Head {
+  return {
+    sizes,
+    channels: [...channels.values()]
+      .map(({ name, tail, skip, tailAfter }) => ({ name, tail: tail.slice(skip), tailAfter }))
+      .sort((a, b) => (a.name < b.name ? -1 : 1)),
+    queues: [...byName.values()].map((queue) => ({
+      name: queue.name,
+      channel: queue.channel.name,
+      settings: queue.settings,
+      counts: countsOf(queue),
+      workers: [...queue.workers],
+      leases: [...queue.leases.values()].map(({ n, until, worker }) => [n, until, worker]),
+      jobs: queue.jobs.size,
+    })),
+  }
+}
+
+function countsOf(queue: Queue): Counts {
+  const { since, loaded, unloaded, done, failed, dropped, appetite, stirredAt, stirredBy, loadedBy } = queue
+  return { since, loaded, unloaded, done, failed, dropped, appetite, stirredAt, stirredBy, loadedBy }
+}
+
+function jobsOf({ byName, entries }: Queues): Float64Array {
+  const numbers = new Float64Array(entries * JOB_FIELDS.length)
+  let at = 0
+  for (const { jobs } of byName.values())
+    for (const job of jobs.values()) for (const field of JOB_FIELDS) numbers[at++] = job[field]
+  return numbers
+}
+
+/** @returns a copy, in parts that are to be joined */
+export function showQueues(all: Queues): Uint8Array[] {
+  const numbers = [jobsOf(all), all.dedupe?.show() ?? new Float64Array()]
+  return [Buffer.from(`${JSON.stringify(headOf(all))}\n`), ...numbers.map(({ buffer }) => new Uint8Array(buffer))]
+}
+
+/** @param shown the joined parts of `showQueues` */
+export function readQueues(shown: Uint8Array): Queues {
+  const bytes = Buffer.from(shown.buffer, shown.byteOffset, shown.length)
+  let at = bytes.indexOf('\n') + 1
+  const head = JSON.parse(bytes.toString('utf8', 0, at)) as Head
+  const next = (): number => {
+    at += 8
+    return bytes.readDoubleLE(at - 8)
+  }
+  const all = createQueues(head.sizes)
+  const channels = new Map(head.channels.map((one): [string, Channel] => [one.name, { ...one, queues: [], skip: 0 }]))
+  for (const { name, channel, settings, counts, workers, leases, jobs } of head.queues) {
+    const queue = addQueue(all, name, channels.get(channel)!, settings, counts)
+    queue.workers = new Map(workers)
+    for (const lease of leases) addLease(queue, ...lease)
+    for (let left = jobs; left > 0; left--) readJob(all, queue, next)
+  }
+  if (at < bytes.length) all.dedupe = new Dedupe(head.sizes.dedupe)
+  while (at < bytes.length) all.dedupe!.add(next(), next())
+  return all
+}
+
+function readJob(all: Queues, queue: Queue, next: () => number): void {
+  const message: Message = { n: next(), bytes: next(), time: next(), key: next(), due: next() }
+  const job: Job = addJob(all, queue, message)
+  const place = next()
+  Object.assign(job, { attempt: next(), lease: next(), failedAt: next(), namedAt: next() })
+  move(queue, job, place)
+}

@@ -1,0 +1,71 @@
+/** What became of a job, from the lines of `queues.jsonl` that name it. */
+import type { Data } from '../../protocol/envelope.ts'
+import { LEASE_RAN_OUT, type OpenJob, type OpenState } from './view.ts'
+
+export type Happening = {
+  event: 'failed' | 'expired' | 'released' | 'retried' | 'dropped' | 'done'
+  attempt?: number | undefined
+  timestamp?: number
+  worker?: string | undefined
+  error?: string
+}
+
+export type JobStory = Omit<OpenJob, 'state' | 'timestamp'> & {
+  state: OpenState | 'done' | 'dropped'
+  timestamp?: number
+  result?: unknown
+  history: Happening[]
+}
+
+/** The last so many happenings are told. */
+const MOST_TOLD = 100
+
+const entryOf = (list: unknown, n: number): Data | undefined => (list as Data[] | undefined)?.find((one) => one.n === n)
+
+/** The error that a line of `finish` gives for a job. */
+export const errorIn = (line: Data, n: number): string | undefined =>
+  entryOf(line.failed, n)?.error as string | undefined
+
+/** Adds a line to a job's story. A lease that ran out has no line, but leaves a gap in the numbers of the attempts. */
+export function tell(story: JobStory, line: Data): void {
+  const timestamp = line.now as number
+  const worker = line.worker as string | undefined
+  const done = entryOf(line.done, story.n)
+  const entry = done ?? entryOf(line.failed, story.n)
+  if (entry !== undefined) {
+    const attempt = (entry.attempt as number | undefined) ?? 1
+    tellExpired(story, attempt - 1)
+    if (done === undefined) add(story, { event: 'failed', attempt, timestamp, worker, error: entry.error as string })
+    else {
+      add(story, { event: 'done', attempt, timestamp, worker })
+      Object.assign(story, { state: 'done', attempt, result: done.result, worker })
+    }
+  } else if (line.op === 'finish') add(story, { event: 'released', timestamp, worker })
+  else add(story, { event: line.op === 'drop' ? 'dropped' : 'retried', timestamp })
+  if (line.op === 'drop') Object.assign(story, { state: 'dropped', attempt: attemptsIn(story) })
+}
+
+/** Completes a story when all lines are told. @returns false if the job is not open, and no line has closed it */
+export function endStory(story: JobStory, isOpen: boolean): boolean {
+  const isClosed = story.history.some(({ event }) => event === 'done' || event === 'dropped')
+  if (isClosed || !isOpen) return isClosed
+  tellExpired(story, story.state === 'leased' ? story.attempt - 1 : story.attempt)
+  const error = sinceRetry(story).findLast((one) => one.error !== undefined)?.error
+  if (error !== undefined) story.error = error
+  return true
+}
+
+function sinceRetry({ history }: JobStory): Happening[] {
+  return history.slice(history.findLastIndex(({ event }) => event === 'retried') + 1)
+}
+
+const attemptsIn = (story: JobStory): number => sinceRetry(story).findLast(({ attempt }) => attempt)?.attempt ?? 0
+
+function tellExpired(story: JobStory, upTo: number): void {
+  for (let attempt = Math.max(attemptsIn(story), upTo - MOST_TOLD) + 1; attempt <= upTo; attempt++)
+    add(story, { event: 'expired', attempt, error: LEASE_RAN_OUT })
+}
+
+function add({ history }: JobStory, happening: Happening): void {
+  if (history.push(happening) > MOST_TOLD) history.shift()
+}

@@ -1,0 +1,183 @@
+/** Leases. The event of a `take` names no jobs: `apply` chooses them, so two servers never compete. */
+import { z } from 'zod'
+import type { Data } from '../../protocol/envelope.ts'
+import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { orderedService } from '../../protocol/own-service.ts'
+import { isCount } from '../../protocol/replica.ts'
+import type { Item } from '../../protocol/service.ts'
+import { optional, optionalText } from '../schema.ts'
+import { findQueue, lacksQueue, leaseField, noQueue, QUEUES_LOG, queueField, waitField } from './fields.ts'
+import { addLease, backoffOf, hasAttempts, heldBy, isWaiting, letWait, move, noteWorker } from './jobs.ts'
+import {
+  DEAD,
+  EXPIRED,
+  type Job,
+  LEASED,
+  type Queue,
+  type QueueEvent,
+  type QueueState,
+  type Queues,
+  READY,
+  TIMED,
+} from './types.ts'
+
+/** The size of a line before its body. */
+const HEAD_BYTES = 200
+
+/** The service gives only `n` and `attempt`. The server adds the rest from the job's line. */
+export type TakenJob = Item & {
+  attempt: number
+  channel: string
+  user: string
+  message: string
+  key?: string
+  payload?: unknown
+}
+export type Taken = {
+  status: 'OK'
+  lease: number | null
+  until: number | null
+  lease_ms: number | null
+  serial: boolean
+  jobs: TakenJob[]
+}
+
+const nothingFrom = (queue: Queue | undefined): Taken => ({
+  status: 'OK',
+  lease: null,
+  until: null,
+  lease_ms: queue?.settings.lease_ms ?? null,
+  serial: queue?.settings.serial ?? false,
+  jobs: [],
+})
+
+const UNRECORDED = Symbol('the id of a request that was answered without an event')
+
+/** The id with which the same request may ask again; undefined if the id has been used up by an event. */
+export const unusedId = (answer: Data): string | undefined => (answer as { [UNRECORDED]?: string })[UNRECORDED]
+
+export const take = orderedService({
+  name: 'queue.take',
+  summary: 'Leases the next jobs of a queue to a worker.',
+  schema: z.object({
+    queue: queueField,
+    max: optional(1, LIMITS.leaseJobs, 'the maximum number of jobs; 1 by default'),
+    wait_ms: waitField('for a job'),
+    worker: optionalText(LIMITS.nameLength, 'a name for the worker, which people see'),
+  }),
+  log: QUEUES_LOG,
+  prepare(request, state: QueueState, { id, now }) {
+    const queue = findQueue(state, request.queue)
+    if (queue === undefined) return lacksQueue(request.queue)
+    if (nextChange(queue) > now) return { data: { ...nothingFrom(queue), [UNRECORDED]: id } }
+    return { body: { op: 'take', queue: queue.name, now, max: request.max ?? 1, worker: request.worker ?? undefined } }
+  },
+  describe: (_, { queue }) => noQueue(queue),
+  reply(n, request, state): Taken {
+    const queue = findQueue(state, request.queue)
+    const lease = queue?.leases.get(n)
+    if (lease === undefined) return nothingFrom(queue)
+    const jobs = heldBy(lease).map(({ n, attempt }) => ({ n, attempt }) as TakenJob)
+    return { ...nothingFrom(queue), lease: n, until: lease.until, jobs }
+  },
+})
+
+/** The earliest `now` at which a `take` has something to do: a job to give, or a lease to end. */
+export function nextChange(queue: Queue): number {
+  const never = Number.POSITIVE_INFINITY
+  if (queue.settings.paused) return never
+  const deadline = queue.deadlines.first?.until ?? never
+  if (!queue.settings.serial) return queue.ready.size > 0 ? 0 : Math.min(deadline, queue.timers.first?.due ?? never)
+  const first = queue.jobs.values().next().value
+  return first !== undefined && isWaiting(first) ? Math.min(deadline, first.due) : deadline
+}
+
+export function applyTake({ n, now, body }: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {
+  const { max, worker = '' } = body
+  if (!isCount(max) || max < 1 || max > LIMITS.leaseJobs || typeof worker !== 'string') return 'bad_request'
+  if (queue.settings.paused) return null
+  queue.appetite = max
+  noteWorker(queue, worker, now)
+  endLeases(queue, now)
+  let bytes = 0
+  let count = 0
+  for (const job of queue.settings.serial ? freeRun(queue, now) : freeJobs(all, queue, now)) {
+    // Q7: a job's last attempt has a lease to itself.
+    const isAlone = job.attempt + 1 >= queue.settings.attempts
+    bytes += HEAD_BYTES + job.bytes
+    if (count > 0 && (isAlone || bytes > LIMITS.leaseBytes)) break
+    if (count === 0) addLease(queue, n, now + queue.settings.lease_ms, worker)
+    job.lease = n
+    job.attempt++
+    move(queue, job, LEASED)
+    if (++count === max || isAlone) break
+  }
+  return null
+}
+
+/** The jobs keep their lease's number, so a late `finish` counts until somebody else has taken them. */
+function endLeases(queue: Queue, now: number): void {
+  for (let lease = queue.deadlines.first; lease !== undefined && lease.until <= now; lease = queue.deadlines.first) {
+    for (const job of heldBy(lease)) {
+      queue.failed++
+      job.failedAt = EXPIRED
+      if (hasAttempts(queue, job)) letWait(queue, job, lease.until + backoffOf(queue, job), now)
+      else move(queue, job, DEAD)
+    }
+  }
+}
+
+/** The oldest jobs that are due and first of their key. The caller moves each away before it asks for the next. */
+function* freeJobs({ sizes }: Queues, queue: Queue, now: number): Generator<Job> {
+  const { ready, timers } = queue
+  for (;;) {
+    while (ready.size < sizes.ready && timers.first !== undefined && timers.first.due <= now)
+      move(queue, timers.first, READY)
+    const job = ready.first
+    if (job === undefined) return
+    // Q6: a clock that was ahead may have made it ready.
+    if (job.due > now) move(queue, job, TIMED)
+    else yield job
+  }
+}
+
+/** The first jobs of a serial queue, up to one that is not free. */
+function* freeRun(queue: Queue, now: number): Generator<Job> {
+  for (const job of queue.jobs.values()) {
+    if (!isWaiting(job) || job.due > now) return
+    yield job
+  }
+}
+
+const lost = ({ queue, lease }: { queue: string; lease: number }): string =>
+  `lease ${lease} of queue ${quote(queue)} has ended`
+
+export const extend = orderedService({
+  name: 'queue.extend',
+  summary: 'Lets a lease begin anew, for a worker that needs more time.',
+  schema: z.object({ queue: queueField, lease: leaseField }),
+  log: QUEUES_LOG,
+  prepare(request, state: QueueState, { now }) {
+    const queue = findQueue(state, request.queue)
+    if (queue === undefined) return lacksQueue(request.queue)
+    if (!queue.leases.has(request.lease)) return { refusal: refuse('lease_lost', lost(request)) }
+    return { body: { op: 'extend', queue: queue.name, now, lease: request.lease } }
+  },
+  describe: (code, request) => (code === 'not_found' ? noQueue(request.queue) : lost(request)),
+  reply(_, request, state) {
+    const queue = findQueue(state, request.queue)
+    const until = queue?.leases.get(request.lease)?.until ?? null
+    return { status: 'OK' as const, until, lease_ms: queue?.settings.lease_ms ?? null }
+  },
+})
+
+export function applyExtend({ now, body }: QueueEvent, queue: Queue): ErrorCode | null {
+  const lease = queue.leases.get(body.lease as number)
+  if (lease === undefined) return 'lease_lost'
+  queue.deadlines.remove(lease)
+  lease.until = now + queue.settings.lease_ms
+  queue.deadlines.add(lease)
+  noteWorker(queue, lease.worker, now)
+  return null
+}

@@ -1,0 +1,122 @@
+/** The state of all queues. It follows from `queues.jsonl`, and from the publications since the first queue. */
+import type { Data } from '../../protocol/envelope.ts'
+import type { ChatState } from '../chat/state.ts'
+import type { Dedupe } from './dedupe.ts'
+import type { Heap } from './heap.ts'
+
+/** What a queue knows of a message. `key` is a hash; it and `due` are 0 if the message has none. */
+export type Message = { n: number; bytes: number; time: number; key: number; due: number }
+
+/** Where an open job is: among the ready ones, waiting for its time, or behind an earlier one of its key. */
+export const READY = 0
+export const TIMED = 1
+export const BLOCKED = 2
+export const LEASED = 3
+export const DEAD = 4
+export const CLOSED = 5
+
+/** The value of `failedAt` if a job's last lease ran out. */
+export const EXPIRED = -1
+
+export type Job = Message & {
+  place: number
+  /** How often it was handed out. */
+  attempt: number
+  /** The lease that may finish it, or 0. An expired lease may, until the job is taken again. */
+  lease: number
+  /** The position of the line with its last error, or EXPIRED, or 0. */
+  failedAt: number
+  /** The position of the last line that names it, or 0. */
+  namedAt: number
+  /** The open jobs of its key before and after it. */
+  before: Job | null
+  after: Job | null
+  at: number
+}
+
+/** `n` is the position of its `take`. `held` counts those of its jobs that it still holds. */
+export type Lease = { n: number; until: number; worker: string; jobs: Job[]; held: number; at: number }
+
+/** A `limit` of 0 is none. */
+export type Settings = {
+  lease_ms: number
+  attempts: number
+  backoff_ms: number
+  serial: boolean
+  limit: number
+  paused: boolean
+}
+
+/** The numbers of a queue that a snapshot stores as they are. */
+export type Counts = {
+  /** The position at which it was made. */
+  since: number
+  /** All messages of the channel up to this position are jobs, or were, or came before its beginning. */
+  loaded: number
+  /** How many messages after `since` are not loaded yet. */
+  unloaded: number
+  done: number
+  failed: number
+  dropped: number
+  /** The `max` of the last `take`. */
+  appetite: number
+  /** The position of the last event that concerned it, and the rank of the server that made that event. */
+  stirredAt: number
+  stirredBy: number
+  /** The rank of the server that last loaded messages. */
+  loadedBy: number
+}
+
+export type Queue = Counts & {
+  name: string
+  channel: Channel
+  settings: Settings
+  /** The open jobs up to `loaded`, in the order of their numbers. */
+  jobs: Map<number, Job>
+  ready: Heap<Job>
+  timers: Heap<Job>
+  /** The last open job of each key. */
+  lastOfKey: Map<number, Job>
+  leases: Map<number, Lease>
+  deadlines: Heap<Lease>
+  leased: number
+  dead: number
+  /** When each of the last workers was heard. */
+  workers: Map<string, number>
+}
+
+/** A channel that has queues. */
+export type Channel = {
+  name: string
+  queues: Queue[]
+  /** From `skip` on, its last messages that some queue has not loaded yet. */
+  tail: Message[]
+  skip: number
+  /** The tail has every message after this position. Earlier ones are only in the files. */
+  tailAfter: number
+}
+
+/** How much is kept in memory. The simulator uses small numbers. */
+export type Sizes = {
+  /** A queue loads messages until so many jobs are ready. */
+  ready: number
+  tail: number
+  /** The most messages in one `load`. A queue with fewer jobs may always load. */
+  load: number
+  /** The jobs of all queues together. */
+  entries: number
+  dedupe: number
+}
+
+export type Queues = {
+  sizes: Sizes
+  byName: Map<string, Queue>
+  channels: Map<string, Channel>
+  entries: number
+  dedupe: Dedupe | null
+}
+
+export type QueueState = ChatState & { queues: Queues }
+
+/** An event of `queues.jsonl`. Its body may be anything, because a faulty server may have made it. */
+export type QueueEvent = { n: number; rank: number; now: number; body: Data }
