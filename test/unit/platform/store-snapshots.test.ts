@@ -12,7 +12,9 @@ import type { Module } from '../../../src/protocol/plugin.ts'
 import type { Application } from '../../../src/protocol/service.ts'
 import { createApplication, NO_HOST, type State, withInternal } from '../../../src/services/index.ts'
 import type { KIT } from '../../../src/services/kit.ts'
-import { restoreState, SNAPSHOT_FIELDS, SNAPSHOT_FORMAT, stateBytes } from '../../../src/services/snapshot/state.ts'
+import { openJobs } from '../../../src/services/queues/feed.ts'
+import { createQueues } from '../../../src/services/queues/snapshot.ts'
+import { restoreState, SNAPSHOT_FIELDS, SNAPSHOT_FORMAT, stateBytes } from '../../../src/services/snapshot.ts'
 import { waitFor } from '../../support/wait.ts'
 import { RANDOM_WRITES } from './random-writes.ts'
 import {
@@ -31,14 +33,19 @@ import {
 keepInMemory()
 after(removeDirectories)
 
-const APP = withInternal(createApplication())
+const REAL = withInternal(createApplication())
+/** Its queues keep so little in memory that they reach every limit. */
+const SIZES = { ready: 4, tail: 5, load: 3, entries: 30, dedupe: 5 }
+const APP: Application<State> = { ...REAL, create: () => ({ ...REAL.create(), queues: createQueues(SIZES) }) }
 const app = APP as Application
 const OFTEN = { app, checkpointBytes: 5000, snapshotBytes: 2000 }
 
 async function write(server: Server, random: Random, count: number, succeeded = new Set<string>()): Promise<void> {
   for (let i = 0; i < count; i++) {
     const [service, make] = random.pick(Object.entries(RANDOM_WRITES))
-    await server.feed(request(service, make(random, server.replica.state as State)))
+    const input = request(service, make(random, server.replica.state as State))
+    const time = 1_700_000_000_000 + 100 * server.replica.position
+    await server.feed(Object.assign(input, { time }))
     if (server.replies.splice(0).some((reply) => !('refusal' in (reply as object)))) succeeded.add(service)
   }
 }
@@ -75,7 +82,7 @@ test('a snapshot and the lines after it give the state of all lines, and the sam
     const directory = newDirectory()
     for (let life = 0; life < 4; life++) {
       const server = await start(directory, OFTEN)
-      await write(server, random, random.between(100, 300), succeeded)
+      await write(server, random, random.between(200, 500), succeeded)
       await (random.chance(0.5) ? server.stop() : server.close())
       const [quick, full] = [await load(directory), await load(withoutSnapshot(directory))]
       assert.notEqual(quick.snapshot, null, `seed ${seed}: ${quick.ignored}`)
@@ -143,6 +150,17 @@ test('neither a small server nor one that only publishes writes a snapshot', asy
   assert.doesNotMatch(saidSince(said), /snapshot/)
 })
 
+test('publications count towards a snapshot while there is a queue', async () => {
+  const directory = newDirectory()
+  const server = await start(directory, { app, checkpointBytes: 1 << 20, snapshotBytes: 5000 })
+  await server.feed(request('queue.set', { queue: 'emails' }))
+  await fill(server, 200)
+  await server.stop()
+  const { snapshot, read, state } = await load(directory)
+  assert.deepEqual([snapshot?.position, read], [server.replica.position, 0])
+  assert.equal(openJobs((state as State).queues.byName.get('emails')!), 200)
+})
+
 /** Stopped cleanly, with a snapshot. */
 let base: string
 
@@ -192,7 +210,7 @@ for (const [what, spoil, said] of UNFIT)
     const directory = copyOf(base)
     await spoil(directory)
     const count = logged.length
-    const server = await open(directory)
+    const server = await open(directory, { app })
     await server.close()
     assert.equal(showState(server.replica.state), (await load(base)).text)
     assert.match(saidSince(count), said)
@@ -250,7 +268,12 @@ const counter = (factor: number, name = 'count'): Module => ({
       create: () => ({ sum: 0 }),
       services: [
         {
-          ...{ name, summary: 'Counts.', schema: z.object({}), ack: 'ordered', log: 'counts', success: {} },
+          name,
+          summary: 'Counts.',
+          schema: z.object({}),
+          ack: 'ordered',
+          log: 'counts',
+          success: {},
           prepare: () => ({ body: {} }),
           apply(_: unknown, state: { sum: number }) {
             state.sum += factor
@@ -274,4 +297,9 @@ test("a plug-in's file is folded whole, and a new version of it does not spoil t
   const { snapshot, state } = await load(directory, withPlugin(counter(3)))
   assert.notEqual(snapshot, null)
   assert.deepEqual([(state as State).plugins, (state as State).users.size], [{ counter: { sum: 30 } }, 100])
+})
+
+test('a snapshot is ignored when a plug-in switches queues off', async () => {
+  const { snapshot, ignored } = await load(base, withPlugin(counter(1, 'enqueue')))
+  assert.deepEqual([snapshot, ignored], [null, 'it was made with other rules or services'])
 })

@@ -2,16 +2,18 @@
  * The built-in services' state as bytes. The fields follow each other in the order of `FIELDS`. Each is a row of
  * pieces, with four bytes of length (little-endian) before each, and ends with a length of 0.
  */
-import type { Capture } from '../../protocol/snapshot.ts'
-import type { ChatState } from '../chat/state.ts'
-import type { MusicState } from '../music/state.ts'
-import { type Codec, map, names, playlists, profiles, small, speltNames } from './codecs.ts'
+import type { Capture } from '../protocol/snapshot.ts'
+import type { ChatState } from './chat/state.ts'
+import type { MusicState } from './music/state.ts'
+import { readQueues, showQueues } from './queues/snapshot.ts'
+import type { Queues } from './queues/types.ts'
+import { type Codec, encoded, map, names, playlists, profiles, small, speltNames } from './snapshot-codecs.ts'
 
 /** Raise this when the bytes of a state change. A snapshot of another format is ignored. */
 export const SNAPSHOT_FORMAT = 1
 
 /** The state without that of plug-ins. */
-export type OwnState = ChatState & MusicState
+export type OwnState = ChatState & MusicState & { queues: Queues }
 
 const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   users: speltNames,
@@ -26,6 +28,7 @@ const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   plays: map(),
   writers: speltNames,
   checksPlaylists: small(),
+  queues: encoded(showQueues, readQueues),
 }
 
 export const SNAPSHOT_FIELDS = Object.keys(FIELDS) as (keyof OwnState)[]

@@ -1,7 +1,7 @@
 /** How each kind of field of the state becomes pieces of bytes, and back. */
-import type { SpeltNames } from '../look-alikes.ts'
-import { type Playlists, type Profiles, readLists } from '../music/state.ts'
-import type { Names } from '../names.ts'
+import type { SpeltNames } from './look-alikes.ts'
+import { type Playlists, type Profiles, readLists } from './music/state.ts'
+import type { Names } from './names.ts'
 
 export type Codec<T> = {
   /**
@@ -41,13 +41,7 @@ export const encoded = <T>(show: (value: T) => Uint8Array[], read: (bytes: Uint8
     show(value).flatMap((part) =>
       Array.from({ length: Math.ceil(part.length / PIECE) }, (_, i) => part.subarray(i * PIECE, (i + 1) * PIECE)),
     ),
-  // `Buffer.concat` may use Node's pool, where typed arrays would not be aligned.
-  read(pieces) {
-    const bytes = Buffer.alloc(pieces.reduce((sum, { length }) => sum + length, 0))
-    let at = 0
-    for (const piece of pieces) at += piece.copy(bytes, at)
-    return read(bytes)
-  },
+  read: (pieces) => read(Buffer.concat(pieces)),
 })
 
 /** A map whose values JSON can hold, and are replaced but never changed. Only references to them are copied. */
