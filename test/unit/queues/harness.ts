@@ -1,0 +1,52 @@
+/** The services of queues on one state, without a cluster: each request that makes an event is applied at once. */
+import { holdEvent } from '../../../src/core/records/event.ts'
+import { makeLine } from '../../../src/core/records/lines.ts'
+import { foldEvent } from '../../../src/core/writes/applying.ts'
+import { createWindow } from '../../../src/core/writes/window.ts'
+import type { Data } from '../../../src/protocol/envelope.ts'
+import { prepareWrite, replyMaker, runRead } from '../../../src/protocol/own-service.ts'
+import { makeOrigin } from '../../../src/protocol/replica.ts'
+import { type Application, checkRequest } from '../../../src/protocol/service.ts'
+import { createApplication, type State, withInternal } from '../../../src/services/index.ts'
+import { createQueues, SIZES } from '../../../src/services/queues/snapshot.ts'
+import type { Sizes } from '../../../src/services/queues/types.ts'
+
+export const app = withInternal(createApplication()) as Application
+export const START = 1_800_000_000_000
+
+export function createBench(sizes: Partial<Sizes> = {}) {
+  const state = { ...(app.create() as State), queues: createQueues({ ...SIZES, ...sizes }) }
+  const r = { app, state, window: createWindow(16), position: 0 }
+  const bench = { state, now: START, apply, call, lines: [] as string[] }
+
+  function apply(log: string, body: Data) {
+    const n = r.position + 1
+    const line = makeLine({ clock: n, origin: makeOrigin(1, 1), seq: n, id: `id-${n}`, time: bench.now }, body)
+    const blob = Buffer.from(line)
+    const code = foldEvent(r, holdEvent(n, log, `id-${n}`, blob, 0, blob.length), 1)
+    r.position = n
+    bench.lines.push(line)
+    return code
+  }
+
+  /** @returns the reply, or the refusal */
+  // biome-ignore lint/suspicious/noExplicitAny: the tests look at replies of many shapes
+  function call(name: string, data: Data): any {
+    const service = app.services.get(name)!
+    const checked = checkRequest(service.schema, data)
+    if ('refusal' in checked) return checked.refusal
+    if (service.ack === 'stateless') throw new Error(`${name} has no state`)
+    const made =
+      service.ack === 'read'
+        ? runRead(service, checked.request, state, bench.now)
+        : prepareWrite(service, checked.request, state, { id: `id-${r.position + 1}`, now: bench.now })
+    if ('refusal' in made) return made.refusal
+    if (service.ack === 'read' || !('body' in made)) return 'data' in made ? made.data : made
+    const code = apply(service.log, made.body)
+    if (code !== null) return { code }
+    const reply = replyMaker(service)?.(r.position, checked.request, state) ?? service.success
+    for (const { service, body } of made.followUps ?? []) apply(service.log, body)
+    return reply
+  }
+  return bench
+}
