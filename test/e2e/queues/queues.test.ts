@@ -127,7 +127,7 @@ onEachEngine(prepare, () => {
     const publish = (from: number, count: number) =>
       Promise.all(Array.from({ length: count }, (_, i) => call('publish', { channel, payload: from + i })))
     await publish(0, 500)
-    await call('queue.set', { queue: 'archive', channel, serial: true, lease_ms: 600_000 })
+    await call('queue.set', { queue: 'archive', channel, serial: true, lease_ms: 5000 })
     await call('queue.set', { queue: 'alarms', channel, from: 'last' })
     for (let from = 500; from < COUNT; from += 2500) await publish(from, 2500)
     const numbers: number[] = []

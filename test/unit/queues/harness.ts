@@ -5,7 +5,7 @@ import { foldEvent } from '../../../src/core/writes/applying.ts'
 import { createWindow } from '../../../src/core/writes/window.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { prepareWrite, replyMaker, runRead } from '../../../src/protocol/own-service.ts'
-import { makeOrigin } from '../../../src/protocol/replica.ts'
+import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
 import { type Application, checkRequest } from '../../../src/protocol/service.ts'
 import { createApplication, type State, withInternal } from '../../../src/services/index.ts'
 import { createQueues, SIZES } from '../../../src/services/queues/snapshot.ts'
@@ -21,7 +21,7 @@ export function createBench(sizes: Partial<Sizes> = {}) {
 
   function apply(log: string, body: Data) {
     const n = r.position + 1
-    const line = makeLine({ clock: n, origin: makeOrigin(1, 1), seq: n, id: `id-${n}`, time: bench.now }, body)
+    const line = makeLine({ clock: n, origin: makeOrigin(1 as Rank, 1), seq: n, id: `id-${n}`, time: bench.now }, body)
     const blob = Buffer.from(line)
     const code = foldEvent(r, holdEvent(n, log, `id-${n}`, blob, 0, blob.length), 1)
     r.position = n

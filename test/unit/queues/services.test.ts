@@ -130,7 +130,7 @@ test('each limit is taken, and refused just above with its cause', () => {
     ['enqueue', (extra) => ({ ...job, dedupe: text(128 + extra) }), /^dedupe: .* 128/],
     ['enqueue', (extra) => ({ ...job, delay_ms: LIMITS.delayMs + extra }), /^delay_ms: must be at most/],
     ['enqueue', (extra) => ({ ...job, due: START + LIMITS.delayMs + extra }), /^due: .* 400 days/],
-    ['enqueue', (extra) => ({ ...job, payload: text(LIMITS.payloadBytes - 2 + extra) }), /^payload: .* 262144/],
+    ['enqueue', (extra) => ({ ...job, payload: text(LIMITS.payloadBytes - 2 + extra) }), /^payload must .* 262144/],
     ['queue.take', (extra) => ({ queue, max: 1000 + extra }), /^max: .* 1000/],
     ['queue.take', (extra) => ({ queue, wait_ms: 30_000 + extra }), /^wait_ms: .* 30000/],
     ['queue.set', (extra) => ({ queue, lease_ms: 1000 - extra }), /^lease_ms: .* 1000/],
@@ -153,7 +153,7 @@ test('a wrong request changes nothing and names its cause', () => {
   const large = { channel: queue, payload: 'x'.repeat(200_000) }
   const cases: [string, object, string, RegExp][] = [
     ['enqueue', { channel: 'plain', payload: 1 }, 'not_found', /"plain" has no queue/],
-    ['enqueue', { channel: queue }, 'bad_request', /^payload: is missing/],
+    ['enqueue', { channel: queue }, 'bad_request', /^payload is missing/],
     ['enqueue', { channel: queue, payload: 1, due: 1, delay_ms: 1 }, 'bad_request', /either delay_ms or due/],
     ['enqueue', { channel: queue, payload: 1, due: 'soon' }, 'bad_request', /^due: must be a time/],
     ['queue.set', { queue, channel: 'plain' }, 'already_exists', /exists on another channel/],
