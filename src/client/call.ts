@@ -19,6 +19,8 @@ export type Call = {
   error: CallError | null
   /** What the last refusal of any attempt said, also of one that was replaced by a later attempt. */
   why?: string | undefined
+  /** For a call that waits in the broker: when its wait ends. */
+  waitUntil?: number | undefined
   onRetry?: ((refusal: CallError) => void) | undefined
   resolve(data: Data): void
   /** @param reason a CallError, or the reason with which the caller aborted the call */
@@ -35,6 +37,8 @@ export type Batch = {
   deadline: number
   /** Whether its calls have been sent again in a newer batch. */
   stale: boolean
+  /** For a call that waits in the broker: whether the connection has ended since it was sent. */
+  isCut: boolean
 }
 
 /** The earliest deadline of the calls that still wait; infinity if none does. */

@@ -8,6 +8,8 @@
  * A call without a reply is sent again with the same id, so it has only one effect. Age alone is rarely the reason: a call
  * counts as lost when later batches are answered, or when the broker is silent. If replies take long at present, the client
  * waits longer, so that it does not add to the load of a busy cluster.
+ *
+ * A call that waits in the broker travels alone. Until its wait is over, it counts as lost only if its connection ends.
  */
 import type { Clock } from '../core/lamport.ts'
 import { decode } from '../protocol/codec.ts'
@@ -25,8 +27,10 @@ export type CallTableOptions = {
   brokers: number
   /** Sends a body to a broker under a batch number. The body may get lost. */
   transmit(broker: number, batch: number, body: Uint8Array): void
-  /** Whether there is a connection to any broker. */
-  isConnected?(): boolean
+  /** Tells a broker to answer the waiting call in this batch now. */
+  withdraw?(broker: number, batch: number): void
+  /** Whether there is a connection to this broker, or without one, to any. */
+  isConnected?(broker?: number): boolean
   /** The `timestamp` for requests, in milliseconds since 1970. */
   timestamp(now: number): number
   /** A number in [0, 1), for jitter. */
@@ -40,6 +44,8 @@ const FIRST_WAIT_MS = SILENT_MS
 const LONGEST_WAIT_MS = 2000
 /** The pause after a retriable refusal. It doubles with each attempt. */
 const FIRST_PAUSE_MS = 100
+/** How long a call waits for its answer after it was withdrawn. */
+const WITHDRAWN_MS = 5000
 
 export class CallTable {
   readonly #options: CallTableOptions
@@ -55,6 +61,8 @@ export class CallTable {
   #current = 0
   #lastBatch = 0
   #pending = 0
+  /** The calls that wait in a broker. */
+  readonly waiting = new Set<Call>()
 
   constructor(options: CallTableOptions) {
     this.#options = options
@@ -74,6 +82,7 @@ export class CallTable {
   /** Adds a call, to be sent with the next `flush`. */
   add(call: Call): void {
     this.#pending++
+    if (call.waitUntil !== undefined) this.waiting.add(call)
     call.alone ||= this.#large.has(call.envelope.service)
     this.#gathered.push(call)
   }
@@ -87,14 +96,15 @@ export class CallTable {
     const timestamp = this.#options.timestamp(now)
     const stamp = (piece: Call[]): void => {
       const clock = this.#options.clock.tick()
-      for (const { envelope } of piece) {
+      for (const { envelope, waitUntil, attempts } of piece) {
+        if (waitUntil !== undefined && attempts > 0) envelope.data.wait_ms = Math.max(0, Math.floor(waitUntil - now))
         envelope.data.timestamp = timestamp
         envelope.data.clock = clock
       }
     }
     encodeBatches(
       calls,
-      this.#pending,
+      this.#pending - this.waiting.size,
       stamp,
       (piece, body) => this.#send(piece, body, now),
       (call, error) => this.#reject(call, error),
@@ -108,8 +118,8 @@ export class CallTable {
     const batch = this.#batches.get(number)
     // The calls were already answered through another attempt.
     if (batch === undefined) return null
-    hearReply(broker, batch.sentAt, now)
     const { calls } = batch
+    if (calls[0]!.waitUntil === undefined) hearReply(broker, batch.sentAt, now)
     const reply = readAlike(body) ?? dataIn(decode(body))
     if (Array.isArray(reply) && reply.length !== calls.length)
       return `${reply.length} replies to ${calls.length} requests`
@@ -125,8 +135,7 @@ export class CallTable {
   sweep(now: number): void {
     for (const [number, batch] of this.#batches) {
       if (now >= batch.deadline) this.#expire(batch, now)
-      if (now >= batch.dueAt && !batch.stale && isOverdue(this.#brokers[batch.broker]!, batch.sentAt, now))
-        this.#resend(batch, number, now)
+      if (now >= batch.dueAt && !batch.stale && this.#isLost(batch, now)) this.#resend(batch, number, now)
       if (batch.deadline === Infinity || (batch.stale && batch.calls.every((call) => call.settled)))
         this.#batches.delete(number)
     }
@@ -135,6 +144,27 @@ export class CallTable {
       this.#delayed = this.#delayed.filter(({ call, at }) => !call.settled && at > now)
     }
     this.flush(now)
+  }
+
+  /** Records that the connection to a broker has ended, which makes it drop the calls that wait there. */
+  connectionLost(broker: number): void {
+    for (const call of this.waiting) {
+      const batch = this.#batches.get(call.batch)
+      if (batch?.broker === broker) Object.assign(batch, { isCut: true, dueAt: 0 })
+    }
+  }
+
+  /** Ends the wait of a call. It gets its answer soon, or fails: at once if no answer can be on its way. */
+  withdraw(call: Call, now: number): void {
+    if (call.settled) return
+    if (call.batch + call.attempts === 0 || this.#options.isConnected?.() === false)
+      return this.cancel(call, this.#timeout(call))
+    call.waitUntil = Math.min(call.waitUntil ?? now, now)
+    call.deadline = Math.min(call.deadline, now + WITHDRAWN_MS)
+    const batch = this.#batches.get(call.batch)
+    if (batch === undefined) return
+    batch.deadline = call.deadline
+    this.#options.withdraw?.(batch.broker, call.batch)
   }
 
   /** Rejects a call that the caller has aborted. The request may still take effect. */
@@ -168,7 +198,15 @@ export class CallTable {
     }
     const dueAt = now + this.#backOff(FIRST_WAIT_MS, attempts)
     const deadline = firstDeadline(calls)
-    this.#batches.set(number, { calls, broker: this.#current, sentAt: now, dueAt, deadline, stale: false })
+    this.#batches.set(number, {
+      calls,
+      broker: this.#current,
+      sentAt: now,
+      dueAt,
+      deadline,
+      stale: false,
+      isCut: false,
+    })
     this.#options.transmit(this.#current, number, body)
   }
 
@@ -197,8 +235,7 @@ export class CallTable {
     const error = errorIn(data)
     if (error === null) {
       if (call.hadNoRoom) this.#large.add(call.envelope.service)
-      call.settled = true
-      this.#pending--
+      this.#settle(call)
       call.resolve(data)
     } else if (error.code === 'too_large' && !wasAlone) {
       // Perhaps only the reply to the whole batch was too large.
@@ -223,9 +260,14 @@ export class CallTable {
     if (call.onRetry !== undefined) queueMicrotask(() => call.onRetry?.(error))
   }
 
-  #reject(call: Call, reason: unknown): void {
+  #settle(call: Call): void {
     call.settled = true
     this.#pending--
+    if (call.waitUntil !== undefined) this.waiting.delete(call)
+  }
+
+  #reject(call: Call, reason: unknown): void {
+    this.#settle(call)
     call.reject(reason)
   }
 
@@ -243,9 +285,19 @@ export class CallTable {
     return new CallError('timeout', cause === undefined ? late : `${late}: ${cause}`, true)
   }
 
+  #isLost({ calls, broker, sentAt, isCut }: Batch, now: number): boolean {
+    const { waitUntil } = calls[0]!
+    if (waitUntil === undefined) return isOverdue(this.#brokers[broker]!, sentAt, now)
+    if (isCut || this.#options.isConnected?.(broker) === false) return true
+    return now >= waitUntil + FIRST_WAIT_MS && isOverdue(this.#brokers[broker]!, Math.max(sentAt, waitUntil), now)
+  }
+
   #resend(batch: Batch, number: number, now: number): void {
     batch.stale = true
-    if (isSilent(this.#brokers[batch.broker]!, now) && batch.broker === this.#current && this.#brokers.length > 1) {
+    // The broker may have got it late, and must not keep it beside its repetition.
+    if (batch.calls[0]!.waitUntil !== undefined) this.#options.withdraw?.(batch.broker, number)
+    const isGone = batch.isCut || isSilent(this.#brokers[batch.broker]!, now)
+    if (isGone && batch.broker === this.#current && this.#brokers.length > 1) {
       this.#current = (this.#current + 1) % this.#brokers.length
       this.#options.onFailover?.(batch.broker, this.#current)
     }

@@ -14,6 +14,9 @@ import type { Data } from '../protocol/envelope.ts'
 import { quote } from '../protocol/errors.ts'
 import { HISTORY_DEADLINE_MS, subscribeOrdered } from './ordered.ts'
 import { isDirectMessage, topicOf } from './pages.ts'
+import { resultOf } from './queues/result.ts'
+import type { Handler, Worker, WorkOptions } from './queues/types.ts'
+import { startWorker } from './queues/worker.ts'
 import { createRequests } from './requests.ts'
 import { clockFor } from './shared-clock.ts'
 import { findUsual } from './spelling.ts'
@@ -23,6 +26,8 @@ import type { Client, ClientOptions, OfUser, SubscribeOptions } from './types.ts
 
 export type { Data } from '../protocol/envelope.ts'
 export { CallError } from './error.ts'
+export { JobError, type JobErrorOptions } from './queues/job.ts'
+export type { Handler, Job, ResultOptions, SendOptions, Worker, WorkOptions } from './queues/types.ts'
 export type {
   CallOptions,
   Client,
@@ -83,15 +88,28 @@ export function connect(options: ClientOptions): Client {
     const respelt = findUsual({ call: call as Client['call'] }, isUser ? 'users' : 'channels', topic, ended.signal)
     return subscriptions.subscribe(topic, ended, isUser ? isDirectMessage : undefined, respelt)
   }
+  const workers = new Set<Worker>()
+  const work = (queue: string, workOptions: WorkOptions, handler: Handler): Worker => {
+    if (ending.signal.aborted) throw new TypeError('the client is closed')
+    const context = { call: requests.call, complain, onEnd: () => workers.delete(worker) }
+    const worker: Worker = startWorker(context, queue, workOptions, handler)
+    workers.add(worker)
+    return worker
+  }
   const shutDown = async (graceMs: number): Promise<void> => {
     subscriptions.close()
     ending.abort()
-    await requests.close(graceMs)
+    const until = performance.now() + graceMs
+    // Running handlers may still need the client.
+    if (workers.size > 0) await Promise.all([...workers].map((worker) => worker.stop(graceMs)))
+    await requests.close(Math.max(0, until - performance.now()))
   }
   return {
     // The types of requests and replies come from the definitions with which the servers check them.
     call: call as Client['call'],
     subscribe: subscribe as Client['subscribe'],
+    work: work as Client['work'],
+    result: ((queue, n, resultOptions) => resultOf(requests.call, queue, n, resultOptions)) as Client['result'],
     get clock() {
       return clock.now
     },

@@ -7,6 +7,8 @@ export type LinkOptions = {
   credentials?: Credentials | undefined
   /** Called after each handshake that decides about the key: with the reason for a refusal, or null. */
   onHandshake?(refusal: string | null): void
+  /** Called when the connection has ended. */
+  onLost?(): void
   /** Whether any call still waits for this batch. Queued batches that nobody waits for are not sent. */
   isWanted(batch: number): boolean
   /** Called with each reply and the number of its batch. */
@@ -25,7 +27,8 @@ const MAX_UNSENT = 256 * 1024
 const MAX_BYTES = 64 << 20
 const FIRST_LOOK = 64
 
-export function connectBroker(url: string, { credentials, onHandshake, isWanted, onReply }: LinkOptions): BrokerLink {
+export function connectBroker(url: string, options: LinkOptions): BrokerLink {
+  const { credentials, onHandshake, onLost, isWanted, onReply } = options
   let waiting: Waiting[] = []
   let bytes = 0
   /** At this queue length, batches that nobody waits for are removed: their calls were aborted or sent again. */
@@ -66,6 +69,7 @@ export function connectBroker(url: string, { credentials, onHandshake, isWanted,
     credentials,
     heartbeats: true,
     onOpen: () => onHandshake?.(null),
+    onLost: () => onLost?.(),
     onRefused: (why) => onHandshake?.(why),
     onMessage([number, delimiter, body, ...more]) {
       if (body !== undefined && more.length === 0 && number!.length === NUMBER_BYTES && delimiter!.length === 0)

@@ -6,26 +6,30 @@ import type { Complain } from '../platform/logger/complaints.ts'
 import type { MessageLog } from '../platform/logger/message-log.ts'
 import { firstClock, lastClock } from '../protocol/carried.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
+import { WITHDRAW } from '../protocol/park.ts'
 import type { Call } from './call.ts'
 import { CallTable } from './calls.ts'
 import { CallError } from './error.ts'
 import { connectBroker } from './link.ts'
 import type { CallOptions } from './types.ts'
 import { createUlids } from './ulid.ts'
+import { LONGEST_TIMER_MS, releaseOf, waitOf } from './waits.ts'
+
+/** Aborting `hurry` ends a call's wait in the broker. Unlike with `signal`, the caller still gets the answer. */
+export type WaitOptions = CallOptions & { hurry?: AbortSignal | undefined }
 
 export type Requests = {
-  call(service: string, data: Data, options?: CallOptions): Promise<Data>
-  /** Accepts no more calls, waits up to `graceMs` for those in flight, and closes the connections. */
+  call(service: string, data: Data, options?: WaitOptions): Promise<Data>
+  /** Accepts no more calls, ends those that wait in a broker, gives the others `graceMs`, and closes the connections. */
   close(graceMs: number): Promise<void>
 }
 
 const DEADLINE_MS = 15_000
 const SWEEP_MS = 50
-/** The longest time that Node's timers support. A longer one would fire after 1 ms. */
-const LONGEST_TIMER_MS = 2 ** 31 - 1
 /** The most calls of one client that may wait for an answer. Further calls fail at once. */
 const MAX_PENDING = 100_000
 const TOO_MANY = `more than ${MAX_PENDING} calls wait for an answer`
+const closedError = (): CallError => new CallError('unavailable', 'the client is closed', false)
 
 export function createRequests(
   urls: readonly string[],
@@ -42,7 +46,10 @@ export function createRequests(
       messages?.sent('client>broker', body, clock.now)
       links[broker]!.send(batch, body)
     },
-    isConnected: () => links.some((link) => link.isConnected()),
+    withdraw(broker, batch) {
+      if (links[broker]!.isConnected()) links[broker]!.send(batch, WITHDRAW)
+    },
+    isConnected: (broker) => links.some((link, index) => (broker ?? index) === index && link.isConnected()),
     timestamp: () => Date.now(),
     random: Math.random,
     onFailover: (from, to) => complain('a broker is silent, trying another', { from: urls[from], to: urls[to] }),
@@ -51,6 +58,7 @@ export function createRequests(
     connectBroker(url, {
       credentials,
       onHandshake: (refusal) => noteHandshake(broker, refusal),
+      onLost: () => table.connectionLost(broker),
       isWanted: (batch) => table.isWanted(batch),
       onReply: (batch, body) => receive(broker, batch, body),
     }),
@@ -89,47 +97,72 @@ export function createRequests(
   }
   let closed = false
   return {
-    call(service, data, { id, deadlineMs = DEADLINE_MS, signal, alone = false, onRetry } = {}) {
-      if (signal?.aborted) return Promise.reject(signal.reason)
-      if (closed) return Promise.reject(new CallError('unavailable', 'the client is closed', false))
-      if (table.pending >= MAX_PENDING) return Promise.reject(new CallError('unavailable', TOO_MANY, true))
-      if (!isMap(data)) return Promise.reject(new CallError('bad_request', 'data must be a map', false))
-      if (typeof deadlineMs !== 'number' || !(deadlineMs >= 0))
-        return Promise.reject(new CallError('bad_request', 'deadlineMs must be a number of milliseconds', false))
-      return new Promise((resolve, reject) => {
-        // `timestamp` and `clock` are set on sending. They must come before the spread: after it, V8 creates a slow object
-        // (1.5 µs instead of 0.07).
-        const envelope = { service, id: id ?? nextUlid(Date.now()), data: { timestamp: 0, clock: 0, ...data } }
-        const deadline = Math.min(now() + deadlineMs, Number.MAX_SAFE_INTEGER)
-        const call: Call = {
-          envelope,
-          deadline,
-          attempts: 0,
-          batch: 0,
-          settled: false,
-          alone,
-          hadNoRoom: false,
-          error: null,
-          why: undefined,
-          onRetry,
-          resolve,
-          reject,
-        }
-        if (signal !== undefined) cancelWith(signal, call)
-        add(call)
-      })
+    call(service, data, options) {
+      if (options?.signal?.aborted) return Promise.reject(options.signal.reason)
+      return closed ? Promise.reject(closedError()) : start(service, data, options)
     },
     async close(graceMs) {
       closed = true
+      for (const call of [...table.waiting]) abandon(call, closedError())
       await schedule.idle(graceMs)
       for (const link of links) link.close()
     },
   }
 
-  function cancelWith(signal: AbortSignal, call: Call): void {
+  function start(service: string, data: Data, options: WaitOptions = {}): Promise<Data> {
+    const { id, deadlineMs = DEADLINE_MS, signal, hurry, alone = false, onRetry } = options
+    if (!isMap(data)) return Promise.reject(new CallError('bad_request', 'data must be a map', false))
+    const waitMs = waitOf(service, data)
+    if ((waitMs > 0 ? table.waiting.size : table.pending - table.waiting.size) >= MAX_PENDING)
+      return Promise.reject(new CallError('unavailable', TOO_MANY, true))
+    if (typeof deadlineMs !== 'number' || !(deadlineMs >= 0))
+      return Promise.reject(new CallError('bad_request', 'deadlineMs must be a number of milliseconds', false))
+    return new Promise((resolve, reject) => {
+      // `timestamp` and `clock` are set on sending. They must come before the spread: after it, V8 creates a slow object
+      // (1.5 µs instead of 0.07).
+      const envelope = { service, id: id ?? nextUlid(Date.now()), data: { timestamp: 0, clock: 0, ...data } }
+      const waitUntil = now() + waitMs
+      const call: Call = {
+        envelope,
+        deadline: Math.min(waitUntil + deadlineMs, Number.MAX_SAFE_INTEGER),
+        attempts: 0,
+        batch: 0,
+        settled: false,
+        alone: alone || waitMs > 0,
+        hadNoRoom: false,
+        error: null,
+        why: undefined,
+        waitUntil: waitMs > 0 ? waitUntil : undefined,
+        onRetry,
+        resolve,
+        reject,
+      }
+      add(call)
+      if (signal !== undefined) whilePending(call, signal, () => abandon(call, signal.reason))
+      if (hurry !== undefined) whilePending(call, hurry, () => table.withdraw(call, now()))
+    })
+  }
+
+  /** Rejects a call. A take that waits stays until its answer has come, so that any jobs in it are given back. */
+  function abandon(call: Call, reason: unknown): void {
+    if (call.waitUntil === undefined) return table.cancel(call, reason)
+    const { service, data } = call.envelope
+    call.reject(reason)
+    call.onRetry = undefined
+    call.resolve = (reply) => {
+      const release = releaseOf(data, reply)
+      // If this fails, the jobs come back when the lease ends.
+      if (release !== null) start('queue.finish', release).catch(() => {})
+    }
+    table.withdraw(call, now())
+    if (service !== 'queue.take') table.cancel(call, reason)
+  }
+
+  /** Calls the listener if the signal is aborted before the call has ended. */
+  function whilePending(call: Call, signal: AbortSignal, listener: () => void): void {
     const { resolve, reject } = call
     const forget = onAbort(signal, () => {
-      table.cancel(call, signal.reason)
+      listener()
       schedule.settled()
     })
     call.resolve = (data) => {

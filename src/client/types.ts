@@ -2,6 +2,7 @@
 import type { Data } from '../protocol/envelope.ts'
 import type { ServiceTypes } from '../services/types.ts'
 import type { CallError } from './error.ts'
+import type { Handler, ResultOptions, Worker, WorkOptions } from './queues/types.ts'
 
 /** Receives the library's warnings: a pino logger, or `console`. At level debug, a pino logger also gets every message. */
 export type ClientLog = {
@@ -33,7 +34,7 @@ export type TokenStore = { get(user: string): string | undefined; set(user: stri
 export type CallOptions = {
   /** Idempotency key: a repeated request with the same id has no second effect and gets the same answer. Default: a new ULID. */
   id?: string | undefined
-  /** How long to try, in milliseconds; may be Infinity. Default: 15,000. */
+  /** How long to try, in milliseconds; may be Infinity. Default: 15,000. A call's `wait_ms` is added. */
   deadlineMs?: number | undefined
   /** Aborts the call. A request that was already sent may still take effect. */
   signal?: AbortSignal | undefined
@@ -136,11 +137,28 @@ export type Client = {
   subscribe(topic: string, options?: LiveOptions): Subscription
   subscribe(of: OfUser, options?: LiveOptions): Subscription<DirectMessage>
   subscribe(of: string | OfUser, options?: SubscribeOptions): Subscription
+  /**
+   * Runs a handler for each job of a queue, until the worker is stopped. It takes jobs, extends their leases, and
+   * finishes them.
+   * @throws {TypeError} if an argument is invalid, or the client is closed
+   */
+  work<Payload = unknown, Result = unknown>(
+    queue: string,
+    options: WorkOptions,
+    handler: Handler<Payload, Result>,
+  ): Worker
+  /**
+   * Waits until a job is done, through any outage.
+   * @returns what its handler returned
+   * @throws {CallError} `job_dead` with the job's last error, `job_dropped`, or `not_found`
+   */
+  result<Result = unknown>(queue: string, n: number, options?: ResultOptions): Promise<Result>
   /** The current value of the client's Lamport clock. */
   readonly clock: number
   /**
    * Accepts no more calls, ends all subscriptions, waits for the calls in flight (at most `graceMs`, default 5,000) and closes
-   * all connections. After that, the client does not keep the process alive.
+   * all connections. After that, the client does not keep the process alive. Workers are stopped first, within the same
+   * time, and calls are accepted until then.
    */
   close(graceMs?: number): Promise<void>
 }

@@ -58,9 +58,9 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
     client,
     logger,
     openRpc,
-    invokeFor: (key, noRoom, request) => {
+    invokeFor: (key, noRoom, request, beginWait) => {
       const discover = (): object => servedAt(openRpc, request)
-      return createInvoke({ client: access.clientFor(request), methods, discover, turns }, key, noRoom)
+      return createInvoke({ client: access.clientFor(request), methods, discover, turns }, key, noRoom, beginWait)
     },
     page: pageFiles,
     routes: [

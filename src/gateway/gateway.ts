@@ -17,6 +17,7 @@ import { servedAt } from './openrpc-server.ts'
 import { decodeRequests } from './request-text.ts'
 import { addRpcRoute, type RpcRouteOptions } from './rpc-route.ts'
 import { closeSilent } from './silence.ts'
+import { createWaits } from './waits.ts'
 
 export type GatewayOptions = {
   client: Client
@@ -54,8 +55,10 @@ export function createGateway(options: GatewayOptions): Gateway {
     if (isStopping) throw new HttpError(503, STOPPING)
   })
   decodeRequests(app)
+  const waits = createWaits()
   addRpcRoute(app, {
     invokeFor,
+    waits,
     onCalls: (count) => {
       calls += count
     },
@@ -82,6 +85,7 @@ export function createGateway(options: GatewayOptions): Gateway {
     close: async () => {
       isStopping = true
       events.close()
+      waits.close()
       await app.close()
     },
     cut: () => app.server.closeAllConnections(),

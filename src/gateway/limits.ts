@@ -15,6 +15,8 @@ export const HTTP_LIMITS = {
   lines: 64,
   /** Requests to /rpc in progress, including answered ones whose notifications are still running. */
   requests: 512,
+  /** Those of them that wait for a job. Further ones are answered at once. */
+  waits: 256,
   /** Calls in progress, notifications included. */
   calls: 10_000,
   /** The bodies of all requests in progress, in bytes. */

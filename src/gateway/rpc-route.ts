@@ -4,11 +4,12 @@ import { CallError } from '../client/client.ts'
 import { type ErrorCode, isRetriable } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { checkId } from '../protocol/names.ts'
-import { refusal } from '../rpc/calls.ts'
+import { type BeginWait, refusal } from '../rpc/calls.ts'
 import { answer, type Invoke, type RpcError, readMessage } from '../rpc/json-rpc.ts'
 import { type Budget, createBudget } from './budget.ts'
 import { HttpError } from './http-error.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import type { Waits } from './waits.ts'
 
 export type RpcRouteOptions = {
   /**
@@ -16,7 +17,8 @@ export type RpcRouteOptions = {
    * @param key its idempotency key, or null
    * @param noRoom returns an error if there is no room for another large result, otherwise null
    */
-  invokeFor(key: string | null, noRoom: () => CallError | null, request: FastifyRequest): Invoke
+  invokeFor(key: string | null, noRoom: () => CallError | null, request: FastifyRequest, beginWait: BeginWait): Invoke
+  waits: Waits
   /** Called with the number of calls in each request. */
   onCalls(count: number): void
 }
@@ -34,7 +36,7 @@ type Ticket = {
   holders: number
 }
 
-export function addRpcRoute(app: FastifyInstance, { invokeFor, onCalls }: RpcRouteOptions): void {
+export function addRpcRoute(app: FastifyInstance, { invokeFor, waits, onCalls }: RpcRouteOptions): void {
   const shares: Shares = {
     requests: createBudget(HTTP_LIMITS.requests),
     calls: createBudget(HTTP_LIMITS.calls),
@@ -68,7 +70,7 @@ export function addRpcRoute(app: FastifyInstance, { invokeFor, onCalls }: RpcRou
     ticket.calls = count
     ticket.holders++
     onCalls(count)
-    const invoke = invokeFor(key, () => ticket.noRoom, request)
+    const invoke = invokeFor(key, () => ticket.noRoom, request, waits.of(reply.raw))
     const { response, done } = answer(message, invoke, (bytes) => admitResult(shares.replies, ticket, bytes))
     void done.then(() => release(shares, ticket))
     const text = await response

@@ -1,5 +1,6 @@
 /** Turns JSON-RPC calls into requests to the cluster. */
 import { CallError, type CallOptions, type Client, type Data } from '../client/client.ts'
+import { waitOf } from '../client/waits.ts'
 import { isAboutPassword } from '../protocol/envelope.ts'
 import { type ErrorCode, isRetriable, readCode } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
@@ -21,6 +22,8 @@ export type CallsOptions = {
 }
 
 type NoRoom = () => CallError | null
+/** Asks whether a call may wait for so long. @returns a signal that ends the wait, or null if it may not */
+export type BeginWait = (waitMs: number) => AbortSignal | null
 
 /** The time limit of a call with a large reply. */
 const DEADLINE_MS = 15_000
@@ -34,8 +37,9 @@ const TOO_MANY = new CallError('unavailable', 'too many calls with large replies
  * Creates a function that calls services for one request.
  * @param key the idempotency key of the request, or null. In a batch, the calls get the keys key.0, key.1, …
  * @param noRoom returns an error if there is no room for another large result, otherwise null
+ * @param beginWait without it, and in a batch, `wait_ms` is taken as 0
  */
-export function createInvoke(options: CallsOptions, key: string | null, noRoom: NoRoom): Invoke {
+export function createInvoke(options: CallsOptions, key: string | null, noRoom: NoRoom, beginWait?: BeginWait): Invoke {
   const { client, methods, discover } = options
   const largeCall = createLargeCall(options, noRoom)
   return async (invocation) => {
@@ -51,8 +55,14 @@ export function createInvoke(options: CallsOptions, key: string | null, noRoom: 
       const { largeReplies, publishes } = methods.get(method) ?? {}
       // In one batch, the publications of unrelated callers would reach subscribers as an array.
       const alone = publishes && index === null ? { alone: true } : {}
+      const waitMs = waitOf(method, named.data)
+      const signal = waitMs > 0 && index === null ? beginWait?.(waitMs) : null
+      // A call that waits takes no turn, because a few idle workers would keep all turns.
+      if (signal) return { result: await client.call(method, named.data, { ...id, signal }) }
       const call = largeReplies ? largeCall : client.call
-      return { result: await call(method, named.data, { ...id, ...alone }) }
+      return {
+        result: await call(method, waitMs > 0 ? { ...named.data, wait_ms: 0 } : named.data, { ...id, ...alone }),
+      }
     } catch (error) {
       return { error: errorOf(error, invocation) }
     }

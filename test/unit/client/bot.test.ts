@@ -38,6 +38,8 @@ function fakeCluster(fail: (service: string, count: number) => CallError | null)
       if (error !== null) throw error
       return services[service]!(data)
     }) as Client['call'],
+    work: () => assert.fail('a bot does no jobs'),
+    result: () => assert.fail('a bot waits for no jobs'),
     subscribe: ((topic: string): Subscription => {
       const stream = createStream<Data>()
       streams.set(topic, stream)

@@ -1,0 +1,95 @@
+/**
+ * Sends the outcomes of a lease's jobs. A `queue.finish` is all or nothing, so one bad result or one lost job would spoil
+ * the work of all others. A refused request is therefore halved until the jobs at fault stand alone.
+ */
+import type { Data } from '../../protocol/envelope.ts'
+import { CallError } from '../error.ts'
+import type { Attempt, Outcome } from './job.ts'
+
+const MAX_FOLLOW_UPS = 1000
+/** The limit is 512 KiB as JSON, which is longer than MessagePack. */
+const MAX_BYTES = 320 * 1024
+/** These refusals are not about any one job. */
+const OF_ALL = ['not_found', 'key_refused', 'unauthorised']
+
+export type Finishing = {
+  /** Makes one request, and repeats it through any outage. */
+  finish(fields: Data): Promise<unknown>
+  /** Whether no job may be done after an earlier one that is not. */
+  isSerial: boolean
+  /** Called for each outcome that was refused. */
+  onRefused(refusal: CallError, job: Attempt): void
+}
+
+/** How many of these outcomes go into the next request: at least one. */
+export function countFitting(outcomes: readonly Outcome[]): number {
+  let bytes = 0
+  let followUps = 0
+  for (let i = 0; i < outcomes.length; i++) {
+    const outcome = outcomes[i]!
+    bytes += outcome.bytes
+    if (outcome.kind === 'done') followUps += outcome.send.length
+    if (i > 0 && (bytes > MAX_BYTES || followUps > MAX_FOLLOW_UPS)) return i
+  }
+  return outcomes.length
+}
+
+/** @returns whether all outcomes were accepted as they are */
+export async function finishAll(outcomes: readonly Outcome[], finishing: Finishing): Promise<boolean> {
+  const refusal = await attempt(outcomes, finishing)
+  if (refusal === null) return true
+  if (refusal.retriable || OF_ALL.includes(refusal.code)) {
+    for (const { kind, job } of outcomes) if (kind !== 'released') finishing.onRefused(refusal, job)
+  } else if (outcomes.length === 1) await failAlone(outcomes[0]!, refusal, finishing)
+  else {
+    const first = outcomes.slice(0, outcomes.length >> 1)
+    const second = outcomes.slice(first.length)
+    if (!finishing.isSerial)
+      return (await Promise.all([finishAll(first, finishing), finishAll(second, finishing)])).every(Boolean)
+    if (await finishAll(first, finishing)) return finishAll(second, finishing)
+    await finishAll(
+      second.map(({ job }) => job.released()),
+      finishing,
+    )
+  }
+  return false
+}
+
+/** Records the refusal of a job's outcome as its failure, if the job is still ours. */
+async function failAlone(outcome: Outcome, refusal: CallError, finishing: Finishing): Promise<void> {
+  if (outcome.kind === 'released') return
+  finishing.onRefused(refusal, outcome.job)
+  if (refusal.code === 'lease_lost') return
+  const what = outcome.kind === 'done' ? 'the result or a follow-up' : `the failure "${outcome.error.slice(0, 500)}"`
+  await attempt([outcome.job.failed(`${what} was refused: ${refusal.message}`)], finishing)
+}
+
+async function attempt(outcomes: readonly Outcome[], { finish }: Finishing): Promise<CallError | null> {
+  try {
+    await finish(fieldsOf(outcomes))
+    return null
+  } catch (error) {
+    if (error instanceof CallError) return error
+    throw error
+  }
+}
+
+function fieldsOf(outcomes: readonly Outcome[]): Data {
+  const lists: Record<'done' | 'failed' | 'released' | 'send', unknown[]> = {
+    done: [],
+    failed: [],
+    released: [],
+    send: [],
+  }
+  for (const outcome of outcomes) {
+    const { n } = outcome.job
+    if (outcome.kind === 'released') lists.released.push(n)
+    else if (outcome.kind === 'failed')
+      lists.failed.push({ n, error: outcome.error, delay_ms: outcome.delayMs, final: outcome.final })
+    else {
+      lists.done.push({ n, result: outcome.result })
+      for (const followUp of outcome.send) lists.send.push(followUp)
+    }
+  }
+  return Object.fromEntries(Object.entries(lists).filter(([, list]) => list.length > 0))
+}
