@@ -3,12 +3,12 @@
  * the work of all others. A refused request is therefore halved until the jobs at fault stand alone.
  */
 import type { Data } from '../../protocol/envelope.ts'
+import { LIMITS } from '../../protocol/limits.ts'
 import { CallError } from '../error.ts'
 import type { Attempt, Outcome } from './job.ts'
 
-const MAX_FOLLOW_UPS = 1000
-/** The limit is 512 KiB as JSON, which is longer than MessagePack. */
-const MAX_BYTES = 320 * 1024
+/** The limit is for JSON, which is longer than MessagePack. */
+const MAX_BYTES = 0.6 * LIMITS.chainBytes
 /** These refusals are not about any one job. */
 const OF_ALL = ['not_found', 'key_refused', 'unauthorised']
 
@@ -29,7 +29,7 @@ export function countFitting(outcomes: readonly Outcome[]): number {
     const outcome = outcomes[i]!
     bytes += outcome.bytes
     if (outcome.kind === 'done') followUps += outcome.send.length
-    if (i > 0 && (bytes > MAX_BYTES || followUps > MAX_FOLLOW_UPS)) return i
+    if (i > 0 && (bytes > MAX_BYTES || followUps > LIMITS.leaseJobs)) return i
   }
   return outcomes.length
 }

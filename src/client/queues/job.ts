@@ -1,6 +1,7 @@
 /** One attempt at a job: what its handler sees, and what comes of it. */
 import { encode } from '../../protocol/codec.ts'
 import type { Data } from '../../protocol/envelope.ts'
+import { LIMITS } from '../../protocol/limits.ts'
 import { CallError } from '../error.ts'
 import type { Job, SendOptions } from './types.ts'
 
@@ -35,7 +36,6 @@ export type Outcome = { job: Attempt; bytes: number } & (
 const ENTRY_BYTES = 32
 /** A follow-up is a line of its own. */
 const LINE_BYTES = 256
-const ERROR_LENGTH = 1024
 const NONE: readonly Data[] = []
 
 /** Signal and follow-ups are made when a handler asks for them, because they cost more than all the rest. */
@@ -97,7 +97,7 @@ export class Attempt implements Job {
 
   failed(thrown: unknown): Outcome {
     this.#hasEnded = true
-    const error = textOf(thrown).slice(0, ERROR_LENGTH).toWellFormed()
+    const error = textOf(thrown).slice(0, LIMITS.errorLength).toWellFormed()
     const outcome = { job: this, bytes: ENTRY_BYTES + Buffer.byteLength(error), kind: 'failed', error } as const
     if (!(thrown instanceof JobError)) return outcome
     const delayMs = typeof thrown.delayMs === 'number' ? Math.ceil(thrown.delayMs) : thrown.delayMs
@@ -111,7 +111,7 @@ export class Attempt implements Job {
 
 function sizeOf(value: unknown, what: string): number {
   try {
-    return encode(value).length
+    return encode(value, true).length
   } catch (error) {
     throw new CallError('bad_request', `${what} cannot be encoded: ${textOf(error)}`, false)
   }

@@ -1,9 +1,9 @@
 /** Waits for the end of a job. */
 import { pause } from '../../platform/base/waiting.ts'
 import { quote } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
 import { CallError } from '../error.ts'
 import type { Requests } from '../requests.ts'
-import { MAX_WAIT_MS } from '../waits.ts'
 import { insist, isEarly, pauseAfter } from './polling.ts'
 import type { ResultOptions } from './types.ts'
 
@@ -15,7 +15,7 @@ export async function resultOf(
 ): Promise<unknown> {
   for (let early = 0; ; ) {
     const sentAt = performance.now()
-    const { state, result, error } = await insist(call, 'queue.job', { queue, n, wait_ms: MAX_WAIT_MS }, { signal })
+    const { state, result, error } = await insist(call, 'queue.job', { queue, n, wait_ms: LIMITS.waitMs }, { signal })
     if (state === 'done') return result
     const job = `job ${n} of queue ${quote(queue)}`
     if (state === 'dropped') throw new CallError('job_dropped', `${job} was dropped`, false)

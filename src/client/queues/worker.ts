@@ -9,15 +9,15 @@ import { hostname } from 'node:os'
 import { onAbort, pause } from '../../platform/base/waiting.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import { quote } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
 import { CallError } from '../error.ts'
 import type { Requests } from '../requests.ts'
-import { LONGEST_TIMER_MS, MAX_WAIT_MS } from '../waits.ts'
+import { LONGEST_TIMER_MS } from '../waits.ts'
 import { textOf } from './job.ts'
 import { type Holder, Lease, type Taken } from './lease.ts'
 import { insist, isEarly, pauseAfter } from './polling.ts'
 import type { Handler, Worker, WorkOptions } from './types.ts'
 
-const MAX_TAKE = 1000
 /** Up to this concurrency, one take asks for all. Above it, for half, so that the next can be under way meanwhile. */
 const WHOLE_TAKE = 100
 /** How long a stopping worker waits for the cluster after its last handler has ended, and after its grace. */
@@ -32,7 +32,7 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
   checkArguments(queue, options, handler)
   const { call, complain } = context
   const { concurrency = 1, name = defaultName(), onError } = options
-  const most = Math.min(MAX_TAKE, Math.max(Math.min(concurrency, WHOLE_TAKE), Math.ceil(concurrency / 2)))
+  const most = Math.min(LIMITS.leaseJobs, Math.max(Math.min(concurrency, WHOLE_TAKE), Math.ceil(concurrency / 2)))
   const leases = new Set<Lease>()
   const stopping = new AbortController()
   const givenUp = new AbortController()
@@ -92,7 +92,7 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
     asked += max
     const sentAt = performance.now()
     try {
-      const data = { queue, max, wait_ms: MAX_WAIT_MS, worker: name }
+      const data = { queue, max, wait_ms: LIMITS.waitMs, worker: name }
       const taken = (await insist(call, 'queue.take', data, {
         signal: givenUp.signal,
         hurry: stopping.signal,
