@@ -9,10 +9,38 @@
  * - `publishPlain` is `publish` for one call at a time, which on Compasso needs no client library.
  * - `sum` sends the calls of one turn of the event loop in batches, and `sumAlone` sends a message for each call.
  */
-export type Operation = 'publish' | 'publishPlain' | 'spread' | 'sum' | 'sumAlone' | 'users' | 'chat' | 'relay'
+export type Operation =
+  | 'publish'
+  | 'publishPlain'
+  | 'spread'
+  | 'sum'
+  | 'sumAlone'
+  | 'users'
+  | 'chat'
+  | 'relay'
+  | QueueOperation
+
+/**
+ * - `job` ends when a job is confirmed, taken and finished. `pipeline` does the same for a job and its follow-up.
+ * - `handOver` is `job`, but its time ends when the worker has the job.
+ * - `publishQueued` is `publish` to a channel that has a queue and no worker.
+ */
+type QueueOperation = 'job' | 'handOver' | 'pipeline' | 'publishQueued'
+
+/** The result of a call of which only a part is timed. */
+export class Took {
+  readonly ms: number
+
+  constructor(ms: number) {
+    this.ms = ms
+  }
+}
 
 /** One client with its own connection. Each function makes the i-th call, and its promise settles when the call is answered. */
-export type Connection = Partial<Record<Operation, (i: number) => Promise<unknown>>>
+export type Connection = Partial<Record<Operation, (i: number) => Promise<unknown>>> & {
+  /** The number of outputs of `pipeline` so far that were not the first of their job. */
+  doubled?(): number
+}
 
 /** A client that writes durably during a failover. It is connected to a process that the fault spares. */
 export type Writer = {

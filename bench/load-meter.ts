@@ -18,7 +18,11 @@ export type LoadSample = Load & {
   others: number
 }
 
-export type LoadMeter = { measure(seconds: number): Promise<LoadSample>; stop(): Promise<void> }
+export type LoadMeter = {
+  /** @param wanted the number of calls in flight, if it is not that of the work */
+  measure(seconds: number, wanted?: number): Promise<LoadSample>
+  stop(): Promise<void>
+}
 
 /** The most bytes in flight. With long messages, it reduces the number of calls in flight. */
 const MAX_BYTES_IN_FLIGHT = 16 << 20
@@ -29,7 +33,6 @@ const LISTENING_PROCESSES = 3
 
 export async function startLoad(work: LoadWork, system: System, bytes: number): Promise<LoadMeter> {
   const { operation, connections = 1, listeners = 0 } = work
-  const inFlight = Math.max(1, Math.min(work.inFlight, Math.floor(MAX_BYTES_IN_FLIGHT / bytes)))
   const hasLongMessages = work.bytes !== undefined
   const limit = hasLongMessages ? { calls: Math.floor(MAX_BYTES_IN_ROUND / bytes) } : {}
   const client = await startLoader(system, bytes)
@@ -42,7 +45,8 @@ export async function startLoad(work: LoadWork, system: System, bytes: number): 
   const heard = async (): Promise<number> => sum(await Promise.all(hearing.map((loader) => loader.heard())))
   const listenerPids = Object.fromEntries(hearing.map(({ pid }, i) => [`subscribers-${i + 1}`, pid]))
   return {
-    async measure(seconds) {
+    async measure(seconds, wanted = work.inFlight) {
+      const inFlight = Math.max(1, Math.min(wanted, Math.floor(MAX_BYTES_IN_FLIGHT / bytes)))
       // What the previous system left in the kernel's cache must not be written during this one's round.
       if (hasLongMessages) await promisify(execFile)('sync', ['--file-system', tmpdir()])
       const pids = { ...system.pids(), client: client.pid, ...listenerPids }

@@ -27,6 +27,8 @@ export type Load = {
   error?: string
   p50: number
   p99: number
+  /** For a pipeline, the doubled outputs of this round and all earlier ones. */
+  doubled?: number
 }
 
 const CONNECTING_AT_ONCE = 50
@@ -63,7 +65,13 @@ const run = async (job: Job): Promise<Load | Outage | number | null> => {
   const calls = connections.slice(0, job.connections).map((connection) => connection[job.operation]!)
   const call = (i: number, lane: number) => calls[lane % calls.length]!(i)
   const { latencies, ...rest } = await measureCalls(call, job.inFlight, job.seconds, job.calls)
-  return { ...rest, p50: percentile(latencies, 0.5), p99: percentile(latencies, 0.99) }
+  const doubled = connections[0]!.doubled?.()
+  return {
+    ...rest,
+    p50: percentile(latencies, 0.5),
+    p99: percentile(latencies, 0.99),
+    ...(doubled !== undefined && { doubled }),
+  }
 }
 
 process.on('message', (job: Job) => {

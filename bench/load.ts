@@ -1,4 +1,5 @@
 /** Keeps a number of calls in flight for some time, and measures how long each takes. */
+import { Took } from './driver.ts'
 
 export type Measured = {
   perSecond: number
@@ -36,8 +37,8 @@ export async function measureCalls(
       const again = (): void => {
         const at = performance.now()
         if (at >= end || next >= most) return resolve()
-        const done = (): void => {
-          if (calls < MAX_LATENCIES) latencies[calls] = performance.now() - at
+        const done = (result: unknown): void => {
+          if (calls < MAX_LATENCIES) latencies[calls] = result instanceof Took ? result.ms : performance.now() - at
           calls++
           again()
         }

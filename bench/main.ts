@@ -5,7 +5,7 @@
 import { availableParallelism, cpus } from 'node:os'
 import { cleanUp, cleanUpOnSignals, isEnding } from './cleanup.ts'
 import { type Options, readOptions, USAGE, UsageError } from './options.ts'
-import { describe, describeVersions, type Row } from './report.ts'
+import { describe, describeVersions, doubledIn, type Row } from './report.ts'
 import { run } from './run.ts'
 
 const say = (text: string): void => {
@@ -29,7 +29,7 @@ async function main(options: Options): Promise<void> {
   if (options.peers && !options.json) console.log(`peers: ${describeVersions(versions)}`)
   if (options.json) console.log(JSON.stringify({ machine, versions, filesAreEqual, failed, rows }, null, 2))
   else console.log(`files of all servers: ${filesAreEqual ? 'equal' : 'DIFFERENT'}`)
-  if (!filesAreEqual || failed.length > 0) process.exitCode = 1
+  if (!filesAreEqual || failed.length > 0 || rows.some(doubledIn)) process.exitCode = 1
 }
 
 cleanUpOnSignals()

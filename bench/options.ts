@@ -1,18 +1,20 @@
 /** The command line of `npm run bench`. */
 import { parseArgs } from 'node:util'
-import { FAILOVER_WORKS, WORKS } from './works.ts'
+import { BACKLOG_WORKS, FAILOVER_WORKS, WORKS } from './works.ts'
 
 export const USAGE = `usage: npm run bench -- [options]
 
   --work publish,sum-1,…   what to measure; by default all works below;
-                           failover stands for ${FAILOVER_WORKS.join(', ')}
+                           failover stands for ${FAILOVER_WORKS.join(', ')};
+                           backlog stands for ${BACKLOG_WORKS.join(', ')}
   --against REVISION       also measures another version of this repository, in turns; prints ratios
   --engines                also measures Compasso on three nodes of etcd and of RabbitMQ; prints ratios
-  --peers                  also measures RabbitMQ, NATS, Redis, Moleculer and etcd, if they are installed
+  --peers                  also measures RabbitMQ, NATS, Redis, BullMQ, Moleculer and etcd, if they are installed
                            (bench/install-peers.sh); prints ratios. NATS 2.10 or newer is also measured as
                            "NATS sync", with sync_interval: always
   --servers 1,3,5          numbers of servers (3)
-  --history 0,1,5          millions of events that exist before the measurement (0)
+  --history 0,1,5          millions of events that exist before the measurement, such as 0.5 (0);
+                           for backlog, millions of waiting jobs, and at least 0.1
   --bytes 100,4096         lengths of messages, 20 to 65536 (100); publish-16k and publish-64k have their own
   --rounds N               how often each work is measured (3)
   --seconds N              length of a round (4); publish-16k and publish-64k end theirs after 256 MiB
@@ -41,14 +43,20 @@ export type Options = {
 /** An invalid command line; the message is for the user. */
 export class UsageError extends Error {}
 
+const GROUPS = new Map([
+  ['failover', FAILOVER_WORKS],
+  ['backlog', BACKLOG_WORKS],
+])
+
 export function readOptions(args: string[]): Options {
   const { values } = parse(args)
   const numbers = (name: keyof typeof values, fallback: number, least: number, most: number): number[] => {
     const texts = String(values[name] ?? fallback).split(',')
-    const isRight = (text: string): boolean => /^\d+$/.test(text) && Number(text) >= least && Number(text) <= most
+    const [kind, form] = name === 'history' ? ['numbers', /^\d+(\.\d{1,3})?$/] : ['whole numbers', /^\d+$/]
+    const isRight = (text: string): boolean => form.test(text) && Number(text) >= least && Number(text) <= most
     const wrong = texts.find((text) => !isRight(text))
     if (wrong === undefined) return texts.map(Number)
-    throw new UsageError(`--${name} takes whole numbers from ${least} to ${most}, got ${JSON.stringify(wrong)}`)
+    throw new UsageError(`--${name} takes ${kind} from ${least} to ${most}, got ${JSON.stringify(wrong)}`)
   }
   const number = (...limits: Parameters<typeof numbers>): number => {
     const [value, ...more] = numbers(...limits)
@@ -56,7 +64,7 @@ export function readOptions(args: string[]): Options {
     throw new UsageError(`--${limits[0]} takes one number`)
   }
   const named = values.work?.split(',') ?? Object.keys(WORKS)
-  const works = named.flatMap((key) => (key === 'failover' ? FAILOVER_WORKS : key))
+  const works = named.flatMap((key) => GROUPS.get(key) ?? key)
   const unknown = works.find((key) => !(key in WORKS))
   if (unknown !== undefined)
     throw new UsageError(`there is no work ${JSON.stringify(unknown)}; one of ${Object.keys(WORKS).join(', ')}`)

@@ -7,10 +7,20 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Bar, drawBars, type Panel } from './chart.ts'
 import { PEER_NAMES } from './peers/peers.ts'
-import { describeVersions, figure, hasNoMedian, NO_ANSWER, NOISE, type Row, type Setting } from './report.ts'
+import {
+  againstBase,
+  describeVersions,
+  doubledIn,
+  figure,
+  hasNoMedian,
+  NO_ANSWER,
+  NOISE,
+  type Row,
+  type Setting,
+} from './report.ts'
 import { root } from './revision.ts'
 import { spreadOf } from './statistics.ts'
-import { FAILOVER_WORKS, ownBytesOf, WORKS } from './works.ts'
+import { BACKLOG_WORKS, FAILOVER_WORKS, ownBytesOf, usesQueues, WORKS } from './works.ts'
 
 type Name = keyof Setting
 type Results = { rows: Row[]; versions?: Record<string, string> }
@@ -74,7 +84,10 @@ const isPeer = ({ system }: Row): boolean => PEER_NAMES.includes(system)
 /** Compasso's rows for each work, from the last run that measured several values of this setting. */
 function series(name: Name): Row[][] {
   const own = runs.map((rows) =>
-    rows.filter((row) => row.system === 'this' && ownBytesOf(row.work) === undefined && isUsual(row, name)),
+    rows.filter(
+      (row) =>
+        row.system === 'this' && !usesQueues(row.work) && ownBytesOf(row.work) === undefined && isUsual(row, name),
+    ),
   )
   const rows = own.findLast((some) => new Set(some.map((row) => row[name])).size > 1) ?? []
   return worksIn(rows)
@@ -123,6 +136,31 @@ function failover(groups: readonly Row[][]): string {
   return withRounds(table(['fault', 'Compasso', ...peers], lines), groups.flat())
 }
 
+/** The works with queues that are compared with Compasso itself, or with nothing. */
+function queueCosts(rows: readonly Row[]): string {
+  const lines = rows.map((row) => {
+    const { base, unit } = row
+    const compared =
+      base === undefined
+        ? ['', `${doubledIn(row)} doubled outputs`]
+        : [`${base.name}: ${figure(base.value.median, unit)}`, againstBase(row)]
+    return [titled(row), shown(row), ...compared]
+  })
+  return withRounds(table(['work', 'median', 'compared with', 'result'], lines), rows)
+}
+
+/** The largest backlog of the last run that measured one. */
+function backlog(): string {
+  const measured = runs.map((rows) => rows.filter(({ work }) => BACKLOG_WORKS.includes(work)))
+  const last = measured.findLast((rows) => rows.length > 0)?.at(-1)
+  if (last === undefined) return ''
+  const rows = measured
+    .findLast((some) => some.length > 0)!
+    .filter((row) => NAMES.every((name) => row[name] === last[name]))
+  const setting = `${LABELS.history(last.history)} jobs of ${LABELS.bytes(last.bytes)} wait on ${LABELS.servers(last.servers)}`
+  return `${queueCosts(rows)}${setting}.\n`
+}
+
 function whereCpuGoes(groups: readonly Row[][]): string {
   const lines = groups.flatMap((group) => {
     const [row] = group
@@ -168,12 +206,16 @@ function draw(file: string, title: string, panels: readonly Panel[]): void {
   if (panels.length > 0) writeFileSync(join(DOCS, file), drawBars(title, panels))
 }
 
-const usual = usualRows()
+const usual = usualRows().filter((rows) => !usesQueues(rows[0]!.work))
+const queued = usualRows().filter((rows) => usesQueues(rows[0]!.work) && !BACKLOG_WORKS.includes(rows[0]!.work))
 const isFailover = (rows: readonly Row[]): boolean => FAILOVER_WORKS.includes(rows[0]!.work)
 const compared = usual.filter((rows) => rows.some(isPeer) && !isFailover(rows))
 const sections = {
   peers: besidePeers(compared),
   failover: failover(usual.filter(isFailover)),
+  jobs: besidePeers(queued.filter((rows) => rows.some(isPeer))),
+  queues: queueCosts(queued.map((rows) => rows[0]!).filter((row) => (row.base ?? doubledIn(row)) !== undefined)),
+  backlog: backlog(),
   cpu: whereCpuGoes(usual),
   ...Object.fromEntries(NAMES.map((name) => [name, growth(name)])),
 }

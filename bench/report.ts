@@ -22,6 +22,8 @@ export type Row = Setting & {
   /** How many times better the first system is than this one, compared round by round, if that can be said. */
   ratio?: Spread
   rounds: Sample[]
+  /** What Compasso does without this work's queue, and this row's figure as a multiple of that, round by round. */
+  base?: { name: string; value: Spread; multiple: Spread }
 }
 
 /** If other processes used more cores than this, the report mentions it. */
@@ -57,6 +59,22 @@ export function rowsOf(
   })
 }
 
+export function withBase(row: Row, name: string, samples: readonly Sample[]): Row {
+  const value = spreadOf(samples.map((sample) => sample.value))
+  const multiple = spreadOf(row.rounds.map((sample, round) => sample.value / samples[round]!.value))
+  return { ...row, base: { name, value, multiple } }
+}
+
+/** Memory and seconds are compared by their difference, because most of them is the same in any cluster. */
+export function againstBase({ value, unit, base }: Row): string {
+  if (unit !== 'MB' && unit !== 's') return `× ${base!.multiple.median.toFixed(2)}`
+  const more = value.median - base!.value.median
+  return `${figure(Math.abs(more), unit)} ${unit} ${more < 0 ? 'less' : 'more'}`
+}
+
+/** The doubled outputs of a pipeline in all rounds; undefined for other works. */
+export const doubledIn = ({ rounds }: Row): number | undefined => rounds.at(-1)?.load?.doubled
+
 /** The report's lines about one work. */
 export function describe(rows: readonly Row[]): string {
   const width = Math.max(...rows.map(({ system }) => system.length))
@@ -65,7 +83,9 @@ export function describe(rows: readonly Row[]): string {
     const spread = `(${figure(value.low, unit)} to ${figure(value.high, unit)})`
     const compared = ratio && `  × ${ratio.median.toFixed(2)} (${ratio.low.toFixed(2)} to ${ratio.high.toFixed(2)})`
     const result = hasNoMedian(row) ? NO_ANSWER : `${figure(value.median, unit)} ${unit}  ${spread}${compared ?? ''}`
-    const details = [...describeLoad(row), ...describeFailover(row)].map((line) => `\n  ${' '.repeat(width)}  ${line}`)
+    const details = [...describeQueues(row), ...describeLoad(row), ...describeFailover(row)].map(
+      (line) => `\n  ${' '.repeat(width)}  ${line}`,
+    )
     return `  ${system.padEnd(width)}  ${result}${details.join('')}`
   })
   return [rows[0]!.title, ...lines].join('\n')
@@ -77,6 +97,13 @@ export const describeVersions = (versions: Readonly<Record<string, string>>): st
 
 export const describeSample = (sample: Sample, unit: Unit): string =>
   isUnanswered(sample) ? NO_ANSWER : `${figure(sample.value, unit)} ${unit}`
+
+function describeQueues(row: Row): string[] {
+  const { base, unit } = row
+  if (base !== undefined)
+    return [`against ${base.name} (${figure(base.value.median, unit)} ${unit}): ${againstBase(row)}`]
+  return doubledIn(row) === undefined ? [] : [`doubled outputs: ${doubledIn(row)}`]
+}
 
 function describeFailover({ rounds, unit }: Row): string[] {
   if (unit === 'views') return [`${sum(rounds.map(({ value }) => value))} in all rounds together`]

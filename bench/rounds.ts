@@ -14,7 +14,12 @@ export type RoundOptions = {
   /** The length of each round of load. */
   seconds: number
   warmUpSeconds: number
+  /** The number of calls in flight during the warm-up, if it is not that of the work. */
+  warmUpInFlight?: number
 }
+
+/** For works other than load and failover, the system is a cluster of Compasso. */
+export type Turn = { system: System; work: Work }
 
 type Meter = { measure(round: number): Promise<Sample>; stop(): Promise<void> }
 
@@ -25,29 +30,27 @@ export function unitOf(work: Work): Unit {
 }
 
 /**
- * @param systems for works other than load and failover, only clusters of Compasso
  * @param bytes length of a message
  * @param progress called after each round
- * @returns the samples of each system, one per round
+ * @returns the samples of each turn, one per round
  */
 export async function measureWork(
-  work: Work,
-  systems: readonly System[],
+  turns: readonly Turn[],
   bytes: number,
   options: RoundOptions,
   progress: (system: System, round: number, sample: Sample) => void,
 ): Promise<Sample[][]> {
-  const samples: Sample[][] = systems.map(() => [])
+  const samples: Sample[][] = turns.map(() => [])
   const meters: Meter[] = []
   try {
-    for (const system of systems) meters.push(await startMeter(work, system, bytes, options))
+    for (const { system, work } of turns) meters.push(await startMeter(work, system, bytes, options))
     for (let round = 1; round <= options.rounds; round++) {
       // The order changes with each round, so that no system is always first.
-      const order = round % 2 === 1 ? systems.keys() : [...systems.keys()].reverse()
+      const order = round % 2 === 1 ? turns.keys() : [...turns.keys()].reverse()
       for (const index of order) {
         const sample = await meters[index]!.measure(round)
         samples[index]!.push(sample)
-        progress(systems[index]!, round, sample)
+        progress(turns[index]!.system, round, sample)
       }
     }
   } finally {
@@ -57,6 +60,7 @@ export async function measureWork(
 }
 
 async function startMeter(work: Work, system: System, bytes: number, options: RoundOptions): Promise<Meter> {
+  if ('figure' in work) throw new Error('a backlog is not measured in turns')
   if (!('operation' in work)) {
     const measure = async (round: number): Promise<Sample> => {
       if ('measure' in work) return { value: await work.measure(system as Cluster, round, options.seconds) }
@@ -66,7 +70,7 @@ async function startMeter(work: Work, system: System, bytes: number, options: Ro
     return { measure, stop: async () => {} }
   }
   const { measure, stop } = await startLoad(work, system, bytes)
-  await measure(options.warmUpSeconds)
+  await measure(options.warmUpSeconds, options.warmUpInFlight)
   return {
     async measure() {
       const load = await measure(options.seconds)

@@ -1,20 +1,15 @@
 /** Runs the benchmark: every work in every setting, on all systems. */
-import { ENGINES, type TestLog } from '../test/support/engines.ts'
-import { atEnd, isEnding } from './cleanup.ts'
-import { type Cluster, createCluster } from './cluster.ts'
-import { startLoader } from './loader.ts'
+import { isEnding } from './cleanup.ts'
+import type { Cluster } from './cluster.ts'
+import { fill, MILLION, startClusters } from './clusters.ts'
 import type { Options } from './options.ts'
 import { startPeers } from './peers/peers.ts'
-import { describeSample, figure, type Row, rowsOf, type Setting } from './report.ts'
+import { hasQueues, type Measured, measureBacklogWorks, measureQueueLoad } from './queues/run.ts'
+import { describeSample, type Row, rowsOf, type Setting } from './report.ts'
 import { buildRevision, root } from './revision.ts'
 import { measureWork, unitOf } from './rounds.ts'
 import type { System } from './system.ts'
-import { ownBytesOf, WORKS } from './works.ts'
-
-const LOG_NODES = 3
-const MILLION = 1_000_000
-/** The time limit for publishing a million events: even the slowest machine worth measuring manages a thousand per second. */
-const FILL_SECONDS_PER_MILLION = 1000
+import { BACKLOG_WORKS, ownBytesOf, usesQueues, WORKS } from './works.ts'
 
 export type Listener = {
   /** Takes messages about progress. */
@@ -41,55 +36,59 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
     failed: [],
     versions: Object.fromEntries(peers.map(({ name, version }) => [name, version])),
   }
+  /** A work that fails does not end the run. */
+  const attempt = async (key: string, measure: () => Promise<Row[]>): Promise<void> => {
+    try {
+      const rows = await measure()
+      for (const work of new Set(rows.map((row) => row.work))) found(rows.filter((row) => row.work === work))
+    } catch (error) {
+      if (isEnding()) throw error
+      outcome.failed.push(`${key}: ${error instanceof Error ? error.message : error}`)
+      say(`could not be measured: ${outcome.failed.at(-1)}`)
+    }
+  }
+  const plainWorks = options.works.filter((key) => !usesQueues(key))
   const measureAll = async (setting: Setting, clusters: readonly Cluster[]): Promise<void> => {
-    for (const key of options.works) {
+    for (const key of plainWorks) {
       // A work with its own length is measured only once.
       if (ownBytesOf(key) !== undefined && setting.bytes !== options.bytes[0]) continue
       const bytes = ownBytesOf(key) ?? setting.bytes
-      try {
-        const rows = await measureOne(key, { ...setting, bytes }, [...clusters, ...peers], options, say)
-        if (rows.length > 0) found(rows)
-      } catch (error) {
-        if (isEnding()) throw error
-        outcome.failed.push(`${key}: ${error instanceof Error ? error.message : error}`)
-        say(`could not be measured: ${outcome.failed.at(-1)}`)
-      }
+      await attempt(key, () => measureOne(key, { ...setting, bytes }, [...clusters, ...peers], options, say))
     }
   }
-  for (const servers of options.servers) {
-    const clusters: Cluster[] = []
-    for (const { name, root } of versions) clusters.push(await createCluster(name, root, servers))
-    const logs = options.engines ? await startLogs(say) : []
-    for (const [name, log] of logs) clusters.push(await createCluster(name, root, servers, log))
-    for (const cluster of clusters) await cluster.start()
+  for (const servers of plainWorks.length > 0 ? options.servers : []) {
+    const { clusters, stop } = await startClusters(versions, servers, options.engines, say)
     let kept = 0
     for (const history of options.history) {
-      for (const cluster of clusters) await fill(cluster, (history - kept) * MILLION, say)
+      for (const cluster of clusters) await fill(cluster, Math.round((history - kept) * MILLION), say)
       kept = history
       for (const bytes of options.bytes) await measureAll({ servers, history, bytes }, clusters)
     }
-    for (const cluster of clusters) {
-      outcome.filesAreEqual &&= await cluster.filesAreEqual()
-      await cluster.stop()
-    }
-    for (const [, log] of logs) await log.stop()
+    if (!(await stop())) outcome.filesAreEqual = false
+  }
+
+  const queueWorks = options.works.filter(usesQueues)
+  if (queueWorks.length === 0) return outcome
+  for (const version of versions.filter((one) => !hasQueues(one)))
+    say(`${version.name} has no queues, so it is left out of ${queueWorks.join(', ')}`)
+  const bench = { versions: versions.filter(hasQueues), peers, options, say }
+  const rowsIn = ({ rows, filesAreEqual }: Measured): Row[] => {
+    outcome.filesAreEqual &&= filesAreEqual
+    return rows
+  }
+  for (const setting of settingsOf(options)) {
+    for (const key of queueWorks.filter((one) => !BACKLOG_WORKS.includes(one)))
+      await attempt(key, () => measureQueueLoad(key, setting, bench).then(rowsIn))
+    if (queueWorks.some((key) => BACKLOG_WORKS.includes(key)))
+      await attempt('backlog', () => measureBacklogWorks(setting, bench).then(rowsIn))
   }
   return outcome
 }
 
-/** Starts an empty log of each kind that is installed. */
-async function startLogs(say: Listener['say']): Promise<[name: string, log: TestLog][]> {
-  const logs: [string, TestLog][] = []
-  for (const { name, isMissing, startLog } of ENGINES.filter(({ name }) => name !== 'built-in')) {
-    const reason = isMissing()
-    say(reason ? `the engine ${name} is left out: ${reason}` : `starting ${LOG_NODES} nodes of ${name}`)
-    if (reason) continue
-    const log = await startLog(LOG_NODES)
-    atEnd(log.stop)
-    logs.push([name, log])
-  }
-  return logs
-}
+const settingsOf = (options: Options): Setting[] =>
+  options.servers.flatMap((servers) =>
+    options.history.flatMap((history) => options.bytes.map((bytes) => ({ servers, history, bytes }))),
+  )
 
 /** @returns one row for each system that supports the work; none if there are too few servers */
 async function measureOne(
@@ -103,21 +102,10 @@ async function measureOne(
   if ('leastServers' in work && setting.servers < work.leastServers!) return []
   const unit = unitOf(work)
   const systems = all.filter(({ works }) => works?.includes(key) ?? true)
-  const samples = await measureWork(work, systems, setting.bytes, options, ({ name }, round, sample) =>
+  const turns = systems.map((system) => ({ system, work }))
+  const samples = await measureWork(turns, setting.bytes, options, ({ name }, round, sample) =>
     say(`${key}, ${name}, round ${round} of ${options.rounds}: ${describeSample(sample, unit)}`),
   )
   const names = systems.map(({ name }) => name)
   return rowsOf(key, work, setting, names, samples)
-}
-
-/** Publishes this many events, as the history that exists before a measurement. */
-async function fill(cluster: Cluster, events: number, say: Listener['say']): Promise<void> {
-  if (events <= 0) return
-  say(`${cluster.name}: publishing ${figure(events, 'per second')} events as history`)
-  const loader = await startLoader(cluster, 100)
-  const seconds = (events / MILLION) * FILL_SECONDS_PER_MILLION
-  const load = await loader.load({ operation: 'publish', inFlight: 5000, connections: 1, seconds, calls: events })
-  await loader.stop()
-  if (load.calls < events) throw new Error(`only ${load.calls} of ${events} events were published: ${load.error}`)
-  say(`${cluster.name}: the history took ${figure(load.seconds, 's')} s`)
 }

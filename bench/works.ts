@@ -19,6 +19,10 @@ export type LoadWork = {
   listeners?: number
   /** The length of its messages, whatever `--bytes` says. */
   bytes?: number
+  /** Whether it makes a queue, and so needs a cluster of its own. */
+  queues?: true
+  /** For a work with queues: the work without queues that it is compared with. */
+  base?: string
 }
 
 /** A measurement other than load, for clusters of Compasso only. */
@@ -33,7 +37,16 @@ export type LifeWork = {
 /** The time from a fault until a new write is confirmed. For Compasso, the write is a `login`. */
 export type FailoverWork = { title: string; unit: 'ms'; fault: Fault; leastServers: number }
 
-export type Work = LoadWork | LifeWork | FailoverWork
+/** A figure of a cluster that has `--history` million waiting jobs. @param base what it is compared with */
+export type BacklogWork = {
+  title: string
+  unit: Unit
+  figure: 'memory' | 'start' | 'recover' | 'drain'
+  base: string
+  queues: true
+}
+
+export type Work = LoadWork | LifeWork | FailoverWork | BacklogWork
 
 const failover = (what: string, signal: Fault['signal'], withRef: boolean): FailoverWork => ({
   title: `${what}, until a write is confirmed`,
@@ -47,6 +60,14 @@ const long = (kib: number): LoadWork => ({
   operation: 'publish',
   inFlight: (16 * 1024) / kib,
   bytes: kib * 1024,
+})
+
+const backlog = (figure: BacklogWork['figure'], what: string, unit: Unit, base = 'no queue'): BacklogWork => ({
+  title: `backlog: ${what}`,
+  unit,
+  figure,
+  base,
+  queues: true,
 })
 
 export const WORKS: Readonly<Record<string, Work>> = {
@@ -99,9 +120,29 @@ export const WORKS: Readonly<Record<string, Work>> = {
     unit: 'views',
     measure: viewsUnderLoad,
   },
-  // These come last, because they leave gigabytes that `catch-up` would have to copy.
+  // These come last on their cluster, because they leave gigabytes that `catch-up` would have to copy.
   'publish-16k': long(16),
   'publish-64k': long(64),
+  jobs: { title: 'whole jobs, 1,000 in flight', operation: 'job', inFlight: 1000, queues: true },
+  'jobs-1': {
+    title: 'from enqueue to a waiting worker, p50',
+    operation: 'handOver',
+    inFlight: 1,
+    queues: true,
+    base: 'publish-1',
+  },
+  'publish-queue': {
+    title: 'durable publish with a queue on its channel',
+    operation: 'publishQueued',
+    inFlight: 1000,
+    queues: true,
+    base: 'publish',
+  },
+  pipeline: { title: 'jobs through two steps, 1,000 in flight', operation: 'pipeline', inFlight: 1000, queues: true },
+  'backlog-memory': backlog('memory', 'memory of a server', 'MB'),
+  'backlog-start': backlog('start', 'start of the cluster', 's'),
+  'backlog-recover': backlog('recover', 'kill -9 of a server, until it is a member again', 's'),
+  'backlog-drain': backlog('drain', 'jobs taken and finished', 'per second', 'a short queue'),
 }
 
 /** The length of the work's messages, if it has its own. */
@@ -109,3 +150,8 @@ export const ownBytesOf = (key: string): number | undefined => (WORKS[key] as Pa
 
 /** The works that `--work failover` stands for. */
 export const FAILOVER_WORKS = Object.keys(WORKS).filter((key) => 'fault' in WORKS[key]!)
+
+/** The works that `--work backlog` stands for. */
+export const BACKLOG_WORKS = Object.keys(WORKS).filter((key) => 'figure' in WORKS[key]!)
+
+export const usesQueues = (key: string): boolean => 'queues' in WORKS[key]!

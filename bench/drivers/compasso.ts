@@ -7,6 +7,7 @@ import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { connectSocket } from '../../src/platform/net/libzmq/sockets.ts'
 import { HeardBack, type OpenDriver } from '../driver.ts'
 import { textsOf } from '../texts.ts'
+import { type Call, connectJobs, connectPipeline } from './compasso-jobs.ts'
 import { publisherOn } from './plain.ts'
 
 /** @param root a compiled checkout of the version */
@@ -59,8 +60,13 @@ export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, pr
     }
   }
 
+  const callOf = (): Call => connect({ broker }).call as Call
+
   return {
     async connect(operation) {
+      if (operation === 'job' || operation === 'handOver') return connectJobs(callOf, bytes)
+      if (operation === 'pipeline') return connectPipeline(callOf, bytes)
+      if (operation === 'publishQueued') await (first.call as Call)('queue.set', { queue: channel, from: 'last' })
       if (operation === 'publishPlain') {
         const socket = new zeromq.Request()
         socket.connect(broker)
@@ -75,6 +81,7 @@ export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, pr
       await users()
       return {
         publish: (i) => publishTo(channel, i),
+        publishQueued: (i) => publishTo(channel, i),
         async spread(i) {
           spreading ??= makeChannels(Array.from({ length: CHANNELS }, (_, number) => `bench-${number}`))
           await spreading

@@ -1,13 +1,16 @@
 /** The driver for NATS: JetStream for stored messages, core NATS for requests and for messages that are not stored. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connect, StorageType } from 'nats'
+import { AckPolicy, connect, RetentionPolicy, StorageType } from 'nats'
 import { HeardBack } from '../../dist/bench/driver.js'
 import { answer, sumsThrough } from '../../dist/bench/peers/sum.js'
+import { followJobs } from '../../dist/bench/queues/jobs.js'
 import { textsOf } from '../../dist/bench/texts.js'
 
 const KEPT = 'kept.messages'
 const RELAYED = 'relayed.messages'
 const FAILOVER = 'failover'
+const JOBS = `jobs-${process.pid}`
+const PULLED = Number(process.env.NP ?? 1000)
 const PATIENCE_MS = 30_000
 /** The client's README advises `noAsyncTraces` for the speed of requests and of JetStream, in its table of options. */
 const OPTIONS = { noAsyncTraces: true, timeout: PATIENCE_MS }
@@ -20,7 +23,8 @@ export async function open({ server }, bytes) {
   const join = () => connect({ servers: server, ...OPTIONS })
   await makeStream(await join(), 'bench', KEPT)
   return {
-    async connect() {
+    async connect(operation) {
+      if (operation === 'job' || operation === 'handOver') return connectJobs(join, bytes)
       const connection = await join()
       const stream = connection.jetstream({ timeout: PATIENCE_MS })
       const back = new HeardBack()
@@ -71,6 +75,30 @@ export async function open({ server }, bytes) {
   }
 }
 
+/** A pull consumer with three replicas. Each job has its own ack, as several workers need, and the ack is confirmed. */
+async function connectJobs(join, bytes) {
+  await makeStream(await join(), JOBS, JOBS)
+  const sender = (await join()).jetstream({ timeout: PATIENCE_MS })
+  const enqueue = (payload) => sender.publish(JOBS, Buffer.from(JSON.stringify(payload)))
+  const { operations, taken, finished } = followJobs(bytes, enqueue)
+  const worker = await join()
+  const manager = await worker.jetstreamManager({ timeout: PATIENCE_MS })
+  await manager.consumers.add(JOBS, {
+    durable_name: JOBS,
+    ack_policy: AckPolicy.Explicit,
+    num_replicas: 3,
+    max_ack_pending: -1,
+  })
+  const callback = (message) => {
+    const { id } = message.json()
+    taken(id)
+    void message.ackAck({ timeout: PATIENCE_MS }).then(() => finished(id))
+  }
+  const consumer = await worker.jetstream({ timeout: PATIENCE_MS }).consumers.get(JOBS, JOBS)
+  await consumer.consume({ max_messages: PULLED, callback })
+  return operations
+}
+
 /** Waits until all replicas of the stream are up to date, and its leader is not the first server, which clients use. */
 async function findLeader(connection) {
   const ask = async (what) => (await connection.request(`$JS.API.STREAM.${what}.${FAILOVER}`)).json()
@@ -87,7 +115,13 @@ async function findLeader(connection) {
 
 /** Creates a stream that is stored on the disks of three servers. It takes a while until they have elected a leader. */
 async function makeStream(connection, name, subject) {
-  const stream = { name, subjects: [subject], storage: StorageType.File, num_replicas: 3 }
+  const stream = {
+    name,
+    subjects: [subject],
+    storage: StorageType.File,
+    num_replicas: 3,
+    ...(process.env.NW && name === JOBS && { retention: RetentionPolicy.Workqueue }),
+  }
   for (const deadline = Date.now() + PATIENCE_MS; ; await sleep(200)) {
     try {
       const manager = await connection.jetstreamManager({ timeout: 2000 })

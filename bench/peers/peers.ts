@@ -28,6 +28,7 @@ const REQUESTS = ['sum', 'sum-alone', 'sum-1']
 const DURABLE = ['publish', 'publish-1', 'publish-200', 'publish-16k', 'publish-64k', 'fanout-3', 'fanout-100']
 const PUBLISHING = [...DURABLE, 'relay-3']
 const CONNECTIONS = ['clients-200', 'clients-2000']
+const JOBS = ['jobs', 'jobs-1']
 const FAILOVER = ['kill', 'pause']
 const THREE = [0, 1, 2]
 const RABBITMQ = '/usr/lib/rabbitmq/bin/rabbitmq-server'
@@ -36,23 +37,29 @@ const PEERS: readonly Peer[] = [
   {
     name: 'RabbitMQ',
     findVersion: () => versionOfLink(RABBITMQ),
-    works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...FAILOVER],
+    works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...JOBS, ...FAILOVER],
     start: startRabbitmq,
   },
   {
     name: 'NATS',
     findVersion: () => versionOfProgram('nats-server'),
-    works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...FAILOVER],
+    works: [...PUBLISHING, ...REQUESTS, ...CONNECTIONS, ...JOBS, ...FAILOVER],
     start: startNats,
   },
   {
     name: 'NATS sync',
     findVersion: () => versionOfProgram('nats-server'),
     leastVersion: '2.10',
-    works: DURABLE,
+    works: [...DURABLE, ...JOBS],
     start: startSyncingNats,
   },
   { name: 'Redis', findVersion: () => versionOfProgram('redis-server'), works: PUBLISHING, start: startRedis },
+  {
+    name: 'BullMQ',
+    findVersion: () => versionOfProgram('redis-server') && versionOfPackage('bullmq'),
+    works: JOBS,
+    start: startRedis,
+  },
   { name: 'Moleculer', findVersion: () => versionOfPackage('moleculer'), works: REQUESTS, start: startMoleculer },
   // With --engines, `etcd` is Compasso on etcd.
   { name: 'etcd alone', findVersion: () => versionOfProgram('etcd'), works: FAILOVER, start: startEtcd },

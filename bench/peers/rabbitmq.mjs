@@ -2,10 +2,13 @@
 import amqp from 'amqplib'
 import { HeardBack } from '../../dist/bench/driver.js'
 import { answer, sumsThrough } from '../../dist/bench/peers/sum.js'
+import { followJobs } from '../../dist/bench/queues/jobs.js'
 import { textsOf } from '../../dist/bench/texts.js'
 
 const KEPT = 'kept'
 const RELAYED = 'relayed'
+const JOBS = `jobs-${process.pid}`
+const PREFETCH = Number(process.env.RP ?? 1000)
 const REPLIES = 'amq.rabbitmq.reply-to'
 const QUORUM = { durable: true, arguments: { 'x-queue-type': 'quorum' } }
 /** amqplib leaves Nagle's algorithm on, which delays small messages. Its changelog names this option. */
@@ -17,7 +20,8 @@ export async function open({ urls }, bytes) {
   const textOf = textsOf(bytes)
   await declare(url)
   return {
-    async connect() {
+    async connect(operation) {
+      if (operation === 'job' || operation === 'handOver') return connectJobs(url, bytes)
       const connection = await amqp.connect(url, SOCKET)
       const confirmed = await connection.createConfirmChannel()
       const plain = await connection.createChannel()
@@ -81,6 +85,31 @@ export async function open({ urls }, bytes) {
       await channel.consume('sum', reply, { noAck: true })
     },
   }
+}
+
+/** RabbitMQ does not confirm an ack, so a job counts as finished when its ack is sent. */
+async function connectJobs(url, bytes) {
+  const sender = await (await amqp.connect(url, SOCKET)).createConfirmChannel()
+  await sender.assertQueue(JOBS, QUORUM)
+  const enqueue = (payload) => publish(sender, '', JOBS, JSON.stringify(payload))
+  const { operations, taken, finished } = followJobs(bytes, enqueue)
+  const worker = await (await amqp.connect(url, SOCKET)).createChannel()
+  await worker.prefetch(PREFETCH)
+  let ids = []
+  let last = null
+  // One ack covers all jobs of a turn of the event loop.
+  const acknowledge = () => {
+    worker.ack(last, true)
+    for (const id of ids) finished(id)
+    ids = []
+  }
+  await worker.consume(JOBS, (message) => {
+    const { id } = JSON.parse(message.content.toString())
+    taken(id)
+    last = message
+    if (ids.push(id) === 1) setImmediate(acknowledge)
+  })
+  return operations
 }
 
 /** Resolves when the message is confirmed. */

@@ -1,0 +1,69 @@
+/** Starts the clusters of Compasso that are compared, and gives them a history. */
+import { ENGINES, type TestLog } from '../test/support/engines.ts'
+import { atEnd } from './cleanup.ts'
+import { type Cluster, createCluster } from './cluster.ts'
+import { startLoader } from './loader.ts'
+import { figure } from './report.ts'
+import { root } from './revision.ts'
+
+/** @param root a compiled checkout */
+export type Version = { name: string; root: string }
+export type Say = (text: string) => void
+
+const LOG_NODES = 3
+export const MILLION = 1_000_000
+/** The time limit for publishing a million events: even the slowest machine worth measuring manages a thousand per second. */
+const FILL_SECONDS_PER_MILLION = 1000
+
+/**
+ * Starts a new cluster for each version, and with `engines` one of this version for each kind of log.
+ * @returns the clusters, and a function that stops them and says whether all servers of each had equal files
+ */
+export async function startClusters(
+  versions: readonly Version[],
+  servers: number,
+  engines: boolean,
+  say: Say,
+): Promise<{ clusters: Cluster[]; stop(): Promise<boolean> }> {
+  const clusters: Cluster[] = []
+  for (const { name, root } of versions) clusters.push(await createCluster(name, root, servers))
+  const logs = engines ? await startLogs(say) : []
+  for (const [name, log] of logs) clusters.push(await createCluster(name, root, servers, log))
+  for (const cluster of clusters) await cluster.start()
+  const stop = async (): Promise<boolean> => {
+    let filesAreEqual = true
+    for (const cluster of clusters) {
+      filesAreEqual &&= await cluster.filesAreEqual()
+      await cluster.stop()
+    }
+    for (const [, log] of logs) await log.stop()
+    return filesAreEqual
+  }
+  return { clusters, stop }
+}
+
+/** Starts an empty log of each kind that is installed. */
+async function startLogs(say: Say): Promise<[name: string, log: TestLog][]> {
+  const logs: [string, TestLog][] = []
+  for (const { name, isMissing, startLog } of ENGINES.filter(({ name }) => name !== 'built-in')) {
+    const reason = isMissing()
+    say(reason ? `the engine ${name} is left out: ${reason}` : `starting ${LOG_NODES} nodes of ${name}`)
+    if (reason) continue
+    const log = await startLog(LOG_NODES)
+    atEnd(log.stop)
+    logs.push([name, log])
+  }
+  return logs
+}
+
+/** Publishes this many events, as the history that exists before a measurement. */
+export async function fill(cluster: Cluster, events: number, say: Say): Promise<void> {
+  if (events <= 0) return
+  say(`${cluster.name}: publishing ${figure(events, 'per second')} events as history`)
+  const loader = await startLoader(cluster, 100)
+  const seconds = (events / MILLION) * FILL_SECONDS_PER_MILLION
+  const load = await loader.load({ operation: 'publish', inFlight: 5000, connections: 1, seconds, calls: events })
+  await loader.stop()
+  if (load.calls < events) throw new Error(`only ${load.calls} of ${events} events were published: ${load.error}`)
+  say(`${cluster.name}: the history took ${figure(load.seconds, 's')} s`)
+}

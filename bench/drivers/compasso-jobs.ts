@@ -1,0 +1,62 @@
+/** The operations on Compasso's queues. Senders and workers have connections of their own. */
+import type { Data } from '../../src/protocol/envelope.ts'
+import type { Connection } from '../driver.ts'
+import { followJobs, type JobPayload, Outputs } from '../queues/jobs.ts'
+
+export type Call = (service: string, data: Data) => Promise<Data>
+
+type Job = { n: number; payload: JobPayload }
+type Lease = { lease: number | null; jobs: Job[] }
+
+/** The number of `queue.take` that a worker keeps under way, and the most jobs in each. */
+const TAKERS = Number(process.env.TAKERS ?? 2)
+const BATCH = Number(process.env.BATCH ?? 500)
+const WAIT_MS = 5000
+
+/** @param join opens a connection */
+export async function connectJobs(join: () => Call, bytes: number): Promise<Connection> {
+  const call = join()
+  await call('queue.set', { queue: 'jobs' })
+  const { operations, taken, finished } = followJobs(bytes, (payload) => call('enqueue', { channel: 'jobs', payload }))
+  work(join(), 'jobs', async (jobs, finish) => {
+    for (const { payload } of jobs) taken(payload.id)
+    await finish()
+    for (const { payload } of jobs) finished(payload.id)
+  })
+  return operations
+}
+
+/** The first step sends each job on as a follow-up. A job is over when the second step has finished that. */
+export async function connectPipeline(join: () => Call, bytes: number): Promise<Connection> {
+  const call = join()
+  for (const queue of ['first', 'second']) await call('queue.set', { queue })
+  const { operations, finished } = followJobs(bytes, (payload) => call('enqueue', { channel: 'first', payload }))
+  const outputs = new Outputs()
+  work(join(), 'first', (jobs, finish) => finish({ send: jobs.map(({ payload }) => ({ channel: 'second', payload })) }))
+  work(join(), 'second', async (jobs, finish) => {
+    for (const { n, payload } of jobs) outputs.add(payload.id, n)
+    await finish()
+    for (const { payload } of jobs) finished(payload.id)
+  })
+  return { pipeline: operations.job, doubled: () => outputs.doubled }
+}
+
+/**
+ * Works until the process ends; an error ends it. `client.work` cannot be used, because it does not tell when a
+ * `queue.finish` is confirmed.
+ */
+function work(
+  call: Call,
+  queue: string,
+  handle: (jobs: Job[], finish: (more?: Data) => Promise<unknown>) => Promise<unknown>,
+): void {
+  const take = async (): Promise<never> => {
+    for (;;) {
+      const { lease, jobs } = (await call('queue.take', { queue, max: BATCH, wait_ms: WAIT_MS })) as Lease
+      const done = jobs.map(({ n }) => ({ n }))
+      if (lease !== null && jobs.length > 0)
+        void handle(jobs, (more) => call('queue.finish', { queue, lease, done, ...more }))
+    }
+  }
+  for (let i = 0; i < TAKERS; i++) void take()
+}

@@ -1,0 +1,72 @@
+/** Follows each job from its sender to its worker, in the same way on all systems. Both are in one process. */
+import { type Connection, Took } from '../driver.ts'
+import { textsOf } from '../texts.ts'
+
+export type JobPayload = { id: number; kind: string; text: string }
+
+/** What a worker reports. A job that is delivered again counts only once. */
+export type Progress = {
+  taken(id: number): void
+  /** To be called when the system has confirmed the end of the job, if it ever does. */
+  finished(id: number): void
+}
+
+/** The bytes of a payload's JSON beside its text. */
+const FRAME_BYTES = 40
+const LEAST_TEXT_BYTES = 10
+
+/**
+ * @param bytes the approximate length of a payload as JSON
+ * @param enqueue resolves when the system has confirmed the job
+ * @returns the operations for the sender, and the functions for the worker
+ */
+export function followJobs(
+  bytes: number,
+  enqueue: (payload: JobPayload) => Promise<unknown>,
+): Progress & { operations: Required<Pick<Connection, 'job' | 'handOver'>> } {
+  const textOf = textsOf(Math.max(LEAST_TEXT_BYTES, bytes - FRAME_BYTES))
+  const open = new Map<number, { takenAt: number | null; finish(): void }>()
+  let next = 0
+  /** @returns when the job was taken */
+  const job = async (): Promise<number> => {
+    const id = next++
+    const state = { takenAt: null as number | null, finish: () => {} }
+    const finished = new Promise<void>((resolve) => {
+      state.finish = resolve
+    })
+    open.set(id, state)
+    try {
+      await enqueue({ id, kind: 'mail', text: textOf(id) })
+      await finished
+      return state.takenAt!
+    } finally {
+      open.delete(id)
+    }
+  }
+  return {
+    operations: {
+      job,
+      async handOver() {
+        const begun = performance.now()
+        return new Took((await job()) - begun)
+      },
+    },
+    taken(id) {
+      const state = open.get(id)
+      if (state !== undefined) state.takenAt ??= performance.now()
+    },
+    finished: (id) => open.get(id)?.finish(),
+  }
+}
+
+/** Counts the jobs of a pipeline that have more than one output. An output that is delivered again is still one. */
+export class Outputs {
+  doubled = 0
+  readonly #positions: number[] = []
+
+  /** @param n the position of an output of the job `id` */
+  add(id: number, n: number): void {
+    this.#positions[id] ??= n
+    if (this.#positions[id] !== n) this.doubled++
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * Measures the works that use queues. Each gets new clusters, because a queue anywhere in a cluster makes its servers
+ * read every publication, which would slow down the other works.
+ */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { fill, MILLION, type Say, startClusters, type Version } from '../clusters.ts'
+import type { Options } from '../options.ts'
+import { describeSample, type Row, rowsOf, type Setting, withBase } from '../report.ts'
+import { measureWork, type Turn, unitOf } from '../rounds.ts'
+import type { System } from '../system.ts'
+import { BACKLOG_WORKS, type BacklogWork, type LoadWork, WORKS } from '../works.ts'
+import { backlogOf, measureBacklog } from './backlog.ts'
+
+/** @param versions those that have queues; the first is this one */
+export type Bench = { versions: readonly Version[]; peers: readonly System[]; options: Options; say: Say }
+export type Measured = { rows: Row[]; filesAreEqual: boolean }
+
+/** A new cluster is warmed up with many calls in flight, because V8 would compile little with a single one. */
+const WARM_UP_IN_FLIGHT = 1000
+
+export const hasQueues = ({ root }: Version): boolean => existsSync(join(root, 'src/services/queues'))
+
+/** The work's base runs in the same turns, on an equally new cluster that has no queue. */
+export async function measureQueueLoad(key: string, setting: Setting, bench: Bench): Promise<Measured> {
+  const { versions, peers, options, say } = bench
+  const work = WORKS[key] as LoadWork
+  const own = await startClusters(versions, setting.servers, options.engines, say)
+  const bases = work.base === undefined ? [] : [{ ...versions[0]!, name: work.base }]
+  const plain = await startClusters(bases, setting.servers, false, say)
+  const measured: Measured = { rows: [], filesAreEqual: true }
+  try {
+    for (const cluster of [...own.clusters, ...plain.clusters])
+      await fill(cluster, Math.round(setting.history * MILLION), say)
+    const systems = [...own.clusters, ...peers.filter(({ works }) => works?.includes(key))]
+    const turns: Turn[] = [
+      ...plain.clusters.map((system) => ({ system, work: WORKS[work.base!]! })),
+      ...systems.map((system) => ({ system, work })),
+    ]
+    const rounds = { ...options, warmUpInFlight: WARM_UP_IN_FLIGHT }
+    const samples = await measureWork(turns, setting.bytes, rounds, ({ name }, round, sample) =>
+      say(`${key}, ${name}, round ${round} of ${options.rounds}: ${describeSample(sample, unitOf(work))}`),
+    )
+    const names = systems.map(({ name }) => name)
+    const [first, ...others] = rowsOf(key, work, setting, names, samples.slice(bases.length))
+    measured.rows = [work.base === undefined ? first! : withBase(first!, work.base, samples[0]!), ...others]
+  } finally {
+    measured.filesAreEqual = (await Promise.all([own.stop(), plain.stop()])).every(Boolean)
+  }
+  return measured
+}
+
+/** All figures of the backlog come from one filling, and only this version with its built-in engine is measured. */
+export async function measureBacklogWorks(setting: Setting, { versions, options, say }: Bench): Promise<Measured> {
+  const jobs = backlogOf(setting.history)
+  const { clusters, stop } = await startClusters(versions.slice(0, 1), setting.servers, false, say)
+  const measured: Measured = { rows: [], filesAreEqual: true }
+  try {
+    const figures = await measureBacklog(clusters[0]!, jobs, setting.bytes, options, say)
+    measured.rows = BACKLOG_WORKS.filter((key) => options.works.includes(key)).map((key) => {
+      const work = WORKS[key] as BacklogWork
+      const [own, base] = figures[work.figure].map((values) => values.map((value) => ({ value })))
+      const [row] = rowsOf(key, work, { ...setting, history: jobs / MILLION }, [clusters[0]!.name], [own!])
+      return withBase(row!, work.base, base!)
+    })
+  } finally {
+    measured.filesAreEqual = await stop()
+  }
+  return measured
+}
