@@ -8,7 +8,9 @@
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
+import { type JobQuery, namesJob } from '../../protocol/job-query.ts'
 import type { Query } from '../../protocol/service.ts'
+import { readItem } from './item.ts'
 import { NEWLINE, offsetAfter, positionAt, type Readable } from './lines.ts'
 
 /**
@@ -33,7 +35,7 @@ export type Page = {
  * @param upTo the last position that the answer may contain
  * @throws {DamageError} if the bytes read are damaged
  */
-export async function queryLines(file: Readable | null, query: Query, upTo: number): Promise<Page> {
+export async function queryLines(file: Readable | null, query: Query | JobQuery, upTo: number): Promise<Page> {
   if (file === null) return { items: [], next: null }
   const last = Math.min(upTo, query.before === null ? upTo : query.before - 1)
   const end = await offsetAfter(file, last)
@@ -106,7 +108,7 @@ async function chunkAfter(file: Readable, start: number, end: number, size: numb
 type Match = { n: number; bytes: number; item: Data }
 
 /** The lines of a chunk that match, in order. */
-function matches(chunk: Buffer, query: Query): Match[] {
+function matches(chunk: Buffer, query: Query | JobQuery): Match[] {
   const found = new Map<number, Match>()
   for (const alternative of query.anyOf) {
     for (const text of textsOf(alternative))
@@ -114,13 +116,14 @@ function matches(chunk: Buffer, query: Query): Match[] {
         const start = chunk.lastIndexOf(NEWLINE, at) + 1
         const end = chunk.indexOf(NEWLINE, at) + 1
         if (!found.has(start)) {
-          const item = readItem(chunk.toString('utf8', start, end), alternative)
+          const item = readMatch(chunk.toString('utf8', start, end), query.log, alternative)
           if (item !== null) found.set(start, { n: Number(item.n), bytes: end - start, item })
         }
         at = end === 0 ? -1 : chunk.indexOf(text, end)
       }
   }
-  return [...found.values()].sort((a, b) => a.n - b.n)
+  const all = [...found.values()].sort((a, b) => a.n - b.n)
+  return 'job' in query ? all.filter(({ item }) => namesJob(item, query.job)) : all
 }
 
 /** Every matching line contains at least one of these texts. */
@@ -132,8 +135,8 @@ function textsOf(alternative: Data): Iterable<string> {
 }
 
 /** A line as clients see it, or null if it does not have all fields of the alternative. */
-function readItem(line: string, alternative: Data): Data | null {
-  const { n, clock, origin, seq, id, time, ...body } = JSON.parse(line) as Data
-  for (const [name, value] of Object.entries(alternative)) if (body[name] !== value) return null
-  return { n, clock, origin, seq, id, timestamp: time, ...body }
+function readMatch(line: string, log: string, alternative: Data): Data | null {
+  const item = readItem(line, log)
+  for (const [name, value] of Object.entries(alternative)) if (item[name] !== value) return null
+  return item
 }
