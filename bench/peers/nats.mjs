@@ -1,6 +1,6 @@
 /** The driver for NATS: JetStream for stored messages, core NATS for requests and for messages that are not stored. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { AckPolicy, connect, RetentionPolicy, StorageType } from 'nats'
+import { AckPolicy, connect, StorageType } from 'nats'
 import { HeardBack } from '../../dist/bench/driver.js'
 import { answer, sumsThrough } from '../../dist/bench/peers/sum.js'
 import { followJobs } from '../../dist/bench/queues/jobs.js'
@@ -10,7 +10,7 @@ const KEPT = 'kept.messages'
 const RELAYED = 'relayed.messages'
 const FAILOVER = 'failover'
 const JOBS = `jobs-${process.pid}`
-const PULLED = Number(process.env.NP ?? 1000)
+const PULLED = 1000
 const PATIENCE_MS = 30_000
 /** The client's README advises `noAsyncTraces` for the speed of requests and of JetStream, in its table of options. */
 const OPTIONS = { noAsyncTraces: true, timeout: PATIENCE_MS }
@@ -115,13 +115,7 @@ async function findLeader(connection) {
 
 /** Creates a stream that is stored on the disks of three servers. It takes a while until they have elected a leader. */
 async function makeStream(connection, name, subject) {
-  const stream = {
-    name,
-    subjects: [subject],
-    storage: StorageType.File,
-    num_replicas: 3,
-    ...(process.env.NW && name === JOBS && { retention: RetentionPolicy.Workqueue }),
-  }
+  const stream = { name, subjects: [subject], storage: StorageType.File, num_replicas: 3 }
   for (const deadline = Date.now() + PATIENCE_MS; ; await sleep(200)) {
     try {
       const manager = await connection.jetstreamManager({ timeout: 2000 })

@@ -8,7 +8,7 @@ import { textsOf } from '../../dist/bench/texts.js'
 const KEPT = 'kept'
 const RELAYED = 'relayed'
 const JOBS = `jobs-${process.pid}`
-const PREFETCH = Number(process.env.RP ?? 1000)
+const PREFETCH = 1000
 const REPLIES = 'amq.rabbitmq.reply-to'
 const QUORUM = { durable: true, arguments: { 'x-queue-type': 'quorum' } }
 /** amqplib leaves Nagle's algorithm on, which delays small messages. Its changelog names this option. */

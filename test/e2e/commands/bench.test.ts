@@ -37,3 +37,21 @@ test('--json has a row for each workload, with every round', async () => {
     )
   }
 })
+
+test('the works with queues run without a failure, and have what they are compared with', async () => {
+  const args = [program, '--json', '--quick', '--seconds', '1', '--servers', '1', '--work', 'jobs-1,pipeline']
+  const { stdout } = await promisify(execFile)(process.execPath, args, { maxBuffer: 1 << 24 })
+  const { filesAreEqual, rows } = JSON.parse(stdout) as { filesAreEqual: boolean; rows: Row[] }
+  assert.equal(filesAreEqual, true)
+  assert.deepEqual(
+    rows.map(({ work, unit, base, rounds }) => [work, unit, base?.name, rounds[0]!.load!.doubled]),
+    [
+      ['jobs-1', 'ms', 'publish-1', undefined],
+      ['pipeline', 'per second', undefined, 0],
+    ],
+  )
+  for (const { work, value, rounds } of rows) {
+    assert.ok(value.median > 0, work)
+    assert.equal(rounds[0]!.load!.failed, 0, rounds[0]!.load!.error)
+  }
+})

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { OUTAGE_LIMIT_MS } from '../../../bench/failover.ts'
 import { readOptions } from '../../../bench/options.ts'
-import { describe, rowsOf } from '../../../bench/report.ts'
+import { describe, rowsOf, withBase } from '../../../bench/report.ts'
 import { WORKS } from '../../../bench/works.ts'
 
 const SETTING = { servers: 3, history: 0, bytes: 100 }
@@ -41,4 +41,26 @@ test('an outage that did not end is reported as such, and is compared with nothi
 
 test('--work failover stands for the four faults', () => {
   assert.deepEqual(readOptions(['--work', 'failover,views']).works, ['kill', 'pause', 'kill-ref', 'pause-ref', 'views'])
+})
+
+test('--history takes fractions of a million, and --work backlog stands for its four figures', () => {
+  const { history, works } = readOptions(['--history', '0.3', '--work', 'backlog'])
+  assert.deepEqual(history, [0.3])
+  assert.deepEqual(works, ['backlog-memory', 'backlog-start', 'backlog-recover', 'backlog-drain'])
+  assert.throws(() => readOptions(['--history', '1e3']), /--history takes numbers from 0 to 100, got "1e3"/)
+  assert.throws(() => readOptions(['--rounds', '1.5']), /--rounds takes whole numbers/)
+})
+
+test('a work with queues is shown as a multiple of its base, but memory as a difference', () => {
+  const lastLine = (key: string, own: number[], name: string, base: number[]): string => {
+    const [row] = rowsOf(key, WORKS[key]!, SETTING, ['this'], [samples(...own)])
+    return describe([withBase(row!, name, samples(...base))])
+      .split('\n')
+      .at(-1)!
+      .trim()
+  }
+  assert.equal(lastLine('jobs-1', [4, 9, 5], 'publish-1', [2, 3, 1]), 'against publish-1 (2.00 ms): × 3.00')
+  assert.equal(lastLine('publish-queue', [90], 'publish', [100]), 'against publish (100 per second): × 0.90')
+  assert.equal(lastLine('backlog-memory', [150], 'no queue', [143]), 'against no queue (143 MB): 7 MB more')
+  assert.equal(lastLine('backlog-start', [3], 'no queue', [3.5]), 'against no queue (3.5 s): 0.5 s less')
 })
