@@ -8,12 +8,11 @@ import type { Cluster } from '../cluster.ts'
 import { MILLION, type Say } from '../clusters.ts'
 import type { Call } from '../drivers/compasso-jobs.ts'
 import { memory, recover, startUp } from '../life.ts'
-import { measureCalls } from '../load.ts'
 import { figure } from '../report.ts'
 import type { RoundOptions } from '../rounds.ts'
-import { textsOf } from '../texts.ts'
 import { until } from '../until.ts'
 import type { BacklogWork } from '../works.ts'
+import { flood } from './flood.ts'
 
 /** The values of each round: with the backlog, and for comparison. */
 export type BacklogFigures = Record<BacklogWork['figure'], [own: number[], base: number[]]>
@@ -28,7 +27,6 @@ const LEAST_JOBS = 100_000
 const PORTION = 10_000
 const WORKERS = 4
 const BATCH = 250
-const FILL_IN_FLIGHT = 5000
 /** The publications between a start and the next kill. */
 const LOAD = 100_000
 
@@ -44,12 +42,7 @@ export async function measureBacklog(
 ): Promise<BacklogFigures> {
   const client = connect({ broker: cluster.target.broker })
   const call = client.call as Call
-  const textOf = textsOf(bytes)
-  const publish: Publish = async (channel, count) => {
-    const one = (i: number) => call('publish', { user: 'ana', channel, message: textOf(i) })
-    const { calls, error } = await measureCalls(one, FILL_IN_FLIGHT, Number.POSITIVE_INFINITY, count)
-    if (calls < count) throw new Error(`only ${calls} of ${count} messages were published: ${error}`)
-  }
+  const publish: Publish = (channel, count) => flood(cluster.target.broker, channel, count, bytes)
   try {
     await call('login', { user: 'ana' })
     await call('queue.set', { queue: BACKLOG })
@@ -59,7 +52,7 @@ export async function measureBacklog(
     await becomesWaiting(call, BACKLOG, jobs)
     const took = figure((performance.now() - begun) / 1000, 's')
     say(`backlog: that took ${took} s, and a server has ${figure(await memory(cluster), 'MB')} MB`)
-    const load = () => publish(BACKLOG, Math.min(LOAD, jobs / 10))
+    const load = () => publish(BACKLOG, Math.min(LOAD, Math.floor(jobs / 10)))
     const own = await measureLife(cluster, load, options.rounds, (text) => say(`backlog, with its queue, ${text}`))
     const drain = await measureDrain(call, publish, jobs, options, say)
     for (const queue of [BACKLOG, SHORT]) await call('queue.delete', { queue })
