@@ -9,8 +9,8 @@ type Job = { n: number; payload: JobPayload }
 type Lease = { lease: number | null; jobs: Job[] }
 
 /** The number of `queue.take` that a worker keeps under way, and the most jobs in each. */
-const TAKERS = Number(process.env.TAKERS ?? 2)
-const BATCH = Number(process.env.BATCH ?? 500)
+const TAKERS = 2
+const BATCH = 500
 const WAIT_MS = 5000
 
 /** @param join opens a connection */
