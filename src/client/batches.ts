@@ -1,5 +1,5 @@
 /** Groups calls into batches and encodes them: by service, and small enough that every server gets some of the work. */
-import { encode } from '../protocol/codec.ts'
+import { encode, encodeExactly } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { hasPayloads } from '../protocol/payload/input.ts'
@@ -80,7 +80,9 @@ function encodePiece(calls: Call[], stamp: Stamp, send: Send, refuse: Refuse): v
   let wrong = `the request has more than ${LIMITS.frameBytes} bytes`
   try {
     const isExact = calls.some(({ envelope }) => hasPayloads(envelope.service, envelope.data))
-    body = encode(calls.length === 1 ? calls[0]!.envelope : calls.map((call) => call.envelope), isExact)
+    body = (isExact ? encodeExactly : encode)(
+      calls.length === 1 ? calls[0]!.envelope : calls.map((call) => call.envelope),
+    )
   } catch (error) {
     wrong = error instanceof Error ? error.message : String(error)
   }

@@ -27,8 +27,8 @@ export type ClientOptions = {
    */
   tokens?: TokenStore | undefined
   /**
-   * Gives payloads and the results of jobs as `Payload`, whose `text` is their exact JSON, instead of JavaScript values.
-   * Every client can send a `Payload`.
+   * Gives payloads and the results of jobs as `Payload`, whose `text` is their exact JSON, instead of JavaScript
+   * values. Every client can send a `Payload`.
    */
   exactPayloads?: boolean | undefined
 } & ({ broker: string | string[] } | { key: string })

@@ -10,7 +10,7 @@ import { type Layout, REQUESTS } from './payload/places.ts'
 import { toPayload } from './payload/to-json.ts'
 import { NO_EXTENSIONS, scan } from './scan.ts'
 
-export { encode } from './encoder.ts'
+export { encode, encodeExactly } from './encoder.ts'
 
 // `scan` lets through no extension except timestamps, so msgpackr's own extensions (records, structures) cannot be
 // used.

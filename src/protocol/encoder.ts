@@ -38,11 +38,17 @@ let isExact = false
 
 /**
  * Encodes a value. Safe integers stay integers, and `undefined` fields are left out. A `Payload` is exact.
- * @param exact for payloads that are JavaScript values: takes bigints, `Map`s and -0, and throws instead of changing a
- * lone surrogate or emptying a `Set`
  * @returns bytes that belong to the caller
  */
-export function encode(value: unknown, exact = false): Buffer {
+export const encode = (value: unknown): Buffer => encodeAs(value, false)
+
+/**
+ * For payloads that are JavaScript values: also takes bigints, `Map`s and -0.
+ * @throws {TypeError} where `encode` would change a value, such as a lone surrogate or a `Set`
+ */
+export const encodeExactly = (value: unknown): Buffer => encodeAs(value, true)
+
+function encodeAs(value: unknown, exact: boolean): Buffer {
   // A getter of the value that is being written has called this.
   if (isWriting) return Buffer.from(library.encodeSharedRef(value))
   isWriting = true

@@ -1,6 +1,6 @@
 /** Building blocks for the schemas of requests, with the protocol's error messages and with descriptions for people. */
 import { z } from 'zod'
-import { encode } from '../protocol/codec.ts'
+import { encodeExactly } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
@@ -45,7 +45,7 @@ export const payloadField = (field: string, description: string) =>
 
 function asPayload(value: unknown): Payload | BadPayload {
   if (value instanceof BadPayload) return value
-  const bytes = encode(value, true)
+  const bytes = encodeExactly(value)
   return toPayload(bytes, 0, bytes.length)
 }
 

@@ -19,6 +19,13 @@ export function readItem(line: string, log: string): Data {
   return { n, clock, origin, seq, id, timestamp: time, ...body }
 }
 
+/**
+ * How much of a page an item takes. In MessagePack, a list of floats such as 0.5 is 2.25 times as long as its JSON, and
+ * a page may only double to fit into a frame.
+ */
+export const weightOf = (item: Data, lineBytes: number): number =>
+  item.payload instanceof Payload ? 1.25 * lineBytes : lineBytes
+
 /** Makes the payloads of a parsed line exact, and changes nothing else. */
 export function keepPayloads(parsed: Data, line: string, log: string): void {
   const place: Place | null =

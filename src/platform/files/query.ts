@@ -10,7 +10,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { type JobQuery, namesJob } from '../../protocol/job-query.ts'
 import type { Query } from '../../protocol/service.ts'
-import { readItem } from './item.ts'
+import { readItem, weightOf } from './item.ts'
 import { NEWLINE, offsetAfter, positionAt, type Readable } from './lines.ts'
 
 /**
@@ -117,7 +117,7 @@ function matches(chunk: Buffer, query: Query | JobQuery): Match[] {
         const end = chunk.indexOf(NEWLINE, at) + 1
         if (!found.has(start)) {
           const item = readMatch(chunk.toString('utf8', start, end), query.log, alternative)
-          if (item !== null) found.set(start, { n: Number(item.n), bytes: end - start, item })
+          if (item !== null) found.set(start, { n: Number(item.n), bytes: weightOf(item, end - start), item })
         }
         at = end === 0 ? -1 : chunk.indexOf(text, end)
       }

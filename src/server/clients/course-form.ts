@@ -1,6 +1,8 @@
 /** The forms of a publication that some subscribers of the course expect. */
 import type { Config } from '../../platform/config/config.ts'
+import { encode } from '../../protocol/codec.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
+import { Payload } from '../../protocol/payload/payload.ts'
 
 export type PublicationForm = Pick<Config, 'publicationEnvelope' | 'publicationSeconds'>
 
@@ -12,5 +14,14 @@ export function inForm({ publicationEnvelope, publicationSeconds }: PublicationF
   const data = publicationSeconds
     ? extend(map, { timestamp: Math.floor((map.timestamp as number) / 1000), timestamp_ms: map.timestamp })
     : map
-  return publicationEnvelope && !('service' in map || 'data' in map) ? extend(data, { service, data }) : data
+  const isWrapped = publicationEnvelope && !('service' in map || 'data' in map) && fitsTwice(map.payload)
+  return isWrapped ? extend(data, { service, data }) : data
 }
+
+const HALF_FRAME = 500_000
+
+/** Only a long list of floats does not fit into a frame twice. MessagePack is at most three times as long as JSON. */
+const fitsTwice = (payload: unknown): boolean =>
+  !(payload instanceof Payload) ||
+  3 * Buffer.byteLength(payload.text) < HALF_FRAME ||
+  encode(payload).length < HALF_FRAME

@@ -24,9 +24,9 @@ const withPayload = z.object({
 
 type Forms = typeof withMessage | typeof withPayload
 
-/** Parameters by position need this order, and none that is optional may come first. So two may be nil instead. */
+/** Parameters by position need this order, and none that is optional may come first. So `message` may be nil. */
 const described = z.object({
-  user: withMessage.shape.user.nullable().describe('the user who publishes; with a payload, it may be nil or left out'),
+  user: withMessage.shape.user.describe('the user who publishes; with a payload, it may be left out'),
   channel: withMessage.shape.channel,
   message: withMessage.shape.message.nullable().describe('the text of the message; with a payload, nil or left out'),
   payload: withPayload.shape.payload.optional().describe(PAYLOAD),

@@ -1,7 +1,6 @@
 /** A payload goes in by every way, and comes out the same by every way. The tests share a cluster, and run in order. */
 import assert from 'node:assert/strict'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { Request } from 'zeromq'
@@ -11,28 +10,26 @@ import { consoleUrl, hasNoBrowser, startBrowser } from '../../support/browser.ts
 import { areEqual, type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso, startCommand } from '../../support/command.ts'
 import { AWKWARD, AWKWARD_BYTES, HERE, withBytes } from '../../support/payloads.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 const PLUGIN = `export const plugin = ({ statelessService, z }) => ({ services: [statelessService({
   name: 'enqueue', summary: 'Echoes.', schema: z.object({ payload: z.any() }),
   answer: ({ payload }) => ({ data: { keys: Object.keys(payload) } }),
 })] })`
-const folder = mkdtempSync(join(tmpdir(), 'compasso-payloads-'))
 let cluster: Cluster
 let client: Client
 let env: Record<string, string>
 
 before(async () => {
-  writeFileSync(join(folder, 'enqueue.mjs'), PLUGIN)
-  cluster = await startCluster({ servers: 2, env: { SERVICES_DIR: folder } })
+  cluster = await startCluster({ servers: 2, env: { PUBLICATION_ENVELOPE: '1' } })
   await cluster.ready
   env = { PORT_OFFSET: String(cluster.portOffset), DATA_DIR: cluster.dataDir }
   client = connect({ broker: cluster.config.brokerUrls, proxy: cluster.config.proxyOutUrls })
-  for (const channel of ['exact', 'values', 'input']) await client.call('channel', { channel })
+  for (const channel of ['exact', 'values', 'input', 'floats']) await client.call('channel', { channel })
 })
 after(async () => {
   await client?.close(0)
   await cluster.stop()
-  rmSync(folder, { recursive: true })
 })
 
 async function exchange(body: Buffer | string): Promise<Buffer> {
@@ -46,10 +43,10 @@ async function exchange(body: Buffer | string): Promise<Buffer> {
   }
 }
 
-async function rpc(method: string, params: string): Promise<string> {
+async function rpc(method: string, params: string, to = cluster): Promise<string> {
   const body = `{"jsonrpc":"2.0","method":"${method}","params":${params},"id":1}`
   const headers = { 'content-type': 'application/json' }
-  return (await fetch(`${consoleUrl(cluster)}/rpc`, { method: 'POST', headers, body })).text()
+  return (await fetch(`${consoleUrl(to)}/rpc`, { method: 'POST', headers, body })).text()
 }
 
 const timesIn = (text: string, part = AWKWARD): number => text.split(part).length - 1
@@ -71,7 +68,8 @@ test('every way in stores the same text, and a subscriber gets it', async (t) =>
     ['call', 'publish', '--data', DATA],
   ]
   for (const args of commands) assert.deepEqual(await compasso(args, env), { code: 0, out: 'OK\n', errors: '' })
-  await waitFor(() => timesIn(tail.out()) === WAYS, tail.out)
+  // PUBLICATION_ENVELOPE repeats each field in `data`.
+  await waitFor(() => timesIn(tail.out()) === 2 * WAYS, tail.out)
   assert.match(tail.out(), /^\{"type":"publication","user":"","channel":"exact","message":"","payload":/)
 
   const read = (): string => readFileSync(join(cluster.dataDir, 'server-1', 'publications.jsonl'), 'utf8')
@@ -149,6 +147,19 @@ test('a program gets the values that it sent, live and from the history', async 
   assert.deepEqual(inOrder(heard), sent)
 })
 
+test('the payloads that are longest in MessagePack reach subscribers and readers', async () => {
+  const payload = Array(65_000).fill(0.5)
+  const subscriptions = [client.subscribe('floats'), client.subscribe('floats', { from: 0 })]
+  await subscriptions[0]!.ready
+  for (let sent = 0; sent < 2; sent++) await client.call('publish', { channel: 'floats', payload })
+  assert.equal((await client.call('history', { channel: 'floats' })).items.length, 1)
+  for (const subscription of subscriptions) {
+    const heard: unknown[] = []
+    for await (const map of subscription) if (heard.push(map.payload) === 2) break
+    assert.deepEqual(heard, [payload, payload])
+  }
+})
+
 test('publish reads values from standard input, and stops at the first that is none', async () => {
   const input = '\ufeff1.0\r\n\r\n{\r\n  "a": ["}"]\r\n}\r\n{"$bin": "?"}\r\n2\r\n'
   const { code, errors } = await compasso(['publish', 'input', '--payload', '-', '--key', 'k', '-u', 'ana'], env, input)
@@ -158,8 +169,28 @@ test('publish reads values from standard input, and stops at the first that is n
   assert.match(out, /^.* input {2}ana: \[k\] 1\.0\n.* input {2}ana: \[k\] \{"a":\["\}"\]\}\n$/)
 })
 
-test('HTTP names what is wrong with a payload, and leaves the fields of a plug-in alone', async () => {
+test('jobs, their results and their follow-ups are exact too', async () => {
+  await client.call('queue.set', { queue: 'jobs' })
+  const { n } = JSON.parse(await rpc('enqueue', `["jobs", ${AWKWARD}]`)).result
+  const taken = await rpc('queue.take', '{"queue":"jobs","wait_ms":20000}')
+  assert.equal(timesIn(taken), 1, taken)
+  const finish = ['call', 'queue.finish', 'queue=jobs', `lease=${JSON.parse(taken).result.lease}`]
+  const outcome = [`done=[{"n":${n},"result":${AWKWARD}}]`, `send=[{"payload":${AWKWARD},"channel":"jobs"}]`]
+  assert.deepEqual(await compasso([...finish, ...outcome], env), { code: 0, out: 'OK\n', errors: '' })
+  assert.equal(timesIn(await rpc('queue.job', `{"queue":"jobs","n":${n}}`), `"result":${AWKWARD}`), 1)
+  assert.equal(timesIn(await rpc('history', '{"channel":"jobs"}')), 2)
+})
+
+test('HTTP names what is wrong with a payload', async () => {
   const refusal = JSON.parse(await rpc('publish', '{"channel":"exact","payload":[18446744073709551616]}')).error.data
   assert.equal(refusal.description, 'payload has an integer that does not fit into 64 bits: "18446744073709551616"')
-  assert.deepEqual(JSON.parse(await rpc('enqueue', '{"payload":{"$bin":1}}')).result.keys, ['$bin'])
+})
+
+test("a plug-in's field is no payload, even in a service called enqueue", async (t) => {
+  const folder = temporaryFolder(t)
+  writeFileSync(join(folder, 'enqueue.mjs'), PLUGIN)
+  const other = await startCluster({ servers: 1, env: { SERVICES_DIR: folder } })
+  t.after(() => other.stop())
+  await other.ready
+  assert.deepEqual(JSON.parse(await rpc('enqueue', '{"payload":{"$bin":1}}', other)).result.keys, ['$bin'])
 })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { decode, encode } from '../../../src/protocol/codec.ts'
+import { decode, encode, encodeExactly } from '../../../src/protocol/codec.ts'
 import { escapeJson } from '../../../src/protocol/escape.ts'
 import { decodeAround } from '../../../src/protocol/payload/cut.ts'
 import { parsePayload } from '../../../src/protocol/payload/input.ts'
@@ -60,7 +60,7 @@ test('texts, bytes, lists and maps keep their size where its encoding changes', 
     const map = Object.fromEntries(Array.from({ length: size }, (_, i) => [`k${i}`, 0]))
     const smallMaps = Array(size).fill(new Map([[0, 0]]))
     for (const value of ['\0'.repeat(size), Buffer.alloc(size, 0xff), Array(size).fill(0.5), map, smallMaps]) {
-      const bytes = encode(value, true)
+      const bytes = encodeExactly(value)
       assert.ok(encode(new Payload(textOf(bytes))).equals(bytes), `${size} in ${bytes[0]}`)
     }
   }
@@ -112,7 +112,7 @@ const { value: VALUE } = fc.letrec<{ value: unknown }>((tie) => ({
 
 test('random values come back from their text, as bytes and as values', () => {
   const property = fc.property(VALUE, (value) => {
-    const bytes = encode(value, true)
+    const bytes = encodeExactly(value)
     const text = textOf(bytes)
     assert.equal(escapeJson(text), text)
     assert.equal(bytesOf(text), bytes.toString('hex'))
@@ -122,9 +122,9 @@ test('random values come back from their text, as bytes and as values', () => {
 })
 
 test('a JavaScript value that would be changed is refused', () => {
-  assert.throws(() => encode([`${'a'.repeat(100)}\ud800`], true), /not well-formed/)
-  assert.throws(() => encode({ a: new Set([1]) }, true), /no value for a Set/)
-  assert.throws(() => encode(2n ** 64n, true), /64 bits/)
+  assert.throws(() => encodeExactly([`${'a'.repeat(100)}\ud800`]), /not well-formed/)
+  assert.throws(() => encodeExactly({ a: new Set([1]) }), /no value for a Set/)
+  assert.throws(() => encodeExactly(2n ** 64n), /64 bits/)
 })
 
 /** Prints random documents: their MessagePack, and their JSON as Python writes it. */
