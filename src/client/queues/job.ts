@@ -1,5 +1,5 @@
 /** One attempt at a job: what its handler sees, and what comes of it. */
-import { encode } from '../../protocol/codec.ts'
+import { encodeExactly } from '../../protocol/codec.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { CallError } from '../error.ts'
@@ -111,7 +111,7 @@ export class Attempt implements Job {
 
 function sizeOf(value: unknown, what: string): number {
   try {
-    return encode(value, true).length
+    return encodeExactly(value).length
   } catch (error) {
     throw new CallError('bad_request', `${what} cannot be encoded: ${textOf(error)}`, false)
   }
