@@ -16,8 +16,11 @@ import { backlogOf, measureBacklog } from './backlog.ts'
 export type Bench = { versions: readonly Version[]; peers: readonly System[]; options: Options; say: Say }
 export type Measured = { rows: Row[]; filesAreEqual: boolean }
 
-/** A new cluster is warmed up with many calls in flight, because V8 would compile little with a single one. */
-const WARM_UP_IN_FLIGHT = 1000
+/**
+ * V8 needs about 6 s of full load to compile what a job runs through, and would compile little with one call in flight.
+ * All systems get the same warm-up.
+ */
+const WARM_UP = { inFlight: 1000, timesTheUsual: 3 }
 
 export const hasQueues = ({ root }: Version): boolean => existsSync(join(root, 'src/services/queues'))
 
@@ -37,7 +40,8 @@ export async function measureQueueLoad(key: string, setting: Setting, bench: Ben
       ...plain.clusters.map((system) => ({ system, work: WORKS[work.base!]! })),
       ...systems.map((system) => ({ system, work })),
     ]
-    const rounds = { ...options, warmUpInFlight: WARM_UP_IN_FLIGHT }
+    const warmUpSeconds = options.warmUpSeconds * WARM_UP.timesTheUsual
+    const rounds = { ...options, warmUpSeconds, warmUpInFlight: WARM_UP.inFlight }
     const samples = await measureWork(turns, setting.bytes, rounds, ({ name }, round, sample) =>
       say(`${key}, ${name}, round ${round} of ${options.rounds}: ${describeSample(sample, unitOf(work))}`),
     )
