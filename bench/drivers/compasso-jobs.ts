@@ -8,9 +8,8 @@ export type Call = (service: string, data: Data) => Promise<Data>
 type Job = { n: number; payload: JobPayload }
 type Lease = { lease: number | null; jobs: Job[] }
 
-/** The number of `queue.take` that a worker keeps under way, and the most jobs in each. */
-const TAKERS = 2
-const BATCH = 500
+/** The most jobs in a lease, as in the peers' prefetch. */
+const BATCH = 1000
 const WAIT_MS = 5000
 
 /** @param join opens a connection */
@@ -58,5 +57,5 @@ function work(
         void handle(jobs, (more) => call('queue.finish', { queue, lease, done, ...more }))
     }
   }
-  for (let i = 0; i < TAKERS; i++) void take()
+  void take()
 }
