@@ -8,6 +8,8 @@ import { createPortLog } from '../platform/net/zmtp/port-log.ts'
 import type { RoleContext } from '../platform/process/role.ts'
 import { type BackEnd, createBackEnd } from './backend.ts'
 import { MAX_PARKED, MAX_PARKED_BYTES } from './parking.ts'
+import { whyNotServe } from './served/access.ts'
+import { MAX_CALL_BYTES, MAX_CALLERS, MAX_POLLS } from './served/pool.ts'
 import { MAX_WAITING, Traffic } from './traffic.ts'
 
 export type Broker = {
@@ -26,6 +28,7 @@ const MAX_BYTES = 32 << 20
 /** The time allowed for sending the last replies. */
 const LINGER_MS = 500
 const SWEEP_MS = 25
+const SERVED_SWEEP_MS = 100
 const SUMMARY_MS = 5000
 
 /** @param onWorkers called with the number of workers of the main back end whenever it changes */
@@ -37,6 +40,14 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
     logger,
     toClient: (frames) => front.send(frames),
     isConnected: (identity) => front.has(identity),
+    served: {
+      whyNot: (name, publicKey) => whyNotServe(config, name, publicKey),
+      onWorkers: (backEnd, workers, before) =>
+        logger.tell('info', `a worker ${workers > before ? 'connected' : 'disconnected'}`, { backEnd, workers }),
+      onBusy: () => {
+        servedSweeper ??= setInterval(sweepServed, SERVED_SWEEP_MS)
+      },
+    },
     wallTime: Date.now,
   })
   const backEnds = await startBackEnds(context, traffic, onWorkers)
@@ -55,16 +66,25 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
     clearInterval(sweeper!)
     sweeper = null
   }
+  /** Runs only while there are workers by name. */
+  let servedSweeper: NodeJS.Timeout | null = null
+  const sweepServed = (): void => {
+    traffic.served.sweep(performance.now())
+    if (!traffic.served.isIdle) return
+    clearInterval(servedSweeper!)
+    servedSweeper = null
+  }
   const front = await createFront({
     url: `tcp://${config.bindHost}:${config.brokerPort}`,
     gate: clientGate(context, 'clients'),
     log: createPortLog(logger, 'the port for clients'),
     isOpen: () => !stopping && !traffic.full,
-    onMessage(frames) {
-      traffic.request(frames, performance.now())
+    onMessage(frames, _hasKey, peer) {
+      traffic.request(frames, performance.now(), peer)
       sweeper ??= setInterval(sweep, SWEEP_MS)
     },
     onClose: (identity) => traffic.parking.clientLost(identity),
+    onEnd: (peer) => traffic.served.closed(peer, performance.now()),
     onDrop: () => traffic.counts.undeliverable++,
   })
   logger.tell('info', 'taking requests', { endpoint: front.endpoint, routes: [...traffic.routes.keys()] })
@@ -77,6 +97,9 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
       unsent: MAX_WAITING,
       parked: MAX_PARKED,
       parked_bytes: MAX_PARKED_BYTES,
+      served_calls: MAX_CALLERS,
+      served_bytes: MAX_CALL_BYTES,
+      served_polls: MAX_POLLS,
     },
     connections: { clients: front.clients, workers: backEnds.reduce((sum, { workers }) => sum + workers, 0) },
   }))
@@ -93,6 +116,7 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
         await new Promise((next) => setTimeout(next, SWEEP_MS))
       clearInterval(summary)
       if (sweeper !== null) clearInterval(sweeper)
+      if (servedSweeper !== null) clearInterval(servedSweeper)
       traffic.summarise()
       await Promise.all([front.close(LINGER_MS), ...backEnds.map((backEnd) => backEnd.close())])
     },

@@ -16,6 +16,7 @@ import { noWorkerFor, type Refusal, refuse } from '../protocol/errors.ts'
 import { fromJson, isJson, toJson } from '../protocol/json.ts'
 import type { BrokerCounts, LogFields, LogMessage } from '../protocol/log-messages.ts'
 import { isPark, isWake, isWithdrawal, readPark } from '../protocol/park.ts'
+import { BROKER_ITSELF } from '../protocol/served.ts'
 import {
   mayHandBack,
   mayPark,
@@ -29,6 +30,7 @@ import { isSingle, refusalReply, requestsIn, serviceOf, unavailableReply } from 
 import { Dispatch, type DispatchLimits, NO_WORKER, type Request } from './dispatch.ts'
 import { isFromLibrary, readClient, readWorker, whyNotClient } from './frames.ts'
 import { isSameRoute, Parking } from './parking.ts'
+import { type Connection, Served, type ServedOptions } from './served/served.ts'
 
 /** The part of a back end that `Traffic` uses. */
 export type Outlet = {
@@ -49,6 +51,8 @@ export type TrafficOptions = {
   toClient(frames: Uint8Array[]): void
   /** Whether the client with this identity is still connected. */
   isConnected?(identity: Buffer): boolean
+  /** Without it, every connection may serve every name. */
+  served?: ServedOptions
   /** The time for timestamps, ms since 1970, if the `now` of the methods counts from another moment. */
   wallTime?(): number
 }
@@ -87,6 +91,7 @@ export class Traffic {
   /** Since the start. */
   readonly counts = { ...NOTHING }
   readonly parking: Parking
+  readonly served: Served
   #summarised = NOTHING
   readonly #durations = createHistogram()
   readonly #wallTime: (() => number) | undefined
@@ -98,7 +103,16 @@ export class Traffic {
   readonly #toClient: (frames: Uint8Array[]) => void
   #clock = 0
 
-  constructor({ boot, limits, logger, toClient, isConnected = () => true, wallTime }: TrafficOptions) {
+  constructor({ boot, limits, logger, toClient, isConnected = () => true, served, wallTime }: TrafficOptions) {
+    this.served = new Served({
+      ...(served ?? { whyNot: () => null, onWorkers() {}, onBusy() {} }),
+      boot,
+      toServers: (route, body, now) =>
+        this.outlets[MAIN]!.send(this.#dispatch.add(MAIN, route, body, requestsIn(body), now)),
+      toClient,
+      stamp: (write) => this.#stamp(write),
+      timestamp: (now) => wallTime?.() ?? now,
+    })
     this.parking = new Parking({
       send: (request, now) => this.outlets[MAIN]!.send(this.#dispatch.resume(request, now)),
       answer: (request, reply, now) => this.#pass(request, reply, now),
@@ -137,12 +151,16 @@ export class Traffic {
         unsent: this.outlets[MAIN]!.waiting,
         parked: this.parking.size,
         parked_bytes: this.parking.bytes,
+        served_calls: this.served.shared.callers,
+        served_bytes: this.served.shared.bytes,
+        served_polls: this.served.shared.polls,
       },
+      workers: Object.fromEntries(this.served.workers),
     }
   }
 
-  /** Handles a message from a client. */
-  request(frames: Buffer[], now: number): void {
+  /** Handles a message from a client. @param connection without it, the message goes to a back end in any case */
+  request(frames: Buffer[], now: number, connection?: Connection): void {
     const message = readClient(frames)
     if (message === null) {
       this.counts.malformed++
@@ -159,6 +177,9 @@ export class Traffic {
     this.#clock = mergeClient(this.#clock, carried)
     this.#messages?.received('client>broker', body, carried, this.#clock)
     const index = this.routes.size === 0 ? MAIN : (this.routes.get(serviceOf(body) ?? '') ?? MAIN)
+    if (index === MAIN && connection !== undefined && this.served.wants(body)) {
+      if (this.served.take({ route, connection, json: wantsJson ? message.body : null }, body, now)) return
+    }
     const outlet = this.outlets[index]!
     const request = this.#dispatch.add(index, route, body, requestsIn(body), now, wantsJson)
     request.mayPark = index === MAIN && isSingle(body)
@@ -232,8 +253,18 @@ export class Traffic {
     this.#answer(request, withLastClock(body, 'clock', this.#clock), now)
   }
 
+  /** Makes a reply that the broker writes for workers by name. */
+  #stamp(write: (clock: number) => Buffer): Buffer {
+    this.counts.replies++
+    this.#clock = tick(this.#clock)
+    const body = write(this.#clock)
+    this.#messages?.sent('broker>client', body, this.#clock)
+    return body
+  }
+
   /** Sends a reply in the format of its request. */
   #answer(request: Pick<Request, 'route' | 'body' | 'isJson'>, reply: Buffer, now: number): void {
+    if (request.route[0] === BROKER_ITSELF) return this.served.heard(request.route, reply, now)
     const body = request.isJson ? toJson(reply) : reply
     if (body === null)
       return this.#answer(request, refusalReply(request.body, UNREADABLE, this.#wallTime?.() ?? now, this.#clock), now)

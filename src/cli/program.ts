@@ -83,6 +83,7 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
   'Everything else:': [
     one('menu', async () => (await import('./commands/menu/menu.ts')).addMenu),
     one('call', async () => (await import('./commands/call.ts')).addCall),
+    one('serve', async () => (await import('./commands/serve.ts')).addServe),
     one('completion', async () => (await import('./commands/completion.ts')).addCompletion),
     one('version', async () => (await import('./commands/version.ts')).addVersion),
   ],

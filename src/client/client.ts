@@ -15,6 +15,8 @@ import { quote } from '../protocol/errors.ts'
 import { HISTORY_DEADLINE_MS, subscribeOrdered } from './ordered.ts'
 import { isDirectMessage, topicOf } from './pages.ts'
 import { createRequests } from './requests.ts'
+import { startServing } from './serve/serve.ts'
+import type { ServeHandler, ServeOptions, Serving } from './serve/types.ts'
 import { clockFor } from './shared-clock.ts'
 import { findUsual } from './spelling.ts'
 import { createSubscriptions } from './subscriptions.ts'
@@ -23,6 +25,7 @@ import type { Client, ClientOptions, OfUser, SubscribeOptions } from './types.ts
 
 export type { Data } from '../protocol/envelope.ts'
 export { CallError } from './error.ts'
+export type { ServedCall, ServeHandler, ServeOptions, Serving } from './serve/types.ts'
 export type {
   CallOptions,
   Client,
@@ -83,7 +86,17 @@ export function connect(options: ClientOptions): Client {
     const respelt = findUsual({ call: call as Client['call'] }, isUser ? 'users' : 'channels', topic, ended.signal)
     return subscriptions.subscribe(topic, ended, isUser ? isDirectMessage : undefined, respelt)
   }
+  const servings = new Set<Serving>()
+  const serve = (name: string, serveOptions: ServeOptions, handler: ServeHandler): Serving => {
+    if (closing !== null) throw new TypeError('the client is closed')
+    const { ready, stop } = startServing({ brokers, credentials, clock, complain }, name, serveOptions, handler)
+    const serving: Serving = { ready, stop: (graceMs) => stop(graceMs).finally(() => servings.delete(serving)) }
+    servings.add(serving)
+    return serving
+  }
   const shutDown = async (graceMs: number): Promise<void> => {
+    // First, because their handlers may still make calls.
+    if (servings.size > 0) await Promise.all([...servings].map((serving) => serving.stop(graceMs)))
     subscriptions.close()
     ending.abort()
     await requests.close(graceMs)
@@ -92,6 +105,7 @@ export function connect(options: ClientOptions): Client {
     // The types of requests and replies come from the definitions with which the servers check them.
     call: call as Client['call'],
     subscribe: subscribe as Client['subscribe'],
+    serve: serve as Client['serve'],
     get clock() {
       return clock.now
     },

@@ -2,6 +2,7 @@
 import type { Data } from '../protocol/envelope.ts'
 import type { ServiceTypes } from '../services/types.ts'
 import type { CallError } from './error.ts'
+import type { ServeHandler, ServeOptions, Serving } from './serve/types.ts'
 
 /** Receives the library's warnings: a pino logger, or `console`. At level debug, a pino logger also gets every message. */
 export type ClientLog = {
@@ -136,6 +137,11 @@ export type Client = {
   subscribe(topic: string, options?: LiveOptions): Subscription
   subscribe(of: OfUser, options?: LiveOptions): Subscription<DirectMessage>
   subscribe(of: string | OfUser, options?: SubscribeOptions): Subscription
+  /**
+   * Makes this program a worker of the service `name`, at every broker, until it is stopped.
+   * @throws {TypeError} if an argument is invalid, or the client is closed
+   */
+  serve<Request = Data>(name: string, options: ServeOptions, handler: ServeHandler<Request>): Serving
   /** The current value of the client's Lamport clock. */
   readonly clock: number
   /**

@@ -33,6 +33,9 @@ import { setProfile } from './music/profile-set.ts'
 import { createMusic, type MusicState } from './music/state.ts'
 import { top } from './music/top.ts'
 import { type Plugin, readPlugins } from './plugins.ts'
+import { serve } from './served/serve.ts'
+import { listServed } from './served/services.ts'
+import { createServed, type ServedState } from './served/state.ts'
 
 export const SERVICES = [
   login,
@@ -77,10 +80,11 @@ const REPLACEABLE: readonly Service<State>[] = [getHistory, privateHistory, onli
 /** Services that belong together. If a plug-in has one of their names or files, it wins, and the group is off. */
 export type Group = { name: string; services: readonly Service<State>[]; watch?: Watch<State> }
 
-const OPTIONAL: readonly Group[] = []
+const OPTIONAL: readonly Group[] = [{ name: 'workers by name', services: [serve, listServed] }]
 
 export type State = ChatState &
-  MusicState & {
+  MusicState &
+  ServedState & {
     /** Plug-in's name → its state. */
     plugins: Record<string, unknown>
   }
@@ -124,6 +128,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
     create: () => ({
       ...createChat(),
       ...createMusic(),
+      ...createServed(),
       plugins: Object.fromEntries(plugins.map(({ name, create }): [string, unknown] => [name, create()])),
     }),
   }

@@ -4,6 +4,7 @@
  */
 import type { InputOf, Schema, Typed } from '../protocol/service.ts'
 import type { ALIASES, SERVICES } from './index.ts'
+import type { listServed } from './served/services.ts'
 
 type Flat<T> = { [K in keyof T]: T[K] }
 type TypesOf<S> =
@@ -16,5 +17,5 @@ type TypesOf<S> =
  * `status: 'erro'`; see protocol/errors.ts.)
  */
 export type ServiceTypes = {
-  [S in (typeof SERVICES)[number] as S['name']]: TypesOf<S>
+  [S in (typeof SERVICES)[number] | typeof listServed as S['name']]: TypesOf<S>
 } & { [Alias in keyof typeof ALIASES]: TypesOf<(typeof ALIASES)[Alias]> }

@@ -17,6 +17,7 @@ import { formatKeyFile, type KeyFile } from '../../platform/keys/key-file.ts'
 import { fingerprint, makePair } from '../../platform/keys/pair.ts'
 import { shellWord } from '../../platform/text/shell.ts'
 import { quote } from '../../protocol/errors.ts'
+import { isServedName, SERVED_NAME_FORM } from '../../protocol/served.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
 import { isLocal } from '../cluster/probe.ts'
 import { print, printJson, say, tableOf } from '../terminal/output.ts'
@@ -36,11 +37,14 @@ Examples:
 
 const ADD_HELP = `
 The file contains the cluster's addresses and a secret key, of which the cluster keeps no copy.
+With --worker, the key opens the port of a service in BROKER_ROUTES. For any other service, it is a client's key that
+may also serve that name.
 
 Examples:
   ./compasso keys add ana
   ./compasso keys add ana --host chat.example.org
   ./compasso keys add calculator --worker mean
+  ./compasso keys add thumbnails --worker resize
 `
 
 export function addKeys(program: Command): void {
@@ -52,7 +56,7 @@ export function addKeys(program: Command): void {
     .command('add')
     .description('Make a key, and write the file that its owner needs.')
     .argument('<name>', 'whose key it is', readName)
-    .option('--worker <service>', 'make it for the workers of a service in BROKER_ROUTES')
+    .option('--worker <service>', 'make it for the workers of a service')
     .option('--host <host>', 'the name or address at which its owner reaches the cluster', readHost)
     .option('-o, --out <file>', 'the file to write, or - for standard output (default: NAME.key)')
     .option('--json', 'print JSON')
@@ -98,30 +102,37 @@ function openKeys(): { config: Config; serverKey: Buffer; listed: ClientKey[] } 
 }
 
 function add(name: string, options: AddOptions): void {
-  const { worker = null, out = `${name}.key`, json } = options
+  const { out = `${name}.key`, json } = options
   const { config, serverKey, listed } = openKeys()
   if (listed.some((key) => key.name === name))
     throw new Failure(`${name} has a key already — to replace it, first run ${commandName()} keys remove ${name}`)
   if (out !== '-' && existsSync(out)) throw new Failure(`${out} exists — delete it, or choose another file with --out`)
+  const role = roleOf(config, options.worker)
   const pair = makePair()
   const addresses = addressesFor(config, options)
   const text = formatKeyFile(name, { ...addresses, credentials: { ...pair, serverKey } })
   if (out === '-') process.stdout.write(text)
   else writeFileSync(out, text, { mode: 0o600, flag: 'wx' })
-  const key = { name, publicKey: pair.publicKey, worker }
+  const key = { name, publicKey: pair.publicKey, ...role }
   addClientKey(config.keysDir, key)
   if (config.access !== 'keys') say('keys work only if the cluster runs with ACCESS=keys')
   if (out === '-') return
   if (isSeenByGit(out)) say(`git does not ignore ${out}, which is secret — add it to .gitignore`)
   if (json === true) return printJson({ ...describe(key), file: out })
   print(`wrote ${out} for ${addresses.broker.join(', ')}; keep it secret`)
-  if (worker === null) print(`try it: KEY_FILE=${shellWord(out)} ${commandName()} channels`)
+  const command = role.serves === undefined ? 'channels' : `serve ${role.serves} -- cat`
+  if (role.worker === null) print(`try it: KEY_FILE=${shellWord(out)} ${commandName()} ${command}`)
+}
+
+function roleOf({ brokerRoutes }: Config, service: string | undefined): Pick<ClientKey, 'worker' | 'serves'> {
+  if (service === undefined || brokerRoutes.has(service)) return { worker: service ?? null }
+  if (isServedName(service)) return { worker: null, serves: service }
+  const why = `BROKER_ROUTES has no service ${quote(service)}, and a worker's own name must be ${SERVED_NAME_FORM}`
+  throw new Failure(why, EXIT.usage)
 }
 
 function addressesFor(config: Config, { worker, host }: AddOptions): Omit<KeyFile, 'credentials'> {
   const workerPort = worker === undefined ? undefined : config.brokerRoutes.get(worker)
-  if (worker !== undefined && workerPort === undefined)
-    throw new Failure(`BROKER_ROUTES has no service ${quote(worker)} — set it as for the cluster`, EXIT.usage)
   const fromOutside = (urls: string[], port?: number): string[] => {
     const hostOf = (url: string): string => host ?? (isLocal(url) ? config.advertiseHost : new URL(url).hostname)
     return [...new Set(urls.map((url) => `tcp://${hostOf(url)}:${port ?? new URL(url).port}`))]
@@ -129,7 +140,11 @@ function addressesFor(config: Config, { worker, host }: AddOptions): Omit<KeyFil
   return { broker: fromOutside(config.brokerUrls, workerPort), proxy: fromOutside(config.proxyOutUrls) }
 }
 
-const describe = ({ name, publicKey, worker }: ClientKey) => ({ name, key: fingerprint(publicKey), worker })
+const describe = ({ name, publicKey, worker, serves }: ClientKey) => ({
+  name,
+  key: fingerprint(publicKey),
+  worker: serves ?? worker,
+})
 
 function readName(text: string): string {
   if (isKeyName(text)) return text

@@ -59,6 +59,8 @@ export type Config = {
   refUrl: string
   /** The services with a back end of their own, and its port. */
   brokerRoutes: Map<string, number>
+  /** The names that workers may serve without a key; `*` stands for all. */
+  serveNames: string[]
   redispatchMs: number
   requestTimeoutMs: number
   /** Whether publications also have `service` and `data`, and whether their `timestamp` is in seconds. */
@@ -286,6 +288,7 @@ const VARIABLES = {
   PROXY_OUT_URL: urls,
   REF_URL: variable((text) => readUrl(text, 'tcp://host:port'), undefined),
   BROKER_ROUTES: routes,
+  SERVE_NAMES: listOf(/^(\*|[a-z][a-z0-9_.-]{0,63})$/, '* or the name of a service, in lower case'),
   REDISPATCH_MS: whole(10, 600_000, 500),
   REQUEST_TIMEOUT_MS: whole(10, 600_000, 5000),
   PUBLICATION_ENVELOPE: flag('0'),
@@ -370,6 +373,7 @@ function assemble(given: Given): Config {
         shifted('BROKER_ROUTES', Number(number), given.PORT_OFFSET),
       ]),
     ),
+    serveNames: given.SERVE_NAMES,
     redispatchMs: given.REDISPATCH_MS,
     requestTimeoutMs: given.REQUEST_TIMEOUT_MS,
     publicationEnvelope: given.PUBLICATION_ENVELOPE === '1',

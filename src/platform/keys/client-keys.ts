@@ -10,8 +10,10 @@ import { readText } from '../text/decode.ts'
 export type ClientKey = {
   name: string
   publicKey: Buffer
-  /** The service whose worker this is; null for a client. */
+  /** The service of BROKER_ROUTES whose worker this is; null for a client. */
   worker: string | null
+  /** The name that this client may serve, if there is one. */
+  serves?: string
 }
 
 export const isKeyName = (name: unknown): name is string => typeof name === 'string' && /^\w[\w.-]{0,63}$/.test(name)
@@ -31,8 +33,9 @@ export function findClientKey(directory: string, publicKey: Buffer): ClientKey |
 
 /** @returns null if a field is wrong @throws if the text is not a JSON object */
 export function parseClientKey(text: string, publicKey: Buffer): ClientKey | null {
-  const { name, worker } = JSON.parse(text)
-  return isKeyName(name) && (worker === null || typeof worker === 'string') ? { name, publicKey, worker } : null
+  const { name, worker, serves } = JSON.parse(text)
+  if (!isKeyName(name) || (worker !== null && typeof worker !== 'string')) return null
+  return { name, publicKey, worker, ...(typeof serves === 'string' && { serves }) }
 }
 
 /** The public keys in the list, as hex. @throws if the folder exists but cannot be read */
@@ -50,10 +53,10 @@ export const listClientKeys = (directory: string): ClientKey[] =>
     .flatMap((hex) => findClientKey(directory, Buffer.from(hex, 'hex')) ?? [])
     .sort((a, b) => a.name.localeCompare(b.name))
 
-export function addClientKey(directory: string, { name, publicKey, worker }: ClientKey): void {
+export function addClientKey(directory: string, { name, publicKey, worker, serves }: ClientKey): void {
   const path = fileOf(directory, publicKey)
   mkdirSync(folderIn(directory), { recursive: true })
-  replaceFileSync(path, `${JSON.stringify({ name, worker })}\n`)
+  replaceFileSync(path, `${JSON.stringify({ name, worker, serves })}\n`)
   // In Docker, root writes the list and other users read it.
   chmodSync(folderIn(directory), 0o755)
   chmodSync(path, 0o644)

@@ -20,6 +20,7 @@ export const METRICS = {
 
   broker_request_seconds: { type: 'histogram', help: 'Time from a request to its reply, at the broker.' },
   broker_messages_total: { type: 'counter', label: 'kind', help: 'Messages by what became of them. A batch is one.' },
+  workers: { type: 'gauge', label: 'name', help: 'Workers by name that are connected to the broker.' },
   publications_total: { type: 'counter', help: 'Messages that the proxy forwarded. A batch is one.' },
   topics: { type: 'gauge', help: 'Topics that have a subscriber.' },
   http_calls_total: { type: 'counter', help: 'JSON-RPC calls that the console took.' },

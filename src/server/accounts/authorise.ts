@@ -9,6 +9,7 @@ import { checkActor, findUser } from '../../services/actors.ts'
 import type { ChatState } from '../../services/chat/state.ts'
 import type { State } from '../../services/index.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
+import { refuseForeign } from '../clients/served.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine } from '../engine.ts'
 import { catchUp, Refused, UNCERTAIN } from './ask.ts'
@@ -38,7 +39,9 @@ export function createAuthoriser({ clusterKey, audit }: ServerContext, app: Appl
   const check = (name: string, data: Data, state: ChatState | null): Refusal | null => {
     if (isInternal(name)) return unknownService(app, name)
     const service = app.services.get(name)
-    if (service === undefined || service.ack === 'stateless' || service.actor === undefined) return null
+    // A worker may have recorded the name just now, so this refusal too is decided again.
+    if (service === undefined) return state === null ? UNCERTAIN : refuseForeign(app, name, state as State)
+    if (service.ack === 'stateless' || service.actor === undefined) return null
     for (const field of service.actor) {
       const sent = data[field]
       // The schema refuses what is not a name.
@@ -66,7 +69,9 @@ export function createAuthoriser({ clusterKey, audit }: ServerContext, app: Appl
       refusal = check(request.service, request.data, engine.state())
     } catch (error) {
       if (!(error instanceof Refused)) throw error
-      refusal = error.refusal
+      // Without workers by name, the state has no say in which services there are.
+      const isUnknown = !app.services.has(request.service) && (engine.state() as State | null)?.served.length === 0
+      refusal = isUnknown ? unknownService(app, request.service) : error.refusal
     }
     if (refusal === null) return engine.onRequests([request])
     // This is how a program finds out that it has to ask for a password.

@@ -32,6 +32,7 @@ import { isGuarded } from '../../services/guard.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
 import { type Answer, answer, type Batch, encodeReply, type ReplyTo } from './replies.ts'
 import { createReplyLine, type ReplyLine } from './reply-line.ts'
+import { checkServe } from './served.ts'
 import { createTally } from './tally.ts'
 
 /** With this many unanswered requests, no more are read. */
@@ -145,6 +146,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
     messages?.received('broker>server', message.body, carried, clock.now)
     const raw = size >= RAW_FROM_BYTES && options.onRaw !== undefined ? readRaw(message.body) : null
     const content = raw === null ? decodeBody(message.body, layout, complain) : undecoded(raw)
+    checkServe(options.app, content.requests, message.route)
     const complete = (done: Batch): void => replies.add(() => reply(done))
     const batch: Batch = { found: 0, complete, handBack: null, isGivenBack: false, ...content }
     const count = raw?.count ?? batch.requests.length

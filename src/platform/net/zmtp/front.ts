@@ -17,9 +17,11 @@ export type FrontOptions = {
   /** See `Reading`. */
   isOpen?(): boolean
   /** Called with `[identity, …]`. */
-  onMessage(frames: Buffer[], hasKey: boolean): void
+  onMessage(frames: Buffer[], hasKey: boolean, peer: Peer): void
   /** Called when a client's connection has closed, or a new one has taken its identity. */
   onClose?(identity: Buffer): void
+  /** Called once for each connection that has closed, also if a new one has its identity. */
+  onEnd?(peer: Peer): void
   /** Called for every reply that is dropped. */
   onDrop(): void
 }
@@ -45,7 +47,7 @@ const FREE_BYTES = 16 * 1024
 const IDENTITY_BYTES = 5
 
 export async function createFront(options: FrontOptions): Promise<Front> {
-  const { url, gate, log, onMessage, onClose, onDrop, ...reading } = options
+  const { url, gate, log, onMessage, onClose, onEnd, onDrop, ...reading } = options
   const clients = new Map<string, Peer>()
   let lastNumber = 0
   /** Assigned identities have ZeroMQ's own form: a zero byte and a number. */
@@ -65,7 +67,7 @@ export async function createFront(options: FrontOptions): Promise<Front> {
     gate,
     log,
     ...reading,
-    onMessage: (frames, { identity, publicKey }) => onMessage([identity, ...frames], publicKey !== null),
+    onMessage: (frames, peer) => onMessage([peer.identity, ...frames], peer.publicKey !== null, peer),
     onOpen(client) {
       // A peer that chooses an identity gets its replies. Behind a gate, only the cluster's processes may do that.
       const mayChoose = gate === undefined || client.publicKey?.equals(gate.pair.publicKey)
@@ -79,6 +81,7 @@ export async function createFront(options: FrontOptions): Promise<Front> {
       clients.set(key, client)
     },
     onClose(client) {
+      onEnd?.(client)
       const key = keyOf(client.identity)
       if (clients.get(key) !== client) return
       clients.delete(key)

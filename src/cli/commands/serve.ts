@@ -1,0 +1,79 @@
+/** `compasso serve`: makes a command a service of the cluster. */
+import { type Command, InvalidArgumentError } from 'commander'
+import { commandName } from '../../platform/base/installation.ts'
+import { escapeControls } from '../../platform/logger/phrases.ts'
+import { isMap, parseJson } from '../../protocol/envelope.ts'
+import { isServedName, SERVED_LIMITS, SERVED_NAME_FORM } from '../../protocol/served.ts'
+import { firstLine } from '../../protocol/service.ts'
+import { requireProgram, runChild } from '../child/run.ts'
+import { withClient } from '../cluster/session.ts'
+import { say } from '../terminal/output.ts'
+import { beforeLeaving } from '../terminal/signals.ts'
+
+type Options = { summary?: string; schema?: object; concurrency: number }
+
+const HELP = `
+The command runs once for each call, with the request as one line of JSON on its standard input, and the caller's id in
+COMPASSO_ID. A JSON object on its standard output is the reply; any other output becomes the reply's field "result".
+If its exit code is not 0, the caller gets an error with the last line of its standard error.
+A call must end within 10 s. After Ctrl-C, running calls are finished; a second Ctrl-C ends them.
+Start it several times, on any machine, to share the load. See docs/services.md.
+
+Examples:
+  ./compasso serve echo -- cat
+  ./compasso serve resize --summary 'Makes a thumbnail.' --concurrency 4 -- ./resize.sh
+  ./compasso serve greet --schema '{"properties": {"name": {"type": "string"}}}' -- jq '"hello " + .name'
+`
+
+export function addServe(program: Command): void {
+  program
+    .command('serve')
+    .description('Make a command a service: serve echo -- cat.')
+    .argument('<name>', "the service's name", readName)
+    .argument('<command...>', 'the program and its arguments, after --')
+    .option('--summary <text>', 'one sentence that says what the service does')
+    .option('--schema <json>', 'the JSON Schema of its requests', readSchema)
+    .option('-c, --concurrency <number>', 'how many calls run at the same time', readConcurrency, 1)
+    .addHelpText('after', HELP)
+    .action(serve)
+}
+
+async function serve(name: string, command: string[], options: Options): Promise<void> {
+  requireProgram(command)
+  await withClient(
+    async (client) => {
+      const serving = client.serve(name, options, (_, { id, json, signal }) =>
+        runChild(command, json, { env: { COMPASSO_ID: id ?? '' }, signal }).catch((error) => {
+          say(`a call has failed: ${escapeControls(firstLine(error))}`)
+          throw error
+        }),
+      )
+      let isStopping = false
+      beforeLeaving(() => {
+        const stopped = isStopping ? serving.stop(0) : serving.stop()
+        isStopping = true
+        return stopped
+      })
+      await serving.ready
+      say(`serving ${name}; try ${commandName()} call ${name}`)
+      await new Promise(() => {})
+    },
+    { quiet: true, anonymous: true },
+  )
+}
+
+function readName(text: string): string {
+  if (isServedName(text)) return text
+  throw new InvalidArgumentError(`a name has ${SERVED_NAME_FORM}`)
+}
+
+function readSchema(text: string): object {
+  const schema = parseJson(text)
+  if (isMap(schema)) return schema
+  throw new InvalidArgumentError('it must be a JSON object, such as {"properties": {"width": {"type": "integer"}}}.')
+}
+
+function readConcurrency(text: string): number {
+  if (/^\d{1,4}$/.test(text) && Number(text) >= 1 && Number(text) <= SERVED_LIMITS.callsOfWorker) return Number(text)
+  throw new InvalidArgumentError(`it must be a whole number from 1 to ${SERVED_LIMITS.callsOfWorker}.`)
+}

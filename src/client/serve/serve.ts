@@ -1,0 +1,199 @@
+/**
+ * `client.serve`: a worker by name. It asks every broker for as many calls as it can run. With several brokers it may
+ * so get more than that, and these wait here for their turn.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Clock } from '../../core/lamport.ts'
+import type { Credentials } from '../../platform/keys/pair.ts'
+import type { Complain } from '../../platform/logger/complaints.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { quote } from '../../protocol/errors.ts'
+import { Payload } from '../../protocol/payload/payload.ts'
+import { endOfJson, memberAt } from '../../protocol/payload/text.ts'
+import { toPayload } from '../../protocol/payload/to-json.ts'
+import { isServedName, SERVED_LIMITS, SERVED_NAME_FORM, type WorkerError } from '../../protocol/served.ts'
+import { firstLine } from '../../protocol/service.ts'
+import { CallError, errorIn } from '../error.ts'
+import { openLine, type Reply, type Session } from './line.ts'
+import type { ServeHandler, ServeOptions, Serving } from './types.ts'
+
+export type ServeContext = {
+  brokers: readonly string[]
+  credentials: Credentials | undefined
+  clock: Clock
+  complain: Complain
+}
+
+const WAIT_MS = 20_000
+const GRACE_MS = 10_000
+/** The pause after a refusal. */
+const PAUSE_MS = 500
+const LONGEST_TIMER_MS = 2 ** 31 - 1
+
+/** @throws {TypeError} if an argument is invalid */
+export function startServing(
+  { brokers, credentials, clock, complain }: ServeContext,
+  name: string,
+  options: ServeOptions,
+  handler: ServeHandler,
+): Serving {
+  checkArguments(name, options, handler)
+  const { summary, schema, concurrency = 1 } = options
+  const inTurn = createTurns(concurrency)
+  const stopping = new AbortController()
+  /** The sessions whose broker has accepted the worker. */
+  const accepted = new Set<Session>()
+  const running = new Set<Promise<void>>()
+  const refusing = new Set<string>()
+  let isReady = false
+  let settle: { resolve(): void; reject(error: unknown): void }
+  const ready = new Promise<void>((resolve, reject) => {
+    settle = { resolve, reject }
+  })
+
+  /** A worker that has once been accepted goes on trying, because the operator may be changing something. */
+  const refused = (error: CallError, broker: string, isFinal: boolean): void => {
+    complain(`a broker refused the worker of ${name}`, { broker, why: error.message })
+    if (isReady || !isFinal) return
+    settle.reject(error)
+    void stop(0)
+  }
+
+  /** Repeats a request that is refused. @returns null if the session has ended, or the worker stops meanwhile */
+  const insist = async (session: Session, broker: string, data: Data): Promise<Reply | null> => {
+    for (;;) {
+      const reply = await session.ask({ name, ...data })
+      const error = reply === null ? null : errorIn(reply.data)
+      if (error === null) return reply
+      refused(error, broker, !error.retriable)
+      await sleep(PAUSE_MS, null, { signal: stopping.signal }).catch(() => {})
+      if (stopping.signal.aborted) return null
+    }
+  }
+
+  /** @returns the fields of the next `serve` that answer the call */
+  const run = async ({ data, body }: Reply, signal: AbortSignal): Promise<Data> => {
+    const call = {
+      id: data.id as string | undefined,
+      signal,
+      get json() {
+        return requestJson(body, data)
+      },
+    }
+    try {
+      return { call: data.call, reply: await inTurn(() => signal.aborted || handler(data.request as Data, call)) }
+    } catch (error) {
+      if (!signal.aborted) complain(`the handler of ${name} has failed`, { why: firstLine(error) })
+      return { call: data.call, error: errorOf(error) }
+    }
+  }
+
+  /** Runs one call after another. */
+  const takeCalls = async (session: Session, broker: string, first: Reply | null): Promise<void> => {
+    for (let reply = first; ; ) {
+      const outcome = reply?.data.call === undefined ? null : await run(reply, session.signal)
+      const isLast = stopping.signal.aborted
+      if (isLast && outcome === null) return
+      const next = isLast ? { last: true } : { wait_ms: WAIT_MS }
+      reply = await insist(session, broker, { ...outcome, ...next }).catch(({ code, description }: CallError) => {
+        const error = {
+          code: code === 'too_large' ? code : 'internal',
+          description: `the reply was not sent: ${description}`,
+        }
+        complain(`the handler of ${name} has failed`, { why: error.description })
+        return insist(session, broker, { call: outcome?.call, error, ...next })
+      })
+      if (isLast || reply === null) return
+    }
+  }
+
+  const work = async (session: Session, broker: string): Promise<void> => {
+    refusing.delete(broker)
+    // Alone, so that the servers record the name once.
+    const first = await insist(session, broker, { summary, schema }).catch((error: CallError) => {
+      refused(error, broker, true)
+      return null
+    })
+    if (first === null) return
+    isReady = true
+    settle.resolve()
+    accepted.add(session)
+    await Promise.all(Array.from({ length: concurrency }, (_, i) => takeCalls(session, broker, i === 0 ? first : null)))
+    accepted.delete(session)
+  }
+
+  const lines = brokers.map((broker) =>
+    openLine(broker, {
+      credentials,
+      clock,
+      onSession(session) {
+        if (stopping.signal.aborted) return
+        const working: Promise<void> = work(session, broker).finally(() => running.delete(working))
+        running.add(working)
+      },
+      onRefused: (why) =>
+        refused(
+          new CallError('key_refused', `${broker}: ${why}`, false),
+          broker,
+          refusing.add(broker).size === brokers.length,
+        ),
+    }),
+  )
+  // While all brokers are away, nothing else would keep the process alive.
+  const alive = setInterval(() => {}, LONGEST_TIMER_MS)
+
+  async function stop(graceMs = GRACE_MS): Promise<void> {
+    if (!stopping.signal.aborted) for (const session of accepted) void session.ask({ name, last: true })
+    stopping.abort()
+    let timer: NodeJS.Timeout | undefined
+    const over = new Promise((resolve) => {
+      timer = setTimeout(resolve, accepted.size === 0 ? 0 : Math.min(graceMs, LONGEST_TIMER_MS))
+    })
+    await Promise.race([Promise.all(running), over])
+    clearTimeout(timer)
+    clearInterval(alive)
+    for (const line of lines.splice(0)) line.close()
+    settle.resolve()
+  }
+  return { ready, stop }
+}
+
+function checkArguments(name: unknown, options: ServeOptions, handler: unknown): void {
+  if (!isServedName(name)) throw new TypeError(`name must be ${SERVED_NAME_FORM}; got ${quote(name)}`)
+  if (typeof options !== 'object' || options === null || typeof handler !== 'function')
+    throw new TypeError("serve needs a name, options and a handler, as in serve('echo', {}, (request) => request)")
+  const { concurrency = 1, schema } = options
+  if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > SERVED_LIMITS.callsOfWorker)
+    throw new TypeError(`concurrency must be from 1 to ${SERVED_LIMITS.callsOfWorker}, got ${quote(concurrency)}`)
+  if (schema != null && typeof schema === 'object' && '_zod' in schema)
+    throw new TypeError('schema must be a JSON Schema; z.toJSONSchema(schema) makes one')
+}
+
+/** Only a `CallError` chooses its code: that of a system error, such as ENOENT, would mean nothing to a caller. */
+const errorOf = (error: unknown): WorkerError =>
+  error instanceof CallError
+    ? { code: error.code, description: error.description.slice(0, SERVED_LIMITS.errorLength).toWellFormed() }
+    : { code: 'internal', description: firstLine(error).slice(0, SERVED_LIMITS.errorLength).toWellFormed() }
+
+/** @returns a function that runs at most `most` tasks at a time, in order */
+function createTurns(most: number): (task: () => unknown) => Promise<unknown> {
+  const waiting: (() => void)[] = []
+  let busy = 0
+  return async (task) => {
+    if (++busy > most) await new Promise<void>((resolve) => waiting.push(resolve))
+    try {
+      return await task()
+    } finally {
+      busy--
+      waiting.shift()?.()
+    }
+  }
+}
+
+function requestJson(body: Buffer, data: Data): string {
+  const exact = toPayload(body, 0, body.length)
+  // It is nested too deeply for a payload.
+  if (!(exact instanceof Payload)) return JSON.stringify(data.request)
+  const at = memberAt(exact.text, memberAt(exact.text, 0, 'data'), 'request')
+  return exact.text.slice(at, endOfJson(exact.text, at))
+}

@@ -1,0 +1,34 @@
+/** The public types of `client.serve`. */
+import type { Data } from '../../protocol/envelope.ts'
+
+export type ServeOptions = {
+  /** One sentence that says what the service does. */
+  summary?: string | undefined
+  /** The JSON Schema of its requests, for `compasso call` and `/openrpc.json`. Nothing checks requests against it. */
+  schema?: object | undefined
+  /** How many calls run at the same time, 1 to 1,000. Default: 1. */
+  concurrency?: number | undefined
+}
+
+/** What a handler may know about its call, besides the request. */
+export type ServedCall = {
+  /** The id of the caller's request, if it has one. A call that runs again has the same. */
+  id: string | undefined
+  /** Aborted when the reply can no longer be sent: the broker is lost, or the time for stopping is over. */
+  signal: AbortSignal
+  /** The request as JSON, in which floats are still floats and integers have all their digits. */
+  readonly json: string
+}
+
+/** Returns the reply's data. Any other value than a map becomes its field `result`. What it throws is an error reply. */
+export type ServeHandler<Request = Data> = (request: Request, call: ServedCall) => unknown
+
+export type Serving = {
+  /**
+   * Resolves when a broker has accepted the worker, or it is stopped before that. Rejects if it is refused for good:
+   * `unauthorised`, `reserved_name`, `key_refused` and the like.
+   */
+  ready: Promise<void>
+  /** Takes no more calls, waits for the running ones (at most `graceMs`, default 10,000), and disconnects. */
+  stop(graceMs?: number): Promise<void>
+}

@@ -1,0 +1,86 @@
+import { z } from 'zod'
+import { type Data, isDeeper, isMap } from '../../protocol/envelope.ts'
+import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { orderedService } from '../../protocol/own-service.ts'
+import { isServedName, RECORDED, SERVE, SERVED_LIMITS, SERVED_NAME_FORM } from '../../protocol/served.ts'
+import { checked, optional, optionalText } from '../schema.ts'
+import { findServed, type ServedState } from './state.ts'
+
+const { names, schemaBytes, schemaDepth, summaryLength, waitMs } = SERVED_LIMITS
+const TOO_MANY = `a cluster records at most ${names} names of workers`
+const SUCCESS: Data = { status: 'OK', [RECORDED]: true }
+
+const checkServedName = (name: unknown): Refusal | null =>
+  isServedName(name) ? null : refuse('bad_request', `name must be ${SERVED_NAME_FORM}; got ${quote(name)}`)
+
+function checkSchema(schema: unknown): Refusal | null {
+  if (schema == null) return null
+  if (!isMap(schema)) return refuse('bad_request', `schema must be a map with a JSON Schema, got ${quote(schema)}`)
+  if (isDeeper(schema, schemaDepth)) return refuse('too_large', `schema must be nested at most ${schemaDepth} deep`)
+  if (!isJsonValue(schema)) return refuse('bad_request', 'schema must have only values that JSON has')
+  const bytes = Buffer.byteLength(JSON.stringify(schema))
+  if (bytes <= schemaBytes) return null
+  return refuse('too_large', `schema must have at most ${schemaBytes} bytes as JSON, got ${bytes}`)
+}
+
+function isJsonValue(value: unknown): boolean {
+  if (Array.isArray(value) || isMap(value)) return Object.values(value).every(isJsonValue)
+  return value === null || typeof value === 'string' || typeof value === 'boolean' || Number.isFinite(value)
+}
+
+/** JSON with sorted keys, because some languages write a map in another order each time. */
+const canonical = (value: unknown): string =>
+  JSON.stringify(value, (_, one: unknown) =>
+    isMap(one) ? Object.fromEntries(Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1))) : one,
+  )
+
+const schema = z
+  .unknown()
+  .check(({ value, issues }) => {
+    const refusal = checkSchema(value)
+    if (refusal !== null)
+      issues.push({ code: 'custom', input: value, message: refusal.description, params: { code: refusal.code } })
+  })
+  .optional()
+
+/**
+ * Records the name of a worker. The servers get only the first `serve` of a connection, and only if the broker allows
+ * it (server/clients/served.ts). The broker reads the fields from `wait_ms` on, and writes the reply that the worker gets.
+ */
+export const serve = orderedService({
+  name: SERVE,
+  summary: 'Makes this connection a worker of a service: returns a reply, and waits for the next call.',
+  schema: z.object({
+    name: checked(checkServedName).describe('the name of the service'),
+    summary: optionalText(summaryLength, 'one sentence that says what the service does'),
+    schema: schema.describe('the JSON Schema of its requests'),
+    wait_ms: optional(0, waitMs, 'how long to wait for a call'),
+    call: z.unknown().optional().describe('the call that is answered'),
+    reply: z.unknown().optional().describe('its reply'),
+    error: z.unknown().optional().describe('why it has failed: a text, or code and description'),
+    last: z.boolean().nullish().describe('whether the worker takes no further calls'),
+  }),
+  log: 'services',
+  prepare(request, state: ServedState) {
+    const { name } = request
+    const known = findServed(state, name)
+    if (known === undefined && state.served.length >= names) return { refusal: refuse('too_large', TOO_MANY) }
+    // What a worker does not say stays as it is.
+    const summary = request.summary ?? known?.summary ?? ''
+    const schema = (request.schema as Data | null | undefined) ?? known?.schema ?? null
+    const isSame = known?.summary === summary && canonical(known.schema) === canonical(schema)
+    return isSame ? { data: SUCCESS } : { body: { name, summary, schema } }
+  },
+  apply({ body: { name, summary, schema } }, state) {
+    if (!isServedName(name) || typeof summary !== 'string' || summary.length > summaryLength) return 'bad_request'
+    if (checkSchema(schema) !== null) return 'bad_request'
+    const others = state.served.filter((entry) => entry.name !== name)
+    if (others.length >= names) return 'too_large'
+    // Through JSON, the state is the same as after a start, which reads it from the file.
+    const entry = JSON.parse(JSON.stringify({ name, summary, schema: schema ?? null }))
+    state.served = [...others, entry].sort((a, b) => (a.name < b.name ? -1 : 1))
+    return null
+  },
+  describe: (code) => (code === 'too_large' ? TOO_MANY : code),
+  reply: () => SUCCESS,
+})
