@@ -21,6 +21,7 @@ import { runRole } from '../platform/process/role.ts'
 import { createInvoke } from '../rpc/calls.ts'
 import { createMethods } from '../rpc/methods.ts'
 import { openRpcOf } from '../rpc/openrpc.ts'
+import { followServed } from '../rpc/served.ts'
 import { createTurns } from '../rpc/turns.ts'
 import { createApplication, NO_HOST } from '../services/index.ts'
 import { announceCluster } from './announce.ts'
@@ -41,10 +42,11 @@ const LEAVE_MS = 200
 runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop, setHealth, setClock }) => {
   const app = await loadServices(config.servicesDir, (modules) => createApplication(NO_HOST, modules))
   const options = { broker: config.brokerUrls, proxy: config.proxyOutUrls, key: clientKey, [SHARED_CLOCK]: ownClock }
-  const client = connect({ ...options, log: logger })
+  const client = connect({ ...options, log: logger, exactPayloads: true })
   setClock(() => client.clock)
   const methods = createMethods(app.services)
-  const openRpc = openRpcOf(methods, version())
+  const allMethods = followServed(client, methods)
+  const openRpc = async (): Promise<object> => openRpcOf(await allMethods(), version())
   const turns = createTurns(HTTP_LIMITS.callPages)
   const stopping = new AbortController()
   let ready = false
@@ -59,8 +61,8 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
     logger,
     openRpc,
     invokeFor: (key, noRoom, request) => {
-      const discover = (): object => servedAt(openRpc, request)
-      return createInvoke({ client: access.clientFor(request), methods, discover, turns }, key, noRoom)
+      const discover = async (): Promise<object> => servedAt(await openRpc(), request)
+      return createInvoke({ client: access.clientFor(request), methods, allMethods, discover, turns }, key, noRoom)
     },
     page: pageFiles,
     routes: [

@@ -1,9 +1,13 @@
 /** Describes the services as JSON-RPC methods. Their parameters come from the services' schemas. */
 import { z } from 'zod'
 import { type Data, isMap } from '../protocol/envelope.ts'
-import { quote } from '../protocol/errors.ts'
+import { quote, type Refusal } from '../protocol/errors.ts'
+import { hasPayloads, makeExact } from '../protocol/payload/input.ts'
+import { elementsAt, valueAt } from '../protocol/payload/text.ts'
+import { isOfPlugin } from '../protocol/plugin.ts'
+import { SERVE } from '../protocol/served.ts'
 import type { Schema } from '../protocol/service.ts'
-import type { Params } from './json-rpc.ts'
+import type { Invocation, Params } from './json-rpc.ts'
 
 export type JsonSchema = Record<string, unknown>
 export type Parameter = { name: string; required: boolean; schema: JsonSchema }
@@ -16,6 +20,9 @@ export type Method = {
   largeReplies: boolean
   /** Whether subscribers get its events. */
   publishes: boolean
+  isOfPlugin: boolean
+  /** For a service of workers by name: how many there are. */
+  workers?: number
 }
 /** By name. */
 export type Methods = ReadonlyMap<string, Method>
@@ -24,12 +31,16 @@ type Asked = { summary: string; schema: Schema; largeReplies?: true; publication
 
 /** Creates the methods. If the schema of a service is not from zod, its parameters are unknown, and can be given only by name. */
 export function createMethods(services: ReadonlyMap<string, Asked>): Methods {
-  const names = [...services.keys()].sort()
+  // A worker needs a connection of its own.
+  const names = [...services.keys()].filter((name) => name !== SERVE || isOfPlugin(services.get(name))).sort()
   return new Map(
     names.map((name) => {
       const { summary, schema, largeReplies = false, publication } = services.get(name)!
       const traits = { hasNoOthers: hasNoOthers(schema), largeReplies, publishes: publication !== undefined }
-      return [name, { name, summary, parameters: parametersOf(schema), ...traits }]
+      return [
+        name,
+        { name, summary, parameters: parametersOf(schema), ...traits, isOfPlugin: isOfPlugin(services.get(name)) },
+      ]
     }),
   )
 }
@@ -52,10 +63,12 @@ function parametersOf(schema: Schema): Parameter[] {
     required: required?.includes(name) ?? false,
     schema: isMap(one) ? one : {},
   }))
-  // Optional parameters come last, because otherwise they could not be left out by position. Apart from that, the order of the
-  // schema is kept.
-  return parameters.sort((a, b) => Number(b.required) - Number(a.required))
+  return requiredFirst(parameters)
 }
+
+/** Optional parameters come last, because otherwise they could not be left out by position. */
+export const requiredFirst = (parameters: Parameter[]): Parameter[] =>
+  parameters.sort((a, b) => Number(b.required) - Number(a.required))
 
 /**
  * Converts parameters to the data of a request. Parameters by position get the names of the schema's fields.
@@ -67,6 +80,16 @@ export function dataOf(methods: Methods, name: string, params: Params | undefine
   const names = namesInOrder(methods.get(name))
   if (params.length > names.length) return { wrong: tooMany(methods, name, params.length) }
   return { data: Object.fromEntries(params.map((value, index) => [names[index]!, value])) }
+}
+
+/** Makes the payloads in the result of `dataOf` exact. @returns why one cannot be a payload, or null */
+export function keepPayloads(methods: Methods, { method, paramsText }: Invocation, data: Data): Refusal | null {
+  if (paramsText === undefined || methods.get(method)?.isOfPlugin || !hasPayloads(method, data)) return null
+  const json = paramsText()
+  if (json[0] === '{') return makeExact(method, data, json)
+  const names = namesInOrder(methods.get(method))
+  const members = elementsAt(json, 0).map((at, index) => `"${names[index]}":${valueAt(json, at)}`)
+  return makeExact(method, data, `{${members.join(',')}}`)
 }
 
 /** The names of the parameters by position. Aliases of fields, which exist for old clients, are left out. */

@@ -33,6 +33,10 @@ import { setProfile } from './music/profile-set.ts'
 import { createMusic, type MusicState } from './music/state.ts'
 import { top } from './music/top.ts'
 import { type Plugin, readPlugins } from './plugins.ts'
+import { withinLimits } from './queues/full.ts'
+import { QUEUES } from './queues/index.ts'
+import { createQueues } from './queues/snapshot.ts'
+import type { Queues } from './queues/types.ts'
 import { serve } from './served/serve.ts'
 import { listServed } from './served/services.ts'
 import { createServed, type ServedState } from './served/state.ts'
@@ -43,7 +47,7 @@ export const SERVICES = [
   users,
   channel,
   channels,
-  publish,
+  withinLimits(publish),
   message,
   history,
   publications,
@@ -80,11 +84,12 @@ const REPLACEABLE: readonly Service<State>[] = [getHistory, privateHistory, onli
 /** Services that belong together. If a plug-in has one of their names or files, it wins, and the group is off. */
 export type Group = { name: string; services: readonly Service<State>[]; watch?: Watch<State> }
 
-const OPTIONAL: readonly Group[] = [{ name: 'workers by name', services: [serve, listServed] }]
+const OPTIONAL: readonly Group[] = [QUEUES, { name: 'workers by name', services: [serve, listServed] }]
 
 export type State = ChatState &
   MusicState &
   ServedState & {
+    queues: Queues
     /** Plug-in's name → its state. */
     plugins: Record<string, unknown>
   }
@@ -129,6 +134,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
       ...createChat(),
       ...createMusic(),
       ...createServed(),
+      queues: createQueues(),
       plugins: Object.fromEntries(plugins.map(({ name, create }): [string, unknown] => [name, create()])),
     }),
   }

@@ -1,11 +1,13 @@
 /** `compasso serve`: makes a command a service of the cluster. */
 import { type Command, InvalidArgumentError } from 'commander'
+import type { CallError } from '../../client/error.ts'
 import { commandName } from '../../platform/base/installation.ts'
 import { escapeControls } from '../../platform/logger/phrases.ts'
 import { isMap, parseJson } from '../../protocol/envelope.ts'
 import { isServedName, SERVED_LIMITS, SERVED_NAME_FORM } from '../../protocol/served.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { requireProgram, runChild } from '../child/run.ts'
+import { Failure } from '../cluster/failure.ts'
 import { withClient } from '../cluster/session.ts'
 import { say } from '../terminal/output.ts'
 import { beforeLeaving } from '../terminal/signals.ts'
@@ -54,7 +56,10 @@ async function serve(name: string, command: string[], options: Options): Promise
         isStopping = true
         return stopped
       })
-      await serving.ready
+      await serving.ready.catch((error: CallError) => {
+        // The usual advice for this code is to log in.
+        throw error.code === 'unauthorised' ? new Failure(error.message) : error
+      })
       say(`serving ${name}; try ${commandName()} call ${name}`)
       await new Promise(() => {})
     },

@@ -27,7 +27,7 @@ let onEvents = (): void => {}
 const create = (): Gateway =>
   createGateway({
     client,
-    openRpc: { openrpc: '1.2.6' },
+    openRpc: () => ({ openrpc: '1.2.6' }),
     logger: createLogger({ logLevel: 'info', logFormat: 'json' }, 'console', { write: () => {} }),
     guard: { corsOrigin: null, ownNames: ['localhost'] },
     health: () => ({ ready: true }),
