@@ -9,7 +9,7 @@ import type { Complain } from '../../platform/logger/complaints.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
-import { endOfJson, memberAt } from '../../protocol/payload/text.ts'
+import { memberAt, valueAt } from '../../protocol/payload/text.ts'
 import { toPayload } from '../../protocol/payload/to-json.ts'
 import { isServedName, SERVED_LIMITS, SERVED_NAME_FORM, type WorkerError } from '../../protocol/served.ts'
 import { firstLine } from '../../protocol/service.ts'
@@ -194,6 +194,5 @@ function requestJson(body: Buffer, data: Data): string {
   const exact = toPayload(body, 0, body.length)
   // It is nested too deeply for a payload.
   if (!(exact instanceof Payload)) return JSON.stringify(data.request)
-  const at = memberAt(exact.text, memberAt(exact.text, 0, 'data'), 'request')
-  return exact.text.slice(at, endOfJson(exact.text, at))
+  return valueAt(exact.text, memberAt(exact.text, memberAt(exact.text, 0, 'data'), 'request'))
 }

@@ -167,3 +167,19 @@ test('a cluster that listens beyond loopback does not start until ACCESS is set'
   assert.match(errors, /^compasso: BIND_HOST=0\.0\.0\.0 .* ACCESS=keys \(.*\) or ACCESS=open \(.*\)\n$/)
   assert.ok(!existsSync(join(folder, 'data')))
 })
+
+test("only a key that was made for a name may serve it, and it is a client's key besides", async (t) => {
+  const { code } = await asOperator('keys', 'add', 'thumbs', '--worker', 'resize', '--out', fileOf('thumbs'))
+  assert.equal(code, 0)
+  const worker = connectAs(t, 'thumbs')
+  const own = connect({
+    broker: cluster.config.brokerUrls,
+    key: readClusterKey(cluster.config.keysDir).clientCredentials,
+  })
+  t.after(() => own.close(0))
+  await assert.rejects(own.serve('resize', {}, () => {}).ready, { code: 'unauthorised' })
+  await assert.rejects(worker.serve('ocr', {}, () => {}).ready, { code: 'unauthorised' })
+  await worker.serve('resize', {}, async () => (await worker.call('info', {})).server).ready
+  assert.equal(typeof (await own.call('resize', {})).result, 'string')
+  assert.match((await asOperator('keys', 'list')).out, /thumbs +\w{8} +workers of resize/)
+})

@@ -32,6 +32,7 @@ function fakeCluster(fail: (service: string, count: number) => CallError | null)
     'playlist.add': () => ({ status: 'sucesso' }),
   }
   const client: Client = {
+    serve: () => assert.fail('a bot serves nothing'),
     call: (async (service: string, data: Data) => {
       await new Promise((resolve) => setImmediate(resolve))
       const error = fail(service, calls.push({ service, data }))
