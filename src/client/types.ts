@@ -2,6 +2,7 @@
 import type { Data } from '../protocol/envelope.ts'
 import type { ServiceTypes } from '../services/types.ts'
 import type { CallError } from './error.ts'
+import type { Handler, ResultOptions, Worker, WorkOptions } from './queues/types.ts'
 import type { ServeHandler, ServeOptions, Serving } from './serve/types.ts'
 
 /** Receives the library's warnings: a pino logger, or `console`. At level debug, a pino logger also gets every message. */
@@ -28,8 +29,8 @@ export type ClientOptions = {
    */
   tokens?: TokenStore | undefined
   /**
-   * Gives payloads and the results of jobs as `Payload`, whose `text` is their exact JSON, instead of JavaScript values.
-   * Every client can send a `Payload`.
+   * Gives payloads and the results of jobs as `Payload`, whose `text` is their exact JSON, instead of JavaScript
+   * values. Every client can send a `Payload`.
    */
   exactPayloads?: boolean | undefined
 } & ({ broker: string | string[] } | { key: string })
@@ -39,7 +40,7 @@ export type TokenStore = { get(user: string): string | undefined; set(user: stri
 export type CallOptions = {
   /** Idempotency key: a repeated request with the same id has no second effect and gets the same answer. Default: a new ULID. */
   id?: string | undefined
-  /** How long to try, in milliseconds; may be Infinity. Default: 15,000. */
+  /** How long to try, in milliseconds; may be Infinity. Default: 15,000. A call's `wait_ms` is added. */
   deadlineMs?: number | undefined
   /** Aborts the call. A request that was already sent may still take effect. */
   signal?: AbortSignal | undefined
@@ -146,6 +147,22 @@ export type Client = {
   subscribe(of: OfUser, options?: LiveOptions): Subscription<DirectMessage>
   subscribe(of: string | OfUser, options?: SubscribeOptions): Subscription
   /**
+   * Runs a handler for each job of a queue, until the worker is stopped. It takes jobs, extends their leases, and
+   * finishes them.
+   * @throws {TypeError} if an argument is invalid, or the client is closed
+   */
+  work<Payload = unknown, Result = unknown>(
+    queue: string,
+    options: WorkOptions,
+    handler: Handler<Payload, Result>,
+  ): Worker
+  /**
+   * Waits until a job is done, through any outage.
+   * @returns what its handler returned
+   * @throws {CallError} `job_dead` with the job's last error, `job_dropped`, or `not_found`
+   */
+  result<Result = unknown>(queue: string, n: number, options?: ResultOptions): Promise<Result>
+  /**
    * Makes this program a worker of the service `name`, at every broker, until it is stopped.
    * @throws {TypeError} if an argument is invalid, or the client is closed
    */
@@ -154,7 +171,8 @@ export type Client = {
   readonly clock: number
   /**
    * Accepts no more calls, ends all subscriptions, waits for the calls in flight (at most `graceMs`, default 5,000) and closes
-   * all connections. After that, the client does not keep the process alive.
+   * all connections. After that, the client does not keep the process alive. Workers are stopped first, within the same
+   * time, and calls are accepted until then.
    */
   close(graceMs?: number): Promise<void>
 }

@@ -60,9 +60,14 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
     client,
     logger,
     openRpc,
-    invokeFor: (key, noRoom, request) => {
+    invokeFor: (key, noRoom, request, beginWait) => {
       const discover = async (): Promise<object> => servedAt(await openRpc(), request)
-      return createInvoke({ client: access.clientFor(request), methods, allMethods, discover, turns }, key, noRoom)
+      return createInvoke(
+        { client: access.clientFor(request), methods, allMethods, discover, turns },
+        key,
+        noRoom,
+        beginWait,
+      )
     },
     page: pageFiles,
     routes: [

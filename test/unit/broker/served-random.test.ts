@@ -1,6 +1,7 @@
 /** Q12 and the other promises of workers by name, with workers that are slow, close and come back. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { createRandom } from '../../../sim/random.ts'
 import { GIVE_UP_MS } from '../../../src/broker/dispatch.ts'
 import { REMEMBER_MS } from '../../../src/broker/served/memory.ts'
 import { MAX_DEATHS } from '../../../src/broker/served/pool.ts'
@@ -15,13 +16,8 @@ type Worker = { peer: Peer; name: string; running: { call: unknown; job: number;
 type Job = { service: string; askedAt: number; given: Worker[]; finishedAt: number | null }
 
 function run(seed: number): Record<string, number> {
-  let state = Math.imul(seed, 0x9e3779b1) | 1
-  const below = (limit: number): number => {
-    state ^= state << 13
-    state ^= state >>> 17
-    state ^= state << 5
-    return (state >>> 0) % limit
-  }
+  const random = createRandom(seed)
+  const below = (limit: number): number => random.between(0, limit - 1)
   const broker = createBroker()
   const caller = broker.connect()
   const seen = { replies: 0, joined: 0, moved: 0, late: 0, deadly: 0, mixed: 0 }
@@ -136,7 +132,7 @@ function run(seed: number): Record<string, number> {
 
 test('a call has one worker at a time, every message gets one reply, and nothing is left in the end', () => {
   const total: Record<string, number> = {}
-  for (let seed = 1; seed <= Number(process.env.SEEDS ?? 30); seed++) {
+  for (let seed = 1; seed <= 30; seed++) {
     try {
       for (const [what, count] of Object.entries(run(seed))) total[what] = (total[what] ?? 0) + count
     } catch (error) {
