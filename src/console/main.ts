@@ -21,6 +21,7 @@ import { runRole } from '../platform/process/role.ts'
 import { createInvoke } from '../rpc/calls.ts'
 import { createMethods } from '../rpc/methods.ts'
 import { openRpcOf } from '../rpc/openrpc.ts'
+import { followServed } from '../rpc/served.ts'
 import { createTurns } from '../rpc/turns.ts'
 import { createApplication, NO_HOST } from '../services/index.ts'
 import { announceCluster } from './announce.ts'
@@ -44,7 +45,8 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
   const client = connect({ ...options, log: logger, exactPayloads: true })
   setClock(() => client.clock)
   const methods = createMethods(app.services)
-  const openRpc = openRpcOf(methods, version())
+  const allMethods = followServed(client, methods)
+  const openRpc = async (): Promise<object> => openRpcOf(await allMethods(), version())
   const turns = createTurns(HTTP_LIMITS.callPages)
   const stopping = new AbortController()
   let ready = false
@@ -59,8 +61,13 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
     logger,
     openRpc,
     invokeFor: (key, noRoom, request, beginWait) => {
-      const discover = (): object => servedAt(openRpc, request)
-      return createInvoke({ client: access.clientFor(request), methods, discover, turns }, key, noRoom, beginWait)
+      const discover = async (): Promise<object> => servedAt(await openRpc(), request)
+      return createInvoke(
+        { client: access.clientFor(request), methods, allMethods, discover, turns },
+        key,
+        noRoom,
+        beginWait,
+      )
     },
     page: pageFiles,
     routes: [

@@ -5,6 +5,7 @@ import { isAboutPassword } from '../protocol/envelope.ts'
 import { type ErrorCode, isRetriable, readCode } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { RPC_ERROR_OF, RPC_ERRORS, RPC_OTHER } from '../protocol/rpc-errors.ts'
+import { isServedName, SERVE } from '../protocol/served.ts'
 import type { Invocation, Invoke, RpcError } from './json-rpc.ts'
 import { dataOf, keepPayloads, type Methods } from './methods.ts'
 import { createTurns, type Turns } from './turns.ts'
@@ -15,7 +16,9 @@ const DISCOVER = 'rpc.discover'
 export type CallsOptions = {
   client: Pick<Client, 'call'>
   methods: Methods
-  /** Makes the answer to `rpc.discover`. */
+  /** Gives the methods with those of workers by name. */
+  allMethods?(): Promise<Methods>
+  /** Makes the answer to `rpc.discover`, or a promise of it. */
   discover(): unknown
   /** Limits how many calls with large replies run at the same time. */
   turns: Turns
@@ -40,14 +43,16 @@ const TOO_MANY = new CallError('unavailable', 'too many calls with large replies
  * @param beginWait without it, and in a batch, `wait_ms` is taken as 0
  */
 export function createInvoke(options: CallsOptions, key: string | null, noRoom: NoRoom, beginWait?: BeginWait): Invoke {
-  const { client, methods, discover } = options
+  const { client, methods, allMethods, discover } = options
   const largeCall = createLargeCall(options, noRoom)
   return async (invocation) => {
     const { method, params, index } = invocation
-    if (method === DISCOVER) return { result: discover() }
+    if (method === DISCOVER) return { result: await discover() }
     if (!isServiceName(method)) return { error: RPC_ERRORS.methodNotFound }
-    const named = dataOf(methods, method, params)
+    const needsNames = allMethods !== undefined && Array.isArray(params) && params.length > 0 && !methods.has(method)
+    const named = dataOf(needsNames ? await allMethods() : methods, method, params)
     if ('wrong' in named) return { error: refusal('bad_request', named.wrong) }
+    if (method === SERVE && !methods.has(SERVE) && isServedName(named.data.name)) return { error: NO_SERVE }
     const unfit = keepPayloads(methods, invocation, named.data)
     if (unfit !== null) return { error: refusal(unfit.code, unfit.description) }
     try {
@@ -125,3 +130,9 @@ export const refusal = (code: ErrorCode, description: string): RpcError => ({
   ...RPC_ERROR_OF[code],
   data: { code, description, retriable: isRetriable(code) },
 })
+
+/** All callers of a gateway share its connection and its key, so the broker could not tell their workers apart. */
+const NO_SERVE = refusal(
+  'bad_request',
+  'a worker needs a connection of its own: send serve to the broker, not to a gateway',
+)

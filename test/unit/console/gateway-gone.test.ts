@@ -20,7 +20,7 @@ let port: number
 before(async () => {
   gateway = createGateway({
     client,
-    openRpc: {},
+    openRpc: () => ({}),
     logger: createLogger({ logLevel: 'info', logFormat: 'json' }, 'console', { write: (line) => logged.push(line) }),
     guard: { corsOrigin: null, ownNames: ['localhost'] },
     health: () => ({ ready: true }),
