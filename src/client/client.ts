@@ -19,6 +19,8 @@ import { resultOf } from './queues/result.ts'
 import type { Handler, Worker, WorkOptions } from './queues/types.ts'
 import { startWorker } from './queues/worker.ts'
 import { createRequests } from './requests.ts'
+import { startServing } from './serve/serve.ts'
+import type { ServeHandler, ServeOptions, Serving } from './serve/types.ts'
 import { clockFor } from './shared-clock.ts'
 import { findUsual } from './spelling.ts'
 import { createSubscriptions } from './subscriptions.ts'
@@ -31,6 +33,7 @@ export type { Payload } from '../protocol/payload/payload.ts'
 export { CallError } from './error.ts'
 export { JobError, type JobErrorOptions } from './queues/job.ts'
 export type { Handler, Job, ResultOptions, SendOptions, Worker, WorkOptions } from './queues/types.ts'
+export type { ServedCall, ServeHandler, ServeOptions, Serving } from './serve/types.ts'
 export type {
   CallOptions,
   Client,
@@ -92,13 +95,20 @@ export function connect(options: ClientOptions): Client {
     const respelt = findUsual({ call: call as Client['call'] }, isUser ? 'users' : 'channels', topic, ended.signal)
     return subscriptions.subscribe(topic, ended, isUser ? isDirectMessage : undefined, respelt)
   }
-  const workers = new Set<Worker>()
+  const workers = new Set<Worker | Serving>()
   const work = (queue: string, workOptions: WorkOptions, handler: Handler): Worker => {
     if (ending.signal.aborted) throw new TypeError('the client is closed')
     const context = { call: requests.call, complain, onEnd: () => workers.delete(worker) }
     const worker: Worker = startWorker(context, queue, workOptions, handler)
     workers.add(worker)
     return worker
+  }
+  const serve = (name: string, serveOptions: ServeOptions, handler: ServeHandler): Serving => {
+    if (ending.signal.aborted) throw new TypeError('the client is closed')
+    const { ready, stop } = startServing({ brokers, credentials, clock, complain }, name, serveOptions, handler)
+    const serving: Serving = { ready, stop: (graceMs) => stop(graceMs).finally(() => workers.delete(serving)) }
+    workers.add(serving)
+    return serving
   }
   const shutDown = async (graceMs: number): Promise<void> => {
     subscriptions.close()
@@ -114,6 +124,7 @@ export function connect(options: ClientOptions): Client {
     subscribe: subscribe as Client['subscribe'],
     work: work as Client['work'],
     result: ((queue, n, resultOptions) => resultOf(requests.call, queue, n, resultOptions)) as Client['result'],
+    serve: serve as Client['serve'],
     get clock() {
       return clock.now
     },

@@ -21,7 +21,7 @@ export function openRpcOf(methods: Methods, version: string): Record<string, unk
   }
 }
 
-const methodObject = ({ name, summary, parameters, hasNoOthers }: Method) => ({
+const methodObject = ({ name, summary, parameters, hasNoOthers, workers }: Method) => ({
   name,
   summary,
   paramStructure: parameters.length === 0 ? 'by-name' : 'either',
@@ -33,6 +33,7 @@ const methodObject = ({ name, summary, parameters, hasNoOthers }: Method) => ({
   })),
   // `compasso call` refuses other parameters if this is true.
   'x-no-other-params': hasNoOthers,
+  ...(workers !== undefined && { 'x-workers': workers }),
   result: { name: 'reply', schema: REPLY },
   errors: ERRORS,
 })

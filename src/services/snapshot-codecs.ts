@@ -44,6 +44,12 @@ export const encoded = <T>(show: (value: T) => Uint8Array[], read: (bytes: Uint8
   read: (pieces) => read(Buffer.concat(pieces)),
 })
 
+/** A list whose items JSON can hold, and are replaced but never changed. */
+export const list = <Item>(): Codec<Item[]> => ({
+  show: ([...items]) => showRows(items.length, (index) => JSON.stringify(items[index])),
+  read: (pieces) => pieces.flatMap((piece) => JSON.parse(piece.toString())),
+})
+
 /** A map whose values JSON can hold, and are replaced but never changed. Only references to them are copied. */
 export const map = <V>(): Codec<Map<string, V>> => ({
   show(map) {

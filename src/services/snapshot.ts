@@ -7,13 +7,14 @@ import type { ChatState } from './chat/state.ts'
 import type { MusicState } from './music/state.ts'
 import { readQueues, showQueues } from './queues/snapshot.ts'
 import type { Queues } from './queues/types.ts'
-import { type Codec, encoded, map, names, playlists, profiles, small, speltNames } from './snapshot-codecs.ts'
+import type { ServedState } from './served/state.ts'
+import { type Codec, encoded, list, map, names, playlists, profiles, small, speltNames } from './snapshot-codecs.ts'
 
 /** Raise this when the bytes of a state change. A snapshot of another format is ignored. */
 export const SNAPSHOT_FORMAT = 1
 
 /** The state without that of plug-ins. */
-export type OwnState = ChatState & MusicState & { queues: Queues }
+export type OwnState = ChatState & MusicState & ServedState & { queues: Queues }
 
 const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   users: speltNames,
@@ -29,6 +30,7 @@ const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   writers: speltNames,
   checksPlaylists: small(),
   queues: encoded(showQueues, readQueues),
+  served: list(),
 }
 
 export const SNAPSHOT_FIELDS = Object.keys(FIELDS) as (keyof OwnState)[]

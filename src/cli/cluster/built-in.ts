@@ -1,5 +1,6 @@
 /** The services that come with Compasso, from their own definitions. They are slow to load, so import this file only when needed. */
 import { z } from 'zod'
+import { SERVE } from '../../protocol/served.ts'
 import type { Schema } from '../../protocol/service.ts'
 import { createApplication } from '../../services/index.ts'
 import { ambiguityIn, type Field, fieldOf, type JsonSchema, type KnownService, readValue } from './fields.ts'
@@ -7,12 +8,14 @@ import { ambiguityIn, type Field, fieldOf, type JsonSchema, type KnownService, r
 const { services } = createApplication()
 
 export const builtInServices = (): KnownService[] =>
-  [...services].map(([name, { summary, schema }]) => ({
-    name,
-    summary,
-    fields: fieldsOf(schema),
-    hasNoOtherFields: true,
-  }))
+  [...services]
+    .filter(([name]) => name !== SERVE)
+    .map(([name, { summary, schema }]) => ({
+      name,
+      summary,
+      fields: fieldsOf(schema),
+      hasNoOtherFields: true,
+    }))
 
 export const isBuiltIn = (service: string): boolean => services.has(service)
 

@@ -3,19 +3,25 @@ import { commandName } from '../../platform/base/installation.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { AskError } from '../../platform/net/ask.ts'
-import { lacksWorker } from '../../protocol/errors.ts'
+import { lacksWorker, noWorkerFor } from '../../protocol/errors.ts'
 import { findContainers, isRunning } from './containers.ts'
 import { type Cause, describeAbsence, presenceOf, reviving, whyDown } from './down.ts'
 import { Failure } from './failure.ts'
 import { isLocal } from './probe.ts'
 
 /** Refusals that a missing process does not explain. */
-const OWN_CAUSE = /disk|^too many (?!events)|^back end "(?!servers")/
+const OWN_CAUSE = /disk|^too many (?!events)|^(a worker|all workers) of |^back end "(?!servers")/
 
 /** @param said the description of the last refusal or of the timeout; it is the cause if no better one is found */
 export async function diagnose(said: string, config: Config): Promise<Cause> {
-  if (lacksWorker({ description: said }))
-    return { what: said, advice: "start a worker at the service's port in BROKER_ROUTES, or remove the route" }
+  if (lacksWorker({ description: said })) {
+    const isRouted = [...config.brokerRoutes.keys()].some((name) => said === noWorkerFor(name))
+    const route = "start a worker at the service's port in BROKER_ROUTES, or remove the route"
+    return {
+      what: said,
+      advice: isRouted ? route : `start one, for example with ${commandName()} serve, or at its port in BROKER_ROUTES`,
+    }
+  }
   const plain = { what: said.replace(/[;,] try again$/, ''), advice: `see ${commandName()} status` }
   if (OWN_CAUSE.test(said)) return plain
   const [broker, ref] = await Promise.all([presenceOf('broker', config), presenceOf('ref', config)])

@@ -53,6 +53,7 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
     [random.pick(['about', 'city'])]: 'é'.repeat(random.between(1, 30)),
   }),
   play: (random) => ({ user: name(random), track: track(random) }),
+  serve: (random) => ({ name: random.pick(['resize', 'mail']), summary: random.text(), schema: { type: 'object' } }),
   'queue.set': (random) => ({
     queue: queue(random),
     channel: random.pick(NAMES.slice(0, 2)),

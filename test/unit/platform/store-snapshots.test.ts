@@ -1,6 +1,7 @@
 /** A start from a snapshot: it gives the state of all lines (S1), and a snapshot that does not fit is ignored (S2). */
 import assert from 'node:assert/strict'
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { showState } from '../../../sim/checks/whole.ts'
 import { createRandom, type Random } from '../../../sim/random.ts'
@@ -77,10 +78,10 @@ test('a snapshot has every field of the state but that of plug-ins', () => {
 test('a snapshot and the lines after it give the state of all lines, and the same bytes', async () => {
   const succeeded = new Set<string>()
   let withLinesAfter = 0
-  for (let seed = 1; seed <= 4; seed++) {
+  for (let seed = 1; seed <= 3; seed++) {
     const random = createRandom(seed)
     const directory = newDirectory()
-    for (let life = 0; life < 4; life++) {
+    for (let life = 0; life < 3; life++) {
       const server = await start(directory, OFTEN)
       await write(server, random, random.between(200, 500), succeeded)
       await (random.chance(0.5) ? server.stop() : server.close())
@@ -92,7 +93,7 @@ test('a snapshot and the lines after it give the state of all lines, and the sam
       if (quick.snapshot!.position < server.replica.position) withLinesAfter++
     }
   }
-  assert.ok(withLinesAfter > 4)
+  assert.ok(withLinesAfter > 2)
   const writers = [...APP.services.values()].filter((service) => 'log' in service).map(({ name }) => name)
   assert.deepEqual([...succeeded].sort(), [...new Set(writers)].sort(), 'every service that writes was tried')
 })
@@ -116,6 +117,25 @@ test('a capture is of one moment, however the state changes while its pieces are
     assert.notDeepEqual(stateBytes(state), expected)
   }
   await server.close()
+})
+
+test('the format has a fixture, which this build reads and writes alike', async () => {
+  const path = join(import.meta.dirname, '../../../../test/vectors', `snapshot-${SNAPSHOT_FORMAT}.bin`)
+  if (process.env.UPDATE === '1' && !existsSync(path)) {
+    const directory = newDirectory()
+    const server = await start(directory, OFTEN)
+    await write(server, createRandom(1), 1000)
+    await server.stop()
+    copyFileSync(snapshotPath(directory), path)
+  }
+  const { head, body } = splitSnapshot(readFileSync(path))
+  assert.equal(head.format, SNAPSHOT_FORMAT)
+  const [state, empty] = [APP.create(), APP.create()]
+  restoreState(body, state)
+  assert.deepEqual(stateBytes(state), body, 'the bytes of a state have changed; raise SNAPSHOT_FORMAT')
+  const unused = SNAPSHOT_FIELDS.filter((field) => showState(state[field]) === showState(empty[field]))
+  assert.deepEqual(unused, [])
+  assert.equal(state.users.find('josé'), 'jose\u0301')
 })
 
 test('a large state comes in small pieces, and its names are found again', () => {

@@ -1,0 +1,71 @@
+/** The methods of workers by name. They come and go while a gateway runs, so it asks the cluster for them. */
+import type { Client } from '../client/client.ts'
+import { isMap } from '../protocol/envelope.ts'
+import { LIST_SERVED, type ServedEntry } from '../protocol/served.ts'
+import { type Method, type Methods, requiredFirst } from './methods.ts'
+
+/** After this time, the list is given as it was last seen. */
+const DEADLINE_MS = 1000
+/** After a failure, the cluster is not asked for this long, so that nobody waits for it in vain. */
+const PAUSE_MS = 1000
+
+/** @returns a function that gives `methods` with those of the workers. It never fails. */
+export function followServed(client: Pick<Client, 'call'>, methods: Methods): () => Promise<Methods> {
+  let known = methods
+  let asking: Promise<Methods> | null = null
+  let failedAt = Number.NEGATIVE_INFINITY
+  const ask = async (): Promise<Methods> => {
+    try {
+      const served = (await listAll(client)).filter(({ name }) => !methods.has(name))
+      const all = [...methods.values(), ...served].sort((a, b) => (a.name < b.name ? -1 : 1))
+      known = new Map(all.map((method) => [method.name, method]))
+    } catch {
+      failedAt = performance.now()
+    }
+    asking = null
+    return known
+  }
+  const isOn = methods.get(LIST_SERVED)?.isOfPlugin === false
+  return async () => {
+    if (!isOn || performance.now() - failedAt < PAUSE_MS) return known
+    asking ??= ask()
+    return asking
+  }
+}
+
+async function listAll(client: Pick<Client, 'call'>): Promise<Method[]> {
+  const all: Method[] = []
+  let after: string | null = null
+  do {
+    const page: { services: Listed[]; next: string | null } = await client.call(
+      LIST_SERVED,
+      { after },
+      { deadlineMs: DEADLINE_MS },
+    )
+    all.push(...page.services.map(methodOf))
+    after = page.next
+  } while (after !== null)
+  return all
+}
+
+type Listed = ServedEntry & { workers: number }
+
+/** The schema is a worker's, and may have any form. */
+function methodOf({ name, summary, schema, workers }: Listed): Method {
+  const { properties, required, additionalProperties, patternProperties } = schema ?? {}
+  const parameters = Object.entries(isMap(properties) ? properties : {}).map(([name, one]) => ({
+    name,
+    required: Array.isArray(required) && required.includes(name),
+    schema: isMap(one) ? one : {},
+  }))
+  return {
+    name,
+    summary,
+    parameters: requiredFirst(parameters),
+    hasNoOthers: additionalProperties === false && patternProperties === undefined,
+    largeReplies: false,
+    publishes: false,
+    isOfPlugin: false,
+    workers,
+  }
+}
