@@ -21,6 +21,8 @@ export const OTHER_WORDS: Readonly<Record<string, string>> = {
   who: 'online whoami',
   login: 'register signup signin',
   password: 'passwd',
+  'queue jobs': 'jobs',
+  work: 'worker consume',
   catalog: 'tracks songs music',
   'playlist list': 'playlists',
   call: 'services rpc request',

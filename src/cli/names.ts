@@ -1,4 +1,4 @@
-/** Reads the names that a cluster knows: users, channels, tracks and playlists. */
+/** Reads the names that a cluster knows: users, channels, tracks, playlists and queues. */
 import type { CallOptions, Client } from '../client/client.ts'
 import { exists, type NameKind } from '../client/spelling.ts'
 
@@ -32,13 +32,14 @@ export async function storedName(client: Client, kind: NameKind, typed: string):
   return findAmong((await namesAfter(client, kind)).names, typed) ?? null
 }
 
-export type Named = NameKind | 'tracks' | 'playlists'
+export type Named = NameKind | 'tracks' | 'playlists' | 'queues'
 
 /** What the arguments, options and fields with these names stand for. */
 const NAMED: ReadonlyMap<string, Named> = new Map([
   ['channel', 'channels'],
   ['track', 'tracks'],
   ['playlist', 'playlists'],
+  ['queue', 'queues'],
   ...['user', 'to', 'with', 'src', 'dst'].map((name): [string, Named] => [name, 'users']),
 ])
 
@@ -55,6 +56,7 @@ const OFFER = { deadlineMs: 3000 }
 export async function namesToOffer(client: Client, named: Named, user: string): Promise<string[]> {
   if (named === 'tracks')
     return (await client.call('catalog', { limit: 1000 }, OFFER)).tracks.map(({ id }) => id).sort()
+  if (named === 'queues') return (await client.call('queues', {}, OFFER)).queues.map(({ queue }) => queue)
   if (named === 'playlists')
     return (await client.call('playlist.list', { user }, OFFER)).playlists.map(({ name }) => name).sort()
   return (await namesAfter(client, named, null, OFFER)).names

@@ -76,6 +76,13 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     one('history', async () => (await import('./commands/history.ts')).addHistory),
     one('tail', async () => (await import('./commands/tail/tail.ts')).addTail),
   ],
+  'Queues:': [
+    one('queues', async () => (await import('./commands/queues/list.ts')).addQueues),
+    one('queue', async () => (await import('./commands/queues/queue.ts')).addQueue),
+    one('enqueue', async () => (await import('./commands/queues/enqueue.ts')).addEnqueue),
+    one('work', async () => (await import('./commands/queues/work.ts')).addWork),
+    one('job', async () => (await import('./commands/queues/job.ts')).addJob),
+  ],
   'Music:': [
     { names: ['catalog', 'play', 'plays', 'hits'], load: async () => (await import('./commands/music.ts')).addMusic },
     one('playlist', async () => (await import('./commands/playlist.ts')).addPlaylist),

@@ -66,5 +66,7 @@ export class Unanswered extends CallError {
 export function hintFor(error: CallError): string | undefined {
   if (error instanceof Unanswered) return `a write may still take effect; ${error.advice}`
   if (error.code === 'key_refused' && isMismatch(error.message)) return 'check BROKER_URL, or the addresses in KEY_FILE'
+  if (error.code === 'not_found' && error.message.includes('queue.set makes one'))
+    return `${commandName()} queues lists all queues, ${commandName()} queue set NAME makes one`
   return HINTS[error.code]
 }

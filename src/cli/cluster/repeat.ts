@@ -1,6 +1,7 @@
 /** What a command needs so that its user can repeat a request safely after it got no answer. */
 
 import { randomBytes } from 'node:crypto'
+import { InvalidArgumentError } from 'commander'
 import type { CallError } from '../../client/error.ts'
 import { commandName } from '../../platform/base/installation.ts'
 import { shellWord } from '../../platform/text/shell.ts'
@@ -17,6 +18,17 @@ export const DEADLINE_OPTION = [
 
 /** The `deadlineMs` of a call for the value of `--deadline`. */
 export const inMs = (seconds: number | undefined): number | undefined => seconds && seconds * 1000
+
+/** Leaves room in the protocol's limit for the number of the message. */
+const LONGEST_ID = 48
+
+/** The option `--id` of commands that may send several messages. */
+export const ID_OPTION = ['--id <id>', 'idempotency key (default: a new one)', readId] as const
+
+function readId(text: string): string {
+  if (text !== '' && text.length <= LONGEST_ID) return text
+  throw new InvalidArgumentError(`it must have 1 to ${LONGEST_ID} characters.`)
+}
 
 /** An idempotency key that is short enough to type. */
 export const newId = (): string => randomBytes(8).toString('hex')

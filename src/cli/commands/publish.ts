@@ -1,10 +1,10 @@
 /** `compasso publish` and `compasso message`: send a text or a payload, or those on standard input. */
-import { type Command, InvalidArgumentError } from 'commander'
+import type { Command } from 'commander'
 import type { Data } from '../../client/client.ts'
 import { CallError } from '../../client/error.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
 import { wholeBetween } from '../cluster/numbers.ts'
-import { DEADLINE_OPTION, inMs, newId, undecided } from '../cluster/repeat.ts'
+import { DEADLINE_OPTION, ID_OPTION, inMs, newId, undecided } from '../cluster/repeat.ts'
 import { userOption, withClient } from '../cluster/session.ts'
 import { linesOfInput } from '../terminal/input.ts'
 import { JSON_OPTION, print, printJson, printJsonLine, say } from '../terminal/output.ts'
@@ -16,8 +16,6 @@ type PublishOptions = Options & { payload?: string; key?: string }
 type Contents = { fields: Iterable<Data> | AsyncIterable<Data>; isTyped: boolean; ifNone: Failure }
 
 const MAX_REPEATS = 1_000_000
-/** Leaves room in the protocol's limit for the number of the message. */
-const LONGEST_ID = 48
 
 const HELP = `
 "OK" means that the message is on the disks of a majority of the servers. Without a text, each line of standard input is a
@@ -78,14 +76,9 @@ const withText = (command: Command): Command =>
     .argument('[text...]', 'the text (default: the lines of standard input)')
     .option(...userOption('the sender'))
     .option('-n, --count <number>', 'how often to send each message', wholeBetween(1, MAX_REPEATS), 1)
-    .option('--id <id>', 'idempotency key (default: a new one)', readId)
+    .option(...ID_OPTION)
     .option(...DEADLINE_OPTION)
     .option(...JSON_OPTION)
-
-function readId(text: string): string {
-  if (text !== '' && text.length <= LONGEST_ID) return text
-  throw new InvalidArgumentError(`it must have 1 to ${LONGEST_ID} characters.`)
-}
 
 /** Refuses text on both sides of an option, as in `use the -n 3 option`: the option is probably a part of the text. */
 function unbroken(words: readonly string[], command: Command): readonly string[] {

@@ -1,0 +1,98 @@
+/** `compasso enqueue`: adds a job, or one for each JSON value on standard input. */
+import { type Command, InvalidArgumentError } from 'commander'
+import type { Client } from '../../../client/client.ts'
+import { CallError } from '../../../client/error.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import type { Payload } from '../../../protocol/payload/payload.ts'
+import { EXIT, Failure } from '../../cluster/failure.ts'
+import { secondsBetween } from '../../cluster/numbers.ts'
+import { DEADLINE_OPTION, ID_OPTION, inMs, newId, undecided } from '../../cluster/repeat.ts'
+import { withClient } from '../../cluster/session.ts'
+import { print, printJsonLine, say } from '../../terminal/output.ts'
+import { payloadsOfInput, readPayload } from '../../terminal/payloads.ts'
+import { asMs } from './set.ts'
+
+type Options = {
+  key?: string
+  delay?: number
+  due?: number
+  dedupe?: string
+  wait?: true
+  id?: string
+  deadline?: number
+  json?: true
+}
+
+const HELP = `
+It prints the job's number once the job is on the disks of a majority of the servers. The payload is JSON, so a text needs
+its own quotes. Without a payload, each JSON value on standard input is a job.
+
+Examples:
+  ./compasso enqueue emails '{"to": "ana@example.com"}'
+  ./compasso enqueue emails '"hello"' --wait
+  ./compasso enqueue emails '{"to": "rui"}' --key customer-42 --delay 60 --dedupe receipt-1001
+  ./compasso enqueue emails < jobs.jsonl
+`
+
+export function addEnqueue(program: Command): void {
+  program
+    .command('enqueue')
+    .description('Add a job to the queues of a channel.')
+    .argument('<channel>', 'a channel that has a queue; usually both have the same name')
+    .argument('[payload]', 'a JSON value (default: the values on standard input)')
+    .option('--key <key>', 'jobs with the same key run one at a time, in order')
+    .option('--delay <seconds>', 'how long no worker gets the job', secondsBetween(0, LIMITS.delayMs / 1000))
+    .option('--due <time>', 'the same as a time, such as 2027-01-31T09:00', readDue)
+    .option('--dedupe <name>', 'refuse the job if the channel has one with this name')
+    .option('--wait', "wait until the queue with the channel's name has done the job, and print the result")
+    .option(...ID_OPTION)
+    .option(...DEADLINE_OPTION)
+    .option('--json', 'print a line of JSON for each job')
+    .addHelpText('after', HELP)
+    .action(enqueue)
+}
+
+function readDue(text: string): number {
+  // Without a time of day, `Date` would take the date for UTC.
+  const due = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text.length === 10 ? `${text}T00:00` : text) : Number.NaN
+  if (Number.isNaN(due)) throw new InvalidArgumentError('it must be a time such as 2027-01-31T09:00.')
+  return due
+}
+
+async function enqueue(channel: string, typed: string | undefined, options: Options): Promise<void> {
+  const { key, delay, due, dedupe, wait, id = newId(), deadline, json } = options
+  const isTyped = typed !== undefined && typed !== '-'
+  const none = new Failure('there is no payload — give one, or JSON on standard input', EXIT.usage)
+  if (!isTyped && process.stdin.isTTY) throw none
+  const payloads: Iterable<Payload> | AsyncIterable<Payload> = isTyped ? [readPayload(typed)] : payloadsOfInput()
+  await withClient(async (client) => {
+    const numbers: number[] = []
+    try {
+      for await (const payload of payloads) {
+        const data = { channel, payload, key, delay_ms: asMs(delay), due, dedupe }
+        const call = { id: numbers.length === 0 ? id : `${id}#${numbers.length + 1}`, deadlineMs: inMs(deadline) }
+        const { n } = await client.call('enqueue', data, call)
+        numbers.push(n)
+        if (wait !== true) print(json === true ? JSON.stringify({ n }) : String(n))
+      }
+    } catch (error) {
+      if (numbers.length > 0) say(`stopped at job ${numbers.length + 1} of the input; those before it are in the queue`)
+      throw error instanceof CallError && error.retriable ? undecided(error, 'the job may still appear', id) : error
+    }
+    if (numbers.length === 0) throw none
+    if (wait === true) await printResults(client, channel, numbers, json === true)
+  })
+}
+
+const PATIENCE_MS = 2000
+
+async function printResults(client: Client, queue: string, numbers: readonly number[], json: boolean): Promise<void> {
+  for (const n of numbers) {
+    const timer = setTimeout(
+      () => say(`waiting until a worker has done job ${n}; Ctrl-C leaves it in the queue`),
+      PATIENCE_MS,
+    )
+    const result = (await client.result(queue, n).finally(() => clearTimeout(timer))) ?? null
+    printJsonLine(json ? { n, result } : result)
+  }
+}

@@ -1,0 +1,59 @@
+/** `compasso job`: shows a job with all its attempts. */
+import { type Command, InvalidArgumentError } from 'commander'
+import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { stringify } from '../../../protocol/payload/text.ts'
+import type { JobStory } from '../../../services/queues/story.ts'
+import { EXIT, Failure } from '../../cluster/failure.ts'
+import { withClient } from '../../cluster/session.ts'
+import { JSON_OPTION, print, printJson, printTable } from '../../terminal/output.ts'
+import { timeOf } from '../../terminal/reply.ts'
+
+const HELP = `
+Examples:
+  ./compasso job emails 813
+  ./compasso job emails --dedupe receipt-1001 --json
+`
+
+export function readJobNumber(text: string): number {
+  if (/^[1-9]\d{0,14}$/.test(text)) return Number(text)
+  throw new InvalidArgumentError("it must be a job's number, as enqueue prints it.")
+}
+
+export function addJob(program: Command): void {
+  program
+    .command('job')
+    .description('Show a job: its state, its result and all its attempts.')
+    .argument('<queue>')
+    .argument('[job]', 'its number', readJobNumber)
+    .option('--dedupe <name>', 'instead of a number: the name that its sender gave it')
+    .option(...JSON_OPTION)
+    .addHelpText('after', HELP)
+    .action((queue: string, n: number | undefined, { dedupe, json }: { dedupe?: string; json?: true }) => {
+      if ((n === undefined) === (dedupe === undefined))
+        throw new Failure("give either a job's number or --dedupe", EXIT.usage)
+      return withClient(async (client) => {
+        const story = await client.call('queue.job', { queue, n, dedupe })
+        if (json === true) printJson(story)
+        else printStory(story)
+      })
+    })
+}
+
+function printStory({ n, state, attempt, due, until, worker, result, history }: JobStory): void {
+  const by = worker === undefined ? '' : ` to ${escapeControls(worker)}`
+  const detail = state === 'leased' ? `${by} until ${timeOf(until)}, in attempt ${attempt}` : ''
+  print(`job ${n} is ${state}${state === 'delayed' ? ` until ${timeOf(due)}` : detail}`)
+  if (result !== undefined) print(`result: ${stringify(result)}`)
+  if (history.length === 0) return
+  print('')
+  printTable(
+    ['attempt', 'outcome', 'time', 'worker', 'error'],
+    history.map(({ attempt = '', event, timestamp, worker = '', error = '' }) => [
+      String(attempt),
+      event,
+      timeOf(timestamp),
+      worker,
+      error,
+    ]),
+  )
+}

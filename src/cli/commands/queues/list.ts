@@ -1,0 +1,62 @@
+/** `compasso queues`: shows all queues with the numbers of their jobs. */
+import type { Command } from 'commander'
+import type { Client } from '../../../client/client.ts'
+import { commandName } from '../../../platform/base/installation.ts'
+import type { QueueView } from '../../../services/queues/view.ts'
+import { withClient } from '../../cluster/session.ts'
+import { printJson, printTable, say } from '../../terminal/output.ts'
+
+const HELP = `
+"delayed" jobs wait for their time, also after a failure. "dead" jobs have used up their attempts, and stay until you retry
+or drop them. "oldest" is how long the next job has waited for a worker.
+
+Examples:
+  ./compasso queues
+  ./compasso queues --json
+`
+
+export function addQueues(program: Command): void {
+  program
+    .command('queues')
+    .description('List the queues, with the numbers of their jobs.')
+    .option('--json', 'print JSON: {"queues": […]}, with all settings')
+    .addHelpText('after', HELP)
+    .action(async ({ json }: { json?: true }) => {
+      const list = await withClient(readQueues)
+      if (json === true) return printJson(list)
+      if (list.queues.length === 0) return say(`there are no queues — ${commandName()} queue set NAME makes one`)
+      const head = ['queue', 'waiting', 'delayed', 'leased', 'dead', 'done', 'oldest', 'workers', 'notes']
+      printTable(head, list.queues.map(rowOf))
+    })
+}
+
+export async function readQueues(client: Client): Promise<{ queues: QueueView[]; stale?: true }> {
+  const queues: QueueView[] = []
+  let isStale = false
+  for (let after: string | null = null; ; ) {
+    const page: { queues: QueueView[]; next: string | null; stale?: boolean } = await client.call('queues', { after })
+    queues.push(...page.queues)
+    isStale ||= page.stale === true
+    if (page.next === null) return { queues, ...(isStale && { stale: true as const }) }
+    after = page.next
+  }
+}
+
+function rowOf(view: QueueView): (string | number)[] {
+  const { queue, channel, waiting, delayed, leased, dead, done, oldest_ms: oldest, workers } = view
+  const notes = [
+    view.paused && 'paused',
+    view.serial && 'serial',
+    channel !== queue && `channel ${channel}`,
+    view.limit > 0 && `limit ${view.limit}`,
+    !view.counted && 'more may wait',
+  ]
+  const age = oldest === 0 ? '' : spanOf(oldest)
+  return [queue, waiting, delayed, leased, dead, done, age, workers.length, notes.filter(Boolean).join(', ')]
+}
+
+function spanOf(ms: number): string {
+  const minutes = Math.floor(ms / 60_000)
+  if (minutes < 2) return `${Math.floor(ms / 1000)} s`
+  return minutes < 120 ? `${minutes} min` : `${Math.floor(minutes / 60)} h`
+}

@@ -1,0 +1,136 @@
+/** `compasso queue …`: manages one queue and its open jobs. */
+import { type Command, Option } from 'commander'
+import type { Client } from '../../../client/client.ts'
+import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { quote } from '../../../protocol/errors.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import type { OpenJob, OpenState } from '../../../services/queues/view.ts'
+import { EXIT, Failure } from '../../cluster/failure.ts'
+import { wholeBetween } from '../../cluster/numbers.ts'
+import { withClient } from '../../cluster/session.ts'
+import { print, printJson, printTable, say } from '../../terminal/output.ts'
+import { isAffirmed } from '../../terminal/question.ts'
+import { timeOf } from '../../terminal/reply.ts'
+import { readJobNumber } from './job.ts'
+import { readQueues } from './list.ts'
+import { addSet } from './set.ts'
+
+const examples = (...lines: string[]): string =>
+  `\nExamples:\n${lines.map((line) => `  ./compasso queue ${line}\n`).join('')}`
+
+export function addQueue(program: Command): void {
+  const queue = program
+    .command('queue')
+    .description('Make, change or delete a queue; list, retry or drop its jobs.')
+    .addHelpText('after', examples('set emails', 'jobs emails --state dead', 'retry emails --dead', 'delete emails'))
+  addSet(queue)
+  addJobs(queue)
+  addForJobs(queue, 'retry', 'Run open jobs at once, with all their attempts.', 'will run again')
+  addForJobs(queue, 'drop', 'Close open jobs without running them.', 'will not run')
+  addDelete(queue)
+}
+
+type Wanted = { queue: string; state?: OpenState | undefined; after?: number | undefined; limit: number }
+
+async function readJobs(
+  client: Client,
+  wanted: Wanted,
+): Promise<{ jobs: OpenJob[]; next: number | null; stale?: true }> {
+  const jobs: OpenJob[] = []
+  let isStale = false
+  for (let { after } = wanted; ; ) {
+    const limit = Math.min(wanted.limit - jobs.length, LIMITS.historyItems)
+    const page: { jobs: OpenJob[]; next: number | null; stale?: boolean } = await client.call('queue.jobs', {
+      ...wanted,
+      limit,
+      after,
+    })
+    jobs.push(...page.jobs)
+    isStale ||= page.stale === true
+    if (page.next === null || jobs.length >= wanted.limit)
+      return { jobs, next: page.next, ...(isStale && { stale: true as const }) }
+    after = page.next
+  }
+}
+
+function addJobs(queue: Command): void {
+  queue
+    .command('jobs')
+    .description('List the open jobs of a queue, oldest first.')
+    .argument('<queue>')
+    .addOption(new Option('--state <state>', 'only these jobs').choices(['waiting', 'delayed', 'leased', 'dead']))
+    .option('--after <job>', 'only jobs with a higher number', readJobNumber)
+    .option('-n, --limit <number>', 'the maximum number of jobs', wholeBetween(1, 1_000_000), 50)
+    .option('--json', 'print JSON: {"jobs": […], "next"}')
+    .addHelpText('after', examples('jobs emails', 'jobs emails --state dead --json'))
+    .action(async (name: string, { json, ...options }: Omit<Wanted, 'queue'> & { json?: true }) => {
+      const found = await withClient((client) => readJobs(client, { queue: name, ...options }))
+      if (json === true) return printJson(found)
+      if (found.jobs.length === 0) return say(`queue ${quote(name)} has no ${options.state ?? 'open'} jobs`)
+      printTable(
+        ['job', 'state', 'attempts', 'until', 'worker', 'last error'],
+        found.jobs.map(({ n, state, attempt, due, until, worker = '', error = '' }) => [
+          String(n),
+          state,
+          attempt,
+          timeOf(due ?? until),
+          worker,
+          error,
+        ]),
+      )
+      if (found.next !== null) say(`there may be more — add --after ${found.next}`)
+    })
+}
+
+function addForJobs(queue: Command, verb: 'retry' | 'drop', description: string, outcome: string): void {
+  queue
+    .command(verb)
+    .description(description)
+    .argument('<queue>')
+    .argument('[job...]', "the jobs' numbers", (text, all: number[] = []) => [...all, readJobNumber(text)])
+    .option('--dead', 'all dead jobs')
+    .option('--json', 'print JSON: {"jobs": […]}')
+    .addHelpText('after', examples(`${verb} emails 813 820`, `${verb} emails --dead`))
+    .action((name: string, named: number[], { dead, json }: { dead?: true; json?: true }) => {
+      if (named.length > 0 === (dead === true))
+        throw new Failure('give either the numbers of jobs or --dead', EXIT.usage)
+      return withClient(async (client) => {
+        const all = { queue: name, state: 'dead', limit: Number.POSITIVE_INFINITY } as const
+        const jobs = dead === true ? (await readJobs(client, all)).jobs.map(({ n }) => n) : [...new Set(named)]
+        for (let at = 0; at < jobs.length; at += LIMITS.leaseJobs) {
+          await client
+            .call(`queue.${verb}`, { queue: name, jobs: jobs.slice(at, at + LIMITS.leaseJobs) })
+            .catch((error) => {
+              if (at > 0) say(`the first ${at} jobs ${outcome}; the error concerns the others`)
+              throw error
+            })
+        }
+        if (json === true) printJson({ jobs })
+        else if (jobs.length === 0) say(`queue ${quote(name)} has no dead jobs`)
+        else print(`${jobs.length === 1 ? `job ${jobs[0]}` : `${jobs.length} jobs`} ${outcome}`)
+      })
+    })
+}
+
+function addDelete(queue: Command): void {
+  queue
+    .command('delete')
+    .description('Delete a queue. Its channel and the messages stay.')
+    .argument('<queue>')
+    .option('-y, --yes', 'do not ask if it has open jobs; required for that without a terminal')
+    .addHelpText('after', examples('delete emails', 'delete emails --yes'))
+    .action((name: string, { yes }: { yes?: true }) =>
+      withClient(async (client) => {
+        const view = (await readQueues(client)).queues.find(({ queue }) => queue === name.normalize())
+        const open = view === undefined ? 0 : view.waiting + view.delayed + view.leased + view.dead
+        if (open > 0 && yes !== true) await confirm(`queue ${quote(name)} has ${open} open job${open === 1 ? '' : 's'}`)
+        await client.call('queue.delete', { queue: name })
+        print(`queue ${escapeControls(name)} has been deleted`)
+      }),
+    )
+}
+
+async function confirm(fact: string): Promise<void> {
+  if (!process.stdin.isTTY) throw new Failure(`${fact}, so nothing was deleted — add --yes`, EXIT.usage)
+  if (!(await isAffirmed(`The ${fact}. Delete it?`))) throw new Failure('nothing was deleted')
+}

@@ -1,0 +1,75 @@
+/** `compasso queue set`: makes a queue, or changes its settings. */
+import { type Command, InvalidArgumentError } from 'commander'
+import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { secondsBetween, wholeBetween } from '../../cluster/numbers.ts'
+import { request } from '../../cluster/session.ts'
+import { JSON_OPTION, print, printJson } from '../../terminal/output.ts'
+
+type Options = {
+  channel?: string
+  from?: number | 'last'
+  lease?: number
+  attempts?: number
+  backoff?: number
+  serial?: boolean
+  limit?: number
+  paused?: boolean
+  json?: true
+}
+
+const HELP = `
+It makes the channel too, and is safe to repeat. Settings that you leave out stay as they are.
+
+Examples:
+  ./compasso queue set emails
+  ./compasso queue set emails --attempts 5 --lease 120
+  ./compasso queue set emails --paused
+  ./compasso queue set archive --channel sensors --serial
+`
+
+export const asMs = (seconds: number | undefined): number | undefined => seconds && Math.round(seconds * 1000)
+
+export function addSet(queue: Command): void {
+  const { least, most } = LIMITS.leaseMs
+  queue
+    .command('set')
+    .description('Make a queue, or change its settings.')
+    .argument('<queue>')
+    .option('--channel <channel>', "the channel whose messages are its jobs (default: the queue's name)")
+    .option('--from <position>', 'where a new queue begins: after a position, or "last" (default: 0)', readFrom)
+    .option(
+      '--lease <seconds>',
+      'after this silence a worker loses its jobs (at first: 30)',
+      secondsBetween(least / 1000, most / 1000),
+    )
+    .option('--attempts <number>', 'after so many attempts a job is dead (at first: 15)', wholeBetween(1, 1_000_000))
+    .option(
+      '--backoff <seconds>',
+      'the pause after a failure, doubled each time (at first: 1)',
+      secondsBetween(0, 3600),
+    )
+    .option('--limit <jobs>', 'refuse further jobs while so many are open; 0 for no limit', wholeBetween(0, 1e15 - 1))
+    .option('--serial', 'run all jobs one after the other, in order')
+    .option('--no-serial', 'run jobs with different keys at the same time')
+    .option('--paused', 'give workers no jobs')
+    .option('--no-paused', 'give them jobs again')
+    .option(...JSON_OPTION)
+    .addHelpText('after', HELP)
+    .action(async (name: string, { lease, backoff, json, ...settings }: Options) => {
+      const reply = await request('queue.set', {
+        queue: name,
+        ...settings,
+        lease_ms: asMs(lease),
+        backoff_ms: asMs(backoff),
+      })
+      if (json === true) printJson(reply)
+      else print(`queue ${escapeControls(name)} is set`)
+    })
+}
+
+function readFrom(text: string): number | 'last' {
+  if (text === 'last') return text
+  if (/^\d{1,15}$/.test(text)) return Number(text)
+  throw new InvalidArgumentError('it must be a position or "last".')
+}

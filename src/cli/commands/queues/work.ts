@@ -1,0 +1,94 @@
+/** `compasso work`: runs a command for each job of a queue. */
+import type { Command } from 'commander'
+import { type Job, JobError } from '../../../client/client.ts'
+import { commandName } from '../../../platform/base/installation.ts'
+import { quote } from '../../../protocol/errors.ts'
+import { stringify } from '../../../protocol/payload/text.ts'
+import { firstLine } from '../../../protocol/service.ts'
+import { ChildError, requireProgram, runChild } from '../../child/run.ts'
+import { wholeBetween } from '../../cluster/numbers.ts'
+import { withClient } from '../../cluster/session.ts'
+import { say } from '../../terminal/output.ts'
+import { beforeLeaving } from '../../terminal/signals.ts'
+
+type Options = { concurrency: number; name?: string; send?: string }
+
+/** EX_DATAERR of sysexits.h: the input is wrong, so another attempt would not help. */
+const FINAL = 65
+
+const HELP = `
+The command gets the job's payload as one line of JSON on its standard input, and COMPASSO_JOB, COMPASSO_ATTEMPT,
+COMPASSO_ID, COMPASSO_KEY and COMPASSO_LEASE in its environment. Its standard output is stored as the result.
+If its exit code is not 0, the job is tried again later; with ${FINAL}, it is dead at once. It may take as long as it needs.
+After Ctrl-C, running jobs are finished; a second Ctrl-C gives them back.
+Start it several times, on any machine, to share the load. See docs/queues.md.
+
+Examples:
+  ./compasso work emails -- cat
+  ./compasso work emails --concurrency 4 -- ./send.sh
+  ./compasso work orders --send invoices -- ./charge.sh
+`
+
+export function addWork(program: Command): void {
+  program
+    .command('work')
+    .description('Run a command for each job of a queue: work emails -- ./send.sh.')
+    .argument('<queue>')
+    .argument('<command...>', 'the program and its arguments, after --')
+    .option('-c, --concurrency <number>', 'how many jobs run at the same time', wholeBetween(1, 1000), 1)
+    .option('--name <name>', "the worker's name (default: the machine's name and the process id)")
+    .option('--send <channel>', 'also publish the output there, exactly once for each job')
+    .addHelpText('after', HELP)
+    .action(work)
+}
+
+async function work(queue: string, command: string[], { concurrency, name, send }: Options): Promise<void> {
+  requireProgram(command)
+  // A wrong name would otherwise show only later, or fail every job.
+  await withClient(async (client) => {
+    await client.call('queue.jobs', { queue, limit: 1 })
+    if (send !== undefined) await client.call('history', { channel: send, limit: 1 })
+  })
+  const handle = async (job: Job): Promise<unknown> => {
+    say(`job ${job.n} begins${job.attempt > 1 ? `, attempt ${job.attempt}` : ''}`)
+    const result = await run(command, job)
+    if (send !== undefined && result !== undefined) job.send(send, result, { key: job.key })
+    say(`job ${job.n} has ended well`)
+    return result
+  }
+  const onError = (error: unknown, { n }: Job): void =>
+    say(`this attempt at job ${n} does not count: ${firstLine(error)}`)
+  await withClient(
+    async (client) => {
+      const worker = client.work(queue, { concurrency, name, onError }, handle)
+      let isStopping = false
+      beforeLeaving(() => {
+        const stopped = isStopping ? worker.stop(0) : worker.stop()
+        isStopping = true
+        return stopped
+      })
+      say(`waiting for jobs of queue ${quote(queue)}; ${commandName()} enqueue adds one`)
+      await worker.done
+    },
+    { quiet: true, anonymous: true },
+  )
+}
+
+async function run(
+  command: readonly string[],
+  { n, id, attempt, key = '', lease, payload, message, signal }: Job,
+): Promise<unknown> {
+  const env = {
+    COMPASSO_JOB: String(n),
+    COMPASSO_ATTEMPT: String(attempt),
+    COMPASSO_ID: id,
+    // No variable can hold this character.
+    COMPASSO_KEY: key.replaceAll('\0', ''),
+    COMPASSO_LEASE: String(lease),
+  }
+  try {
+    return await runChild(command, stringify(payload === undefined ? message : payload), { env, signal })
+  } catch (error) {
+    throw error instanceof ChildError && error.exitCode === FINAL ? new JobError(error.message, { final: true }) : error
+  }
+}

@@ -1,0 +1,84 @@
+/** The commands for queues, as a person uses them. */
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { compasso, startCommand } from '../../support/command.ts'
+
+let cluster: Cluster
+let env: Record<string, string>
+
+before(async () => {
+  cluster = await startCluster({ bots: 0 })
+  await cluster.ready
+  env = { PORT_OFFSET: String(cluster.portOffset) }
+})
+after(() => cluster.stop())
+
+async function done(words: string | string[], input = ''): Promise<string> {
+  const { code, out, errors } = await compasso(typeof words === 'string' ? words.split(' ') : words, env, input)
+  assert.equal(code, 0, errors)
+  return out.trimEnd()
+}
+const shows = (words: string, pattern: RegExp) =>
+  waitFor(async () => pattern.test(await done(words)), `${pattern} from ${words}`)
+
+test('a job whose worker is killed is done by the next one, and its output is sent once', async (t) => {
+  await done('queue set emails --lease 1 --backoff 0')
+  await done('channel sent')
+  const payload = '{"t":21.0,"id":9007199254740993}'
+  const n = await done(['enqueue', 'emails', payload])
+  // This command ends when its worker has gone, so that it does not outlive the test.
+  const hang = 'while echo working >&2; do sleep 0.1; done'
+  const first = startCommand(['work', 'emails', '--send', 'sent', '--', 'sh', '-c', hang], env)
+  t.after(() => first.child.kill('SIGKILL'))
+  await first.printed('working')
+  first.child.kill('SIGKILL')
+  const second = startCommand(['work', 'emails', '--name', 'mail-2', '--send', 'sent', '--', 'cat'], env)
+  t.after(() => second.child.kill('SIGKILL'))
+  await shows(`job emails ${n}`, /is done/)
+  const story = await done(`job emails ${n}`)
+  assert.ok(story.startsWith(`job ${n} is done\nresult: ${payload}\n`), story)
+  assert.match(story, /^1 +expired .*the lease ran out.*\n(.*\n)*\d+ +done .* mail-2$/m)
+  assert.equal(await done('enqueue emails --wait', '\ufeff"a"\r\n\r\n[1,\r\n 2]\r\n'), '"a"\n[1,2]')
+  await shows('history sent --json', /\[1,2\]/)
+  assert.equal(JSON.parse(await done('history sent --json')).items.length, 3)
+  second.child.kill('SIGINT')
+  assert.equal((await second.ended).code, 130)
+})
+
+test('dead jobs are listed with their errors as plain text, and can be retried and dropped', async (t) => {
+  await done('queue set fragile')
+  const [a, b] = (await done('enqueue fragile', '1\n2\n')).split('\n')
+  const fail = String.raw`printf 'no \033[31mway\n' >&2; exit 65`
+  const worker = startCommand(['work', 'fragile', '--', 'sh', '-c', fail], env)
+  t.after(() => worker.child.kill('SIGKILL'))
+  await shows('queues', /^fragile +0 +0 +0 +2 +0 /m)
+  worker.child.kill('SIGTERM')
+  await worker.ended
+  const listed = await done('queue jobs fragile --state dead')
+  assert.match(listed, new RegExp(`^${a} +dead +1 .*exit code 65: no .*way$`, 'm'))
+  assert.ok(!listed.includes('\u001b'))
+  assert.equal(await done(`queue drop fragile ${a}`), `job ${a} will not run`)
+  assert.equal(await done('queue retry fragile --dead'), `job ${b} will run again`)
+  await done('queue set fragile --paused')
+  await shows('queues', /^fragile +1 +0 +0 +0 .* paused$/m)
+  const refused = await compasso(['queue', 'delete', 'fragile'], env)
+  assert.deepEqual([refused.code, /1 open job, so nothing was deleted/.test(refused.errors)], [2, true])
+  assert.equal(await done('queue delete fragile --yes'), 'queue fragile has been deleted')
+})
+
+test('a mistake is explained', async () => {
+  const cases: [string, number, RegExp][] = [
+    ['work nothing -- cat', 1, /no queue "nothing".* queue set NAME/],
+    ['work emails --send nowhere -- cat', 1, /no channel "nowhere"/],
+    ['enqueue emails hello', 2, /the payload .*JSON/],
+    ['enqueue emails 1 --due tomorrow', 2, /must be a time such as/],
+    ['queue retry emails', 2, /either the numbers of jobs or --dead/],
+    ['job emails 1', 1, /has no job 1/],
+  ]
+  for (const [words, code, cause] of cases) {
+    const ended = await compasso(words.split(' '), env)
+    assert.match(ended.errors, cause)
+    assert.equal(ended.code, code, words)
+  }
+})
