@@ -7,6 +7,7 @@ import { createInvoke, refusal } from '../rpc/calls.ts'
 import { type Admit, answer, type Invoke, type RpcError, readMessage, refused } from '../rpc/json-rpc.ts'
 import type { Methods } from '../rpc/methods.ts'
 import { openRpcOf } from '../rpc/openrpc.ts'
+import { followServed } from '../rpc/served.ts'
 import { createTurns } from '../rpc/turns.ts'
 import { type Handler, JSON_TYPE, MAX_LOGGED } from './request.ts'
 
@@ -25,8 +26,8 @@ const NO_ROOM = new CallError(
 const TOO_LARGE = refused(refusal('too_large', `the body must have at most ${LIMITS.frameBytes} bytes`))
 
 export function createRpcHandler(cluster: Client, methods: Methods, complain: Complain): Handler {
-  const openRpc = openRpcOf(methods, version())
-  const discover = (): unknown => openRpc
+  const allMethods = followServed(cluster, methods)
+  const discover = async (): Promise<object> => openRpcOf(await allMethods(), version())
   const turns = createTurns(LARGE_CALLS)
   return async ({ body, key, wantsReply, signal }) => {
     const message = body.length > LIMITS.frameBytes ? TOO_LARGE : readMessage(body)
@@ -40,7 +41,9 @@ export function createRpcHandler(cluster: Client, methods: Methods, complain: Co
       if (room >= 0 || bytes <= SMALL_RESULT) return null
       return refusal('too_large', `the call was carried out, but ${NO_ROOM.description}`)
     }
-    const invoke = createInvoke({ client: { call }, methods, discover, turns }, key, () => (room < 0 ? NO_ROOM : null))
+    const invoke = createInvoke({ client: { call }, methods, allMethods, discover, turns }, key, () =>
+      room < 0 ? NO_ROOM : null,
+    )
     const logIfUnreported = (index: number, error: RpcError): void => {
       // An aborted request is not refused: RabbitMQ delivers it again.
       if (signal.aborted || (wantsReply && message.entries[index]!.id !== undefined)) return

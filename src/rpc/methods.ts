@@ -5,6 +5,7 @@ import { quote, type Refusal } from '../protocol/errors.ts'
 import { hasPayloads, makeExact } from '../protocol/payload/input.ts'
 import { elementsAt, valueAt } from '../protocol/payload/text.ts'
 import { isOfPlugin } from '../protocol/plugin.ts'
+import { SERVE } from '../protocol/served.ts'
 import type { Schema } from '../protocol/service.ts'
 import type { Invocation, Params } from './json-rpc.ts'
 
@@ -20,6 +21,8 @@ export type Method = {
   /** Whether subscribers get its events. */
   publishes: boolean
   isOfPlugin: boolean
+  /** For a service of workers by name: how many there are. */
+  workers?: number
 }
 /** By name. */
 export type Methods = ReadonlyMap<string, Method>
@@ -28,7 +31,8 @@ type Asked = { summary: string; schema: Schema; largeReplies?: true; publication
 
 /** Creates the methods. If the schema of a service is not from zod, its parameters are unknown, and can be given only by name. */
 export function createMethods(services: ReadonlyMap<string, Asked>): Methods {
-  const names = [...services.keys()].sort()
+  // A worker needs a connection of its own.
+  const names = [...services.keys()].filter((name) => name !== SERVE || isOfPlugin(services.get(name))).sort()
   return new Map(
     names.map((name) => {
       const { summary, schema, largeReplies = false, publication } = services.get(name)!
@@ -59,10 +63,12 @@ function parametersOf(schema: Schema): Parameter[] {
     required: required?.includes(name) ?? false,
     schema: isMap(one) ? one : {},
   }))
-  // Optional parameters come last, because otherwise they could not be left out by position. Apart from that, the order of the
-  // schema is kept.
-  return parameters.sort((a, b) => Number(b.required) - Number(a.required))
+  return requiredFirst(parameters)
 }
+
+/** Optional parameters come last, because otherwise they could not be left out by position. */
+export const requiredFirst = (parameters: Parameter[]): Parameter[] =>
+  parameters.sort((a, b) => Number(b.required) - Number(a.required))
 
 /**
  * Converts parameters to the data of a request. Parameters by position get the names of the schema's fields.

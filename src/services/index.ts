@@ -37,6 +37,9 @@ import { withinLimits } from './queues/full.ts'
 import { QUEUES } from './queues/index.ts'
 import { createQueues } from './queues/snapshot.ts'
 import type { Queues } from './queues/types.ts'
+import { serve } from './served/serve.ts'
+import { listServed } from './served/services.ts'
+import { createServed, type ServedState } from './served/state.ts'
 
 export const SERVICES = [
   login,
@@ -81,10 +84,11 @@ const REPLACEABLE: readonly Service<State>[] = [getHistory, privateHistory, onli
 /** Services that belong together. If a plug-in has one of their names or files, it wins, and the group is off. */
 export type Group = { name: string; services: readonly Service<State>[]; watch?: Watch<State> }
 
-const OPTIONAL: readonly Group[] = [QUEUES]
+const OPTIONAL: readonly Group[] = [QUEUES, { name: 'workers by name', services: [serve, listServed] }]
 
 export type State = ChatState &
-  MusicState & {
+  MusicState &
+  ServedState & {
     queues: Queues
     /** Plug-in's name → its state. */
     plugins: Record<string, unknown>
@@ -129,6 +133,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
     create: () => ({
       ...createChat(),
       ...createMusic(),
+      ...createServed(),
       queues: createQueues(),
       plugins: Object.fromEntries(plugins.map(({ name, create }): [string, unknown] => [name, create()])),
     }),

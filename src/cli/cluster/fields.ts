@@ -1,4 +1,4 @@
-import { type Data, parseJson } from '../../protocol/envelope.ts'
+import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
 import { hasPayloads, makeExact } from '../../protocol/payload/input.ts'
 import { EXIT, Failure } from './failure.ts'
 
@@ -21,6 +21,8 @@ export type KnownService = {
   fields: readonly Field[]
   /** Whether the service is known to ignore every field that is not listed. */
   hasNoOtherFields?: boolean
+  /** For a service of workers by name: how many there are. */
+  workers?: number
 }
 
 export type JsonSchema = {
@@ -33,18 +35,21 @@ export type JsonSchema = {
   deprecated?: boolean
 }
 
-/** Describes a field by its JSON schema. */
+/** Describes a field by its JSON schema, which may be a worker's, and malformed. */
 export const fieldOf = (name: string, schema: JsonSchema, required: boolean): Field => ({
   name,
   types: typesOf(schema),
-  itemTypes: new Set(variants(schema).flatMap(({ items }) => (items === undefined ? [] : [...typesOf(items)]))),
+  itemTypes: new Set(variants(schema).flatMap(({ items }) => (items == null ? [] : [...typesOf(items)]))),
   required,
   alias: schema.deprecated === true,
   ownName: (schema.deprecated === true && /^the same as (\S+)$/.exec(schema.description ?? '')?.[1]) || name,
-  description: schema.description ?? '',
+  description: typeof schema.description === 'string' ? schema.description : '',
 })
 
-const variants = (schema: JsonSchema): JsonSchema[] => [schema, ...(schema.anyOf ?? []).flatMap(variants)]
+const variants = (schema: JsonSchema): JsonSchema[] => [
+  schema,
+  ...(Array.isArray(schema.anyOf) ? schema.anyOf.filter(isMap).flatMap(variants) : []),
+]
 const typesOf = (schema: JsonSchema): Set<string> => new Set(variants(schema).flatMap(({ type }) => type ?? []))
 
 /** The fields that can be given by position: all but the aliases. */

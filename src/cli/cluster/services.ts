@@ -8,6 +8,7 @@ type Method = {
   summary: string
   params: { name: string; required: boolean; schema: JsonSchema }[]
   'x-no-other-params'?: boolean
+  'x-workers'?: number
 }
 
 /** All services, plug-ins included. Without a gateway, only those that come with Compasso. */
@@ -21,12 +22,15 @@ export async function servicesOfGateway(): Promise<KnownService[] | null> {
   try {
     const { info, methods } = (await getJson(url)) as { info: { title: string }; methods: Method[] }
     if (info.title !== 'Compasso') return null
-    return methods.map(({ name, summary, params, 'x-no-other-params': hasNoOtherFields = false }) => ({
-      name,
-      summary,
-      hasNoOtherFields,
-      fields: params.map((param) => fieldOf(param.name, param.schema, param.required)),
-    }))
+    return methods.map(
+      ({ name, summary, params, 'x-no-other-params': hasNoOtherFields = false, 'x-workers': workers }) => ({
+        name,
+        summary,
+        hasNoOtherFields,
+        ...(workers !== undefined && { workers }),
+        fields: params.map((param) => fieldOf(param.name, param.schema, param.required)),
+      }),
+    )
   } catch {
     return null
   }

@@ -38,3 +38,10 @@ export function refuseUnknownFields(service: KnownService, data: Data): void {
   const advice = meant === undefined ? ` — ${takes}; a text with "=" needs field=text` : `; did you mean ${meant}?`
   throw new Failure(`there is no field ${unknown}${advice}`, EXIT.usage)
 }
+
+/** @throws {Failure} if a worker's schema requires a field that the data lacks. The cluster does not check that. */
+export function refuseMissingFields(service: KnownService, data: Data): void {
+  const missing = service.fields.find(({ name, required }) => required && !Object.hasOwn(data, name))
+  if (missing === undefined) return
+  throw new Failure(`the field ${missing.name} is missing — ${service.name} takes ${usageOf(service)}`, EXIT.usage)
+}

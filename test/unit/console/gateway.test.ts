@@ -37,7 +37,7 @@ before(async () => {
   gateway = createGateway({
     page: pageFiles,
     client,
-    openRpc: { openrpc: '1.2.6' },
+    openRpc: () => ({ openrpc: '1.2.6' }),
     logger: createLogger({ logLevel: 'info', logFormat: 'json' }, 'console', { write: (line) => logged.push(line) }),
     guard: { corsOrigin: ORIGIN, ownNames: ['localhost'] },
     health: () => ({ ready }),

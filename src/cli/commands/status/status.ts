@@ -17,6 +17,7 @@ import {
   stateOf,
 } from './read.ts'
 import { describeRoutes } from './routes.ts'
+import { describeWorkers, readWorkers, type WorkerCounts } from './workers.ts'
 
 type Options = { watch?: number | true; json?: true }
 
@@ -36,6 +37,7 @@ States:
 
 "behind" is the number of events that the server still has to order to reach the highest position.
 Servers talk to each other directly, unless a line says that they use the proxy.
+A line counts the workers of each name, if there are workers by name.
 A last line counts refused keys, failed logins and similar events, if there were any: see docs/security.md.
 REF_URL or PORT_OFFSET set the address of ref. If ref is away, the command says so, and asks the servers, which it finds
 at their health ports. If none answers either, the exit code is 3; with --watch, the command waits.
@@ -64,11 +66,11 @@ export function addStatus(program: Command): void {
     })
 }
 
-type Seen = Status & { security: AuditCounts | null }
+type Seen = Status & { security: AuditCounts | null; workers?: WorkerCounts }
 
 async function look(config: Config): Promise<Seen> {
-  const [status, security] = await Promise.all([readStatus(config), readAudit(config)])
-  return { ...status, security }
+  const [status, security, workers] = await Promise.all([readStatus(config), readAudit(config), readWorkers()])
+  return { ...status, security, workers }
 }
 
 /** Continues whatever happens to the cluster: an error is shown in place of the table until the next refresh. */
@@ -79,7 +81,7 @@ const watchStatus = (config: Config, seconds: number, json: boolean): Promise<ne
     json: (seen) => ('error' in seen ? { ref: config.refUrl, ...seen } : asJson(config.refUrl, seen)),
   })
 
-function asJson(refUrl: string, { ref, rows, isRefAway = false, security }: Seen): Record<string, unknown> {
+function asJson(refUrl: string, { ref, rows, isRefAway = false, security, workers }: Seen): Record<string, unknown> {
   const most = furthest(rows)
   const servers = rows.map(({ status, ...listed }) => ({
     ...listed,
@@ -88,7 +90,7 @@ function asJson(refUrl: string, { ref, rows, isRefAway = false, security }: Seen
     behind: status === null ? null : most - status.position,
   }))
   const stalled = describeStandstill(rows)?.isEverywhere ?? false
-  return { ref: refUrl, refAway: isRefAway, stalled, view: ref.view, total: ref.total, servers, security }
+  return { ref: refUrl, refAway: isRefAway, stalled, view: ref.view, total: ref.total, servers, security, workers }
 }
 
 /** Enough digits to see whether two digests differ. --json has all. */
@@ -101,7 +103,7 @@ function inPlainWords(row: Row): string {
 
 const HEAD = ['rank', 'name', 'origin', 'view', 'state', 'position', 'behind', 'clock', 'digest']
 
-export function describeStatus(refUrl: string, { ref, rows, isRefAway, security }: Seen): string[] {
+export function describeStatus(refUrl: string, { ref, rows, isRefAway, security, workers }: Seen): string[] {
   const most = furthest(rows)
   const cells = rows.map((row) => {
     const { status } = row
@@ -117,7 +119,14 @@ export function describeStatus(refUrl: string, { ref, rows, isRefAway, security 
     describeStandstill(rows)?.text,
   ].filter((line) => typeof line === 'string')
   const head = `ref ${refUrl}${isRefAway ? ' is away; the servers say' : ''}: ${summary(ref)}`
-  return [head, ...tableOf(HEAD, cells), ...troubles, ...describeRoutes(rows), ...describeAudit(security)]
+  return [
+    head,
+    ...tableOf(HEAD, cells),
+    ...troubles,
+    ...describeRoutes(rows),
+    ...describeWorkers(workers),
+    ...describeAudit(security),
+  ]
 }
 
 function summary({ view, total, engine, servers }: RefStatus): string {
