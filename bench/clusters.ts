@@ -12,7 +12,7 @@ export type Say = (text: string) => void
 
 const LOG_NODES = 3
 export const MILLION = 1_000_000
-/** The time limit for publishing a million events: even the slowest machine worth measuring manages a thousand per second. */
+/** The time limit for a million events: even the slowest machine worth measuring manages a thousand per second. */
 const FILL_SECONDS_PER_MILLION = 1000
 
 /**

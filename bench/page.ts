@@ -157,8 +157,8 @@ function backlog(): string {
   const rows = measured
     .findLast((some) => some.length > 0)!
     .filter((row) => NAMES.every((name) => row[name] === last[name]))
-  const setting = `${LABELS.history(last.history)} jobs of ${LABELS.bytes(last.bytes)} wait on ${LABELS.servers(last.servers)}`
-  return `${queueCosts(rows)}${setting}.\n`
+  const [servers, jobs, bytes] = NAMES.map((name) => LABELS[name](last[name]))
+  return `${queueCosts(rows)}${jobs} jobs of ${bytes} wait on ${servers}.\n`
 }
 
 function whereCpuGoes(groups: readonly Row[][]): string {
