@@ -5,6 +5,7 @@ import { fill, MILLION, startClusters } from './clusters.ts'
 import type { Options } from './options.ts'
 import { startPeers } from './peers/peers.ts'
 import { hasQueues, type Measured, measureBacklogWorks, measureQueueLoad } from './queues/run.ts'
+import { plantQuiet } from './quiet-page.ts'
 import { describeSample, type Row, rowsOf, type Setting } from './report.ts'
 import { buildRevision, root } from './revision.ts'
 import { measureWork, unitOf } from './rounds.ts'
@@ -58,6 +59,7 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
   }
   for (const servers of plainWorks.length > 0 ? options.servers : []) {
     const { clusters, stop } = await startClusters(versions, servers, options.engines, say)
+    if (options.works.includes('quiet-page')) for (const cluster of clusters) await plantQuiet(cluster)
     let kept = 0
     for (const history of options.history) {
       for (const cluster of clusters) await fill(cluster, Math.round((history - kept) * MILLION), say)

@@ -3,6 +3,7 @@ import type { Cluster } from './cluster.ts'
 import type { Operation } from './driver.ts'
 import { viewsUnderLoad } from './failover.ts'
 import { catchUp, idleCpu, memory, recover, startUp } from './life.ts'
+import { quietPage } from './quiet-page.ts'
 import type { Fault } from './system.ts'
 
 export type Unit = 'per second' | 'ms' | 's' | 'MB' | '% of a core' | 'views'
@@ -101,6 +102,7 @@ export const WORKS: Readonly<Record<string, Work>> = {
   'relay-3': { title: 'publish to 3 subscribers, nothing kept', operation: 'relay', inFlight: 1000, listeners: 2 },
   channels: { title: 'durable publish to 10,000 channels', operation: 'spread', inFlight: 1000 },
   chat: { title: 'mixed chat of 20 clients, 200 in flight', operation: 'chat', inFlight: 200, connections: 20 },
+  'quiet-page': { title: 'page of a quiet channel, p50', unit: 'ms', measure: quietPage },
   memory: { title: 'memory of a server', unit: 'MB', measure: memory },
   idle: { title: 'idle cluster, all processes', unit: '% of a core', measure: idleCpu },
   recover: { title: 'kill -9 of a server, until it is a member again', unit: 's', measure: recover },

@@ -11,6 +11,7 @@ import { isLogName } from '../../protocol/names.ts'
 import type { Query } from '../../protocol/service.ts'
 import { isFull } from '../disk/full.ts'
 import type { WriterOptions } from '../journal/writer.ts'
+import { type FileIndex, type IndexOptions, openIndex } from './index/file-index.ts'
 import type { Readable } from './lines.ts'
 import { type Page, queryLines } from './query.ts'
 import { BlockSums, type FileState, type Sums } from './sums.ts'
@@ -33,6 +34,7 @@ type PublicFile = {
   /** The checksums of the written part. */
   sums: BlockSums
   dirty: boolean
+  index: FileIndex | undefined
 }
 
 /** The path of a public file. @throws if `log` is not a valid name, since it could lead to another file */
@@ -48,7 +50,7 @@ const RECENT_BYTES = 1 << 20
 /** Reads and fsyncs that began before a repair get this long to end. */
 const RETIRED_MS = 60_000
 
-export type PublicFilesOptions = WriterOptions & { directory: string }
+export type PublicFilesOptions = WriterOptions & IndexOptions
 
 export class PublicFiles {
   readonly #options: PublicFilesOptions
@@ -74,7 +76,9 @@ export class PublicFiles {
       pending: [],
       sums: sums ?? new BlockSums(),
       dirty: true,
+      index: undefined,
     })
+    this.#files.get(log)!.index = openIndex(this.#options, log, () => this.find(log)!)
     if (sums === undefined) this.forgetLines(log)
   }
 
@@ -141,12 +145,7 @@ export class PublicFiles {
 
   /** All files, up to their last written line. */
   readable(): Readable[] {
-    return this.logs.map((log) => {
-      const file = this.#files.get(log)!
-      return file.sums.readable(log, file.descriptor, () => {
-        file.isSuspect = true
-      })
-    })
+    return this.logs.map((log) => this.find(log)!)
   }
 
   /**
@@ -164,7 +163,17 @@ export class PublicFiles {
 
   /** A public file at its current length; null if it does not exist. */
   find(log: string): Readable | null {
-    return this.readable().find((file) => file.log === log) ?? null
+    const file = this.#files.get(log)
+    if (file === undefined) return null
+    const readable = file.sums.readable(log, file.descriptor, () => {
+      file.isSuspect = true
+    })
+    return { ...readable, index: file.index }
+  }
+
+  /** Resolves when the indexes have all lines, and have stored what they can. */
+  async indexed(): Promise<void> {
+    for (const { index } of this.#files.values()) await index?.complete()
   }
 
   /** The state of every file for a checkpoint, and the function that makes the files durable up to there. */
@@ -185,6 +194,7 @@ export class PublicFiles {
 
   close(): void {
     if (this.#retry !== null) clearTimeout(this.#retry)
+    for (const { index } of this.#files.values()) index?.close()
     const open = [...this.#files.values()].flatMap(({ descriptor, appender }) => [descriptor, appender])
     for (const descriptor of new Set([...open, ...this.#retired])) closeSync(descriptor)
     this.#retired.clear()
@@ -215,6 +225,7 @@ export class PublicFiles {
         remember(file, lines)
         file.sums.update(lines)
         file.pending.shift()
+        file.index?.appended(file.sums.length - lines.length, lines)
       }
     } catch (error) {
       if (!isFull(error as Error)) return this.#options.onFailure(error as Error)

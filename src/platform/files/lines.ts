@@ -5,8 +5,11 @@
 import { read } from 'node:fs'
 import { open, stat } from 'node:fs/promises'
 import { promisify } from 'node:util'
+import type { Query } from '../../protocol/service.ts'
 
 const PROBE_BYTES = 4096
+/** A range up to this size is read at once. It is enough for a stretch of the index that ends in the longest line. */
+const AT_ONCE_BYTES = 640 * 1024
 /** Enough for `{"n":9007199254740991,`. */
 const HEAD_BYTES = 24
 export const NEWLINE = 10
@@ -61,8 +64,10 @@ export function positionAt(buffer: Buffer, start: number): number {
  * @throws {DamageError} if the bytes read during the search are damaged
  */
 export async function offsetAfter(file: Readable, n: number): Promise<number> {
-  let low = 0
-  let high = file.length
+  const around = await file.index?.around(n)
+  let low = Math.min(around?.start ?? 0, file.length)
+  let high = Math.min(around?.end ?? file.length, file.length)
+  if (around !== undefined && high - low <= AT_ONCE_BYTES) return low + offsetIn(await file.read(low, high), n)
   // The first line at or after `high` is the wanted line or a later one. Every line that begins before `low` is an
   // earlier one.
   while (low < high) {
@@ -72,6 +77,13 @@ export async function offsetAfter(file: Readable, n: number): Promise<number> {
     else low = line.start + 1
   }
   return (await firstLine(file, low))?.start ?? file.length
+}
+
+/** The same as `offsetAfter`, for whole lines in memory. */
+function offsetIn(lines: Buffer, n: number): number {
+  let at = 0
+  while (at < lines.length && positionAt(lines, at) <= n) at = lines.indexOf(NEWLINE, at) + 1 || lines.length
+  return at
 }
 
 /** The first line that begins at or after an offset; null if there is none. */
@@ -106,4 +118,16 @@ export type Readable = {
    * @throws {DamageError} as `read`
    */
   checksum?(end: number): Promise<number>
+  index?: Index | undefined
+}
+
+/** The bytes [start, end) of a public file, which are whole lines. */
+export type Range = { start: number; end: number }
+
+/** Tells which parts of a file need not be read. It never fails: without knowledge, it rules out nothing. */
+export type Index = {
+  /** A range that has the offset of the first line after position `n`, perhaps as its end. It may exceed the file. */
+  around(n: number): Promise<Range>
+  /** The first part of a range, or the last, that may have lines which match a query; null if none has any. */
+  narrow(query: Query, range: Range, isBackwards: boolean): Promise<Range | null>
 }

@@ -1,17 +1,17 @@
 /**
  * Answers a query about one public file: a page of matching lines, oldest first.
  *
- * The file is scanned in chunks. Only lines that contain the exact text of a wanted field are parsed. This finds every
- * match, because equal values have equal texts, or one of two texts: lines of earlier versions did not escape some
- * characters. A page scans a limited number of bytes. If it reaches the limit, it returns the matches so far and where
- * to continue.
+ * The file is scanned in chunks, except for the parts that its index rules out. Only lines that contain the exact text
+ * of a wanted field are parsed. This finds every match, because equal values have equal texts, or one of two texts:
+ * lines of earlier versions did not escape some characters. A page scans a limited number of bytes. If it reaches the
+ * limit, it returns the matches so far and where to continue.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { type JobQuery, namesJob } from '../../protocol/job-query.ts'
 import type { Query } from '../../protocol/service.ts'
 import { readItem, weightOf } from './item.ts'
-import { NEWLINE, offsetAfter, positionAt, type Readable } from './lines.ts'
+import { NEWLINE, offsetAfter, positionAt, type Range, type Readable } from './lines.ts'
 
 /**
  * Most queries are for a few recent lines, so the first chunk is small. Each further chunk is twice as large, up to
@@ -39,43 +39,35 @@ export async function queryLines(file: Readable | null, query: Query | JobQuery,
   if (file === null) return { items: [], next: null }
   const last = Math.min(upTo, query.before === null ? upTo : query.before - 1)
   const end = await offsetAfter(file, last)
-  if (query.after === null) return scanBackwards(file, end, query)
-  return scanForwards(file, await offsetAfter(file, query.after), end, query)
+  const start = query.after === null ? 0 : await offsetAfter(file, query.after)
+  return scan(file, { start, end }, query)
 }
 
-async function scanBackwards(file: Readable, end: number, query: Query): Promise<Page> {
+/** Without `after`, it goes backwards from the end of the range. */
+async function scan(file: Readable, range: Range, query: Query): Promise<Page> {
+  const isBackwards = query.after === null
   const page: Match[] = []
+  const finish = (next: number | null): Page => ({
+    items: (isBackwards ? page.reverse() : page).map(({ item }) => item),
+    next,
+  })
   let bytes = 0
-  const finish = (next: number | null): Page => ({ items: page.reverse().map(({ item }) => item), next })
-  let size = FIRST_CHUNK_BYTES
-  for (let upTo = end; upTo > 0; size = Math.min(2 * size, CHUNK_BYTES)) {
-    const chunk = await chunkBefore(file, upTo, size)
-    for (const match of matches(chunk, query).reverse()) {
+  let scanned = 0
+  let rest = range
+  for (let size = FIRST_CHUNK_BYTES; rest.start < rest.end; size = Math.min(2 * size, CHUNK_BYTES)) {
+    const part = file.index === undefined ? rest : await file.index.narrow(query, rest, isBackwards)
+    if (part === null) break
+    const chunk = await (isBackwards ? chunkBefore : chunkAfter)(file, part, size)
+    for (const match of matches(chunk, query, isBackwards)) {
       // One match more than fits: there is a next page.
       if (isComplete(page, bytes + match.bytes, query)) return finish(page.at(-1)!.n)
       page.push(match)
       bytes += match.bytes
     }
-    upTo -= chunk.length
-    if (end - upTo >= SCAN_BYTES && upTo > 0) return finish(positionAt(chunk, 0))
-  }
-  return finish(null)
-}
-
-async function scanForwards(file: Readable, start: number, end: number, query: Query): Promise<Page> {
-  const page: Match[] = []
-  let bytes = 0
-  const finish = (next: number | null): Page => ({ items: page.map(({ item }) => item), next })
-  let size = FIRST_CHUNK_BYTES
-  for (let at = start; at < end; size = Math.min(2 * size, CHUNK_BYTES)) {
-    const chunk = await chunkAfter(file, at, end, size)
-    for (const match of matches(chunk, query)) {
-      if (isComplete(page, bytes + match.bytes, query)) return finish(page.at(-1)!.n)
-      page.push(match)
-      bytes += match.bytes
-    }
-    at += chunk.length
-    if (at - start >= SCAN_BYTES && at < end) return finish(positionAt(chunk, chunk.lastIndexOf(NEWLINE, -2) + 1))
+    rest = isBackwards ? { ...rest, end: part.end - chunk.length } : { ...rest, start: part.start + chunk.length }
+    scanned += chunk.length
+    if (scanned >= SCAN_BYTES && rest.start < rest.end)
+      return finish(positionAt(chunk, isBackwards ? 0 : chunk.lastIndexOf(NEWLINE, -2) + 1))
   }
   return finish(null)
 }
@@ -84,19 +76,19 @@ async function scanForwards(file: Readable, start: number, end: number, query: Q
 const isComplete = (page: readonly Match[], bytes: number, query: Query): boolean =>
   page.length > 0 && (page.length >= query.limit || bytes > PAGE_BYTES)
 
-/** Whole lines that end at an offset: about `size` bytes, but at least one line. */
-async function chunkBefore(file: Readable, end: number, size: number): Promise<Buffer> {
+/** The last lines of a range: about `size` bytes, but at least one line. */
+async function chunkBefore(file: Readable, { start, end }: Range, size: number): Promise<Buffer> {
   for (; ; size *= 2) {
-    if (size >= end) return file.read(0, end)
+    if (start + size >= end) return file.read(start, end)
     // Read one byte more, to see whether the first line is whole.
     const bytes = await file.read(end - size - 1, end)
-    const start = bytes.indexOf(NEWLINE) + 1
-    if (start > 0 && start < bytes.length) return bytes.subarray(start)
+    const first = bytes.indexOf(NEWLINE) + 1
+    if (first > 0 && first < bytes.length) return bytes.subarray(first)
   }
 }
 
-/** Whole lines that begin at an offset: about `size` bytes, but at least one line. */
-async function chunkAfter(file: Readable, start: number, end: number, size: number): Promise<Buffer> {
+/** The first lines of a range: about `size` bytes, but at least one line. */
+async function chunkAfter(file: Readable, { start, end }: Range, size: number): Promise<Buffer> {
   for (; ; size *= 2) {
     if (start + size >= end) return file.read(start, end)
     const bytes = await file.read(start, start + size)
@@ -107,36 +99,30 @@ async function chunkAfter(file: Readable, start: number, end: number, size: numb
 
 type Match = { n: number; bytes: number; item: Data }
 
-/** The lines of a chunk that match, in order. */
-function matches(chunk: Buffer, query: Query | JobQuery): Match[] {
-  const found = new Map<number, Match>()
-  for (const alternative of query.anyOf) {
-    for (const text of textsOf(alternative))
-      for (let at = chunk.indexOf(text); at !== -1; ) {
-        const start = chunk.lastIndexOf(NEWLINE, at) + 1
-        const end = chunk.indexOf(NEWLINE, at) + 1
-        if (!found.has(start)) {
-          const item = readMatch(chunk.toString('utf8', start, end), query.log, alternative)
-          if (item !== null) found.set(start, { n: Number(item.n), bytes: weightOf(item, end - start), item })
-        }
-        at = end === 0 ? -1 : chunk.indexOf(text, end)
-      }
+/** The lines of a chunk that match. Each is parsed only when it is asked for. */
+function* matches(chunk: Buffer, query: Query | JobQuery, isBackwards: boolean): Iterable<Match> {
+  const texts = 'job' in query ? [String(query.job)] : query.anyOf.flatMap(textsOf)
+  const ends = new Map<number, number>()
+  for (const text of new Set(texts))
+    for (let at = chunk.indexOf(text); at !== -1; ) {
+      const end = chunk.indexOf(NEWLINE, at) + 1 || chunk.length
+      ends.set(chunk.lastIndexOf(NEWLINE, at) + 1, end)
+      at = chunk.indexOf(text, end)
+    }
+  for (const [start, end] of [...ends].sort(([a], [b]) => (isBackwards ? b - a : a - b))) {
+    const item = readItem(chunk.toString('utf8', start, end), query.log)
+    if (isMatch(item, query)) yield { n: Number(item.n), bytes: weightOf(item, end - start), item }
   }
-  const all = [...found.values()].sort((a, b) => a.n - b.n)
-  return 'job' in query ? all.filter(({ item }) => namesJob(item, query.job)) : all
 }
 
-/** Every matching line contains at least one of these texts. */
-function textsOf(alternative: Data): Iterable<string> {
+/** Every line that matches an alternative contains at least one of these texts. */
+function textsOf(alternative: Data): string[] {
   const [field] = Object.entries(alternative)
   if (field === undefined) return ['{"n":']
   const text = `${JSON.stringify(field[0])}:${JSON.stringify(field[1])}`
-  return new Set([escapeJson(text), text])
+  return [escapeJson(text), text]
 }
 
-/** A line as clients see it, or null if it does not have all fields of the alternative. */
-function readMatch(line: string, log: string, alternative: Data): Data | null {
-  const item = readItem(line, log)
-  for (const [name, value] of Object.entries(alternative)) if (item[name] !== value) return null
-  return item
-}
+const isMatch = (item: Data, query: Query | JobQuery): boolean =>
+  query.anyOf.some((alternative) => Object.entries(alternative).every(([name, value]) => item[name] === value)) &&
+  (!('job' in query) || namesJob(item, query.job))

@@ -71,7 +71,7 @@ test('reset on the data of a cluster', async (t) => {
 
   await t.test("it deletes all of Compasso's files, even after a kill, and no other files", async () => {
     const foreign = ['.gitkeep', 'keys/ana.key', 'notes.txt', 'server-1/backup.jsonl', 'server-7/logins.jsonl']
-    plant(dataDir, foreign)
+    plant(dataDir, [...foreign, 'server-1/private/publications.index'])
     const { code, out } = await compasso(['reset', '--yes'], env)
     assert.equal(code, 0)
     assert.match(out, /backup\.jsonl stays, because Compasso did not make it; move it/)

@@ -23,6 +23,7 @@ const JOURNAL = /^(?:private\/)?journal(?:-\d+(?:\.jsonl|\.free|\.wal)|\.free)(?
 const OF_SERVER = [
   JOURNAL,
   /^(?:private\/)?(?:(?:server|log|cluster|registry)\.json|window|suspect|marker)(?:\.new)?$/,
+  /^private\/(?:publications|messages|plays|queues)\.index$/,
   /^(?:private\/)?damaged-\d{4}-\d\d-\d\dT[\d-]+Z(?:-\d+)?$/,
 ]
 const OF_REF = /^ref_servers\.json(?:\.new)?$/

@@ -1,0 +1,143 @@
+/**
+ * What the index knows of a line: its keys. A key is a hash of a field's value, such as a channel's name, or of a group
+ * of neighbouring jobs. A line that matches a query has the keys that the query wants. Other lines may have them too,
+ * which only costs time. Keys are stored, so any change to them needs a new format (records.ts).
+ */
+import { JOB_LISTS, type JobQuery } from '../../../protocol/job-query.ts'
+import type { Query } from '../../../protocol/service.ts'
+import { NEWLINE } from '../lines.ts'
+
+/** For each alternative of a query, the keys that a matching line has. */
+export type Wanted = number[][]
+type Note = (key: number) => void
+
+/** @property text how the field begins in a line  @property skips the table of Horspool's search for that text */
+type Field = { name: string; text: Buffer; skips: Uint8Array; seed: number }
+export type Keys = { fields: readonly Field[]; hasJobs: boolean }
+
+const [QUOTE, BACKSLASH, ZERO, NINE] = [0x22, 0x5c, 0x30, 0x39]
+const [OPEN_MAP, CLOSE_MAP, OPEN_LIST, CLOSE_LIST, COMMA] = [0x7b, 0x7d, 0x5b, 0x5d, 0x2c]
+/** Jobs are mostly finished in order, so this many consecutive positions share a key. */
+const JOBS_PER_KEY = 64
+const LISTS = JOB_LISTS.map((name) => Buffer.from(`"${name}":[`))
+const NUMBER_OF_JOB = Buffer.from('"n":')
+
+function keysOf(names: readonly string[], hasJobs = false): Keys {
+  const fields = names.map((name, index): Field => {
+    const text = Buffer.from(`,"${name}":"`)
+    const skips = new Uint8Array(256).fill(text.length)
+    for (let at = 0; at < text.length - 1; at++) skips[text[at]!] = text.length - 1 - at
+    return { name, text, skips, seed: mix(index + 1) }
+  })
+  return { fields, hasJobs }
+}
+
+/** The public files that have an index. */
+export const INDEXED: ReadonlyMap<string, Keys> = new Map([
+  ['publications', keysOf(['channel'])],
+  ['messages', keysOf(['src', 'dst'])],
+  ['plays', keysOf(['user'])],
+  ['queues', keysOf(['queue'], true)],
+])
+
+/** @returns null if the query can match lines with any keys */
+export function wantedBy({ fields, hasJobs }: Keys, query: Query | JobQuery): Wanted | null {
+  const ofJob = hasJobs && 'job' in query ? [keyOfJob(query.job)] : []
+  const wanted = query.anyOf.map((alternative) => [
+    ...ofJob,
+    ...fields.flatMap(({ name, seed }) => {
+      const value = alternative[name]
+      return typeof value === 'string' ? keyOfText(seed, value) : []
+    }),
+  ])
+  return wanted.some((keys) => keys.length === 0) ? null : wanted
+}
+
+/** Notes the keys of the whole lines in bytes [from, to). It runs for every publication, and allocates nothing. */
+export function noteKeys({ fields, hasJobs }: Keys, bytes: Buffer, from: number, to: number, note: Note): void {
+  for (let start = from, end = from; start < to; start = end) {
+    // In most lines the next brace begins the next line, so one search finds both.
+    const found = bytes.indexOf(OPEN_MAP, start + 1)
+    const brace = found === -1 || found > to ? to : found
+    end = bytes[brace - 1] === NEWLINE ? brace : bytes.indexOf(NEWLINE, brace) + 1
+    for (const field of fields)
+      for (let at = nextValue(field, bytes, start, end); at !== -1; at = nextValue(field, bytes, at, end)) {
+        note(keyAt(field.seed, bytes, at, end))
+        // Before any inner map, this is the line's own field, and a payload need not be searched.
+        if (at <= brace) break
+      }
+    if (hasJobs) noteJobs(bytes, start, end, note)
+  }
+}
+
+/** Where the next value of a field begins, after its quote; -1 if there is none. */
+function nextValue({ text, skips }: Field, bytes: Buffer, from: number, to: number): number {
+  for (let last = from + text.length - 1; last < to; last += skips[bytes[last]!]!)
+    if (bytes[last] === QUOTE && hasAt(bytes, last + 1 - text.length, text)) return last + 1
+  return -1
+}
+
+function hasAt(bytes: Buffer, at: number, text: Buffer): boolean {
+  for (let i = 0; i < text.length; i++) if (bytes[at + i] !== text[i]) return false
+  return true
+}
+
+/** The key of the JSON string whose content begins at an offset. It is the same however the string is escaped. */
+function keyAt(seed: number, bytes: Buffer, start: number, limit: number): number {
+  let hash = seed
+  for (let at = start; at < limit && bytes[at] !== QUOTE; at++) {
+    if (bytes[at] === BACKSLASH)
+      return keyOfText(seed, JSON.parse(bytes.toString('utf8', start - 1, closingQuote(bytes, at, limit) + 1)))
+    hash = step(hash, bytes[at]!)
+  }
+  return mix(hash)
+}
+
+function closingQuote(bytes: Buffer, from: number, limit: number): number {
+  let at = from
+  while (at < limit && bytes[at] !== QUOTE) at += bytes[at] === BACKSLASH ? 2 : 1
+  return at
+}
+
+/** Follows the nesting of a line, so that the numbers in a result are not taken for jobs. */
+function noteJobs(bytes: Buffer, start: number, end: number, note: Note): void {
+  let depth = 0
+  let isInList = false
+  for (let at = start; at < end; at++) {
+    const byte = bytes[at]
+    if (byte === QUOTE) {
+      if (depth === 1) isInList = beginsList(bytes, at)
+      else if (depth === 3 && isInList && hasAt(bytes, at, NUMBER_OF_JOB))
+        noteJob(bytes, at + NUMBER_OF_JOB.length, note)
+      at = closingQuote(bytes, at + 1, end)
+    } else if (byte === OPEN_MAP || byte === OPEN_LIST) depth++
+    else if (byte === CLOSE_MAP || byte === CLOSE_LIST) depth--
+    if (depth === 2 && isInList && (byte === OPEN_LIST || byte === COMMA)) noteJob(bytes, at + 1, note)
+  }
+}
+
+function beginsList(bytes: Buffer, at: number): boolean {
+  for (const text of LISTS) if (hasAt(bytes, at, text)) return true
+  return false
+}
+
+/** Notes the number that begins at an offset, if one does. */
+function noteJob(bytes: Buffer, start: number, note: Note): void {
+  let job = 0
+  let at = start
+  for (; bytes[at]! >= ZERO && bytes[at]! <= NINE; at++) job = job * 10 + bytes[at]! - ZERO
+  if (at > start) note(keyOfJob(job))
+}
+
+const keyOfJob = (job: number): number => mix(Math.floor(job / JOBS_PER_KEY))
+const keyOfText = (seed: number, text: string): number => mix(Buffer.from(text).reduce(step, seed))
+
+/** FNV-1a. */
+const step = (hash: number, byte: number): number => Math.imul(hash ^ byte, 16777619)
+
+/** The finaliser of MurmurHash3, cut to 31 bits, which V8 passes around without allocating. */
+function mix(hash: number): number {
+  const once = Math.imul(hash ^ (hash >>> 16), 2246822507)
+  const twice = Math.imul(once ^ (once >>> 13), 3266489909)
+  return (twice ^ (twice >>> 16)) >>> 1
+}

@@ -1,0 +1,159 @@
+/**
+ * What is indexed of a public file, from its beginning without a gap: stored nodes, then leaves in memory. As soon as
+ * 32 stored nodes have the same level, they get a parent. So few nodes are without one; those are the roots.
+ */
+import type { Range, Readable } from '../lines.ts'
+import type { Keys, Wanted } from './keys.ts'
+import { Leaf } from './leaf.ts'
+import { type Branch, isBranch, type Node, type Part, readNode, type Shape, writeNode, writeParent } from './nodes.ts'
+import { Records } from './records.ts'
+
+/** When this many leaves wait for the disk, the tree takes no more lines. */
+const MAX_LEAVES = 4
+
+export class Tree {
+  readonly records: Records
+  readonly #keys: Keys
+  readonly #shape: Shape
+  #roots: Branch[] = []
+  readonly #leaves: Leaf[] = []
+
+  constructor(path: string, keys: Keys, shape: Shape) {
+    this.records = new Records(path)
+    this.#keys = keys
+    this.#shape = shape
+  }
+
+  /** How many bytes of the public file are indexed. */
+  get end(): number {
+    return this.#newest()?.end ?? 0
+  }
+
+  get hasFullLeaf(): boolean {
+    return this.#leaves[0]?.isFull ?? false
+  }
+
+  /**
+   * Takes over as much of the stored index as was made from the bytes that the file has now.
+   * @throws if there is no such index, or if it cannot be read
+   */
+  async load(file: Readable): Promise<void> {
+    const roots: Branch[] = []
+    let branches: readonly Part[] = JSON.parse((await this.records.open()).toString())
+    for (;;) {
+      // A checksum also covers all earlier bytes.
+      const stored = branches.filter(isBranch)
+      let fitting = stored.length
+      while (fitting > 0 && !(await fits(stored[fitting - 1]!, file))) fitting--
+      roots.push(...stored.slice(0, fitting))
+      if (fitting === stored.length) break
+      branches = (await readNode(this.records, stored[fitting]!)).children
+    }
+    if (roots.length === 0) throw new Error('it was made from other lines')
+    this.#roots = roots
+  }
+
+  /** Reads what the first query would have to wait for. */
+  async warmUp(): Promise<void> {
+    for (const root of this.#roots) await (await readNode(this.records, root)).maskOf(0)
+  }
+
+  /** Takes the next whole lines of the file, or as many of them as there is room for. */
+  add(lines: Buffer): void {
+    for (let at = 0; at < lines.length; at = this.#leaves.at(-1)!.add(lines, at)) {
+      if (this.#leaves.at(-1)?.isFull === false) continue
+      if (this.#leaves.length === MAX_LEAVES) return
+      this.#leaves.push(new Leaf(this.#keys, this.#shape, this.end))
+    }
+  }
+
+  /** Stores the oldest leaf, which must be full. After a failure, nothing has changed. */
+  async storeLeaf(file: Readable): Promise<void> {
+    const { records } = this
+    const leaf = this.#leaves[0]!
+    const { start, end, first, last, children } = leaf
+    const count = this.#shape.children
+    records.rollBack()
+    const sum = await file.checksum!(end)
+    const node = await writeNode(records, this.#shape, children, [leaf.sortedEntries()])
+    const roots = [...this.#roots, { start, end, first, last, level: 0, sum, node }]
+    while (roots.at(-count)?.level === roots.at(-1)!.level)
+      roots.push(await writeParent(records, this.#shape, roots.splice(-count)))
+    await records.commit(Buffer.from(JSON.stringify(roots)))
+    this.#roots = roots
+    this.#leaves.shift()
+  }
+
+  /** See `Index`. @throws {IndexDamage} */
+  async around(n: number): Promise<Range> {
+    if (n >= (this.#newest()?.last ?? 0)) return { start: this.end, end: Number.POSITIVE_INFINITY }
+    const holdsIt = ({ first }: Part): boolean => first <= n
+    const top = [...this.#roots, ...this.#leaves].findLast(holdsIt)
+    if (top === undefined) return { start: 0, end: 0 }
+    for (let node = await this.#open(top); ; ) {
+      const child = node.children.findLast(holdsIt)!
+      if (!isBranch(child)) return { start: child.start, end: child.end }
+      node = await this.#open(child)
+    }
+  }
+
+  /** See `Index`. @throws {IndexDamage} */
+  async narrow(wanted: Wanted, range: Range, isBackwards: boolean): Promise<Range | null> {
+    const unindexed = overlap(range, { start: this.end, end: range.end })
+    if (isBackwards && unindexed !== null) return unindexed
+    const search = async (parts: readonly (Branch | Leaf)[]): Promise<Range | null> => {
+      for (const part of isBackwards ? parts.toReversed() : parts) {
+        if (overlap(part, range) === null) continue
+        const node = await this.#open(part)
+        const mask = await maskFor(node, wanted)
+        if (mask === 0) continue
+        const children = node.children.filter((child, index) => (mask >>> index) & 1 && overlap(child, range) !== null)
+        const found = children.every(isBranch) ? await search(children) : overlap(runOf(children, isBackwards), indexed)
+        if (found !== null) return found
+      }
+      return null
+    }
+    // Lines that a leaf takes during the search may be missing from its mask.
+    const indexed = { start: range.start, end: unindexed?.start ?? range.end }
+    return (await search([...this.#roots, ...this.#leaves])) ?? unindexed
+  }
+
+  #newest(): Branch | Leaf | undefined {
+    return this.#leaves.at(-1) ?? this.#roots.at(-1)
+  }
+
+  #open(part: Branch | Leaf): Node | Promise<Node> {
+    return part instanceof Leaf ? part : readNode(this.records, part)
+  }
+}
+
+const fits = async ({ end, sum }: Branch, file: Readable): Promise<boolean> =>
+  end <= file.length && (await file.checksum!(end)) === sum
+
+/** The children that have all keys of some alternative. */
+async function maskFor(node: Node, wanted: Wanted): Promise<number> {
+  let any = 0
+  for (const keys of wanted) {
+    let all = -1
+    for (const key of keys) if (all !== 0) all &= await node.maskOf(key)
+    any |= all
+  }
+  return any
+}
+
+/** The first or the last stretch, with those that adjoin it. */
+function runOf(stretches: readonly Range[], isBackwards: boolean): Range {
+  const [nearest, ...others] = isBackwards ? stretches.toReversed() : stretches
+  let { start, end } = nearest!
+  for (const other of others) {
+    if (other.start === end) end = other.end
+    else if (other.end === start) start = other.start
+    else break
+  }
+  return { start, end }
+}
+
+function overlap(a: Range, b: Range): Range | null {
+  const [start, end] = [Math.max(a.start, b.start), Math.min(a.end, b.end)]
+  return start < end ? { start, end } : null
+}
