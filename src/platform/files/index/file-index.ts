@@ -104,6 +104,12 @@ export class FileIndex implements Index {
 
   async #load(): Promise<void> {
     const tree = this.#newTree()
+    // Nothing is awaited for an empty file, so that its first lines need not be read back.
+    if (this.#file().length === 0) {
+      tree.records.discard()
+      this.#tree = this.#newTree()
+      return
+    }
     const failure = await tree.load(this.#file()).catch((error: NodeJS.ErrnoException) => error)
     if (this.#closing.signal.aborted) return tree.records.close()
     this.#tree = tree
