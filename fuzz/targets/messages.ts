@@ -12,6 +12,7 @@ import { withTell } from '../../src/platform/logger/logger.ts'
 import { firstClock, lastClock, WIDE } from '../../src/protocol/carried.ts'
 import { decode, encode, MalformedError } from '../../src/protocol/codec.ts'
 import { type Data, isMap, readBody } from '../../src/protocol/envelope.ts'
+import { readPark, readWakes, writePark, writeWakes } from '../../src/protocol/park.ts'
 import { type Instance, isCount } from '../../src/protocol/replica.ts'
 import { absentTopic, callTopic, readSealed, readSignal } from '../../src/protocol/route.ts'
 import { scan } from '../../src/protocol/scan.ts'
@@ -47,6 +48,19 @@ export const MESSAGES: Targets = {
       const stamp = readWorker(frames)?.stamp
       if (stamp !== undefined) stampId(restamp(stamp, stampClock(stamp)), 0)
       return readClient(frames) !== null
+    },
+  }),
+
+  'broker-parking': () => ({
+    format: MESSAGEPACK,
+    samples: [
+      Buffer.from(writePark({ key: 'take emails', waitMs: 100, againMs: 5 }, encode({})).subarray(1)),
+      writeWakes({ 'take emails': 2 })[0]![1]!,
+    ],
+    read(input) {
+      const counts = [...readWakes(input).values()]
+      assert.ok(!counts.some((count) => !(count >= 1)), 'a count is out of range')
+      return readPark(Buffer.concat([Buffer.of(0), input])) !== null || counts.length > 0
     },
   }),
 

@@ -1,4 +1,4 @@
-/** `client.work` and `client.result`, with a real cluster. */
+/** `client.work`, `client.result` and long polls, with a real cluster. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { after, before, type TestContext, test } from 'node:test'
@@ -252,6 +252,52 @@ test('a missing queue, a missing job and wrong arguments are clear errors', asyn
   for (const concurrency of [0, 1.5, Number.NaN])
     assert.throws(() => own.work('q', { concurrency }, () => {}), TypeError)
   assert.throws(() => own.work('q', (() => {}) as never, undefined as never), /needs a queue, options and a handler/)
+})
+
+const parked = async (): Promise<number> => {
+  const metrics = await (await fetch(new URL('/metrics', cluster.healthUrl('broker')))).text()
+  return Number(/^compasso_queue_length\{.*queue="parked".*\} (\d+)/m.exec(metrics)![1])
+}
+const untilParked = (count: number) => waitFor(async () => (await parked()) === count, `${count} parked requests`)
+
+test('takes of one turn wait alone in the broker, beyond their deadline, until they are aborted or closed', async (t) => {
+  await fill('idle', [])
+  const own = workerClient(t)
+  const controller = new AbortController()
+  const take = (signal?: AbortSignal) =>
+    own.call('queue.take', { queue: 'idle', wait_ms: 30_000 }, { signal, deadlineMs: 0 })
+  const aborted = assert.rejects(take(controller.signal), { name: 'AbortError' })
+  const closed = assert.rejects(take(), { code: 'unavailable', message: /closed/ })
+  await untilParked(2)
+  controller.abort()
+  await untilParked(1)
+  await Promise.all([aborted, closed, own.close(Number.POSITIVE_INFINITY)])
+  await untilParked(0)
+  assert.deepEqual((await client.call('queue.take', { queue: 'idle', wait_ms: 50 })).jobs, [])
+  await assert.rejects(client.call('queue.take', { queue: 'idle', wait_ms: 30_001 }), /wait_ms/)
+})
+
+test('over HTTP, more takes can wait than large calls have turns, and a closed request gets no job', async () => {
+  await fill('curl', [])
+  const take = { jsonrpc: '2.0', id: 1, method: 'queue.take', params: { queue: 'curl', wait_ms: 30_000 } }
+  const post = async (body: object, signal: AbortSignal | null = null) => {
+    const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body), signal }
+    return (await fetch(`http://127.0.0.1:${cluster.config.httpPort}/rpc`, init)).json()
+  }
+  const controller = new AbortController()
+  const closed = Promise.allSettled(Array.from({ length: 20 }, () => post(take, controller.signal)))
+  await untilParked(20)
+  const open = post(take) as Promise<{ result: { jobs: Job[] } }>
+  await untilParked(21)
+  const [inBatch] = (await post([take])) as { result: { jobs: Job[] } }[]
+  assert.deepEqual(inBatch!.result.jobs, [])
+  controller.abort()
+  await closed
+  await untilParked(1)
+  const [n] = await fill('curl', ['mine'])
+  const [job] = (await open).result.jobs
+  assert.deepEqual([job!.n, job!.payload, job!.attempt], [n, 'mine', 1])
+  assert.deepEqual((await jobOf('curl', n!)).history, [])
 })
 
 test('a worker and a wait for a result outlast the broker and a server', async (t) => {

@@ -109,3 +109,15 @@ test('a call that waited too long is told to retry, and a late call gets only th
   assert.equal(asked.length, 1)
   assert.equal(turns.taken, 0)
 })
+
+test('wait_ms is taken as 0 in a batch, and where no wait is offered, as in the AMQP gateway', async () => {
+  const call = async (_: string, data: Data): Promise<unknown> => data.wait_ms
+  const options = { client: { call } as Pick<Client, 'call'>, methods, discover: () => ({}), turns: createTurns(1) }
+  const waitOf = (index: number | null, beginWait?: () => AbortSignal | null) =>
+    createInvoke(options, null, () => null, beginWait)({ method: 'queue.take', params: { wait_ms: 500 }, index })
+  const allow = (): AbortSignal => new AbortController().signal
+  assert.deepEqual(
+    await Promise.all([waitOf(null, allow), waitOf(0, allow), waitOf(null, () => null), waitOf(null)]),
+    [500, 0, 0, 0].map((result) => ({ result })),
+  )
+})
