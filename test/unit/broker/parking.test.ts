@@ -110,7 +110,7 @@ test('the wait counts from the first arrival, and ends with a request that may n
   reply(last!, encode('empty'))
   const { redispatched, refused } = traffic.counts
   assert.deepEqual([replies, redispatched, refused, traffic.parking.bytes], [['a empty'], 0, 0, 0])
-  assert.match(JSON.stringify(traffic.readings().broker_request_seconds), /"sum":0\b/)
+  assert.match(JSON.stringify(traffic.readings().broker_request_seconds), /"sumMs":0\b/)
 })
 
 test('a long wait does not delay the repetition of lost requests, and a woken request can be lost too', () => {
