@@ -108,7 +108,7 @@ export class Dispatch {
     })
   }
 
-  /** Adds a request that was parked. It keeps its number, and otherwise counts as new. The caller must still send it. */
+  /** Adds a request that was parked. It keeps its number, but counts as new. The caller must still send it. */
   resume(parked: Request, now: number): Request {
     return this.#put({ ...parked, cameAt: now, attempts: 0, worker: NO_WORKER, returned: 0, done: false })
   }

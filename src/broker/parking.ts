@@ -2,8 +2,8 @@
  * Keeps the requests that servers have parked (protocol/park.ts), and decides when each is sent again. Pure: time is an
  * argument.
  *
- * A parked request is not in `Dispatch`, so it is not repeated or given up, and its wait says nothing about the servers'
- * pace. It leaves in one of these ways:
+ * A parked request is not in `Dispatch`, so it is not repeated or given up, and its wait says nothing about the
+ * servers' pace. It leaves in one of these ways:
  * - A wake names its key. The oldest requests go first, to the server that sent the wake.
  * - It is the oldest of its key when the key's timer runs out. This makes up for lost wakes.
  * - Its wait is over. It is sent once more, and may not be parked again.

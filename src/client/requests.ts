@@ -21,7 +21,7 @@ export type WaitOptions = CallOptions & { hurry?: AbortSignal | undefined }
 
 export type Requests = {
   call(service: string, data: Data, options?: WaitOptions): Promise<Data>
-  /** Accepts no more calls, ends those that wait in a broker, gives the others `graceMs`, and closes the connections. */
+  /** Accepts no more calls, ends those that wait in a broker, gives the others `graceMs`, and disconnects. */
   close(graceMs: number): Promise<void>
 }
 
@@ -121,8 +121,8 @@ export function createRequests(
     if (typeof deadlineMs !== 'number' || !(deadlineMs >= 0))
       return Promise.reject(new CallError('bad_request', 'deadlineMs must be a number of milliseconds', false))
     return new Promise((resolve, reject) => {
-      // `timestamp` and `clock` are set on sending. They must come before the spread: after it, V8 creates a slow object
-      // (1.5 µs instead of 0.07).
+      // `timestamp` and `clock` are set on sending. They must come before the spread: after it, V8 creates a slow
+      // object (1.5 µs instead of 0.07).
       const envelope = { service, id: id ?? nextUlid(Date.now()), data: { timestamp: 0, clock: 0, ...data } }
       const waitUntil = now() + waitMs
       const call: Call = {

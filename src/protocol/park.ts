@@ -77,7 +77,7 @@ export function readWakes(body: Uint8Array): Map<string, number> {
   return wakes
 }
 
-/** The body that withdraws the requests that a client has sent with the same frames before it. It is not MessagePack. */
+/** The body that withdraws the requests that a client has sent after the same frames. It is not MessagePack. */
 export const WITHDRAW = Buffer.from('withdraw')
 
 export const isWithdrawal = (body: Buffer): boolean => body.length === WITHDRAW.length && body.equals(WITHDRAW)

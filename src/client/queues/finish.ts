@@ -1,6 +1,6 @@
 /**
- * Sends the outcomes of a lease's jobs. A `queue.finish` is all or nothing, so one bad result or one lost job would spoil
- * the work of all others. A refused request is therefore halved until the jobs at fault stand alone.
+ * Sends the outcomes of a lease's jobs. A `queue.finish` is all or nothing, so one bad result or one lost job would
+ * spoil the work of all others. So a refused request is halved until the jobs at fault stand alone.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'

@@ -1,5 +1,4 @@
 /** The public types of workers. */
-import type { EventFields } from '../types.ts'
 
 export type WorkOptions = {
   /** How many handlers may run at the same time. Default: 1. In a serial queue, how many jobs are taken at once. */
@@ -24,9 +23,13 @@ export type SendOptions = {
 }
 
 /** A message of the queue's channel, for one attempt. */
-export type Job<Payload = unknown> = Readonly<Pick<EventFields, 'id' | 'timestamp'>> & {
+export type Job<Payload = unknown> = {
   /** The job's number: its position in the order of all events. */
   readonly n: number
+  /** The id of the request that made the job. It is the same in every attempt. */
+  readonly id: string
+  /** When a server took that request, in milliseconds since 1970. */
+  readonly timestamp: number
   /** 1, 2, 3 … */
   readonly attempt: number
   /** The number of the lease. It only rises, so it can fence writes to your own database. */

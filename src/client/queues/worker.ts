@@ -1,8 +1,8 @@
 /**
  * A worker: it takes jobs whenever it has room, and stops in an orderly way. lease.ts runs them.
  *
- * It asks only for jobs that it can start at once, so none waits here while another worker is idle. A handler's place is
- * free when it ends, so the next take travels together with the finish. But the worker holds fewer than twice
+ * It asks only for jobs that it can start at once, so none waits here while another worker is idle. A handler's place
+ * is free when it ends, so the next take travels together with the finish. But the worker holds fewer than twice
  * `concurrency` jobs, which makes exactly one with a concurrency of 1.
  */
 import { hostname } from 'node:os'

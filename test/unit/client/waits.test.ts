@@ -26,7 +26,12 @@ function start() {
       envelope: { service: 'queue.take', id, data: { wait_ms: waitMs } },
       deadline: now + (waitMs ?? 0) + 15_000,
       waitUntil: waitMs === undefined ? undefined : now + waitMs,
-      ...{ attempts: 0, batch: 0, settled: false, alone: true, hadNoRoom: false, error: null },
+      attempts: 0,
+      batch: 0,
+      settled: false,
+      alone: true,
+      hadNoRoom: false,
+      error: null,
       resolve: () => events.push(`${id} answered`),
       reject: () => events.push(`${id} failed`),
     }
