@@ -21,7 +21,7 @@ import { createWaits } from './waits.ts'
 
 export type GatewayOptions = {
   client: Client
-  openRpc: object
+  openRpc(): object | Promise<object>
   logger: Logger
   guard: GuardOptions
   /** The address of the reverse proxy whose X-Forwarded-For is believed. */
@@ -69,7 +69,7 @@ export function createGateway(options: GatewayOptions): Gateway {
     app.route({ method: ['GET', 'HEAD'], url, handler: async (request, reply) => handler(request, reply) })
   }
   addFrontPage(app, options.page)
-  read('/openrpc.json', (request) => servedAt(openRpc, request))
+  read('/openrpc.json', async (request) => servedAt(await openRpc(), request))
   read('/healthz', (_, reply) => {
     const state = health()
     reply.code(state.ready ? 200 : 503)

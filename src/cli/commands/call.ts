@@ -13,7 +13,7 @@ import { inOrder, readWords, usageOf, withExactPayloads } from '../cluster/field
 import { DEADLINE_OPTION, inMs, newId, undecided } from '../cluster/repeat.ts'
 import { allServices, servicesOfGateway } from '../cluster/services.ts'
 import { withClient } from '../cluster/session.ts'
-import { refuseUnknownFields } from '../cluster/unknown-fields.ts'
+import { refuseMissingFields, refuseUnknownFields } from '../cluster/unknown-fields.ts'
 import { explainUnloaded } from '../cluster/unloaded.ts'
 import { printJson, printTable, say } from '../terminal/output.ts'
 import { printReply } from '../terminal/reply.ts'
@@ -82,6 +82,7 @@ async function call(
   const all = { ...withExactPayloads(name, JSON.parse(data), data), ...readWords(service, words) }
   // Such a worker may also replace a service of the servers, and have further fields.
   if (service !== null && !loadConfig().brokerRoutes.has(name)) refuseUnknownFields(service, all)
+  if (service?.workers !== undefined && !loadConfig().brokerRoutes.has(name)) refuseMissingFields(service, all)
   try {
     return await withClient((client) => client.call(name, all, { id, deadlineMs: inMs(deadline) }))
   } catch (error) {
