@@ -7,9 +7,10 @@ import { clusterGate } from '../../../src/platform/net/gates.ts'
 import { listen, type Peer } from '../../../src/platform/net/zmtp/zmtp.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Envelope } from '../../../src/protocol/envelope.ts'
+import { isPark, isWake, readPark, readWakes } from '../../../src/protocol/park.ts'
 import type { Instance } from '../../../src/protocol/replica.ts'
 import { type Application, statelessService } from '../../../src/protocol/service.ts'
-import { stampClock, writeStamp } from '../../../src/protocol/stamp.ts'
+import { offerParking, stampClock, writeStamp } from '../../../src/protocol/stamp.ts'
 import { createIntake } from '../../../src/server/clients/intake.ts'
 import { answer, type ReplyTo } from '../../../src/server/clients/replies.ts'
 import type { ServerContext } from '../../../src/server/context.ts'
@@ -37,6 +38,8 @@ async function setUp(t: TestContext) {
   const clock = createClock()
   const passedOn: ClientRequest[] = []
   const replies: { stamp: Buffer; body: Envelope | Envelope[] }[] = []
+  /** For each park its key, and for each wake its counts. */
+  const waiting: unknown[] = []
   let server: Peer | null = null
   const owner = { clusterKey: new ClusterKey(), audit() {} }
   const broker = await listen('tcp://127.0.0.1:*', {
@@ -45,7 +48,12 @@ async function setUp(t: TestContext) {
     onOpen(peer) {
       server = peer
     },
-    onMessage: ([, stamp, , body]) => replies.push({ stamp: stamp!, body: decode(body!) as Envelope }),
+    onMessage(frames) {
+      const [, stamp, , body] = frames
+      if (isWake(frames)) waiting.push([...readWakes(frames[1]!)])
+      else if (isPark(body!)) waiting.push(readPark(body!)!.park.key)
+      else replies.push({ stamp: stamp!, body: decode(body!) as Envelope })
+    },
   })
   t.after(() => broker.close())
   const counted = { exchanged: 0 }
@@ -72,9 +80,9 @@ async function setUp(t: TestContext) {
   t.after(() => intake.disconnect())
   intake.connect()
   await waitFor(() => server !== null, 'the server')
-  const ask = (body: unknown, at: number): void =>
-    server!.send([Buffer.from('client'), writeStamp(Buffer.alloc(8), 1, at), EMPTY, Buffer.from(encode(body))])
-  return { ask, intake, passedOn, raws, replies, counted }
+  const ask = (body: unknown, at: number, stamp = writeStamp(Buffer.alloc(8), 1, at)): void =>
+    server!.send([Buffer.from('client'), stamp, EMPTY, Buffer.from(encode(body))])
+  return { ask, intake, passedOn, raws, replies, waiting, counted }
 }
 
 test('a quick request that needs no replica is answered on arrival, and still advances the clock', async (t) => {
@@ -122,4 +130,22 @@ test('reading stops at 2 MiB of raw batches, and goes on when one is answered or
   answer(raws[1]!.replyTo as ReplyTo, { data: { status: 'OK' } })
   await waitFor(() => replies.length === 1, 'the reply')
   await hasRead(5)
+})
+
+test('a request is parked only if its stamp allows it, and an old broker gets no wakes', async (t) => {
+  const { ask, intake, passedOn, replies, waiting } = await setUp(t)
+  const poll = async (key: string, isParkable: boolean | null): Promise<void> => {
+    const stamp = writeStamp(Buffer.alloc(8), 1, 1)
+    if (isParkable !== null) offerParking(stamp, isParkable)
+    ask({ service: 'users' }, 1, stamp)
+    const { replyTo } = await waitFor(() => passedOn.pop(), 'the request')
+    intake.wake({ [key]: 1 })
+    answer(replyTo as ReplyTo, { data: { key }, park: { key, waitMs: 1000, againMs: null } })
+  }
+  await poll('old', null)
+  await poll('last', false)
+  await poll('parked', true)
+  await waitFor(() => waiting.includes('parked'), 'the park')
+  assert.deepEqual(waiting, [[['last', 1]], [['parked', 1]], 'parked'])
+  assert.deepEqual([...replies.map(({ body }) => (body as Envelope).data.key), intake.unanswered], ['old', 'last', 0])
 })
