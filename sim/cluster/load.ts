@@ -6,11 +6,12 @@
  */
 import { type JournalRecord, readSegment } from '../../src/core/records/journal.ts'
 import { spans, textOf } from '../../src/core/records/lines.ts'
-import { foldedLogs, foldFiles } from '../../src/core/restart/fold.ts'
+import { type FoldFrom, foldedLogs, foldFiles } from '../../src/core/restart/fold.ts'
 import { EMPTY_CHECKPOINT, type Recovery, recover } from '../../src/core/restart/recovery.ts'
 import { rememberLines } from '../../src/core/restart/remember.ts'
 import { createWindow } from '../../src/core/writes/window.ts'
 import type { Application } from '../../src/protocol/service.ts'
+import { showState } from '../checks/whole.ts'
 import { createDisk, type Disk, publicFile, rotate } from './disk.ts'
 import { append, checksum, contents, sync, truncate } from './file.ts'
 
@@ -53,7 +54,7 @@ export function loadDisk(app: Application, disk: Disk, windowPositions: number):
     tails.set(log, contents(file).subarray(lengthOf(log)))
     rememberLines(window, log, heads.get(log)!, checkpoint.position)
   }
-  const state = readState(app, heads)
+  const state = loadState(app, disk, heads)
   const recovery = recover(app, { checkpoint, state, window, tails, journal: journal ?? [] })
   for (const [log, file] of disk.files) truncate(file, lengthOf(log) + (recovery.keep.get(log) ?? 0))
   for (const [log, lines] of recovery.append) append(publicFile(disk, log), lines)
@@ -75,11 +76,25 @@ function readJournal(disk: Disk): JournalRecord[] | null {
   return records
 }
 
+/** S1: the snapshot and the lines after it must give the state of all lines. The server goes on with the former. */
+function loadState(app: Application, { snapshot }: Disk, files: ReadonlyMap<string, Uint8Array>): unknown {
+  const ofAll = readState(app, files)
+  if (snapshot === null) return ofAll
+  const { position, bytes } = snapshot
+  const state = app.create()
+  app.snapshots.restore(bytes, state)
+  readState(app, files, { state, position })
+  if (showState(state) !== showState(ofAll))
+    throw new Error(`the snapshot at position ${position} and the lines after it differ from a fold of all lines`)
+  return state
+}
+
 /** The services' state at the checkpoint, from the public lines up to there: a few at a time, as a server reads long files. */
-function readState(app: Application, files: ReadonlyMap<string, Uint8Array>): unknown {
+function readState(app: Application, files: ReadonlyMap<string, Uint8Array>, from?: FoldFrom): unknown {
   const folding = foldFiles(
     app,
     foldedLogs(app).filter((log) => files.has(log)),
+    from,
   )
   let step = folding.next()
   while (!step.done) {

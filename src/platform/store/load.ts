@@ -11,14 +11,16 @@ import { type CheckedFile, checkFiles, closeFiles, type DamagedFile } from '../f
 import { NEWLINE, offsetAfter, type Readable, readRange } from '../files/lines.ts'
 import { type JournalFound, type Places, PRIVATE_PLACES, readJournal } from '../journal/load.ts'
 import { findSegments } from '../journal/segments.ts'
-import { readState } from './fold.ts'
 import { firstSaved, readSaved, SAVED_FILE, type Saved } from './format.ts'
+import { type Folded, loadState } from './snapshots.ts'
 import { loadWindow } from './window.ts'
 
 const CHUNK_BYTES = 4 << 20
 
 /** Damage, with file and place. It affects the whole directory, the journal, or one public file. */
 export type Damage = { of: 'all'; text: string } | { of: 'journal'; text: string } | ({ of: 'file' } & DamagedFile)
+
+export type Recovered = { recovery: Recovery; folded: Folded }
 
 export type Loaded = {
   saved: Saved
@@ -28,6 +30,8 @@ export type Loaded = {
   damages: Damage[]
   /** What the server starts with; null if there is damage. */
   recovery: Recovery | null
+  /** How the state at the checkpoint was found; null if there is damage. */
+  folded: Folded | null
 }
 
 /**
@@ -51,9 +55,9 @@ export async function loadDirectory(
   const { whole, damaged } = await checkFiles(directory, saved.files, atOnce)
   const damages: Damage[] = damaged.map((damage) => ({ of: 'file', ...damage }))
   if (journal.damage !== null) damages.unshift({ of: 'journal', text: journal.damage })
-  const loaded: Loaded = { saved, journal, files: whole, damages, recovery: null }
+  const loaded: Loaded = { saved, journal, files: whole, damages, recovery: null, folded: null }
   try {
-    if (damages.length === 0) loaded.recovery = await recoverFrom(directory, loaded, app)
+    if (damages.length === 0) Object.assign(loaded, await recoverFrom(directory, loaded, app))
   } catch (error) {
     if (!(error instanceof DamageError)) throw error
     damages.push({ of: 'all', text: error.message })
@@ -63,7 +67,8 @@ export async function loadDirectory(
 
 function nothing(rank: number, text: string): Loaded {
   const journal = { records: [], claims: [], used: [], free: [], next: 1, damage: null }
-  return { saved: firstSaved(rank), journal, files: new Map(), damages: [{ of: 'all', text }], recovery: null }
+  const damages: Damage[] = [{ of: 'all', text }]
+  return { saved: firstSaved(rank), journal, files: new Map(), damages, recovery: null, folded: null }
 }
 
 /** Reads `server.json`; returns a description if it is damaged. For an empty directory, returns the first `Saved`. */
@@ -89,7 +94,7 @@ async function isEmpty(directory: string, { folder, ending }: Places): Promise<b
   return used.length + whole.size === 0
 }
 
-async function recoverFrom(directory: string, { saved, journal, files }: Loaded, app: Application): Promise<Recovery> {
+async function recoverFrom(directory: string, { saved, journal, files }: Loaded, app: Application): Promise<Recovered> {
   const { checkpoint } = saved
   const kept = saved.window === undefined ? null : await loadWindow(directory, saved.window, WINDOW_POSITIONS)
   const window = kept ?? createWindow(WINDOW_POSITIONS)
@@ -100,14 +105,12 @@ async function recoverFrom(directory: string, { saved, journal, files }: Loaded,
     const tail = (): Promise<Buffer> => readRange(handle.fd, bytes, size)
     tails.set(log, await reading(`${log}.jsonl, bytes ${bytes} to ${size}`, tail))
   }
-  const state = await readState(
-    app,
-    [...files].map(([log, { handle, sums }]) => sums.readable(log, handle.fd)),
-  )
-  const found = { checkpoint, state, window, tails, journal: journal.records }
+  const readable = [...files].map(([log, { handle, sums }]) => sums.readable(log, handle.fd))
+  const folded = await loadState(directory, app, readable, checkpoint.position)
+  const found = { checkpoint, state: folded.state, window, tails, journal: journal.records }
   const recovery = believing('the journal', () => recover(app, found))
   for (const [log, { sums }] of files) sums.update(tails.get(log)!.subarray(0, recovery.keep.get(log) ?? 0))
-  return recovery
+  return { recovery, folded }
 }
 
 /** Adds the ids of a file's last lines to the window. */

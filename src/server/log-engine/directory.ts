@@ -13,10 +13,10 @@ import { type CheckedFile, closeFiles } from '../../platform/files/check.ts'
 import { PublicFiles, publicPath } from '../../platform/files/files.ts'
 import { type Readable, readRange } from '../../platform/files/lines.ts'
 import { hasAllSums } from '../../platform/files/sums.ts'
-import { readState } from '../../platform/store/fold.ts'
 import { FOLLOWER_FILE, followerPath } from '../../platform/store/format.ts'
 import { arrange, isFlat, type LayoutOptions } from '../../platform/store/layout.ts'
 import { remember } from '../../platform/store/load.ts'
+import { loadState, startSnapshots } from '../../platform/store/snapshots.ts'
 import type { StoreOptions } from '../../platform/store/store.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, type Origin } from '../../protocol/replica.ts'
@@ -108,10 +108,12 @@ export type Directory = {
   readonly files: PublicFiles
   /** Appends lines, of which the file has the first `held` bytes already. */
   write(log: string, lines: Uint8Array, held: number): void
-  /** Makes the lines that were written so far durable, and then the checkpoint. */
+  /** Makes the lines that were written so far durable, and then the checkpoint. The state must be at it. */
   checkpoint(checkpoint: FollowerCheckpoint, stopped?: boolean): Promise<void>
   /** A public file, or `log.json` for a server that copies. */
   readable(log: string): Readable | null
+  /** Call this after the last checkpoint. */
+  close(): Promise<void>
 }
 
 /** Rebuilds the state at the checkpoint from files that match it, and opens them for writing. */
@@ -139,7 +141,8 @@ export async function openDirectory(
   await syncPath(disk.directory)
   const window = createWindow()
   for (const file of files.readable()) await remember(file, window, saved.checkpoint.position)
-  const state = await readState(app, files.readable())
+  const folded = await loadState(disk.directory, app, files.readable(), saved.checkpoint.position)
+  const snapshots = await startSnapshots(disk, files, folded)
 
   let last: Saved = { checkpoint: saved.checkpoint, files: saved.files }
   if (saved.stopped === true) await save(disk, last)
@@ -153,12 +156,14 @@ export async function openDirectory(
     checkpoint(checkpoint, stopped = false) {
       const marked = files.mark()
       const next = { checkpoint, files: marked.files }
+      const writeSnapshot = snapshots.begin(checkpoint.position, marked.files)
       saving = saving.then(async () => {
         await marked.sync()
         // The name of a new file must be durable before a checkpoint lists it.
         if (Object.keys(next.files).some((log) => !Object.hasOwn(last.files, log))) await syncPath(disk.directory)
         await save(disk, stopped ? { ...next, stopped } : next)
         last = next
+        writeSnapshot()
       })
       return saving
     },
@@ -167,6 +172,10 @@ export async function openDirectory(
       const bytes = Buffer.from(showSaved(last))
       return { log, length: bytes.length, read: async (start, end) => bytes.subarray(start, end) }
     },
+    async close() {
+      await snapshots.close()
+      files.close()
+    },
   }
-  return { directory, found: { checkpoint: saved.checkpoint, state, window, held } }
+  return { directory, found: { checkpoint: saved.checkpoint, state: folded.state, window, held } }
 }

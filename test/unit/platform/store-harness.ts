@@ -103,6 +103,7 @@ export type ServerOptions = {
   others?: Others
   segmentBytes?: number
   checkedAtOnce?: number
+  snapshotBytes?: number
   guard?: (options: MendOptions, files: PublicFiles) => Guard
 }
 
@@ -114,7 +115,7 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
   const { checkpointBytes = 20_000, others = ALONE, segmentBytes = 256 << 10 } = options
   const onFailure = (error: Error): never => assert.fail(error)
   const onFull = (): never => assert.fail('full')
-  const { checkedAtOnce = 1 << 20, guard } = options
+  const { checkedAtOnce = 1 << 20, snapshotBytes, guard } = options
   const opening = {
     directory,
     rank: RANK,
@@ -126,13 +127,14 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
     others,
     segmentBytes,
     checkedAtOnce,
+    ...(snapshotBytes && { snapshotBytes }),
   }
   const { store, restored } = await openStore({ ...opening, ...(guard && { guard: (files) => guard(opening, files) }) })
   const instance = `life-${++lives}` as Instance
   const replica = createReplica(RANK, instance, app, restored, { checkpointBytes })
   const replies: unknown[] = []
   let now = 0
-  const carryOut = createHands(store, replies)
+  const carryOut = createHands(store, replica, replies)
   const feed = async (input: Input): Promise<void> => {
     now += 10
     const following = step(replica, now, [input]).map(carryOut)
@@ -175,7 +177,11 @@ export async function start(directory: string, options: ServerOptions = {}): Pro
   return server
 }
 
-function createHands(store: Store, replies: unknown[]): (effect: Effect) => Promise<Input | null> | null {
+function createHands(
+  store: Store,
+  replica: Replica,
+  replies: unknown[],
+): (effect: Effect) => Promise<Input | null> | null {
   return (effect) => {
     switch (effect.type) {
       case 'commit': {
@@ -186,7 +192,7 @@ function createHands(store: Store, replies: unknown[]): (effect: Effect) => Prom
       }
       case 'checkpoint':
         return new Promise((resolve) => {
-          store.checkpoint(effect, () => resolve({ type: 'checkpointed', commitId: effect.commitId }))
+          store.checkpoint(effect, replica.position, () => resolve({ type: 'checkpointed', commitId: effect.commitId }))
         })
       case 'write':
         store.write(effect.log, effect.lines)
