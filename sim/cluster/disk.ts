@@ -12,10 +12,12 @@ export type Disk = {
   files: Map<string, SimFile>
   /** server.json, which is always replaced as a whole; `damaged` if its content has changed since it was written. */
   saved: { checkpoint: Checkpoint; files: Map<string, { length: number; checksum: number }>; damaged: boolean } | null
+  /** The services' state at an earlier checkpoint, or at the last one. */
+  snapshot: { position: number; bytes: Uint8Array } | null
 }
 
 export function createDisk(): Disk {
-  const disk: Disk = { segments: new Map(), current: 0, files: new Map(), saved: null }
+  const disk: Disk = { segments: new Map(), current: 0, files: new Map(), saved: null, snapshot: null }
   rotate(disk, [])
   return disk
 }
@@ -103,5 +105,6 @@ export function cloneDisk(disk: Disk): Disk {
     current: disk.current,
     files: new Map([...disk.files].map(([log, file]) => [log, cloneFile(file)])),
     saved: disk.saved === null ? null : { ...disk.saved },
+    snapshot: disk.snapshot,
   }
 }

@@ -15,8 +15,9 @@ import { segmentPath } from '../journal/segments.ts'
 import { wayOut } from './changes.ts'
 import { SAVED_FILE, type Saved, savedPath, suspectPath } from './format.ts'
 import { arrange, isFlat } from './layout.ts'
-import { type Damage, type Loaded, loadDirectory } from './load.ts'
+import { type Damage, type Loaded, loadDirectory, type Recovered } from './load.ts'
 import { type RepairSource, repairFiles, resumeRepair, setAside } from './mend.ts'
+import { startSnapshots } from './snapshots.ts'
 import { type Standing, Store, type StoreOptions } from './store.ts'
 
 /**
@@ -53,13 +54,13 @@ async function checkFlat({ directory, rank, app, others }: StoreOptions): Promis
   if (damages.length > 0) throw await refusal(directory, damages)
 }
 
-async function loadWhole(options: StoreOptions): Promise<Loaded & { recovery: NonNullable<Loaded['recovery']> }> {
+async function loadWhole(options: StoreOptions): Promise<Loaded & Recovered> {
   const { directory, rank, app, others, checkedAtOnce = CHECKED_AT_ONCE } = options
   const isQuick = !existsSync(suspectPath(directory)) && (await others.areThere(ASK_MS))
   for (let atOnce = isQuick ? checkedAtOnce : Number.POSITIVE_INFINITY; ; atOnce = Number.POSITIVE_INFINITY) {
     const loaded = await loadDirectory(directory, rank, app, atOnce)
-    const { damages, recovery } = loaded
-    if (recovery !== null) return { ...loaded, recovery }
+    const { damages, recovery, folded } = loaded
+    if (recovery !== null && folded !== null) return { ...loaded, recovery, folded }
     if (atOnce < Number.POSITIVE_INFINITY) {
       await closeFiles(loaded.files)
       continue
@@ -113,10 +114,7 @@ function standingOf({ saved, journal, files }: Loaded): Standing {
   }
 }
 
-async function open(
-  options: StoreOptions,
-  loaded: Loaded & { recovery: NonNullable<Loaded['recovery']> },
-): Promise<{ store: Store; restored: Restored }> {
+async function open(options: StoreOptions, loaded: Loaded & Recovered): Promise<{ store: Store; restored: Restored }> {
   const { saved, recovery } = loaded
   await closeFiles(loaded.files)
   // `server.json` is written first, so a directory that has content but lacks this file is known to be damaged.
@@ -136,7 +134,8 @@ async function open(
   for (const [log, lines] of recovery.append) files.append(log, lines)
   await rm(suspectPath(options.directory), { force: true })
   const { restored } = recovery
-  const store = new Store(options, files, journal, opened, restored.window)
+  const snapshots = await startSnapshots(options, files, loaded.folded)
+  const store = new Store(options, files, journal, opened, restored.window, snapshots)
   store.readRest([...loaded.files].map(([log, { unread }]) => [log, unread]))
   return { store, restored }
 }

@@ -81,7 +81,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
         trace.ordered(replica.clock, effect)
         return null
       case 'checkpoint':
-        store.checkpoint(effect, () => post({ type: 'checkpointed', commitId: effect.commitId }))
+        store.checkpoint(effect, replica.position, () => post({ type: 'checkpointed', commitId: effect.commitId }))
         return null
       case 'reply':
         outcomes.reply(effect, replica.position)

@@ -138,7 +138,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
     connection?.close()
     await guard?.stop()
     if (!space.isFull) await directory.checkpoint(checkpointOf(follower), follower.isLevel && !follower.hasEnded)
-    directory.files.close()
+    await directory.close()
   }
   return {
     follower,

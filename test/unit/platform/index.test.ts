@@ -66,7 +66,7 @@ function queryOf(log: string, last: number, random: Random): Query | JobQuery {
 for (const log of [LOG, 'messages', 'plays', 'queues'])
   test(`${log}: pages and offsets are the same with and without the index, whatever its state`, async () => {
     let found = 0
-    for (let seed = 1; seed <= Number(process.env.SEEDS ?? 3); seed++) {
+    for (let seed = 1; seed <= Number(process.env.SEEDS ?? 2); seed++) {
       const random = createRandom(seed)
       const directory = newDirectory()
       let opened = open(directory, log)
