@@ -20,7 +20,7 @@ type Head = {
   }[]
 }
 
-const JOB_FIELDS = ['n', 'bytes', 'time', 'key', 'due', 'place', 'attempt', 'lease', 'failedAt', 'namedAt'] as const
+const JOB_NUMBERS = 10
 
 export function createQueues(sizes: Sizes = SIZES): Queues {
   const all: Queues = { sizes, byName: new Map(), channels: new Map(), entries: 0, dedupe: null }
@@ -53,10 +53,22 @@ function countsOf(queue: Queue): Counts {
 }
 
 function jobsOf({ byName, entries }: Queues): Float64Array {
-  const numbers = new Float64Array(entries * JOB_FIELDS.length)
+  const numbers = new Float64Array(entries * JOB_NUMBERS)
   let at = 0
   for (const { jobs } of byName.values())
-    for (const job of jobs.values()) for (const field of JOB_FIELDS) numbers[at++] = job[field]
+    for (const job of jobs.values()) {
+      // This runs in one step, and a loop over the fields' names takes several times as long.
+      numbers[at++] = job.n
+      numbers[at++] = job.bytes
+      numbers[at++] = job.time
+      numbers[at++] = job.key
+      numbers[at++] = job.due
+      numbers[at++] = job.place
+      numbers[at++] = job.attempt
+      numbers[at++] = job.lease
+      numbers[at++] = job.failedAt
+      numbers[at++] = job.namedAt
+    }
   return numbers
 }
 

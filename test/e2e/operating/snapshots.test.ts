@@ -8,8 +8,9 @@ import { snapshotPath } from '../../../src/platform/store/snapshot-file.ts'
 import { startCluster, waitFor } from '../../support/cluster.ts'
 import { ENGINES } from '../../support/engines.ts'
 
-/** Together they have more than the 32 MiB after which the built-in engine makes a checkpoint. */
-const JOBS = 140
+/** Enough for a checkpoint after more than 16 MiB. The built-in engine makes its first one at 32 MiB. */
+const jobsFor = (engine: string): number => (engine === 'built-in' ? 140 : 100)
+const AT_ONCE = 10
 const LARGE = 'x'.repeat(250_000)
 const PATIENT = { deadlineMs: 60_000 }
 
@@ -33,7 +34,9 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
     const { n } = await client.call('enqueue', { channel: queue, payload: 'first', dedupe: 'once' }, PATIENT)
     const { lease } = await client.call('queue.take', { queue }, PATIENT)
     assert.ok(!existsSync(path))
-    for (let i = 0; i < JOBS; i++) await client.call('enqueue', { channel: queue, payload: LARGE }, PATIENT)
+    const jobs = jobsFor(engine.name)
+    const enqueue = () => client.call('enqueue', { channel: queue, payload: LARGE }, PATIENT)
+    for (let sent = 0; sent < jobs; sent += AT_ONCE) await Promise.all(Array.from({ length: AT_ONCE }, enqueue))
     await waitFor(() => existsSync(path), 'a snapshot')
     assert.equal(statSync(path).mode & 0o777, 0o600)
     await client.call('enqueue', { channel: queue, payload: 'last' }, PATIENT)
@@ -43,7 +46,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
     await cluster.ready
     assert.match(cluster.log(), /the state is loaded from the snapshot/)
     const { queues } = await client.call('queues', {}, PATIENT)
-    assert.deepEqual([queues[0]?.waiting, queues[0]?.leased], [JOBS + 1, 1])
+    assert.deepEqual([queues[0]?.waiting, queues[0]?.leased], [jobs + 1, 1])
     await client.call('queue.finish', { queue, lease: lease!, done: [{ n }] }, PATIENT)
     await assert.rejects(client.call('enqueue', { channel: queue, payload: 1, dedupe: 'once' }, PATIENT), {
       code: 'already_exists',
