@@ -6,5 +6,6 @@ import { MESSAGES } from './messages.ts'
 import { PAYLOADS } from './payloads.ts'
 import { RAW } from './raw.ts'
 import { REQUESTS } from './requests.ts'
+import { SERVED } from './served.ts'
 
-export const TARGETS: Targets = { ...CONNECTIONS, ...REQUESTS, ...RAW, ...PAYLOADS, ...MESSAGES, ...FILES }
+export const TARGETS: Targets = { ...CONNECTIONS, ...REQUESTS, ...RAW, ...SERVED, ...PAYLOADS, ...MESSAGES, ...FILES }

@@ -5,7 +5,7 @@ import { commandNames } from './program.ts'
 
 /** A command, and the words that people try for it. */
 export const OTHER_WORDS: Readonly<Record<string, string>> = {
-  start: 'up run serve launch',
+  start: 'up run launch',
   status: 'ps state servers cluster',
   doctor: 'health check diagnose ping',
   verify: 'diff compare',

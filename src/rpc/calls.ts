@@ -52,7 +52,7 @@ export function createInvoke(options: CallsOptions, key: string | null, noRoom: 
     const needsNames = allMethods !== undefined && Array.isArray(params) && params.length > 0 && !methods.has(method)
     const named = dataOf(needsNames ? await allMethods() : methods, method, params)
     if ('wrong' in named) return { error: refusal('bad_request', named.wrong) }
-    if (method === SERVE && !methods.has(SERVE) && isServedName(named.data.name)) return { error: NO_SERVE }
+    if (method === SERVE && !methods.get(SERVE)?.isOfPlugin && isServedName(named.data.name)) return { error: NO_SERVE }
     const unfit = keepPayloads(methods, invocation, named.data)
     if (unfit !== null) return { error: refusal(unfit.code, unfit.description) }
     try {

@@ -5,7 +5,6 @@ import { quote, type Refusal } from '../protocol/errors.ts'
 import { hasPayloads, makeExact } from '../protocol/payload/input.ts'
 import { elementsAt, valueAt } from '../protocol/payload/text.ts'
 import { isOfPlugin } from '../protocol/plugin.ts'
-import { SERVE } from '../protocol/served.ts'
 import type { Schema } from '../protocol/service.ts'
 import type { Invocation, Params } from './json-rpc.ts'
 
@@ -31,8 +30,7 @@ type Asked = { summary: string; schema: Schema; largeReplies?: true; publication
 
 /** Creates the methods. If the schema of a service is not from zod, its parameters are unknown, and can be given only by name. */
 export function createMethods(services: ReadonlyMap<string, Asked>): Methods {
-  // A worker needs a connection of its own.
-  const names = [...services.keys()].filter((name) => name !== SERVE || isOfPlugin(services.get(name))).sort()
+  const names = [...services.keys()].sort()
   return new Map(
     names.map((name) => {
       const { summary, schema, largeReplies = false, publication } = services.get(name)!

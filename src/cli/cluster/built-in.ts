@@ -1,6 +1,5 @@
 /** The services that come with Compasso, from their own definitions. They are slow to load, so import this file only when needed. */
 import { z } from 'zod'
-import { SERVE } from '../../protocol/served.ts'
 import type { Schema } from '../../protocol/service.ts'
 import { createApplication } from '../../services/index.ts'
 import { ambiguityIn, type Field, fieldOf, type JsonSchema, type KnownService, readValue } from './fields.ts'
@@ -8,14 +7,12 @@ import { ambiguityIn, type Field, fieldOf, type JsonSchema, type KnownService, r
 const { services } = createApplication()
 
 export const builtInServices = (): KnownService[] =>
-  [...services]
-    .filter(([name]) => name !== SERVE)
-    .map(([name, { summary, schema }]) => ({
-      name,
-      summary,
-      fields: fieldsOf(schema),
-      hasNoOtherFields: true,
-    }))
+  [...services].map(([name, { summary, schema }]) => ({
+    name,
+    summary,
+    fields: fieldsOf(schema),
+    hasNoOtherFields: true,
+  }))
 
 export const isBuiltIn = (service: string): boolean => services.has(service)
 

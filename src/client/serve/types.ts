@@ -20,7 +20,7 @@ export type ServedCall = {
   readonly json: string
 }
 
-/** Returns the reply's data. Any other value than a map becomes its field `result`. What it throws is an error reply. */
+/** Returns the reply's data; another value than a map becomes its field `result`. A throw is an error reply. */
 export type ServeHandler<Request = Data> = (request: Request, call: ServedCall) => unknown
 
 export type Serving = {

@@ -45,11 +45,11 @@ const schema = z
 
 /**
  * Records the name of a worker. The servers get only the first `serve` of a connection, and only if the broker allows
- * it (server/clients/served.ts). The broker reads the fields from `wait_ms` on, and writes the reply that the worker gets.
+ * it (server/clients/served.ts). The broker reads the fields from `wait_ms` on, and writes the worker's reply.
  */
 export const serve = orderedService({
   name: SERVE,
-  summary: 'Makes this connection a worker of a service: returns a reply, and waits for the next call.',
+  summary: 'Makes a connection to the broker a worker of a service. Gateways refuse it.',
   schema: z.object({
     name: checked(checkServedName).describe('the name of the service'),
     summary: optionalText(summaryLength, 'one sentence that says what the service does'),

@@ -136,6 +136,17 @@ describe('the AMQP gateway', { skip: rabbitIsMissing() || pikaIsMissing() }, () 
     assert.match(await ask('compasso.rpc', rpc('channel', ['fado'], 1)), /already_exists/)
   })
 
+  test('calls and lists a worker by name, and refuses to be one', async (t) => {
+    const { ask } = await openSender(t, rabbit.url)
+    const worker = connect({ broker: cluster.config.brokerUrls })
+    t.after(() => worker.close(0))
+    await worker.serve('echo', {}, ({ text }) => text).ready
+    assert.match(await ask('compasso.rpc', rpc('echo', { text: 'back' }, 1)), /"result":"back"/)
+    const isListed = async () => (await ask('compasso.rpc', rpc('rpc.discover', [], 1))).includes('"name":"echo"')
+    await waitFor(isListed, 'the method', LIMIT_MS)
+    assert.match(await ask('compasso.rpc', rpc('serve', { name: 'echo' }, 1)), /connection of its own/)
+  })
+
   test('logs the JSON-RPC errors that it cannot return to the sender', async (t) => {
     const { send, ask } = await openSender(t, rabbit.url)
     await ask('compasso.rpc', `[${rpc('play', ['rui', 'told'], 1)}, ${rpc('play', ['rui', 'untold'])}]`)

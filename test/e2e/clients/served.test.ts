@@ -1,5 +1,6 @@
 /** Workers by name on a real cluster with two brokers: in Python, with the library, and as a command. */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
@@ -13,6 +14,7 @@ import { runPython, startPython } from '../../support/python.ts'
 import { freePorts, local, pythonIsMissing, type Running, startRole } from '../processes/broker-harness.ts'
 
 const skip = pythonIsMissing()
+const TAB = join(import.meta.dirname, '..', '..', '..', 'src', 'cli', 'tab.js')
 const PATIENT = { deadlineMs: 60_000 }
 let cluster: Cluster
 let second: Running
@@ -184,7 +186,6 @@ test('a command is a service for call, status, the gateway and the metrics', asy
   // The gateway gives its last list if the cluster is slow.
   const method = await waitFor(async () => {
     const { methods } = (await (await fetch(`${gateway()}/openrpc.json`)).json()) as { methods: Data[] }
-    assert.ok(!methods.some(({ name }) => name === 'serve'))
     return methods.find(({ name }) => name === 'mirror')
   }, 'the method')
   assert.equal(method['x-workers'], 1)
@@ -198,6 +199,7 @@ test('a command is a service for call, status, the gateway and the metrics', asy
   assert.match((await run('call', 'mirror')).errors, /the field width is missing/)
   const listed = (await run('call')).out
   assert.ok(/mirror +<width> \[odd\] +Says it/.test(listed) && !listed.includes('\u001b'), listed)
+  assert.equal(execFileSync(process.execPath, [TAB, 'call', 'mirror', 'w'], { env: settings() }).toString(), 'width=\n')
   assert.match((await run('status')).out, /^workers by name: .*mirror 1/m)
   assert.match(await (await fetch(`${gateway()}/metrics`)).text(), /^compasso_workers\{.*name="mirror".*\} 1$/m)
   assert.match((await run('serve', 'typo', '--', './no-such-file')).errors, /there is no file "\.\/no-such-file"/)

@@ -44,6 +44,15 @@ onEachEngine(prepare, (engine) => {
     }
   })
 
+  test('a worker by name is recorded and called, and stays listed when it has gone', async () => {
+    const serving = clients[0]!.serve('echo', { summary: 'Echoes.' }, ({ text }) => text)
+    await serving.ready
+    assert.equal((await clients[1]!.call('echo', { text: 'olá' }, PATIENCE)).result, 'olá')
+    await serving.stop()
+    const { services } = await clients[2]!.call('services', {}, PATIENCE)
+    assert.deepEqual(services, [{ name: 'echo', summary: 'Echoes.', schema: null, workers: 0 }])
+  })
+
   test('a request that three servers get at once takes effect once', async () => {
     await clients[0]!.call('channel', { channel: 'copies' }, PATIENCE)
     const ids = names('copy', 50)

@@ -64,7 +64,11 @@ test('any reply becomes a map, and any error gets a code', () => {
   const broker = createBroker()
   const [worker, caller] = [broker.worker(), broker.connect()]
   const error = (code: string, description: string, retriable = false): Data => ({
-    ...{ status: 'erro', code, description, message: description, retriable },
+    status: 'erro',
+    code,
+    description,
+    message: description,
+    retriable,
   })
   const cases: [Data, Data][] = [
     [{ reply: [1, 2] }, { result: [1, 2] }],

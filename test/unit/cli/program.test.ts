@@ -29,6 +29,7 @@ const NO_JSON = new Set([
   '',
   'start',
   'menu',
+  'serve',
   'completion',
   'logs',
   'logs export',

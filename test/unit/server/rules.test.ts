@@ -80,6 +80,7 @@ function effects(): unknown {
   for (const track of ['a', 'b', 'a']) apply('plays', { user: 'ana', track })
   apply('profiles', { user: 'ana', about: 'x', city: 'y', genre: 'samba' })
   apply('profiles', { user: 'ana', about: null, city: 'z' })
+  for (const name of ['resize', 'resize', 'Resize']) apply('services', { name, summary: '', schema: null })
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
