@@ -6,6 +6,7 @@ import { closest } from './closest.ts'
 import type { Data } from './envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from './errors.ts'
 import { isInternal } from './names.ts'
+import type { Snapshots } from './snapshot.ts'
 
 /** An ordered event as `apply` sees it: the body that `prepare` made, and when it was made. */
 export type AppliedEvent<Body = Data> = { time: number; clock: number; body: Body }
@@ -264,7 +265,8 @@ export type Application<State = unknown> = {
   switchedOff?: readonly string[]
   /** How many plug-ins are loaded. */
   plugins?: number
-  /** The state before the first event. Each start rebuilds the state from the public files. */
+  snapshots: Snapshots<State>
+  /** The state before the first event. A start rebuilds the state from a snapshot and the public files. */
   create(): State
 }
 

@@ -40,6 +40,7 @@ import type { Queues } from './queues/types.ts'
 import { serve } from './served/serve.ts'
 import { listServed } from './served/services.ts'
 import { createServed, type ServedState } from './served/state.ts'
+import { captureState, restoreState, SNAPSHOT_FORMAT } from './snapshot.ts'
 
 export const SERVICES = [
   login,
@@ -119,6 +120,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
   const internal = own.filter(({ name }) => isInternal(name))
   for (const { name } of internal) services.delete(name)
   const folding = all.filter(isWriter).filter((service) => service.apply !== undefined)
+  const rules = [`rules ${RULES}`, ...own.filter(isWriter).map(describeWriter)].sort()
   return {
     services,
     host,
@@ -129,7 +131,8 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
     watch: groups.find(({ watch }) => watch !== undefined)?.watch,
     logs: logsOf(all),
     folds: new Map(folding.map((service) => [service.log, service])),
-    writes: [`rules ${RULES}`, ...own.filter(isWriter).map(describeWriter), ...plugins.flatMap(describeWriters)].sort(),
+    writes: [...rules, ...plugins.flatMap(describeWriters)].sort(),
+    snapshots: { format: SNAPSHOT_FORMAT, rules, capture: captureState, restore: restoreState },
     create: () => ({
       ...createChat(),
       ...createMusic(),

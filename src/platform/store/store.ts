@@ -21,6 +21,7 @@ import type { Changes } from './changes.ts'
 import { FORMAT, type Saved, savedPath } from './format.ts'
 import type { Guard } from './guard.ts'
 import type { RepairSource } from './mend.ts'
+import type { Snapshotter } from './snapshots.ts'
 import { keepWindow } from './window.ts'
 
 /** How many places in the files are remembered, so that several servers can go on copying without a search. */
@@ -32,6 +33,7 @@ export class Store {
   readonly #guard: Guard | undefined
   readonly #journal: Journal
   readonly #window: Window
+  readonly #snapshots: Snapshotter
   /** The content of `server.json`. */
   #saved: Saved
   #hints: Hint[] = []
@@ -39,13 +41,21 @@ export class Store {
   readonly #closing = new AbortController()
   #reading: Promise<void> = Promise.resolve()
 
-  constructor(options: StoreOptions, files: PublicFiles, journal: Journal, saved: Saved, window: Window) {
+  constructor(
+    options: StoreOptions,
+    files: PublicFiles,
+    journal: Journal,
+    saved: Saved,
+    window: Window,
+    snapshots: Snapshotter,
+  ) {
     this.#saved = saved
     this.#options = options
     this.#files = files
     this.#guard = options.guard?.(files)
     this.#journal = journal
     this.#window = window
+    this.#snapshots = snapshots
   }
 
   /**
@@ -64,10 +74,12 @@ export class Store {
 
   /**
    * Makes a checkpoint of the current state. Records that are written in the meantime go into the next journal segment.
+   * @param position where the services' state is now, at the end of the step that has asked for the checkpoint
    */
-  checkpoint({ checkpoint, carry }: CheckpointEffect, done: () => void): void {
+  checkpoint({ checkpoint, carry }: CheckpointEffect, position: Position, done: () => void): void {
     const { directory, rank, onFailure, onFull } = this.#options
     const { files, sync } = this.#files.mark()
+    const writeSnapshot = position === checkpoint.position ? this.#snapshots.begin(position, files) : null
     const rotated = this.#journal.rotate(carry)
     const { number, bytes } = this.#journal.segment
     const claim = { segment: number, groups: carry.length > 0 ? 1 : 0, bytes }
@@ -88,6 +100,7 @@ export class Store {
       this.#journal.mayBlock = false
       for (const step of CHECKPOINT_STEPS) await steps[step]()
       this.#journal.mayBlock = true
+      writeSnapshot?.()
     }
     this.#checkpoint = run().then(done, onFailure)
   }
@@ -135,12 +148,13 @@ export class Store {
     this.#closing.abort()
     await this.#reading
     await this.#guard?.stop()
-    if (last !== null) this.checkpoint(last, () => {})
+    if (last !== null) this.checkpoint(last, last.checkpoint.position, () => {})
     await this.#checkpoint
     await this.#journal.close()
     await this.#files.mark().sync()
-    this.#files.close()
     await this.#claim(last !== null)
+    await this.#snapshots.close()
+    this.#files.close()
   }
 
   /**
@@ -175,6 +189,8 @@ export type StoreOptions = WriterOptions & {
   segmentBytes?: number
   /** `CHECKED_AT_ONCE` by default. */
   checkedAtOnce?: number
+  /** See `SnapshotOptions`. */
+  snapshotBytes?: number
 }
 
 /** The other servers, as needed to repair a damaged directory. */
