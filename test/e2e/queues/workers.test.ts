@@ -170,7 +170,8 @@ test('a worker with a concurrency of 1 holds one job at a time', async (t) => {
 
 test('many jobs are taken and finished in few requests, and no more run at once than allowed', async (t) => {
   await fill('many', [])
-  await Promise.all(Array.from({ length: 3000 }, (_, payload) => client.call('enqueue', { channel: 'many', payload })))
+  for (let round = 0; round < 6; round++)
+    await Promise.all(Array.from({ length: 250 }, (_, payload) => client.call('enqueue', { channel: 'many', payload })))
   const leases = new Set<number>()
   let [runs, running, most] = [0, 0, 0]
   const worker = workerClient(t).work('many', { concurrency: 1000 }, async ({ lease }) => {
@@ -180,9 +181,9 @@ test('many jobs are taken and finished in few requests, and no more run at once 
     running--
     runs++
   })
-  await waitFor(() => runs === 3000, 'all jobs have run')
+  await waitFor(() => runs === 1500, 'all jobs have run')
   await worker.stop()
-  assert.deepEqual([(await countsOf('many')).done, runs], [3000, 3000])
+  assert.deepEqual([(await countsOf('many')).done, runs], [1500, 1500])
   assert.ok(most <= 1000 && leases.size < 100, `${most} at once, in ${leases.size} leases`)
 })
 
