@@ -1,13 +1,14 @@
 /**
  * `npm run sim -- --seeds 1000` runs seeds on all cores. `--from S` begins at seed S, `--hours H` stops after that time,
- * `--profile P` sets the weather, and `--first` stops at the first failure.
+ * `--profile P` sets the weather, `--queues` gives every seed queues, and `--first` stops at the first failure.
  *
  * `--seed S` replays one seed and prints what led to its failure, if it fails. `--trace FILE` writes all of its events: for
  * the console's Lab if the name ends in `.json`, otherwise for ShiViz.
  */
 import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { runSeed } from './cluster/cluster.ts'
+import { type RunOptions, runSeed } from './cluster/cluster.ts'
+import { QUEUE_CASES } from './queues/plan.ts'
 import { createRandom } from './random.ts'
 import { type Result, runOne, runSeeds } from './run.ts'
 import { SHIVIZ_PARSER } from './trace.ts'
@@ -15,7 +16,7 @@ import { FAULT_KINDS } from './weather/faults.ts'
 import { drawWeather, isProfile, PROFILE_NAMES } from './weather/weather.ts'
 
 const USAGE =
-  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--profile P] [--first] | --seed S [--profile P] [--trace FILE]'
+  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--profile P] [--queues] [--first] | --seed S [--profile P] [--queues] [--trace FILE]'
 /** After this many seeds, every kind of fault must have happened. */
 const ENOUGH_SEEDS = 1000
 const TRACE_LINES = 80
@@ -32,21 +33,30 @@ async function main(): Promise<number> {
       seed: text,
       profile: text,
       trace: text,
+      queues: { type: 'boolean' },
       first: { type: 'boolean' },
     },
   })
-  const { profile } = values
+  const { profile, queues } = values
   if (profile !== undefined && !isProfile(profile))
     throw new Error(
-      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with ", moody", ", batches" or both appended`,
+      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches" and ", queues" appended`,
     )
-  if (values.seed !== undefined) return replay(whole(values.seed, 0), profile, values.trace)
+  if (values.seed !== undefined) return replay(whole(values.seed, 0), { profile, queues }, values.trace)
   if (values.trace !== undefined) throw new Error('--trace needs --seed: it writes the events of one seed')
   const hours = values.hours === undefined ? Number.POSITIVE_INFINITY : positive(values.hours)
   const seeds = whole(values.seeds, hours === Number.POSITIVE_INFINITY ? 100 : Number.MAX_SAFE_INTEGER)
   const jobs = values.jobs === undefined ? {} : { jobs: whole(values.jobs, 1) }
   const stopAtFailure = values.first === true
-  return await many({ from: whole(values.from, 1), seeds, profile, limitMs: hours * HOUR_MS, stopAtFailure, ...jobs })
+  return await many({
+    from: whole(values.from, 1),
+    seeds,
+    profile,
+    queues,
+    limitMs: hours * HOUR_MS,
+    stopAtFailure,
+    ...jobs,
+  })
 }
 
 function whole(text: string | undefined, fallback: number): number {
@@ -61,17 +71,17 @@ function positive(text: string): number {
   return value
 }
 
-function replay(seed: number, profile: string | undefined, file: string | undefined): number {
-  if (file !== undefined) writeTrace(seed, profile, file)
-  const result = runOne(seed, { profile })
+function replay(seed: number, options: RunOptions, file: string | undefined): number {
+  if (file !== undefined) writeTrace(seed, options, file)
+  const result = runOne(seed, options)
   for (const line of result.trace.slice(-TRACE_LINES)) console.log(line)
-  console.log(describeWeather(seed, profile))
+  console.log(describeWeather(seed, options))
   console.log(describe(result))
   return result.failures.length > 0 ? 1 : 0
 }
 
-function writeTrace(seed: number, profile: string | undefined, file: string): void {
-  const { shiviz, recording } = runSeed(seed, { profile, trace: true })
+function writeTrace(seed: number, options: RunOptions, file: string): void {
+  const { shiviz, recording } = runSeed(seed, { ...options, trace: true })
   if (file.endsWith('.json')) {
     writeFileSync(file, JSON.stringify(recording))
     console.log(`wrote ${recording.records.length} records to ${file}; drop it on the console's Lab to see the run`)
@@ -84,13 +94,13 @@ function writeTrace(seed: number, profile: string | undefined, file: string): vo
 }
 
 /** The seed's weather, as JSON. */
-function describeWeather(seed: number, profile: string | undefined): string {
-  const { slowLinks, ...weather } = drawWeather(seed, createRandom(seed), profile)
+function describeWeather(seed: number, { profile, queues }: RunOptions): string {
+  const { slowLinks, ...weather } = drawWeather(seed, createRandom(seed), profile, queues)
   return `weather ${JSON.stringify({ ...weather, slowLinks: [...slowLinks] })}`
 }
 
 async function many(plan: Parameters<typeof runSeeds>[0]): Promise<number> {
-  const faults = new Map<string, number>(FAULT_KINDS.map((kind) => [kind, 0]))
+  const faults = new Map<string, number>([...FAULT_KINDS, ...QUEUE_CASES].map((kind) => [kind, 0]))
   const sum = { seeds: 0, failed: 0, virtualMs: 0, positions: 0, acknowledged: 0, slowest: 0 }
   const begun = performance.now()
   await runSeeds(plan, (result) => {

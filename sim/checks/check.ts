@@ -87,6 +87,11 @@ export function createCheck(note: (text: string) => void): Check {
     failures,
     lines,
     fail,
+    bytesOf({ n, log }) {
+      const bytes = contents(truthOf(log))
+      const start = bytes.lastIndexOf(`{"n":${n},"clock":`)
+      return bytes.subarray(start, bytes.indexOf(10, start) + 1)
+    },
     asked: (id) => asked.add(id),
     complained: (rank, text) => fail(`server ${rank} logs an error: ${text}`),
     written,

@@ -22,10 +22,13 @@ export function createBroker(
   let life = 0
   let traffic: Traffic | null = null
   let turn = 0
+  const lost = new Set<string>()
 
   /** Servers are connected while they are in a view, and take requests in turn. */
-  const nextServer = (): SimServer | null => {
+  const nextServer = (prefers: number): SimServer | null => {
     const open = cluster().servers.filter((server) => server.replica !== null && server.replica.own !== null)
+    const waker = open.find(({ rank }) => rank === prefers)
+    if (waker !== undefined) return waker
     if (turn > 0 && world.weather.batches && world.random.chance(SAME_SERVER)) turn--
     return open.length === 0 ? null : open[turn++ % open.length]!
   }
@@ -37,7 +40,7 @@ export function createBroker(
     const waiting: Parameters<Outlet['send']>[0][] = []
     const give = (): void => {
       while (waiting.length > 0) {
-        const server = nextServer()
+        const server = nextServer(waiting[0]!.prefers)
         if (server === null) return
         const request = waiting.shift()!
         if (!request.done) serve(cluster(), server, started.toFrames(request, world.schedule.now), reply)
@@ -64,6 +67,7 @@ export function createBroker(
       limits: LIMITS,
       logger: Object.assign(pino({ level: 'silent' }), { tell() {} }),
       toClient: ([identity, , body]) => toClient(Buffer.from(identity!).toString(), body!),
+      isConnected: (identity) => !lost.has(identity.toString()),
     })
     const reply = (frames: Buffer[]): void => {
       if (life === mine) started.reply(frames, world.schedule.now)
@@ -87,6 +91,17 @@ export function createBroker(
     },
     get unanswered() {
       return traffic?.unanswered ?? 0
+    },
+    get parked() {
+      return traffic?.parking.size ?? 0
+    },
+    clientLost(identity) {
+      lost.add(identity)
+      traffic?.parking.clientLost(Buffer.from(identity))
+    },
+    wake(frames, { rank }) {
+      countFault(world, 'wake')
+      traffic?.reply(frames, world.schedule.now, 0, rank)
     },
     request: (identity, body) =>
       traffic?.request([Buffer.from(identity), EMPTY, Buffer.from(body)], world.schedule.now),

@@ -6,6 +6,7 @@ import { countCopies } from '../checks/copies.ts'
 import { checkNoDuel, newestView } from '../checks/duels.ts'
 import { checkOperations } from '../checks/operations.ts'
 import { checkWhole, describe, isWhole } from '../checks/whole.ts'
+import { type QueueRun, startQueues } from '../queues/queues.ts'
 import { createRandom } from '../random.ts'
 import { createRecorder } from '../recorder.ts'
 import { createSchedule } from '../schedule.ts'
@@ -56,6 +57,8 @@ export type Outcome = {
 export type RunOptions = {
   /** Sets the weather's profile instead of drawing it; kept seeds need this. */
   profile?: string | undefined
+  /** Gives the seed queues, whatever its profile. */
+  queues?: boolean | undefined
   /** How long the faults last, virtual ms, instead of the profile's own value. */
   rage?: number
   /** Keep the whole trace. */
@@ -66,7 +69,7 @@ export type RunOptions = {
 
 export function runSeed(seed: number, options: RunOptions = {}): Outcome {
   const random = createRandom(seed)
-  const weather = drawWeather(seed, random, options.profile)
+  const weather = drawWeather(seed, random, options.profile, options.queues)
   if (options.rage !== undefined) weather.rage = options.rage
   const world = createWorld(createSchedule(), random, weather, options.trace ?? false)
   const cluster = createCluster(world, seed)
@@ -98,7 +101,7 @@ export function runSeed(seed: number, options: RunOptions = {}): Outcome {
   }
 }
 
-export type Whole = Cluster & { clients: ReturnType<typeof createClients> }
+export type Whole = Cluster & { clients: ReturnType<typeof createClients>; queues: QueueRun | null }
 
 function createCluster(world: World, seed: number): Whole {
   const { weather } = world
@@ -108,6 +111,7 @@ function createCluster(world: World, seed: number): Whole {
   const cluster: Whole = {
     world,
     clients,
+    queues: null,
     servers: Array.from({ length: count }, (_, i) => createServer(world, (i + 1) as Rank, i < weather.servers)),
     check: createCheck((text) => note(world, 'check', text)),
     ref: createRef(world, weather.servers, get),
@@ -115,7 +119,7 @@ function createCluster(world: World, seed: number): Whole {
       const recordArrival = world.recorder?.sent('broker', identity, undefined)
       world.schedule.after(world.random.between(1, world.weather.delay), () => {
         recordArrival?.()
-        clients.receive(identity, body)
+        if (!cluster.queues?.receive(identity, body)) clients.receive(identity, body)
       })
     }),
     proxy: createProxy(world),
@@ -143,6 +147,7 @@ function createServer({ random, weather }: World, rank: Rank, wanted: boolean): 
     fullUntil: 0,
     inbox: [],
     readRaw: null,
+    desk: null,
     unanswered: 0,
     late: null,
     fuse: null,
@@ -161,6 +166,8 @@ function play(cluster: Whole): number {
   cluster.broker.start()
   for (const server of servers) schedule.after(random.between(0, 300), () => startServer(cluster, server))
   clients.start(weather.clients)
+  const queues = weather.queues === null ? null : startQueues(cluster)
+  cluster.queues = queues
   const scaled =
     weather.scaling > 0
       ? scale(
@@ -180,7 +187,7 @@ function play(cluster: Whole): number {
     schedule.runUntil(now)
     // A late copy of a request still causes work, even if the request was answered long ago.
     const isBusy = clients.busy > 0 || world.underway > 0 || cluster.broker.unanswered > 0
-    if (isBusy || !scaled() || !isWhole(cluster)) continue
+    if (isBusy || !scaled() || !isWhole(cluster) || queues?.isOver() === false) continue
     schedule.runUntil(now + REST_MS)
     checkWhole(cluster)
     // Servers that are added and taken away need views of their own.
@@ -191,6 +198,7 @@ function play(cluster: Whole): number {
     }
     cluster.times.checkEvents(check.lines)
     check.finish()
+    queues?.finish()
     checkOperations(
       clients.operations,
       check.lines,
@@ -202,6 +210,7 @@ function play(cluster: Whole): number {
     countCopies(world, check.lines)
     return now - weather.rage
   }
-  if (check.failures.length === 0) check.fail(`not whole ${CALM_MS} ms after the faults stopped: ${describe(cluster)}`)
+  if (check.failures.length === 0)
+    check.fail(`not whole ${CALM_MS} ms after the faults stopped: ${describe(cluster)}${queues?.describe() ?? ''}`)
   return -1
 }

@@ -24,7 +24,7 @@ import { carry } from '../weather/network.ts'
 import { countFault, note } from '../world.ts'
 import { feedDeputy } from './deputy.ts'
 import { markFiles, publicFile, rotate, syncGroup, type Written, writeGroup } from './disk.ts'
-import { append, contents, sync } from './file.ts'
+import { append, contents, linesBetween, sync } from './file.ts'
 import { crashServer, feed, restartLater } from './server.ts'
 import type { Cluster, SimServer } from './types.ts'
 
@@ -249,18 +249,4 @@ function giveCopy(cluster: Cluster, server: SimServer, effect: Extract<Effect, {
     if (lines.length > 0) files.push([log, Buffer.from(lines)])
   }
   deliver(cluster, server, to, makeCopied(server.replica!, effect.from, { to: upTo, files }, effect.view), 'direct')
-}
-
-/** The lines of a public file with positions in (from, to]. The search begins at the end of the file. */
-function linesBetween(bytes: Buffer, from: number, to: number): Buffer {
-  let end = bytes.length
-  let start = end
-  while (start > 0) {
-    const before = bytes.lastIndexOf(10, start - 2) + 1
-    const n = Number.parseInt(bytes.toString('latin1', before + 5, before + 20), 10)
-    if (n <= from) break
-    start = before
-    if (n > to) end = before
-  }
-  return bytes.subarray(start, end)
 }

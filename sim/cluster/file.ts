@@ -96,3 +96,17 @@ export const cloneFile = (file: SimFile): SimFile => ({
   length: file.length,
   unsynced: [...file.unsynced],
 })
+
+/** The lines of a public file with positions in (from, to]. The search begins at the end of the file. */
+export function linesBetween(bytes: Buffer, from: number, to: number): Buffer {
+  let end = bytes.length
+  let start = end
+  while (start > 0) {
+    const before = bytes.lastIndexOf(10, start - 2) + 1
+    const n = Number.parseInt(bytes.toString('latin1', before + 5, before + 20), 10)
+    if (n <= from) break
+    start = before
+    if (n > to) end = before
+  }
+  return bytes.subarray(start, end)
+}

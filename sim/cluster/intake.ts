@@ -4,8 +4,10 @@ import { encodeRawReply } from '../../src/core/raw/reply.ts'
 import type { ClientRequest, Outcome, RawRequest } from '../../src/core/types.ts'
 import { decode, encode } from '../../src/protocol/codec.ts'
 import { type Data, errorReply, readBody } from '../../src/protocol/envelope.ts'
-import { restamp, stampClock } from '../../src/protocol/stamp.ts'
+import { type Park, writePark } from '../../src/protocol/park.ts'
+import { mayPark, restamp, stampClock } from '../../src/protocol/stamp.ts'
 import { isTooEarly, refusedIn } from '../checks/raw.ts'
+import type { ParkingAnswer } from '../queues/desk.ts'
 import { carry } from '../weather/network.ts'
 import { countFault } from '../world.ts'
 import type { Answer } from './effects.ts'
@@ -14,7 +16,12 @@ import type { Cluster, SimServer } from './types.ts'
 
 const EMPTY = Buffer.alloc(0)
 
-type Call = { server: SimServer; stamp: number; now(): number; reply(body: Uint8Array, clock: number): void }
+type Call = {
+  server: SimServer
+  stamp: number
+  now(): number
+  reply(body: Uint8Array, clock: number, park?: Park): void
+}
 
 export function serve(cluster: Cluster, server: SimServer, frames: Buffer[], toBroker: (frames: Buffer[]) => void) {
   const { world } = cluster
@@ -26,7 +33,9 @@ export function serve(cluster: Cluster, server: SimServer, frames: Buffer[], toB
       server,
       stamp: stampClock(stamp),
       now: () => cluster.times.now(server),
-      reply(reply, clock) {
+      reply(answer, clock, park) {
+        const reply = park !== undefined && mayPark(stamp) ? writePark(park, answer) : answer
+        if (reply !== answer) countFault(world, 'request parked')
         server.unanswered--
         carry(world, server.name, 'broker', 'request', () =>
           toBroker([...frames.slice(0, -3), restamp(stamp, clock), EMPTY, Buffer.from(reply)]),
@@ -37,7 +46,7 @@ export function serve(cluster: Cluster, server: SimServer, frames: Buffer[], toB
     const requests = raw === null ? decoded(body, call) : [undecoded(cluster, raw, call)]
     server.unanswered++
     cluster.times.exchanged(server)
-    feed(cluster, server, { type: 'requests', requests, time: call.now() })
+    feed(cluster, server, { type: 'requests', requests, time: call.now(), agreed: cluster.times.agreed(server) })
   })
 }
 
@@ -46,16 +55,17 @@ function decoded(body: Buffer, { server, stamp, now, reply }: Call): ClientReque
   const { requests, batch } = readBody(decode(body))
   const outcomes = new Map<number, Outcome>()
   return requests.map(({ service, id, data, clock }, index) => {
-    const replyTo: Answer = (outcome, clock) => {
+    const replyTo: ParkingAnswer = (outcome, clock, park) => {
       if (outcomes.has(index)) throw new Error(`${id} is answered twice`)
       if (service === 'publish' && 'data' in outcome && isTooEarly(server.replica!, id!))
         throw new Error(`${id} is answered OK before its event is durable`)
       if (outcomes.set(index, outcome).size < requests.length) return
       const time = now()
       const all = requests.map(({ service, id }, i) => ({ service, id, data: dataOf(outcomes.get(i)!, time, clock) }))
-      reply(encode(batch ? all : all[0]), clock)
+      reply(encode(batch ? all : all[0]), clock, park)
     }
-    return { replyTo, service, id: id!, data, clock, stamp }
+    const request = { replyTo, service, id: id!, data, clock, stamp }
+    return server.desk?.attend(request, replyTo) ?? request
   })
 }
 

@@ -4,6 +4,8 @@ import { createReplica, step } from '../../src/core/replica.ts'
 import type { Effect, Input } from '../../src/core/types.ts'
 import { countOf, type Instance, NO_CLUSTER } from '../../src/protocol/replica.ts'
 import { createApplication } from '../../src/services/index.ts'
+import { createDesk } from '../queues/desk.ts'
+import { withSizes } from '../queues/plan.ts'
 import { withMoods } from '../weather/moods.ts'
 import { countFault, note, type World } from '../world.ts'
 import { closeConnections, feedDeputy, startDeputy } from './deputy.ts'
@@ -38,7 +40,7 @@ export function startServer(cluster: Cluster, server: SimServer): void {
 
 function run(cluster: Cluster, server: SimServer): void {
   const { world } = cluster
-  const app = withMoods(createApplication(), world)
+  const app = withMoods(withSizes(createApplication(), world.weather.queues), world)
   const { recovery, damaged } = loadDisk(app, server.disk, world.weather.options.windowPositions)
   const { restored } = recovery
   if (damaged !== null) note(world, server.name, `${damaged} is damaged: data that cannot be trusted is set aside`)
@@ -48,6 +50,7 @@ function run(cluster: Cluster, server: SimServer): void {
   const instance = `i${server.rank}-${world.random.text()}` as Instance
   server.replica = createReplica(server.rank, instance, app, restored, world.weather.options)
   server.readRaw = world.weather.batches ? createRawReader(app) : null
+  server.desk = world.weather.queues === null ? null : createDesk(cluster, server)
   server.unanswered = 0
   server.late = null
   startDeputy(world, server)
@@ -114,6 +117,7 @@ export function feed(cluster: Cluster, server: SimServer, input: Input): void {
     if (server.life !== life) return
     cluster.carryOut(server, effect)
   }
+  server.desk?.stepDone(effects)
   work(world, server, inputs)
   if (replica.active) server.suspect = false
 }

@@ -2,7 +2,7 @@
  * Simulated timekeeping: the real timekeeper of every server, with clocks that are wrong, drift and get set, over the same
  * network as everything else. It has a random source of its own, so that a seed's other events do not depend on it.
  */
-import { createPhysical } from '../../src/core/time/physical.ts'
+import { agreedAt, createPhysical } from '../../src/core/time/physical.ts'
 import {
   countExchanged,
   createTimekeeper,
@@ -79,6 +79,7 @@ export function createTimes(world: World, seed: number, cluster: () => Cluster):
     },
     stop: (server) => void running.delete(server),
     now: (server) => Math.floor(shownBy(world, running.get(server)!)),
+    agreed: (server) => Math.floor(agreedAt(running.get(server)!.keeper.clock, monotonic(world, machineOf(server)))),
     exchanged: (server) => countExchanged(running.get(server)!.keeper, 2),
   }
 }

@@ -7,6 +7,7 @@ import type { Replica } from '../../src/core/replica.ts'
 import type { Effect, Input } from '../../src/core/types.ts'
 import type { Late } from '../../src/core/writes/late.ts'
 import type { Beat, Instance, Rank, ReplicaMessage, View } from '../../src/protocol/replica.ts'
+import type { Desk } from '../queues/desk.ts'
 import type { World } from '../world.ts'
 import type { Disk } from './disk.ts'
 
@@ -31,6 +32,8 @@ export type SimServer = {
   inbox: Input[]
   /** Null unless the weather has batches. */
   readRaw: ((body: Buffer) => RawBatch | null) | null
+  /** Null unless the weather has queues. */
+  desk: Desk | null
   /** The clients' messages that this process has taken and not answered. */
   unanswered: number
   /** Broadcasts that are held back, because their receivers do not need them at once. */
@@ -85,6 +88,8 @@ export type Check = {
   finish(): void
   /** Every line that any server ever wrote, by position. */
   readonly lines: ReadonlyMap<number, ParsedLine>
+  /** A line as it is in its file. */
+  bytesOf(line: ParsedLine): Buffer
   readonly failures: string[]
 }
 
@@ -112,8 +117,12 @@ export type SimBroker = {
   readonly life: number
   /** Requests without a reply. */
   readonly unanswered: number
+  readonly parked: number
   /** A client's message: `[identity, '', body]`. */
   request(identity: string, body: Uint8Array): void
+  /** A client's connection has closed for good. */
+  clientLost(identity: string): void
+  wake(frames: Buffer[], from: SimServer): void
   start(): void
   kill(): void
 }
@@ -131,6 +140,8 @@ export type SimTimes = {
   stop(server: SimServer): void
   /** A server's synchronised clock, in whole ms. */
   now(server: SimServer): number
+  /** The time on which the servers agree, as this one knows it. */
+  agreed(server: SimServer): number
   exchanged(server: SimServer): void
   checkTogether(): void
   checkEvents(lines: ReadonlyMap<number, ParsedLine>): void

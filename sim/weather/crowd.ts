@@ -28,7 +28,7 @@ export function crowd(cluster: Cluster): void {
       return { replyTo, id, ...named, clock: 0, stamp: 0 }
     })
     countFault(world, 'hundreds of names at once')
-    feed(cluster, server, { type: 'requests', requests, time: times.now(server) })
+    feed(cluster, server, { type: 'requests', requests, time: times.now(server), agreed: times.agreed(server) })
   }
   next()
 }

@@ -2,7 +2,9 @@
  * The weather of a seed: which faults happen, and how often. Each seed draws one of several profiles, because uniformly random
  * faults would rarely reach the unusual situations.
  */
-import type { Options } from '../../src/core/state.ts'
+import { DEFAULT_OPTIONS, type Options } from '../../src/core/state.ts'
+import type { Sizes } from '../../src/services/queues/types.ts'
+import { withQueues } from '../queues/plan.ts'
 import type { Random } from '../random.ts'
 
 /** The kinds of fault that are planned repeatedly. */
@@ -20,6 +22,8 @@ export type Weather = {
   moods: number
   /** Whether clients publish in batches, and servers keep those as bytes (batches.ts). */
   batches: boolean
+  /** How much queues keep in memory; null if there are no queues (queues/plan.ts). */
+  queues: Sizes | null
   servers: number
   clients: number
   /** How many of them only publish. Other clients also wait for the order, and make no events while it stands still. */
@@ -77,6 +81,7 @@ export type Weather = {
 }
 
 const CALM: Omit<Weather, 'profile' | 'moods' | 'batches' | 'servers' | 'slowLinks'> = {
+  queues: null,
   clients: 3,
   publishers: 0,
   rage: 30_000,
@@ -111,6 +116,7 @@ const CALM: Omit<Weather, 'profile' | 'moods' | 'batches' | 'servers' | 'slowLin
     lagBytes: 1 << 20,
     unorderedEvents: 2000,
     unorderedBytes: 256 << 10,
+    batchBytes: DEFAULT_OPTIONS.batchBytes,
   },
 }
 
@@ -318,17 +324,24 @@ const MOODS = { moods: 0.4, doubledRequests: 0.3 }
 /** Appended after that: the same weather, with clients that publish in batches. */
 const BATCHES = ', batches'
 const BATCH_SEEDS = 3
+/** Appended last: a shorter time of the same weather, with queues and their workers. */
+const QUEUES = ', queues'
+const QUEUE_SEEDS = 5
 
-const profileOf = (name: string): string => name.replace(MOODY, '').replace(BATCHES, '')
+const profileOf = (name: string): string => name.replace(MOODY, '').replace(BATCHES, '').replace(QUEUES, '')
 export const isProfile = (name: string): boolean => PROFILE_NAMES.includes(profileOf(name))
-export const nameOf = ({ profile, moods, batches }: Weather): string =>
-  profile + (moods > 0 ? MOODY : '') + (batches ? BATCHES : '')
+export const nameOf = ({ profile, moods, batches, queues }: Weather): string =>
+  profile + (moods > 0 ? MOODY : '') + (batches ? BATCHES : '') + (queues === null ? '' : QUEUES)
 
-/** @param forced a name as `nameOf` gives it: a kept seed then has the same weather even after profiles are added */
-export function drawWeather(seed: number, random: Random, forced?: string): Weather {
+/**
+ * @param forced a name as `nameOf` gives it: a kept seed then has the same weather even after profiles are added
+ * @param queues true if the seed has queues in any case
+ */
+export function drawWeather(seed: number, random: Random, forced?: string, queues = false): Weather {
   const drawn = random.pick(PROFILE_NAMES)
   const isMoody = forced === undefined ? seed % MOODY_SEEDS === 0 : forced.includes(MOODY)
   const batches = forced === undefined ? seed % BATCH_SEEDS === 0 : forced.includes(BATCHES)
+  const hasQueues = queues || (forced === undefined ? seed % QUEUE_SEEDS === 0 : forced.includes(QUEUES))
   const profile = profileOf(forced ?? drawn)
   const make = PROFILES[profile]
   if (make === undefined)
@@ -341,5 +354,5 @@ export function drawWeather(seed: number, random: Random, forced?: string): Weat
   const name = (): string =>
     random.pick(['ref', 'broker', ...Array.from({ length: weather.servers }, (_, i) => `s${i + 1}`)])
   const slowLinks = new Set(Array.from({ length: slow }, () => `${name()}>${name()}`))
-  return { ...weather, slowLinks }
+  return hasQueues ? withQueues({ ...weather, slowLinks }, random) : { ...weather, slowLinks }
 }

@@ -42,6 +42,8 @@ export type Options = {
    */
   unorderedEvents: number
   unorderedBytes: number
+  /** The most bytes of lines in one message or journal record, unless a single event or chain has more. */
+  batchBytes: number
 }
 
 export const DEFAULT_OPTIONS: Options = {
@@ -50,6 +52,7 @@ export const DEFAULT_OPTIONS: Options = {
   lagBytes: 48 << 20,
   unorderedEvents: 50_000,
   unorderedBytes: 32 << 20,
+  batchBytes: 512 << 10,
 }
 
 /** Another member of the newest known view. */

@@ -63,7 +63,7 @@ function carry(r: Replica): Uint8Array[] {
   for (const events of r.origins.values()) {
     // This includes events that are not committed yet, because their commit may be under way in the old journal.
     for (let from = events.ordered + 1; from <= events.held; ) {
-      const { next, logs, lines } = takeBatch(events, from, events.held, 1 << 20)
+      const { next, logs, lines } = takeBatch(events, from, events.held, 2 * r.options.batchBytes)
       pieces.push(...eventsRecord(events.origin, from, logs, lines))
       from = next
     }

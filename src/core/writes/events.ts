@@ -10,7 +10,6 @@ import { eventsRecord } from '../records/journal.ts'
 import { makeLine } from '../records/lines.ts'
 import { journal, promisingView, type Replica, stamp, type Waiter, type WriteItem } from '../state.ts'
 import { appendEvent, takeBatch } from './origin-events.ts'
-import { EVENTS_BYTES } from './repair.ts'
 import { hurryFor, needEvents } from './urgency.ts'
 
 export function broadcastEvents(r: Replica): void {
@@ -38,7 +37,7 @@ export function sendOwn(r: Replica, first: number): void {
   const own = r.own!
   const { origin, held } = own
   for (let from = first; from <= held; ) {
-    const { next, logs, lines } = takeBatch(own, from, held, EVENTS_BYTES)
+    const { next, logs, lines } = takeBatch(own, from, held, r.options.batchBytes)
     journal(r, eventsRecord(origin, from, logs, lines))
     const message = stamp(r, { type: 'events', view: promisingView(r), origin, from, logs, lines })
     hurryFor(r, logs)

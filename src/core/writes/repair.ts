@@ -25,7 +25,7 @@ import { hurryFor } from './urgency.ts'
 const GAP_PATIENCE_MS = 40
 /** How long until missing events are requested again, ms. */
 const FETCH_AGAIN_MS = 150
-/** The most bytes of lines in one `events` message. No event has a longer line. */
+/** No event has a longer line. */
 export const EVENTS_BYTES = 512 * 1024
 
 /**
@@ -177,7 +177,7 @@ export function answerFetch(r: Replica, fetch: FetchMessage): void {
   let from = fetch.from
   // A few messages at a time. The other server asks again for the rest.
   for (let i = 0; i < 4 && from <= Math.min(fetch.to, held.held); i++) {
-    const { next, logs, lines } = takeBatch(held, from, Math.min(fetch.to, held.held), EVENTS_BYTES)
+    const { next, logs, lines } = takeBatch(held, from, Math.min(fetch.to, held.held), r.options.batchBytes)
     r.effects.push({
       type: 'send',
       to: fetch.instance,

@@ -113,6 +113,8 @@ export function applyTake({ n, now, body }: QueueEvent, queue: Queue, all: Queue
     move(queue, job, LEASED)
     if (++count === max || isAlone) break
   }
+  // An older job may have become ready when a newer one made room for it.
+  queue.leases.get(n)?.jobs.sort((a, b) => a.n - b.n)
   return null
 }
 

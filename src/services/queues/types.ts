@@ -34,7 +34,7 @@ export type Job = Message & {
   at: number
 }
 
-/** `n` is the position of its `take`. `held` counts those of its jobs that it still holds. */
+/** `n` is the position of its `take`. Its jobs are in their order, and `held` counts those that it still holds. */
 export type Lease = { n: number; until: number; worker: string; jobs: Job[]; held: number; at: number }
 
 /** A `limit` of 0 is none. */

@@ -1,0 +1,49 @@
+/** Compares what producers and workers were told with the order, when a run is over. */
+import type { Data } from '../../src/protocol/envelope.ts'
+import { checkOperations } from '../checks/operations.ts'
+import type { Check } from '../cluster/types.ts'
+import type { Call } from './callers.ts'
+import type { Oracle } from './oracle.ts'
+
+/** Reads and empty answers are not in the order. */
+const isOrdered = ({ service, reply }: Call): boolean =>
+  service === 'queue.take' ? reply?.lease !== null : service !== 'queue.job'
+
+export function checkAnswers(calls: readonly Call[], oracle: Oracle, { lines, fail }: Check): void {
+  // Q1, Q2: an OK has had its effect once, and a refusal none. The oracle has checked whether refusals are true.
+  const writes = calls.filter(isOrdered)
+  checkOperations(writes, lines, new Set(), fail, [...new Set(writes.map(({ service }) => service))])
+  for (const [id, { length }] of oracle.owed) if (length > 0) fail(`Q4: ${length} follow-ups of ${id} are missing`)
+  const sent = new Map(calls.map(({ id, data }) => [id, data]))
+  for (const { id, body } of oracle.messages)
+    if (sent.has(id) && !isSame(body.payload, sent.get(id)!.payload)) fail(`Q1: ${id} has another payload in the files`)
+
+  const whyWrong = ({ id, service, data, reply, code }: Call): string | null => {
+    if (service === 'queue.job') return whyWrongStory(data, reply!, oracle)
+    if (code !== null) return null
+    if (service === 'enqueue') return lines.get(reply!.n as number)?.id === id ? null : 'the number of another line'
+    if (service !== 'queue.take' || reply!.lease === null) return null
+    const lease = reply!.lease as number
+    if (lines.get(lease)?.id !== id) return 'the lease of another request'
+    for (const { n, attempt, payload } of reply!.jobs as Data[]) {
+      if (!oracle.leases.get(lease)?.some((job) => job.n === n && job.attempt === attempt))
+        return `job ${n} in attempt ${attempt}, which is not in its lease (Q9)`
+      if (!isSame(payload, lines.get(n as number)!.body.payload)) return `another payload for job ${n}`
+    }
+    return null
+  }
+  for (const call of calls) {
+    const wrong = call.reply === null ? null : whyWrong(call)
+    if (wrong !== null) fail(`${call.id} (${call.service}) was answered with ${wrong}`)
+  }
+}
+
+/** The result of each job is the number of the lease that did it. */
+function whyWrongStory({ queue, n }: Data, { code, state, result }: Data, { ledgers }: Oracle): string | null {
+  const lease = ledgers.get(queue as string)!.closed.get(n as number)
+  if (code !== undefined) return `${code} for job ${n}`
+  if (state === 'done' && result !== lease) return `the result of lease ${result}, but ${lease} did job ${n}`
+  return state === 'dropped' && lease !== null ? `"dropped" for job ${n}, which was done` : null
+}
+
+const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b)

@@ -1,0 +1,134 @@
+/** What a simulated server does for queues beside its core, as server/queues/desk.ts and completion.ts do. */
+import type { ClientRequest, Effect, Outcome } from '../../src/core/types.ts'
+import type { Data } from '../../src/protocol/envelope.ts'
+import { refuse } from '../../src/protocol/errors.ts'
+import { type Park, writeWakes } from '../../src/protocol/park.ts'
+import { PUBLICATIONS } from '../../src/services/queues/feed.ts'
+import { findQueue, lacksQueue, QUEUES_LOG } from '../../src/services/queues/fields.ts'
+import { readJob } from '../../src/services/queues/reads.ts'
+import { endStory, type JobStory, tell } from '../../src/services/queues/story.ts'
+import { nextChange, type Taken, take, unusedId } from '../../src/services/queues/take.ts'
+import type { Queue, QueueState } from '../../src/services/queues/types.ts'
+import { createWaking } from '../../src/services/queues/waking.ts'
+import type { Answer } from '../cluster/effects.ts'
+import type { Cluster, SimServer } from '../cluster/types.ts'
+import { carry } from '../weather/network.ts'
+import { countFault } from '../world.ts'
+import { itemAt, itemsOf } from './files.ts'
+import { createLoader } from './loader.ts'
+
+const LOADING_MS = 300
+/** The longest time that reading the files takes, and how often a paused server is looked at, ms. */
+const READ_MS = 3
+const PAUSED_MS = 50
+
+export type ParkingAnswer = (outcome: Outcome, clock: number, park?: Park) => void
+type Reply = (outcome: Outcome, park?: Park) => void
+
+export type Desk = {
+  /** @returns the request as the core gets it; its answer is completed before it goes to `answer` */
+  attend(request: ClientRequest, answer: ParkingAnswer): ClientRequest
+  stepDone(effects: readonly Effect[]): void
+}
+
+export function createDesk(cluster: Cluster, server: SimServer): Desk {
+  const { world, check, times } = cluster
+  const { schedule } = world
+  const { life, disk } = server
+  const replica = server.replica!
+  const state = replica.state as QueueState
+  const waking = createWaking(server.rank)
+  const agreed = (): number => times.agreed(server)
+  const later = (action: () => void, pause = world.random.between(0, READ_MS)): void =>
+    schedule.after(pause, () => {
+      if (server.life !== life) return
+      if (server.pausedUntil <= schedule.now) action()
+      else later(action, Math.min(PAUSED_MS, server.pausedUntil - schedule.now))
+    })
+  const loader = createLoader(cluster, server, state.queues, later)
+
+  const withLines = (taken: Taken): Data => {
+    const jobs = taken.jobs.map(({ n, attempt }, index) => {
+      // server/queues/lines.ts reads forwards only.
+      if (n < (taken.jobs[index - 1]?.n ?? 0)) check.fail(`the jobs of lease ${taken.lease} are not in their order`)
+      const item = itemAt(disk, PUBLICATIONS, n)
+      if (item === null) check.fail(`Q8: ${server.name} hands out job ${n}, but its files lack the line`)
+      return { ...item, attempt }
+    })
+    return { ...taken, jobs }
+  }
+
+  /** @param again gives the request to the core once more; null if that was done */
+  const replyToTake = (request: ClientRequest, data: Taken, reply: Reply, again: (() => void) | null): void => {
+    if (data.jobs.length > 0) return later(() => reply({ data: withLines(data) }))
+    const queue = findQueue(state, request.data.queue as string)
+    if (queue === undefined || unusedId(data) === undefined) return reply({ data })
+    const park = (): void => reply({ data }, waking.parkTake(queue, waitOf(request), agreed()))
+    const until = schedule.now + LOADING_MS
+    const afterLoad = (hasSucceeded: boolean): void => {
+      if (nextChange(queue) <= agreed()) again!()
+      else if (!hasSucceeded || schedule.now >= until || !loader.awaited(queue, afterLoad)) park()
+    }
+    if (again === null || !loader.awaited(queue, afterLoad)) park()
+  }
+
+  const replyToJob = (request: ClientRequest, queue: Queue, seen: JobStory, stale: boolean, reply: Reply): void => {
+    const { n } = seen
+    const isClosed = seen.timestamp === undefined && seen.state === 'done'
+    const isOver = isClosed || seen.state === 'dead' || (!queue.jobs.has(n) && n <= queue.loaded)
+    const park = isOver || waitOf(request) === 0 ? undefined : waking.parkJob(queue, n, waitOf(request), agreed())
+    const { position } = replica
+    later(() => {
+      const story: JobStory = { ...seen, history: [] }
+      for (const line of itemsOf(disk, QUEUES_LOG, Math.max(n, queue.since), position, String(n)))
+        if (line.queue === queue.name && names(line, n)) tell(story, line)
+      const exists = endStory(story, !isClosed) && n <= position
+      if (exists) reply({ data: story, stale }, park)
+      else reply({ refusal: refuse(stale ? 'unavailable' : 'not_found', `there is no job ${n}`) })
+    })
+  }
+
+  const attend = (request: ClientRequest, answer: ParkingAnswer, hasWaited = false): ClientRequest => {
+    if (request.service !== take.name && request.service !== readJob.name) return request
+    const reply: Reply = (outcome, park) => answer(outcome, replica.clock, park)
+    const again = (): void => {
+      const requests = [attend({ ...request, stamp: 0 }, answer, true)]
+      cluster.feed(server, { type: 'requests', requests, time: times.now(server), agreed: agreed() })
+    }
+    const replyTo: Answer = (outcome) => {
+      if (!('data' in outcome)) return reply(outcome)
+      if (request.service === take.name)
+        return replyToTake(request, outcome.data as Taken, reply, hasWaited ? null : again)
+      const queue = findQueue(state, request.data.queue as string)
+      if (queue === undefined) reply(lacksQueue(request.data.queue as string))
+      else replyToJob(request, queue, outcome.data as JobStory, outcome.stale ?? false, reply)
+    }
+    return { ...request, replyTo }
+  }
+
+  return {
+    attend,
+    stepDone(effects) {
+      if (state.queues.byName.size === 0) return
+      for (const effect of effects) countChains(cluster, effect)
+      for (const frames of writeWakes(waking.wakes(state.queues, agreed()) ?? {}))
+        carry(world, server.name, 'broker', 'request', () => cluster.broker.wake(frames, server))
+      loader.look()
+    },
+  }
+}
+
+const waitOf = ({ data }: ClientRequest): number => Number(data.wait_ms ?? 0)
+
+function names(line: Data, n: number): boolean {
+  const named = [line.done, line.failed, line.released, line.jobs].flat() as (number | { n: number } | undefined)[]
+  return named.some((one) => (typeof one === 'object' ? one.n : one) === n)
+}
+
+function countChains({ world }: Cluster, effect: Effect): void {
+  if ((effect.type !== 'broadcast' && effect.type !== 'send') || effect.message.type !== 'events') return
+  const { buffer, byteOffset, length } = effect.message.lines
+  if (!Buffer.from(buffer, byteOffset, length).includes('"with":')) return
+  if (length > world.weather.options.batchBytes) countFault(world, 'chain longer than a batch')
+  if (effect.type === 'send') countFault(world, 'chain fetched')
+}

@@ -1,0 +1,58 @@
+/** The operator makes the queues, meddles with them while the faults last, and afterwards leaves no job dead. */
+import type { Data } from '../../src/protocol/envelope.ts'
+import { DEAD, type Job, LEASED, type Queue, type Queues } from '../../src/services/queues/types.ts'
+import type { Cluster } from '../cluster/types.ts'
+import type { Caller } from './callers.ts'
+import { CHAT, FIRST, SECOND, SERIAL } from './plan.ts'
+
+const LOOK_MS = 200
+/** No delay, back-off or lease of the workload is so long. Only a wrong clock can have set such a time, ms. */
+const FAR_MS = 8000
+
+type Order = [service: string, data: Data]
+
+export type Operator = { isContent(): boolean }
+
+/** @param seen gives the newest state, and its position */
+export function startOperator(cluster: Cluster, caller: Caller, seen: () => [Queues, number]): Operator {
+  const { world, times, servers } = cluster
+  const { random, schedule, weather } = world
+  const serialAt = random.between(0, weather.rage)
+
+  const isFar = (queue: Queue, job: Job): boolean => {
+    const time = job.place === LEASED ? queue.leases.get(job.lease)!.until : job.due
+    return servers.some((server) => server.replica?.active && time > times.agreed(server) + FAR_MS)
+  }
+  const repair = (queue: Queue): Order | null => {
+    if (queue.settings.paused) return ['queue.set', { queue: queue.name, paused: false }]
+    const stuck = [...queue.jobs.values()].filter((job) => job.place === DEAD || isFar(queue, job))
+    return stuck.length === 0 ? null : ['queue.retry', { queue: queue.name, jobs: stuck.map(({ n }) => n) }]
+  }
+  const meddle = (queue: Queue): Order | null => {
+    const kind = random.next()
+    const named = { queue: queue.name }
+    if (kind < 0.05) return ['queue.set', { ...named, paused: true }]
+    if (kind < 0.08) return ['queue.delete', { queue: CHAT.queue }]
+    if (kind < 0.1) return ['queue.set', { queue: SECOND.queue, serial: random.chance(0.5) }]
+    if (kind > 0.2 || queue.jobs.size === 0) return kind > 0.4 ? repair(queue) : null
+    return [random.pick(['queue.retry', 'queue.drop']), { ...named, jobs: [random.pick([...queue.jobs.keys()])] }]
+  }
+  const decide = (): Order | null => {
+    const [{ byName }, position] = seen()
+    const wanted = [SECOND, FIRST, CHAT, ...(schedule.now >= serialAt ? [SERIAL] : [])]
+    const missing = wanted.find(({ queue }) => !byName.has(queue))
+    if (missing === CHAT) return ['queue.set', { ...CHAT, from: random.pick([0, 'last', position >> 1]) }]
+    if (missing !== undefined) return ['queue.set', missing]
+    const queues = [...byName.values()]
+    return world.raging ? meddle(random.pick(queues)) : (queues.map(repair).find((order) => order !== null) ?? null)
+  }
+  let isContent = false
+  const look = (): void => {
+    const order = decide()
+    isContent = order === null && !world.raging
+    if (order === null) caller.after(LOOK_MS, look)
+    else caller.call(...order, () => caller.after(random.between(0, LOOK_MS / 4), look))
+  }
+  look()
+  return { isContent: () => isContent }
+}

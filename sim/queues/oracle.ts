@@ -1,0 +1,168 @@
+/** Follows the ordered lines, and checks each against the ledgers, and against what its sender has asked for. */
+import { isDeepStrictEqual } from 'node:util'
+import { DUPLICATE, type ParsedLine, REFUSALS } from '../../src/core/records/lines.ts'
+import type { Data } from '../../src/protocol/envelope.ts'
+import { heldBy } from '../../src/services/queues/jobs.ts'
+import { DEAD, type Queue, type Queues } from '../../src/services/queues/types.ts'
+import type { Cluster } from '../cluster/types.ts'
+import { countFault } from '../world.ts'
+import type { Call } from './callers.ts'
+import { type Handed, type Judge, Ledger } from './ledger.ts'
+import { createWitness, type Witness } from './witness.ts'
+
+export class Oracle {
+  position = 0
+  readonly ledgers = new Map<string, Ledger>()
+  /** The jobs of each lease. */
+  readonly leases = new Map<number, Handed[]>()
+  /** The publications that had an effect. */
+  readonly messages: ParsedLine[] = []
+  /** For each `finish` that had an effect, the follow-ups that have not come yet. */
+  readonly owed = new Map<string, Data[]>()
+  readonly #dedupes: string[] = []
+  readonly #witness: Witness
+  readonly #judge: Judge
+  readonly #lines: ReadonlyMap<number, ParsedLine>
+  readonly #calls: ReadonlyMap<string, Call>
+
+  constructor({ world, check }: Cluster, calls: ReadonlyMap<string, Call>) {
+    this.#witness = createWitness(world.weather.queues!, (line) => check.bytesOf(line))
+    this.#judge = {
+      fail: (what) => check.fail(`${what} (at ${this.position})`),
+      count: (kind) => countFault(world, kind),
+    }
+    this.#lines = check.lines
+    this.#calls = calls
+  }
+
+  /** The witness's state. */
+  get queues(): Queues {
+    return this.#witness.state.queues
+  }
+
+  catchUp(): void {
+    while (this.#lines.has(this.position + 1)) {
+      const line = this.#lines.get(++this.position)!
+      this.#witness.follow(line)
+      if (line.skipped !== null) this.#skipped(line)
+      else if (line.log === 'publications') this.#published(line)
+      else if (line.log === 'queues') this.#changed(line)
+    }
+  }
+
+  #ledgersOf(channel: unknown): Ledger[] {
+    return [...this.ledgers.values()].filter((ledger) => ledger.channel === channel)
+  }
+
+  #isFull(channel: unknown): boolean {
+    return this.#ledgersOf(channel).some(({ rules, open }) => rules.limit > 0 && open.size >= rules.limit)
+  }
+
+  #isTaken(dedupe: unknown): boolean {
+    return this.#dedupes.slice(-this.queues.sizes.dedupe).includes(dedupe as string)
+  }
+
+  #published(line: ParsedLine): void {
+    const { fail, count } = this.#judge
+    const { channel, dedupe, limited, payload } = line.body
+    if (limited === true && this.#isFull(channel)) fail(`${line.id} exceeds the limit of a queue`)
+    if (this.#isTaken(dedupe)) fail(`${line.id} has the dedupe of a recent job`)
+    if (typeof dedupe === 'string') this.#dedupes.push(dedupe)
+    this.messages.push(line)
+    for (const ledger of this.#ledgersOf(channel)) ledger.add(line)
+    this.#checkMemory()
+    if (line.body.with === undefined) return
+    count('follow-up')
+    const next = this.owed.get(line.body.with as string)?.shift()
+    if (next === undefined) fail(`Q4: a follow-up of ${line.body.with} counts, although none is owed`)
+    else if (!isDeepStrictEqual(payload, { ...(next.payload as Data) }))
+      fail(`Q4: the follow-ups of ${line.body.with} are not in their order`)
+  }
+
+  /** A refusal must be true. A lease that is lost stays lost, so its refusal is still true when that is ordered. */
+  #skipped({ id, log, skipped, body }: ParsedLine): void {
+    const { fail, count } = this.#judge
+    if (body.with !== undefined) return count(skipped === DUPLICATE ? 'follow-up doubled' : 'follow-up orphaned')
+    if (body.op === 'load') return count('load outrun')
+    const call = this.#calls.get(id)
+    if (call === undefined) return
+    const { service, data } = call
+    const ledger = this.ledgers.get(data.queue as string)
+    const isEarly = log === REFUSALS
+    let isTrue = true
+    if (skipped === 'lease_lost' && service === 'queue.finish') {
+      count(isEarly ? 'finish refused at once' : 'finish refused in the order')
+      isTrue = !ledger?.mayFinish(data)
+    } else if (skipped === 'lease_lost') isTrue = !ledger?.runningIn(data.lease).length
+    else if (skipped === 'full') {
+      count('job refused as full')
+      isTrue = isEarly || this.#isFull(data.channel)
+    } else if (skipped === 'already_exists' && service === 'enqueue') {
+      count('job refused by its dedupe')
+      isTrue = isEarly ? this.#dedupes.includes(data.dedupe as string) : this.#isTaken(data.dedupe)
+    }
+    if (!isTrue) fail(`${id} (${service}) is refused with ${skipped}, which is not true`)
+  }
+
+  #changed(line: ParsedLine): void {
+    const { id, n, body } = line
+    const { op } = body
+    const name = body.queue as string
+    const ledger = this.ledgers.get(name) ?? (op === 'set' ? this.#create(line) : undefined)
+    if (ledger === undefined) return this.#judge.fail(`${op} counts for queue ${name}, which does not exist`)
+    if (op === 'delete') {
+      this.ledgers.delete(name)
+      return this.#judge.count('queue deleted')
+    }
+    const queue = this.queues.byName.get(name)!
+    if (op === 'set') ledger.set(body)
+    else if (op === 'load') this.#judge.count('load')
+    else if (op === 'extend') ledger.extend(body)
+    else if (op === 'finish') {
+      ledger.finish(body)
+      this.owed.set(id, [...((this.#calls.get(id)!.data.send as Data[] | undefined) ?? [])])
+    } else if (op === 'take') {
+      const lease = queue.leases.get(n)
+      const handed = lease === undefined ? [] : heldBy(lease).map(({ n, attempt }) => ({ n, attempt }))
+      this.leases.set(n, handed)
+      ledger.take(line, handed)
+    } else ledger.manage(body)
+    this.#compare(ledger, queue)
+    this.#checkMemory()
+  }
+
+  #create({ n, body: { queue, channel = queue, from = 0 } }: ParsedLine): Ledger {
+    const ledger = new Ledger(queue as string, channel as string, this.#judge)
+    const after = from === 'last' ? n : (from as number)
+    for (const line of this.messages) if (line.body.channel === channel && line.n > after) ledger.add(line)
+    this.ledgers.set(ledger.name, ledger)
+    return ledger
+  }
+
+  /** Q1: up to `loaded`, a queue has exactly the open jobs, and it has counted the others. */
+  #compare(ledger: Ledger, { name, jobs, loaded, since, unloaded }: Queue): void {
+    const { fail } = this.#judge
+    let [inMemory, counted] = [0, 0]
+    for (const entry of ledger.open.values()) {
+      const job = jobs.get(entry.n)
+      if (entry.n > loaded) counted += entry.n > since ? 1 : 0
+      else if (job === undefined) fail(`Q1: queue ${name} has lost job ${entry.n}`)
+      else if ((job.place === DEAD) !== ledger.isDead(entry))
+        fail(`Q7: queue ${name} is wrong on whether ${job.n} is dead`)
+      else inMemory++
+    }
+    if (jobs.size > inMemory) fail(`Q2: queue ${name} has a job that is not open`)
+    if (unloaded !== counted) fail(`queue ${name} counts ${unloaded} jobs in the files instead of ${counted}`)
+  }
+
+  /** Q10. */
+  #checkMemory(): void {
+    const { sizes, byName, channels } = this.queues
+    let entries = 0
+    for (const { jobs } of byName.values()) entries += jobs.size
+    if (entries >= sizes.entries) this.#judge.count('entry limit met')
+    if (entries > sizes.entries + byName.size * sizes.load) this.#judge.fail(`Q10: the queues have ${entries} entries`)
+    for (const { name, tail } of channels.values())
+      if (tail.length > 2 * sizes.tail) this.#judge.fail(`Q10: the tail of ${name} has ${tail.length} messages`)
+  }
+}

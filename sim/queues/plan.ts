@@ -1,0 +1,63 @@
+/** The queues of a run, and how the weather differs when it has them. */
+import type { Application } from '../../src/protocol/service.ts'
+import { type State, withInternal } from '../../src/services/index.ts'
+import { createQueues } from '../../src/services/queues/snapshot.ts'
+import type { Sizes } from '../../src/services/queues/types.ts'
+import type { Random } from '../random.ts'
+import type { Weather } from '../weather/weather.ts'
+
+export const LEASE_MS = 1000
+const USUAL = { lease_ms: LEASE_MS, backoff_ms: 40, attempts: 3 }
+
+/** The two steps of a pipeline. */
+export const FIRST = { queue: 'first', channel: 'in', ...USUAL, limit: 14 }
+export const SECOND = { queue: 'second', channel: 'out', ...USUAL, attempts: 2 }
+/** It is made late, and begins in the past. */
+export const SERIAL = { queue: 'serial', channel: 'in', ...USUAL, serial: true }
+/** It reads what the chat's clients publish, and is deleted and made again. */
+export const CHAT = { queue: 'chat', channel: 'bossa', ...USUAL }
+
+/** What the payload of a job says. A poisonous job kills every worker that begins it, until the faults stop. */
+export type Work = { of: string; poison?: boolean }
+
+/** The faults last a third as long, and the chat has a third of its clients and names. */
+const SHARE = 3
+const SHORTEST_RAGE_MS = 8000
+const LEAST_THINK_MS = 100
+
+/** So little fits into memory and into a batch that tails overflow, loads race, and chains meet the ends of batches. */
+export function withQueues(weather: Weather, random: Random): Weather {
+  const { rage, clients, publishers, names, think, options } = weather
+  const part = (whole: number): number => Math.ceil(whole / SHARE)
+  const queues: Sizes = {
+    ready: random.between(3, 8),
+    tail: random.between(1, 5),
+    load: random.between(2, 3),
+    entries: random.between(8, 24),
+    dedupe: random.between(3, 8),
+  }
+  return {
+    ...weather,
+    queues,
+    rage: Math.max(SHORTEST_RAGE_MS, part(rage)),
+    clients: part(clients),
+    publishers: part(publishers),
+    names: part(names),
+    think: Math.max(LEAST_THINK_MS, think),
+    options: { ...options, checkpointBytes: part(options.checkpointBytes), batchBytes: random.pick([300, 600, 2000]) },
+  }
+}
+
+export function withSizes(app: Application<State>, sizes: Sizes | null): Application<State> {
+  if (sizes === null) return app
+  return { ...withInternal(app), create: () => ({ ...app.create(), queues: createQueues(sizes) }) }
+}
+
+/** What must happen in a thousand seeds with queues. */
+export const QUEUE_CASES: readonly string[] = [
+  ...['worker crashed', 'worker poisoned', 'worker paused', 'request late', 'lease ran out', 'lease extended'],
+  ...['job done', 'job done late', 'job released', 'job dead', 'job retried', 'job dropped', 'job awaited'],
+  ...['finish refused at once', 'finish refused in the order', 'follow-up', 'follow-up orphaned', 'follow-up doubled'],
+  ...['chain longer than a batch', 'chain fetched', 'load', 'load outrun', 'entry limit met', 'job refused as full'],
+  ...['job refused by its dedupe', 'queue paused', 'queue deleted', 'request parked', 'wake'],
+]

@@ -1,0 +1,94 @@
+/**
+ * The queues of one run. After the faults, all jobs must get done (Q1). Then the idle queues must make no events, and
+ * one more job must reach a parked worker (Q11).
+ */
+import type { State } from '../../src/services/index.ts'
+import { showState } from '../checks/whole.ts'
+import type { Cluster } from '../cluster/types.ts'
+import { checkAnswers } from './answers.ts'
+import { createCallers } from './callers.ts'
+import { startOperator } from './operator.ts'
+import { Oracle } from './oracle.ts'
+import { CHAT, FIRST, SECOND, SERIAL } from './plan.ts'
+import { startProducer } from './producers.ts'
+import { startWorker } from './workers.ts'
+
+const WORKERS = [FIRST, FIRST, FIRST, SECOND, SECOND, SERIAL, SERIAL, CHAT]
+const PRODUCERS = 2
+/** A broker asks again for its parked requests within this time. */
+const IDLE_MS = 1000
+const MEET_MS = 1000
+
+export type QueueRun = {
+  receive(identity: string, body: Uint8Array): boolean
+  /** Call this after the faults, whenever the cluster is whole and nothing is under way. */
+  isOver(): boolean
+  /** The last checks. */
+  finish(): void
+  describe(): string
+}
+
+export function startQueues(cluster: Cluster): QueueRun {
+  const { world, check, broker } = cluster
+  const { schedule } = world
+  const callers = createCallers(cluster)
+  const oracle = new Oracle(cluster, callers.calls)
+  const [desk, prober] = [callers.open('operator'), callers.open('producer')]
+  const operator = startOperator(cluster, desk, () => {
+    oracle.catchUp()
+    return [oracle.queues, oracle.position]
+  })
+  let idle: { at: number; position: number; messages: number } | null = null
+  let probe: { at: number; isMet: boolean } | null = null
+  let isStopped = false
+  const meet = (): void => {
+    if (probe === null || probe.isMet) return
+    probe.isMet = true
+    if (schedule.now - probe.at > MEET_MS)
+      check.fail(`Q11: a job met a parked take after ${schedule.now - probe.at} ms`)
+  }
+  const workers = WORKERS.map(({ queue }) => startWorker(world, callers, queue, meet))
+  for (let i = 0; i < PRODUCERS; i++) startProducer(world, callers.open('producer'))
+
+  const isDrained = (): boolean =>
+    operator.isContent() && callers.busy === 0 && [...oracle.ledgers.values()].every(({ open }) => open.size === 0)
+  const checkIdle = (since: number): void => {
+    for (let n = since + 1; n <= oracle.position; n++) {
+      const { log, body } = check.lines.get(n)!
+      if (log === 'queues') check.fail(`Q11: the idle queue ${body.queue} makes the event ${body.op} at ${n}`)
+    }
+  }
+  return {
+    receive: callers.receive,
+    isOver() {
+      oracle.catchUp()
+      if (isStopped) return true
+      if (!isDrained()) idle = null
+      else if (probe !== null) {
+        for (const worker of workers) worker.stop()
+        desk.close()
+        isStopped = true
+      } else if (idle?.messages !== oracle.messages.length)
+        idle = { at: schedule.now, position: oracle.position, messages: oracle.messages.length }
+      else if (schedule.now - idle.at >= IDLE_MS) {
+        checkIdle(idle.position)
+        probe = { at: schedule.now, isMet: false }
+        prober.call('enqueue', { channel: SECOND.channel, payload: { of: 'probe' } }, () => {})
+      }
+      return isStopped
+    },
+    finish() {
+      oracle.catchUp()
+      checkAnswers([...callers.calls.values()], oracle, check)
+      if (!probe?.isMet) check.fail('Q11: the last job has met no worker')
+      if (broker.parked > 0) check.fail(`Q10: ${broker.parked} requests are parked for clients that have gone`)
+      const { state } = cluster.servers.find(({ wanted }) => wanted)!.replica!
+      if (showState((state as State).queues) !== showState(oracle.queues))
+        check.fail('Q9: the servers differ from a state that has followed the lines through snapshots')
+    },
+    describe: () =>
+      [...oracle.ledgers.values()]
+        .flatMap(({ name, open }) => (open.size > 0 ? [`\n    Q1: open in queue ${name}: ${[...open.keys()]}`] : []))
+        .join(''),
+  }
+}
