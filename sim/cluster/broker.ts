@@ -3,6 +3,7 @@
  * sockets.
  */
 import pino from 'pino'
+import type { Connection } from '../../src/broker/served/served.ts'
 import { type Outlet, Traffic } from '../../src/broker/traffic.ts'
 import { SAME_SERVER } from '../weather/batches.ts'
 import { countFault, note, type World } from '../world.ts'
@@ -23,6 +24,19 @@ export function createBroker(
   let traffic: Traffic | null = null
   let turn = 0
   const lost = new Set<string>()
+  const connections = new Map<string, Connection>()
+
+  const connectionOf = (identity: string): Connection => {
+    const connection = connections.get(identity) ?? {
+      get isOpen() {
+        return !lost.has(identity)
+      },
+      publicKey: null,
+      send: (frames) => toClient(identity, frames.at(-1)!),
+    }
+    connections.set(identity, connection)
+    return connection
+  }
 
   /** Servers are connected while they are in a view, and take requests in turn. */
   const nextServer = (prefers: number): SimServer | null => {
@@ -79,6 +93,7 @@ export function createBroker(
       const { redispatched } = started.counts
       give()
       started.sweep(world.schedule.now)
+      if (!started.served.isIdle) started.served.sweep(world.schedule.now)
       for (let i = redispatched; i < started.counts.redispatched; i++)
         countFault(world, 'request sent again by the broker')
       world.schedule.after(SWEEP_MS, sweep)
@@ -98,13 +113,14 @@ export function createBroker(
     clientLost(identity) {
       lost.add(identity)
       traffic?.parking.clientLost(Buffer.from(identity))
+      traffic?.served.closed(connectionOf(identity), world.schedule.now)
     },
     wake(frames, { rank }) {
       countFault(world, 'wake')
       traffic?.reply(frames, world.schedule.now, 0, rank)
     },
     request: (identity, body) =>
-      traffic?.request([Buffer.from(identity), EMPTY, Buffer.from(body)], world.schedule.now),
+      traffic?.request([Buffer.from(identity), EMPTY, Buffer.from(body)], world.schedule.now, connectionOf(identity)),
     start,
     kill() {
       life++

@@ -5,6 +5,7 @@
 import { DISK_MUTANTS } from './disk.ts'
 import { ISSUER_MUTANTS } from './issuers.ts'
 import type { Mutant } from './mutant.ts'
+import { QUEUE_MUTANTS } from './queues.ts'
 import { RAW_MUTANTS } from './raw.ts'
 import { REFUSAL_MUTANTS } from './refusals.ts'
 import { TIME_MUTANTS } from './time.ts'
@@ -310,6 +311,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RAW_MUTANTS,
   ...DISK_MUTANTS,
   ...TIME_MUTANTS,
+  ...QUEUE_MUTANTS,
 ]
 
 /**

@@ -4,10 +4,11 @@ import { checkOperations } from '../checks/operations.ts'
 import type { Check } from '../cluster/types.ts'
 import type { Call } from './callers.ts'
 import type { Oracle } from './oracle.ts'
+import { SERVED } from './plan.ts'
 
-/** Reads and empty answers are not in the order. */
+/** Reads, empty answers and served calls are not in the order. */
 const isOrdered = ({ service, reply }: Call): boolean =>
-  service === 'queue.take' ? reply?.lease !== null : service !== 'queue.job'
+  service === 'queue.take' ? reply?.lease !== null : !['queue.job', 'serve', SERVED].includes(service)
 
 export function checkAnswers(calls: readonly Call[], oracle: Oracle, { lines, fail }: Check): void {
   // Q1, Q2: an OK has had its effect once, and a refusal none. The oracle has checked whether refusals are true.

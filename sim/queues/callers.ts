@@ -21,6 +21,7 @@ export type Call = Operation & { reply: Data | null }
 
 export type Caller = {
   readonly name: string
+  readonly isOpen: boolean
   /** One request at a time. @param then takes the answer, which may be a final refusal */
   call(service: string, data: Data, then: (reply: Data) => void): void
   /** Runs an action after some ms, unless the connection is closed by then. */
@@ -100,6 +101,9 @@ export function createCallers(cluster: Cluster): Callers {
     })
     return {
       name,
+      get isOpen() {
+        return isOpen
+      },
       after,
       call(service, data, then) {
         current = { call: begin(name, service, data), then }

@@ -17,12 +17,17 @@ export const SERIAL = { queue: 'serial', channel: 'in', ...USUAL, serial: true }
 /** It reads what the chat's clients publish, and is deleted and made again. */
 export const CHAT = { queue: 'chat', channel: 'bossa', ...USUAL }
 
+/** The name of a service that has workers. */
+export const SERVED = 'echo'
+
 /** What the payload of a job says. A poisonous job kills every worker that begins it, until the faults stop. */
 export type Work = { of: string; poison?: boolean }
 
-/** The faults last a third as long, and the chat has a third of its clients and names. */
-const SHARE = 3
-const SHORTEST_RAGE_MS = 8000
+/** Large clusters are drawn less often than usual, because the cost of a seed grows with the square of its servers. */
+export const SERVERS: readonly number[] = [...Array<number>(16).fill(3), 4, 5, 5, 7]
+/** The faults last a quarter as long, and the chat has a quarter of its clients and names. */
+const SHARE = 4
+const SHORTEST_RAGE_MS = 7500
 const LEAST_THINK_MS = 100
 
 /** So little fits into memory and into a batch that tails overflow, loads race, and chains meet the ends of batches. */
@@ -60,4 +65,5 @@ export const QUEUE_CASES: readonly string[] = [
   ...['finish refused at once', 'finish refused in the order', 'follow-up', 'follow-up orphaned', 'follow-up doubled'],
   ...['chain longer than a batch', 'chain fetched', 'load', 'load outrun', 'entry limit met', 'job refused as full'],
   ...['job refused by its dedupe', 'queue paused', 'queue deleted', 'request parked', 'wake'],
+  ...['call served', 'slow call', 'call for a second worker'],
 ]

@@ -11,13 +11,15 @@ import { startOperator } from './operator.ts'
 import { Oracle } from './oracle.ts'
 import { CHAT, FIRST, SECOND, SERIAL } from './plan.ts'
 import { startProducer } from './producers.ts'
+import { startServed } from './served.ts'
 import { startWorker } from './workers.ts'
 
 const WORKERS = [FIRST, FIRST, FIRST, SECOND, SECOND, SERIAL, SERIAL, CHAT]
 const PRODUCERS = 2
 /** A broker asks again for its parked requests within this time. */
 const IDLE_MS = 1000
-const MEET_MS = 1000
+/** Q11 allows a second, because a wake may be lost. Here none is. */
+const MEET_MS = 400
 
 export type QueueRun = {
   receive(identity: string, body: Uint8Array): boolean
@@ -48,6 +50,7 @@ export function startQueues(cluster: Cluster): QueueRun {
       check.fail(`Q11: a job met a parked take after ${schedule.now - probe.at} ms`)
   }
   const workers = WORKERS.map(({ queue }) => startWorker(world, callers, queue, meet))
+  workers.push(...startServed(cluster, callers))
   for (let i = 0; i < PRODUCERS; i++) startProducer(world, callers.open('producer'))
 
   const isDrained = (): boolean =>
@@ -68,9 +71,11 @@ export function startQueues(cluster: Cluster): QueueRun {
         for (const worker of workers) worker.stop()
         desk.close()
         isStopped = true
-      } else if (idle?.messages !== oracle.messages.length)
+      } else if (idle?.messages !== oracle.messages.length) {
         idle = { at: schedule.now, position: oracle.position, messages: oracle.messages.length }
-      else if (schedule.now - idle.at >= IDLE_MS) {
+        // This drops late copies of takes that are still parked. They would lease the last job to nobody.
+        for (const worker of workers) worker.restart()
+      } else if (schedule.now - idle.at >= IDLE_MS) {
         checkIdle(idle.position)
         probe = { at: schedule.now, isMet: false }
         prober.call('enqueue', { channel: SECOND.channel, payload: { of: 'probe' } }, () => {})

@@ -13,7 +13,8 @@ const CHANCES = { crash: 0.03, pause: 0.06, extend: 0.1, fail: 0.12, release: 0.
 
 type Job = { n: number; payload?: Work }
 
-export type Worker = { stop(): void }
+/** `restart` begins anew on another connection. */
+export type Worker = { restart(): void; stop(): void }
 
 /** @param onJob is told of each job that the worker gets */
 export function startWorker(world: World, callers: Callers, queue: string, onJob: (n: number) => void): Worker {
@@ -21,11 +22,14 @@ export function startWorker(world: World, callers: Callers, queue: string, onJob
   const happens = (what: keyof typeof CHANCES): boolean => world.raging && random.chance(CHANCES[what])
   let caller: Caller = callers.open(queue)
 
-  const crash = (kind: string): void => {
-    countFault(world, kind)
+  const restart = (pause = 0): void => {
     caller.close()
     caller = callers.open(queue)
-    caller.after(random.between(0, RESTART_MS), take)
+    caller.after(pause, take)
+  }
+  const crash = (kind: string): void => {
+    countFault(world, kind)
+    restart(random.between(0, RESTART_MS))
   }
   const take = (): void => {
     const request = { queue, max: random.between(1, 6), wait_ms: WAIT_MS, worker: caller.name }
@@ -67,7 +71,7 @@ export function startWorker(world: World, callers: Callers, queue: string, onJob
     crashSoon()
   }
   caller.after(random.between(0, RESTART_MS), take)
-  return { stop: () => caller.close() }
+  return { restart, stop: () => caller.close() }
 }
 
 /** One or two messages for the second step. */

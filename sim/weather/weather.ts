@@ -4,7 +4,7 @@
  */
 import { DEFAULT_OPTIONS, type Options } from '../../src/core/state.ts'
 import type { Sizes } from '../../src/services/queues/types.ts'
-import { withQueues } from '../queues/plan.ts'
+import { SERVERS, withQueues } from '../queues/plan.ts'
 import type { Random } from '../random.ts'
 
 /** The kinds of fault that are planned repeatedly. */
@@ -346,7 +346,7 @@ export function drawWeather(seed: number, random: Random, forced?: string, queue
   const make = PROFILES[profile]
   if (make === undefined)
     throw new Error(`there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}`)
-  const servers = random.pick([3, 3, 3, 3, 4, 5, 5, 7])
+  const servers = random.pick(hasQueues ? SERVERS : [3, 3, 3, 3, 4, 5, 5, 7])
   const think = random.pick([10, 60, 200])
   const { slow = 0, ...rest } = make(random)
   const weather = { ...CALM, profile, moods: 0, batches, servers, think, ...rest, ...(isMoody ? MOODS : {}) }

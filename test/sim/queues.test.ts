@@ -1,0 +1,30 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { runSeed } from '../../sim/cluster/cluster.ts'
+import { QUEUE_CASES } from '../../sim/queues/plan.ts'
+
+const PROFILES = [
+  'calm',
+  'late copies, moody',
+  'gaps, batches',
+  'pauses',
+  'crash points',
+  'checkpoints',
+  'wrong clocks',
+]
+
+test('queues keep their promises under faults, and all their rare cases happen', () => {
+  const missing = new Set(QUEUE_CASES)
+  for (let seed = 1; seed <= 10 && missing.size > 0; seed++)
+    for (const profile of PROFILES) {
+      const { failures, faults } = runSeed(seed, { profile, queues: true })
+      assert.deepEqual(failures, [], `npm run sim -- --seed ${seed} --profile '${profile}, queues'`)
+      for (const kind of faults.keys()) missing.delete(kind)
+    }
+  assert.deepEqual([...missing], [])
+})
+
+test('the same seed gives the same run with queues', () => {
+  const options = { profile: 'crashes, queues', rage: 3000, trace: true }
+  assert.deepEqual(runSeed(2, options), runSeed(2, options))
+})
