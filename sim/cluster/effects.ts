@@ -33,6 +33,8 @@ const COPY_POSITIONS = 50
 /** After this long without an append, the journal appends an empty group, ms. */
 const SEAL_MS = 100
 const FULL_AGAIN_MS = 250
+/** One in this many checkpoints has a snapshot, so that most restarts fold lines after it. */
+const SNAPSHOT_EVERY = 3
 /** The limits of an array of publications. They are so small that batches are divided. */
 const ARRAYS = { maps: 3, bytes: 500 }
 
@@ -182,6 +184,9 @@ function beginCheckpoint(
   const marks = markFiles(disk)
   rotate(disk, effect.carry)
   const { current } = disk
+  const { app, state, position } = server.replica!
+  const isDue = current % SNAPSHOT_EVERY === 0 && position === effect.checkpoint.position
+  const capture = isDue ? app.snapshots.capture(state) : null
   const carried = disk.segments.get(current)!.length
   return {
     journal: () => syncGroup(disk, { segment: current, end: carried }),
@@ -194,6 +199,10 @@ function beginCheckpoint(
     },
     forget: () => {
       for (const number of disk.segments.keys()) if (number < current) disk.segments.delete(number)
+      if (capture === null) return
+      // As in a server, the pieces are taken when the checkpoint is durable, and the state has moved on.
+      disk.snapshot = { position, bytes: Buffer.concat([...capture.pieces]) }
+      capture.release()
     },
   }
 }

@@ -1,0 +1,81 @@
+/** Random requests for every built-in service that writes. */
+import type { Random } from '../../../sim/random.ts'
+import type { Data } from '../../../src/protocol/envelope.ts'
+import { STORE_HASH } from '../../../src/protocol/names.ts'
+import type { State } from '../../../src/services/index.ts'
+import { CATALOGUE } from '../../../src/services/music/tracks.ts'
+
+/** Plain names, two spellings of one name, twins, and texts that JSON must escape. */
+const NAMES = ['ana', 'rui', 'josé', 'jose\u0301', 'сосо', 'coco', 'a "b" \\', '__proto__', '🎻 viola']
+
+const name = (random: Random): string => (random.chance(0.8) ? random.pick(NAMES) : `n-${random.text()}`)
+const track = (random: Random): string => random.pick(CATALOGUE.slice(0, 4)).id
+const text = (random: Random): string => 'é"\n'.repeat(random.between(1, 9))
+const list = (random: Random): Data => ({ user: random.pick(NAMES.slice(0, 3)), name: random.pick(['a', 'manhã']) })
+const noted = (random: Random): Data => (random.chance(0.5) ? { note: text(random) } : {})
+const queue = (random: Random): string => random.pick(['q', 'r', 's'])
+const job = (random: Random): Data => ({
+  channel: random.pick(NAMES.slice(0, 2)),
+  payload: { text: text(random) },
+  key: random.pick([null, 'k', 'l']),
+  delay_ms: random.pick([null, null, 3000]),
+})
+
+/** One of the open jobs of a queue, if possible one that has had a lease. */
+function openJob(random: Random, { queues }: State): { queue: string; n: number; lease: number } {
+  const name = queue(random)
+  const all = [...(queues.byName.get(name)?.jobs.values() ?? [])]
+  const leased = all.filter(({ lease }) => lease > 0)
+  const { n = 1, lease = 0 } = random.pick(leased.length > 0 ? leased : all) ?? {}
+  return { queue: name, n, lease: lease || 1 }
+}
+
+function someJobs(random: Random, state: State): Data {
+  const { queue, n } = openJob(random, state)
+  return { queue, jobs: [random.chance(0.3) ? n : 1] }
+}
+
+export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Data> = {
+  login: (random) => ({ user: name(random) }),
+  [STORE_HASH](random, { passwords }) {
+    const user = random.pick(NAMES)
+    return { user, hash: random.chance(0.3) ? null : random.text(), replaces: passwords.get(user) ?? null }
+  },
+  channel: (random) => ({ channel: name(random) }),
+  publish: (random) => ({ user: name(random), channel: random.pick(NAMES.slice(0, 3)), message: text(random) }),
+  message: (random) => ({ src: name(random), dst: name(random), message: text(random) }),
+  'playlist.create': (random) => ({ ...list(random), ...noted(random) }),
+  'playlist.delete': (random) => (random.chance(0.3) ? list(random) : { user: 'nobody', name: 'a' }),
+  'playlist.add': (random) => ({ ...list(random), track: track(random), ...noted(random) }),
+  'playlist.remove': (random) => ({ ...list(random), track: track(random) }),
+  'profile.set': (random) => ({
+    user: name(random),
+    [random.pick(['about', 'city'])]: 'é'.repeat(random.between(1, 30)),
+  }),
+  play: (random) => ({ user: name(random), track: track(random) }),
+  serve: (random) => ({ name: random.pick(['resize', 'mail']), summary: random.text(), schema: { type: 'object' } }),
+  'queue.set': (random) => ({
+    queue: queue(random),
+    channel: random.pick(NAMES.slice(0, 2)),
+    from: random.pick([0, 'last']),
+    lease_ms: 5000,
+    attempts: random.between(1, 3),
+    serial: random.chance(0.2),
+  }),
+  enqueue: (random) => ({ ...job(random), dedupe: random.pick([null, `d-${random.between(1, 12)}`]) }),
+  'queue.take': (random) => ({ queue: queue(random), max: random.between(1, 3), worker: random.pick(NAMES) }),
+  'queue.finish'(random, state) {
+    const { queue, n, lease } = openJob(random, state)
+    const outcome = random.pick([{ done: [{ n, result: 1 }] }, { failed: [{ n, error: 'no' }] }, { released: [n] }])
+    return { queue, lease, ...outcome, send: random.chance(0.5) ? [job(random)] : [] }
+  },
+  'queue.extend': (random, state) => openJob(random, state),
+  'queue.retry': someJobs,
+  'queue.drop': someJobs,
+  'queue.delete': (random) => ({ queue: random.chance(0.1) ? queue(random) : 'none' }),
+  '(load jobs)'(random, { queues }) {
+    const name = queue(random)
+    const { since = 0, loaded = 0 } = queues.byName.get(name) ?? {}
+    return { queue: name, since, from: loaded, to: loaded + 5, messages: [[2, 100, 1_700_000_000_000, 7, 0]] }
+  },
+}
