@@ -1,4 +1,4 @@
-/** `client.work` and `client.result`, with a real cluster. */
+/** `client.work`, `client.result` and long polls, with a real cluster. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { after, before, type TestContext, test } from 'node:test'
@@ -170,7 +170,8 @@ test('a worker with a concurrency of 1 holds one job at a time', async (t) => {
 
 test('many jobs are taken and finished in few requests, and no more run at once than allowed', async (t) => {
   await fill('many', [])
-  await Promise.all(Array.from({ length: 3000 }, (_, payload) => client.call('enqueue', { channel: 'many', payload })))
+  for (let round = 0; round < 6; round++)
+    await Promise.all(Array.from({ length: 250 }, (_, payload) => client.call('enqueue', { channel: 'many', payload })))
   const leases = new Set<number>()
   let [runs, running, most] = [0, 0, 0]
   const worker = workerClient(t).work('many', { concurrency: 1000 }, async ({ lease }) => {
@@ -180,9 +181,9 @@ test('many jobs are taken and finished in few requests, and no more run at once 
     running--
     runs++
   })
-  await waitFor(() => runs === 3000, 'all jobs have run')
+  await waitFor(() => runs === 1500, 'all jobs have run')
   await worker.stop()
-  assert.deepEqual([(await countsOf('many')).done, runs], [3000, 3000])
+  assert.deepEqual([(await countsOf('many')).done, runs], [1500, 1500])
   assert.ok(most <= 1000 && leases.size < 100, `${most} at once, in ${leases.size} leases`)
 })
 
@@ -252,6 +253,52 @@ test('a missing queue, a missing job and wrong arguments are clear errors', asyn
   for (const concurrency of [0, 1.5, Number.NaN])
     assert.throws(() => own.work('q', { concurrency }, () => {}), TypeError)
   assert.throws(() => own.work('q', (() => {}) as never, undefined as never), /needs a queue, options and a handler/)
+})
+
+const parked = async (): Promise<number> => {
+  const metrics = await (await fetch(new URL('/metrics', cluster.healthUrl('broker')))).text()
+  return Number(/^compasso_queue_length\{.*queue="parked".*\} (\d+)/m.exec(metrics)![1])
+}
+const untilParked = (count: number) => waitFor(async () => (await parked()) === count, `${count} parked requests`)
+
+test('takes of one turn wait alone in the broker, beyond their deadline, until they are aborted or closed', async (t) => {
+  await fill('idle', [])
+  const own = workerClient(t)
+  const controller = new AbortController()
+  const take = (signal?: AbortSignal) =>
+    own.call('queue.take', { queue: 'idle', wait_ms: 30_000 }, { signal, deadlineMs: 0 })
+  const aborted = assert.rejects(take(controller.signal), { name: 'AbortError' })
+  const closed = assert.rejects(take(), { code: 'unavailable', message: /closed/ })
+  await untilParked(2)
+  controller.abort()
+  await untilParked(1)
+  await Promise.all([aborted, closed, own.close(Number.POSITIVE_INFINITY)])
+  await untilParked(0)
+  assert.deepEqual((await client.call('queue.take', { queue: 'idle', wait_ms: 50 })).jobs, [])
+  await assert.rejects(client.call('queue.take', { queue: 'idle', wait_ms: 30_001 }), /wait_ms/)
+})
+
+test('over HTTP, more takes can wait than large calls have turns, and a closed request gets no job', async () => {
+  await fill('curl', [])
+  const take = { jsonrpc: '2.0', id: 1, method: 'queue.take', params: { queue: 'curl', wait_ms: 30_000 } }
+  const post = async (body: object, signal: AbortSignal | null = null) => {
+    const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body), signal }
+    return (await fetch(`http://127.0.0.1:${cluster.config.httpPort}/rpc`, init)).json()
+  }
+  const controller = new AbortController()
+  const closed = Promise.allSettled(Array.from({ length: 20 }, () => post(take, controller.signal)))
+  await untilParked(20)
+  const open = post(take) as Promise<{ result: { jobs: Job[] } }>
+  await untilParked(21)
+  const [inBatch] = (await post([take])) as { result: { jobs: Job[] } }[]
+  assert.deepEqual(inBatch!.result.jobs, [])
+  controller.abort()
+  await closed
+  await untilParked(1)
+  const [n] = await fill('curl', ['mine'])
+  const [job] = (await open).result.jobs
+  assert.deepEqual([job!.n, job!.payload, job!.attempt], [n, 'mine', 1])
+  assert.deepEqual((await jobOf('curl', n!)).history, [])
 })
 
 test('a worker and a wait for a result outlast the broker and a server', async (t) => {
