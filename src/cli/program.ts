@@ -77,11 +77,10 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     one('tail', async () => (await import('./commands/tail/tail.ts')).addTail),
   ],
   'Queues:': [
-    one('queues', async () => (await import('./commands/queues/list.ts')).addQueues),
-    one('queue', async () => (await import('./commands/queues/queue.ts')).addQueue),
-    one('enqueue', async () => (await import('./commands/queues/enqueue.ts')).addEnqueue),
-    one('work', async () => (await import('./commands/queues/work.ts')).addWork),
-    one('job', async () => (await import('./commands/queues/job.ts')).addJob),
+    {
+      names: ['queues', 'queue', 'enqueue', 'work', 'job'],
+      load: async () => (await import('./commands/queues/queues.ts')).addQueues,
+    },
   ],
   'Music:': [
     { names: ['catalog', 'play', 'plays', 'hits'], load: async () => (await import('./commands/music.ts')).addMusic },

@@ -7,8 +7,11 @@ import type { Answer, AppliedEvent, OutputOf, ReadService, Schema, Typed, WriteS
 /** The id of a request, and the time on which the servers agree, in ms since 1970. */
 export type Occasion = { id: string; now: number }
 
-/** An event that has an effect only if the event of its request has one (core/writes/chains.ts). */
-export type FollowUp = { service: WriteService<unknown>; body: Data }
+/**
+ * An event that has an effect only if the event of its request has one (core/writes/chains.ts). `service` decides what
+ * subscribers get; by default it is that of the request.
+ */
+export type FollowUp = { log: string; body: Data; service?: WriteService<unknown> }
 
 /**
  * With `data`, the request is answered without an event, once the state is recent enough. Nothing records that answer,

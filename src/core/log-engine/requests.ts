@@ -47,7 +47,7 @@ function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
   const prepared = prepareWrite(service, request, f.state, { id, now: f.agreed })
   if ('body' in prepared) {
     addEvent(f, write, service.log, prepared.body, null)
-    if (prepared.followUps !== undefined) addFollowUps(f, id, prepared.followUps)
+    if (prepared.followUps !== undefined) addFollowUps(f, write, prepared.followUps)
     return
   }
   if (!isFresh) return defer(f, write)
@@ -62,10 +62,10 @@ function addEvent(f: Follower, write: Write, log: string, body: Data, refusal: R
   f.waiters.set(write.id, { write, replyTos: [write.replyTo], refusal })
 }
 
-function addFollowUps(f: Follower, id: string, followUps: readonly FollowUp[]): void {
-  const prefix = followUpPrefix(id)
-  for (const [index, { service, body }] of followUps.entries())
-    queueEvent(f, { id: prefix + index, service }, service.log, body)
+function addFollowUps(f: Follower, cause: Write, followUps: readonly FollowUp[]): void {
+  const prefix = followUpPrefix(cause.id)
+  for (const [index, { log, body, service = cause.service }] of followUps.entries())
+    queueEvent(f, { id: prefix + index, service }, log, body)
 }
 
 function queueEvent(f: Follower, { id, service }: Pick<Write, 'id' | 'service'>, log: string, body: Data): void {

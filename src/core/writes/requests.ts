@@ -58,7 +58,7 @@ export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
   const prepared = prepareWrite(service, request, r.state, { id, now: r.agreed })
   if ('body' in prepared) {
     makeEvent(r, item, prepared.body)
-    if (prepared.followUps !== undefined) makeFollowUps(r, id, prepared.followUps)
+    if (prepared.followUps !== undefined) makeFollowUps(r, item, prepared.followUps)
   } else if (!settled) waitForState(r, item)
   else if ('data' in prepared) reply(r, replyTo, prepared)
   else refuseWrite(r, item, prepared.refusal)
@@ -108,8 +108,8 @@ function makeEvent(r: Replica, item: WriteItem, body: Data): void {
 }
 
 /** No client waits for a follow-up. Its waiter only tells the subscribers. */
-function makeFollowUps(r: Replica, id: string, followUps: readonly FollowUp[]): void {
-  const prefix = followUpPrefix(id)
-  for (const [index, { service, body }] of followUps.entries())
-    addEvent(r, { replyTo: undefined, id: prefix + index, request: body, service }, service.log, body).replyTos.pop()
+function makeFollowUps(r: Replica, cause: WriteItem, followUps: readonly FollowUp[]): void {
+  const prefix = followUpPrefix(cause.id)
+  for (const [index, { log, body, service = cause.service }] of followUps.entries())
+    addEvent(r, { replyTo: undefined, id: prefix + index, request: body, service }, log, body).replyTos.pop()
 }

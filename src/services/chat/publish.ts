@@ -3,6 +3,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { type Verbatim, writeService } from '../../protocol/service.ts'
+import { publicationOf } from '../publication.ts'
 import { name, optionalText, payloadField, text } from '../schema.ts'
 import type { ChatState } from './state.ts'
 
@@ -38,14 +39,6 @@ const schema = Object.defineProperty(described, 'safeParse', {
   value: (data: Data) =>
     (data.message == null && data.payload !== undefined ? withPayload : withMessage).safeParse(data),
 }) as unknown as z.ZodType<z.output<Forms>, z.input<Forms>>
-
-/** The map for subscribers. It always has `user` and `message`, because some subscribers know nothing of payloads. */
-export function publicationOf(body: Data): Data {
-  if (body.payload === undefined) return { type: 'publication', ...body }
-  const map: Data = { type: 'publication', user: body.user ?? '', channel: body.channel, message: '' }
-  for (const name in body) if (body[name] !== undefined && name !== 'user') map[name] = body[name]
-  return map
-}
 
 const service = writeService({
   name: 'publish',

@@ -133,7 +133,7 @@ function followUpsOf({ send }: Request, state: QueueState, { id, now }: Occasion
     const due = dueOf(one, now, `send.${index}.`)
     if (typeof due === 'object') return due
     const body = { channel, key: one.key ?? undefined, due, with: id, payload: one.payload }
-    followUps.push({ service: enqueue as WriteService<unknown>, body })
+    followUps.push({ log: enqueue.log, body, service: enqueue as WriteService<unknown> })
   }
   return followUps
 }

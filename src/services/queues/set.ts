@@ -3,9 +3,7 @@ import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { type FollowUp, orderedService } from '../../protocol/own-service.ts'
-import type { WriteService } from '../../protocol/service.ts'
-import { channel as channelService } from '../chat/channel.ts'
+import { orderedService } from '../../protocol/own-service.ts'
 import { markOf } from '../look-alikes.ts'
 import { name, optional, shown } from '../schema.ts'
 import { findQueue, flag, QUEUES_LOG, queueField } from './fields.ts'
@@ -68,8 +66,7 @@ export const setQueue = orderedService({
     const named = request.channel == null && channel === queue ? {} : { channel }
     const body = { op: 'set', queue, now, ...named, from: request.from ?? undefined, ...settingsOf(request) }
     if (state.channels.has(channel)) return { body }
-    const service = channelService as WriteService<unknown>
-    return { body, followUps: [{ service, body: { channel, ...markOf(channel), with: id } } satisfies FollowUp] }
+    return { body, followUps: [{ log: 'channels', body: { channel, ...markOf(channel), with: id } }] }
   },
   describe,
 })

@@ -1,6 +1,6 @@
 /** The state of all queues. It follows from `queues.jsonl`, and from the publications since the first queue. */
 import type { Data } from '../../protocol/envelope.ts'
-import type { ChatState } from '../chat/state.ts'
+import type { SpeltNames } from '../look-alikes.ts'
 import type { Dedupe } from './dedupe.ts'
 import type { Heap } from './heap.ts'
 
@@ -116,7 +116,7 @@ export type Queues = {
   dedupe: Dedupe | null
 }
 
-export type QueueState = ChatState & { queues: Queues }
+export type QueueState = { channels: SpeltNames; queues: Queues }
 
 /** An event of `queues.jsonl`. Its body may be anything, because a faulty server may have made it. */
 export type QueueEvent = { n: number; rank: number; now: number; body: Data }

@@ -45,7 +45,7 @@ export function createBench(sizes: Partial<Sizes> = {}) {
     const code = apply(service.log, made.body)
     if (code !== null) return { code }
     const reply = replyMaker(service)?.(r.position, checked.request, state) ?? service.success
-    for (const { service, body } of made.followUps ?? []) apply(service.log, body)
+    for (const { log, body } of made.followUps ?? []) apply(log, body)
     return reply
   }
   return bench

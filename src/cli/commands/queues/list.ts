@@ -15,7 +15,7 @@ Examples:
   ./compasso queues --json
 `
 
-export function addQueues(program: Command): void {
+export function addList(program: Command): void {
   program
     .command('queues')
     .description('List the queues, with the numbers of their jobs.')

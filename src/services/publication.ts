@@ -1,0 +1,10 @@
+/** What subscribers get of a message in a channel, whichever service has written it. */
+import type { Data } from '../protocol/envelope.ts'
+
+/** The map always has `user` and `message`, because some subscribers know nothing of payloads. */
+export function publicationOf(body: Data): Data {
+  if (body.payload === undefined) return { type: 'publication', ...body }
+  const map: Data = { type: 'publication', user: body.user ?? '', channel: body.channel, message: '' }
+  for (const name in body) if (body[name] !== undefined && name !== 'user') map[name] = body[name]
+  return map
+}
