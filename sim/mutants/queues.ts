@@ -33,8 +33,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     file: 'core/writes/origin-events.js',
     find: 'seq < events.held && isFollowUp(',
     replace: 'false && isFollowUp(',
-    profile: 'crash points, queues',
-    seeds: 200,
+    ...CALM,
   },
   {
     name: 'queues: a load counts although the queue has moved on',

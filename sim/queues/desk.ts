@@ -13,7 +13,7 @@ import { createWaking } from '../../src/services/queues/waking.ts'
 import type { Answer } from '../cluster/effects.ts'
 import type { Cluster, SimServer } from '../cluster/types.ts'
 import { carry } from '../weather/network.ts'
-import { countFault } from '../world.ts'
+import { checkChains } from './chains.ts'
 import { itemAt, itemsOf } from './files.ts'
 import { createLoader } from './loader.ts'
 
@@ -110,7 +110,7 @@ export function createDesk(cluster: Cluster, server: SimServer): Desk {
     attend,
     stepDone(effects) {
       if (state.queues.byName.size === 0) return
-      for (const effect of effects) countChains(cluster, effect)
+      for (const effect of effects) checkChains(cluster, replica, effect)
       for (const frames of writeWakes(waking.wakes(state.queues, agreed()) ?? {}))
         carry(world, server.name, 'broker', 'request', () => cluster.broker.wake(frames, server))
       loader.look()
@@ -123,12 +123,4 @@ const waitOf = ({ data }: ClientRequest): number => Number(data.wait_ms ?? 0)
 function names(line: Data, n: number): boolean {
   const named = [line.done, line.failed, line.released, line.jobs].flat() as (number | { n: number } | undefined)[]
   return named.some((one) => (typeof one === 'object' ? one.n : one) === n)
-}
-
-function countChains({ world }: Cluster, effect: Effect): void {
-  if ((effect.type !== 'broadcast' && effect.type !== 'send') || effect.message.type !== 'events') return
-  const { buffer, byteOffset, length } = effect.message.lines
-  if (!Buffer.from(buffer, byteOffset, length).includes('"with":')) return
-  if (length > world.weather.options.batchBytes) countFault(world, 'chain longer than a batch')
-  if (effect.type === 'send') countFault(world, 'chain fetched')
 }
