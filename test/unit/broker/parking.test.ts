@@ -82,7 +82,12 @@ test('a wake sends so many requests to its server, oldest first and under their 
   wake({ k: 2, unknown: 1 }, 3)
   const woken = taken()
   assert.deepEqual(
-    woken.map(({ client, stamp, prefers, frames }) => [client, stampNumber(stamp), prefers, frames.at(-1)!.equals(TAKE)]),
+    woken.map(({ client, stamp, prefers, frames }) => [
+      client,
+      stampNumber(stamp),
+      prefers,
+      frames.at(-1)!.equals(TAKE),
+    ]),
     [
       ['a', 1, 3, true],
       ['b', 2, 3, true],

@@ -20,7 +20,7 @@ function run(seed: number): Record<string, number> {
   const below = (limit: number): number => random.between(0, limit - 1)
   const broker = createBroker()
   const caller = broker.connect()
-  const seen = { replies: 0, joined: 0, moved: 0, late: 0, deadly: 0, mixed: 0 }
+  const seen = { replies: 0, joined: 0, moved: 0, late: 0, returned: 0, deadly: 0, mixed: 0 }
   const jobs: Job[] = []
   const open = new Map<string, { numbers: number[]; at: number }>()
   let workers: Worker[] = []
@@ -110,6 +110,12 @@ function run(seed: number): Record<string, number> {
     if (!isCalm && canRetry) {
       if (workers.some(({ running }) => running.some(({ job }) => job === retried))) seen.joined++
       ask([retried])
+    }
+    // One that was given up comes back while its call still runs.
+    for (const { job } of workers.flatMap(({ running }) => running)) {
+      if (isCalm || broker.now - jobs[job]!.askedAt <= GIVE_UP_MS || below(10) > 0) continue
+      seen.returned++
+      ask([job])
     }
     if (below(2) === 0) broker.answerAll()
     deliver()
