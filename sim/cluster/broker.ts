@@ -3,6 +3,7 @@
  * sockets.
  */
 import pino from 'pino'
+import type { Connection } from '../../src/broker/served/served.ts'
 import { type Outlet, Traffic } from '../../src/broker/traffic.ts'
 import { SAME_SERVER } from '../weather/batches.ts'
 import { countFault, note, type World } from '../world.ts'
@@ -22,10 +23,26 @@ export function createBroker(
   let life = 0
   let traffic: Traffic | null = null
   let turn = 0
+  const lost = new Set<string>()
+  const connections = new Map<string, Connection>()
+
+  const connectionOf = (identity: string): Connection => {
+    const connection = connections.get(identity) ?? {
+      get isOpen() {
+        return !lost.has(identity)
+      },
+      publicKey: null,
+      send: (frames) => toClient(identity, frames.at(-1)!),
+    }
+    connections.set(identity, connection)
+    return connection
+  }
 
   /** Servers are connected while they are in a view, and take requests in turn. */
-  const nextServer = (): SimServer | null => {
+  const nextServer = (prefers: number): SimServer | null => {
     const open = cluster().servers.filter((server) => server.replica !== null && server.replica.own !== null)
+    const waker = open.find(({ rank }) => rank === prefers)
+    if (waker !== undefined) return waker
     if (turn > 0 && world.weather.batches && world.random.chance(SAME_SERVER)) turn--
     return open.length === 0 ? null : open[turn++ % open.length]!
   }
@@ -37,7 +54,7 @@ export function createBroker(
     const waiting: Parameters<Outlet['send']>[0][] = []
     const give = (): void => {
       while (waiting.length > 0) {
-        const server = nextServer()
+        const server = nextServer(waiting[0]!.prefers)
         if (server === null) return
         const request = waiting.shift()!
         if (!request.done) serve(cluster(), server, started.toFrames(request, world.schedule.now), reply)
@@ -64,6 +81,7 @@ export function createBroker(
       limits: LIMITS,
       logger: Object.assign(pino({ level: 'silent' }), { tell() {} }),
       toClient: ([identity, , body]) => toClient(Buffer.from(identity!).toString(), body!),
+      isConnected: (identity) => !lost.has(identity.toString()),
     })
     const reply = (frames: Buffer[]): void => {
       if (life === mine) started.reply(frames, world.schedule.now)
@@ -75,6 +93,7 @@ export function createBroker(
       const { redispatched } = started.counts
       give()
       started.sweep(world.schedule.now)
+      if (!started.served.isIdle) started.served.sweep(world.schedule.now)
       for (let i = redispatched; i < started.counts.redispatched; i++)
         countFault(world, 'request sent again by the broker')
       world.schedule.after(SWEEP_MS, sweep)
@@ -88,8 +107,20 @@ export function createBroker(
     get unanswered() {
       return traffic?.unanswered ?? 0
     },
+    get parked() {
+      return traffic?.parking.size ?? 0
+    },
+    clientLost(identity) {
+      lost.add(identity)
+      traffic?.parking.clientLost(Buffer.from(identity))
+      traffic?.served.closed(connectionOf(identity), world.schedule.now)
+    },
+    wake(frames, { rank }) {
+      countFault(world, 'wake')
+      traffic?.reply(frames, world.schedule.now, 0, rank)
+    },
     request: (identity, body) =>
-      traffic?.request([Buffer.from(identity), EMPTY, Buffer.from(body)], world.schedule.now),
+      traffic?.request([Buffer.from(identity), EMPTY, Buffer.from(body)], world.schedule.now, connectionOf(identity)),
     start,
     kill() {
       life++
