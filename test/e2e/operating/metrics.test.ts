@@ -39,6 +39,7 @@ test('every process serves its metrics, and the console serves every metric of t
     assert.match(response.headers.get('content-type')!, /^text\/plain; version=0\.0\.4/)
     assert.match(await response.text(), /^compasso_memory_bytes \d{7,}$/m, name)
   }
+  await client.serve('echo', {}, (request) => request).ready
   for (const name of Object.keys(METRICS))
     await counted(new RegExp(`^compasso_${name}(_count)?\\{`), Number.NEGATIVE_INFINITY)
 })

@@ -141,6 +141,18 @@ test('a call that ends three workers fails, and the call beside it does not', ()
   assert.equal(broker.worker().next().data.id, 'harmless')
 })
 
+test('lost workers count for a call also if its caller was given up meanwhile', () => {
+  const broker = createBroker()
+  const caller = broker.connect()
+  for (const expected of ['unavailable', 'unavailable', 'internal']) {
+    const worker = broker.worker()
+    caller.say(resize('deadly'))
+    worker.close()
+    broker.pass(10_000)
+    assert.equal(caller.next().data.code, expected)
+  }
+})
+
 test("a refusal, and the reply of a plug-in's serve, reach the client and make no worker", () => {
   const broker = createBroker((name) => (name === 'secret' ? refuse('unauthorised', 'no') : null))
   assert.equal(broker.worker('secret').next().data.code, 'unauthorised')
