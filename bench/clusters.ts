@@ -1,8 +1,10 @@
 /** Starts the clusters of Compasso that are compared, and gives them a history. */
+
+import { connect } from '../src/client/client.ts'
 import { ENGINES, type TestLog } from '../test/support/engines.ts'
 import { atEnd } from './cleanup.ts'
 import { type Cluster, createCluster } from './cluster.ts'
-import { startLoader } from './loader.ts'
+import { flood } from './flood.ts'
 import { figure } from './report.ts'
 import { root } from './revision.ts'
 
@@ -12,8 +14,8 @@ export type Say = (text: string) => void
 
 const LOG_NODES = 3
 export const MILLION = 1_000_000
-/** The time limit for a million events: even the slowest machine worth measuring manages a thousand per second. */
-const FILL_SECONDS_PER_MILLION = 1000
+/** The channel that the drivers publish to. */
+const CHANNEL = 'bench'
 
 /**
  * Starts a new cluster for each version, and with `engines` one of this version for each kind of log.
@@ -60,10 +62,11 @@ async function startLogs(say: Say): Promise<[name: string, log: TestLog][]> {
 export async function fill(cluster: Cluster, events: number, say: Say): Promise<void> {
   if (events <= 0) return
   say(`${cluster.name}: publishing ${figure(events, 'per second')} events as history`)
-  const loader = await startLoader(cluster, 100)
-  const seconds = (events / MILLION) * FILL_SECONDS_PER_MILLION
-  const load = await loader.load({ operation: 'publish', inFlight: 5000, connections: 1, seconds, calls: events })
-  await loader.stop()
-  if (load.calls < events) throw new Error(`only ${load.calls} of ${events} events were published: ${load.error}`)
-  say(`${cluster.name}: the history took ${figure(load.seconds, 's')} s`)
+  const client = connect({ broker: cluster.target.broker })
+  // The channel may exist already. If it could not be created, publishing says so.
+  await client.call('channel', { channel: CHANNEL }).catch(() => {})
+  await client.close()
+  const begun = performance.now()
+  await flood(cluster.target.broker, CHANNEL, events, 100)
+  say(`${cluster.name}: the history took ${figure((performance.now() - begun) / 1000, 's')} s`)
 }

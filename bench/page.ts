@@ -32,6 +32,7 @@ const LABELS: Record<Name, (value: number) => string> = {
   history: (value) => (value === 0 ? 'no events' : `${value} million`),
   bytes: (value) => (value < 1024 ? `${value} bytes` : `${value / 1024} KiB`),
 }
+const QUIET = 'quiet-page'
 const NAMES = Object.keys(LABELS) as Name[]
 /** The works in the chart of the peers, and the works in the chart of growing costs. */
 const PICTURED = [
@@ -86,7 +87,11 @@ function series(name: Name): Row[][] {
   const own = runs.map((rows) =>
     rows.filter(
       (row) =>
-        row.system === 'this' && !usesQueues(row.work) && ownBytesOf(row.work) === undefined && isUsual(row, name),
+        row.system === 'this' &&
+        !usesQueues(row.work) &&
+        row.work !== QUIET &&
+        ownBytesOf(row.work) === undefined &&
+        isUsual(row, name),
     ),
   )
   const rows = own.findLast((some) => new Set(some.map((row) => row[name])).size > 1) ?? []
@@ -161,6 +166,19 @@ function backlog(): string {
   return `${queueCosts(rows)}${jobs} jobs of ${bytes} wait on ${servers}.\n`
 }
 
+/** The page of a quiet channel at each length of the history, from the last run that measured several. */
+function quietPage(): string {
+  const measured = runs.map((rows) => rows.filter(({ work, system }) => work === QUIET && system === 'this'))
+  const rows = measured.findLast((some) => new Set(some.map(({ history }) => history)).size > 1) ?? []
+  const lines = rows.map((row) => [
+    LABELS.history(row.history),
+    LABELS.servers(row.servers),
+    shown(row),
+    `× ${(row.value.median / rows[0]!.value.median).toFixed(2)}`,
+  ])
+  return withRounds(table(['events', 'cluster', 'p50, ms', 'against the first row'], lines), rows)
+}
+
 function whereCpuGoes(groups: readonly Row[][]): string {
   const lines = groups.flatMap((group) => {
     const [row] = group
@@ -216,6 +234,7 @@ const sections = {
   jobs: besidePeers(queued.filter((rows) => rows.some(isPeer))),
   queues: queueCosts(queued.map((rows) => rows[0]!).filter((row) => (row.base ?? doubledIn(row)) !== undefined)),
   backlog: backlog(),
+  quiet: quietPage(),
   cpu: whereCpuGoes(usual),
   ...Object.fromEntries(NAMES.map((name) => [name, growth(name)])),
 }

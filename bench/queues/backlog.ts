@@ -7,12 +7,12 @@ import type { Data } from '../../src/protocol/envelope.ts'
 import type { Cluster } from '../cluster.ts'
 import { MILLION, type Say } from '../clusters.ts'
 import type { Call } from '../drivers/compasso-jobs.ts'
+import { flood } from '../flood.ts'
 import { memory, recover, startUp } from '../life.ts'
 import { figure } from '../report.ts'
 import type { RoundOptions } from '../rounds.ts'
 import { until } from '../until.ts'
 import type { BacklogWork } from '../works.ts'
-import { flood } from './flood.ts'
 
 /** The values of each round: with the backlog, and for comparison. */
 export type BacklogFigures = Record<BacklogWork['figure'], [own: number[], base: number[]]>

@@ -3,8 +3,8 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { decode, encode } from '@msgpack/msgpack'
 import { Request } from 'zeromq'
-import { LIMITS } from '../../src/protocol/limits.ts'
-import { textsOf } from '../texts.ts'
+import { LIMITS } from '../src/protocol/limits.ts'
+import { textsOf } from './texts.ts'
 
 type Reply = { data: { status: string; description?: string } }
 
