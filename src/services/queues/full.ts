@@ -8,13 +8,13 @@ export const describeFull = (channel: unknown): string =>
   `a queue of channel ${quote(channel)} has reached its limit of open jobs; try later, with a new id`
 
 /** Publications that are under way do not count yet, so a queue may get more than its limit. */
-export function withinLimits<Service extends Pick<WriteService<QueueState>, 'prepare' | 'describe'>>(
+export function withinLimits<Service extends Pick<WriteService<never>, 'prepare' | 'describe'>>(
   service: Service,
 ): Service {
   return {
     ...service,
-    prepare(request, state) {
-      const prepared = service.prepare(request, state)
+    prepare(request, state: QueueState) {
+      const prepared = service.prepare(request, state as never)
       const channel = 'body' in prepared ? state.queues.channels.get(prepared.body.channel as string) : undefined
       return channel?.queues.some(isAtLimit) ? { refusal: refuse('full', describeFull(channel.name)) } : prepared
     },

@@ -10,6 +10,8 @@ import { isMap } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { createMethods } from '../../../src/rpc/methods.ts'
 import { createApplication, RULES } from '../../../src/services/index.ts'
+import { SIZES } from '../../../src/services/queues/snapshot.ts'
+import { createBench } from '../queues/harness.ts'
 
 const app = createApplication()
 
@@ -24,7 +26,7 @@ test('the decisions of the services match the digests recorded for RULES', () =>
     effects: digest(effects()),
   }
   const known = {
-    version: 4,
+    version: 5,
     idLength: 64,
     pluginEventBytes: 131_072,
     window: 1_000_000,
@@ -81,10 +83,33 @@ function effects(): unknown {
   apply('profiles', { user: 'ana', about: 'x', city: 'y', genre: 'samba' })
   apply('profiles', { user: 'ana', about: null, city: 'z' })
   for (const name of ['resize', 'resize', 'Resize']) apply('services', { name, summary: '', schema: null })
+  logs.add('queues')
+  outcomes.push(queues())
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
     return service.ack === 'read' && service.read(list, state)
   })
   return [outcomes, reads]
+}
+
+/** Which jobs each `take` gets. The files do not name them, so every later version must choose the same. */
+function queues(): unknown {
+  const bench = createBench({ ready: 6, tail: 100 })
+  const taken: unknown[] = []
+  bench.call('queue.set', { queue: 'a', attempts: 3 })
+  bench.call('queue.set', { queue: 'b', channel: 'a', serial: true })
+  for (let i = 0; i < 60; i++) {
+    const payload = 'x'.repeat(i % 10 === 0 ? 200_000 : 1)
+    bench.call('enqueue', { channel: 'a', payload, key: i % 3 ? null : `k${i % 4}`, delay_ms: i % 7 ? 0 : 9000 })
+  }
+  for (let i = 0; i < 80; i++) {
+    const queue = i % 3 === 0 ? 'b' : 'a'
+    const { lease, jobs } = bench.call('queue.take', { queue, max: 1 + (i % 12) })
+    const ends = [{ done: jobs }, { failed: jobs.map(({ n }: { n: number }) => ({ n, error: 'no' })) }, { done: jobs }]
+    if (jobs.length > 0 && i % 4 < 3) bench.call('queue.finish', { queue, lease, ...ends[i % 4] })
+    taken.push(jobs)
+    bench.now += 1100 * (i % 9)
+  }
+  return [SIZES, LIMITS.leaseBytes, taken, bench.call('queues', {})]
 }
