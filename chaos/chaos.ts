@@ -11,11 +11,16 @@ import { atFullSpeed } from '../test/support/pace.ts'
 import { waitFor } from '../test/support/wait.ts'
 import { createChance } from './chance.ts'
 import type { Fault } from './fault.ts'
+import { judgeOutputs } from './pipeline/outputs.ts'
+import { type Pipeline, startPipeline } from './pipeline/pipeline.ts'
+import { startSecondBroker } from './pipeline/second-broker.ts'
 import { runStorm, type Storm } from './storm.ts'
 import { isClean, judge, type Verdict } from './verdict.ts'
 
 export type ChaosOptions = {
   minutes: number
+  /** If set, the run ends when so many jobs have passed the pipeline. It has two brokers, and kills them too. */
+  jobs: number | null
   seed: number
   servers: number
   faults: readonly Fault[]
@@ -28,30 +33,43 @@ const SHOWN = 10
 
 /** Runs, and prints the faults and the verdict. @returns whether the verdict is clean */
 export async function runChaos(options: ChaosOptions): Promise<boolean> {
-  const { seed, servers, faults, minutes } = options
-  console.log(`seed ${seed}, ${servers} servers, ${minutes} minutes; kinds of faults: ${faults.length}`)
+  const { seed, servers, minutes, jobs } = options
+  const second = jobs === null ? null : await startSecondBroker()
+  const faults = second === null ? options.faults : [...options.faults, second.killEither]
+  const length = jobs === null ? `${minutes} minutes` : `2 brokers, ${jobs} jobs`
+  console.log(`seed ${seed}, ${servers} servers, ${length}; kinds of faults: ${faults.length}`)
   const tools = new Set(faults.flatMap((fault) => fault.tools))
   const parts = { network: tools.has('proc'), disks: tools.has('disks'), clocks: tools.has('faketime') }
-  const hostile = await startHostile({ servers, ...parts })
+  const hostile = await startHostile({ servers, ...parts, secondBroker: second?.backUrl })
   const begun = Date.now()
   const log = (line: string): void => console.log(`${((Date.now() - begun) / 1000).toFixed(1).padStart(6)} s  ${line}`)
   let clean = false
   try {
-    const load = await startLoad({ broker: hostile.brokerUrl, library: 4, plain: 4, seed, pauseMs: 20 })
+    const brokers = second === null ? [hostile.brokerUrl] : [hostile.brokerUrl, second.url]
+    const pipeline = await startPipeline({ brokers, jobs, chance: createChance(seed + 1), log })
+    const pauseMs = jobs === null ? 20 : 500
+    const load = await startLoad({ broker: hostile.brokerUrl, library: 4, plain: 4, seed, pauseMs })
+    const signal = AbortSignal.any([options.signal, pipeline.over])
     const until = begun + minutes * 60_000
     const storm = await atFullSpeed(
-      runStorm({ hostile, faults, chance: createChance(seed), until, signal: options.signal, log }),
+      runStorm({ hostile, faults, chance: createChance(seed), until, signal, log }),
     )
-    const failures = [...storm.failures, ...(await settle(hostile, load, log))]
+    pipeline.calm()
+    const failures = [...storm.failures, ...(await settle(hostile, load, pipeline, log))]
+    failures.push(...pipeline.failures, ...(second?.failures ?? []))
     const files = hostile.cluster.publicFiles()
     const operations = load.operations()
-    const verdict = judge(operations, files)
+    const verdict = judge(operations, files, !process.env.LOG_URL)
+    const outputs = judgeOutputs(pipeline.sent(), files)
+    failures.push(...outputs.wrong)
     const diverged = hostile.cluster.records().filter(({ msg }) => /DIVERGED|crashed/.test(String(msg)))
     failures.push(...diverged.map(({ process, msg }) => `${process}: ${msg}`))
     clean = isClean(verdict) && failures.length === 0 && load.violations.length === 0
+    console.log(`\n${pipeline.describe(outputs)}`)
     report({ load, storm, verdict, failures, lines: countLines(files) })
     if (!clean) keep(hostile, { operations, verdict, violations: load.violations, failures })
   } finally {
+    await second?.stop()
     await hostile.stop({ keepData: !clean })
   }
   console.log(clean ? 'verdict: clean' : `verdict: NOT CLEAN; data, log and histories are in ${hostile.directory}`)
@@ -59,7 +77,7 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
 }
 
 /** After all faults have ended, the cluster must become whole, answer every client, and have equal files. @returns the failures */
-async function settle({ cluster, whole }: Hostile, load: Load, log: (line: string) => void): Promise<string[]> {
+async function settle({ cluster, whole }: Hostile, load: Load, pipeline: Pipeline, log: (line: string) => void): Promise<string[]> {
   const failures: string[] = []
   const must = async (what: string, work: () => Promise<unknown>): Promise<void> => {
     const from = Date.now()
@@ -73,6 +91,7 @@ async function settle({ cluster, whole }: Hostile, load: Load, log: (line: strin
   await must('the cluster is whole', whole)
   await must('every client is answered OK again', () => load.more(5))
   await must('all clients have stopped', load.stop)
+  await must('every job has passed the pipeline', pipeline.finish)
   await must('the files are equal', () =>
     waitFor(() => areEqual(cluster.publicFiles()), 'equal files', SETTLE_LIMIT_MS),
   )

@@ -8,25 +8,28 @@ import { runChaos } from './chaos.ts'
 import type { Fault } from './fault.ts'
 import { FAULTS } from './storm.ts'
 
-const USAGE = `usage: npm run chaos -- [--minutes 5] [--seed S] [--servers 3] [--faults "kill,pause"]
+const USAGE = `usage: npm run chaos -- [--minutes 5 | --jobs 100000] [--seed S] [--servers 3] [--faults "kill,pause"]
 faults: ${FAULTS.map(({ kind }) => kind).join(', ')}`
 
 async function main(): Promise<number> {
   const { values } = parseArgs({
     options: {
       minutes: { type: 'string' },
+      jobs: { type: 'string' },
       seed: { type: 'string' },
       servers: { type: 'string' },
       faults: { type: 'string' },
     },
   })
-  const minutes = number(values.minutes ?? '5', 0.05, 24 * 60)
+  if (values.jobs !== undefined && values.minutes !== undefined) throw new Error(`give --jobs or --minutes\n${USAGE}`)
+  const jobs = values.jobs === undefined ? null : Math.floor(number(values.jobs, 1, 500_000))
+  const minutes = jobs === null ? number(values.minutes ?? '5', 0.05, 24 * 60) : Number.POSITIVE_INFINITY
   const seed = number(values.seed ?? String(Date.now() % 1_000_000), 0, 2 ** 31)
   const servers = number(values.servers ?? '3', 1, 9)
-  const faults = usable(values.faults?.split(',') ?? FAULTS.map(({ kind }) => kind))
+  const faults = usable(values.faults?.split(',') ?? (jobs === null ? FAULTS.map(({ kind }) => kind) : ['kill']))
   const stop = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => stop.abort())
-  return (await runChaos({ minutes, seed, servers, faults, signal: stop.signal })) ? 0 : 1
+  return (await runChaos({ minutes, jobs, seed, servers, faults, signal: stop.signal })) ? 0 : 1
 }
 
 function number(text: string, least: number, most: number): number {

@@ -1,6 +1,7 @@
 /** The verdict: compares what the clients were told with the files of all servers. */
 import { areEqual, type PublicFiles } from '../test/support/files.ts'
 import { assertOrder, compare, type Findings, type Operation, orderedLines } from '../test/support/history.ts'
+import { isOfPipeline } from './pipeline/outputs.ts'
 
 export type Verdict = Findings & {
   /** Impossible positions, sequence numbers, orders or ids in the files. */
@@ -11,15 +12,17 @@ export type Verdict = Findings & {
 /**
  * @param operations the requests of all clients
  * @param files the public files, once the cluster is whole and idle
+ * @param isByClock false if a log has decided the order
  */
-export function judge(operations: readonly Operation[], files: PublicFiles): Verdict {
+export function judge(operations: readonly Operation[], files: PublicFiles, isByClock = true): Verdict {
   const verdict: Verdict = { lost: [], doubled: [], phantom: [], misplaced: [], disorder: [], equal: areEqual(files) }
   for (const server of Object.keys(files)) {
-    const findings = compare(operations, 'everybody', orderedLines(files, server))
+    const lines = orderedLines(files, server).filter((line) => !isOfPipeline(line))
+    const findings = compare(operations, 'everybody', lines)
     for (const kind of ['lost', 'doubled', 'phantom', 'misplaced'] as const)
       verdict[kind].push(...findings[kind].map((what) => `${server}: ${what}`))
     try {
-      assertOrder(files, server)
+      assertOrder(files, server, isByClock)
     } catch (error) {
       verdict.disorder.push((error as Error).message.split('\n')[0]!)
     }

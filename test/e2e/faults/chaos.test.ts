@@ -29,6 +29,7 @@ test('a short chaos run with several kinds of faults passes', async (t) => {
   const [, ok] = /^operations: (\d+) OK/m.exec(text)!
   assert.ok(Number(ok) > 100, text)
   assert.match(text, /^lost 0, doubled 0, phantom 0, out of order 0, wrong reads 0$/m)
+  assert.match(text, /^pipeline: [1-9]\d+ jobs; without an output 0, with several 0, made up 0$/m)
   assert.match(text, /^files equal: yes\nverdict: clean$/m)
   t.diagnostic(`${ok} OK; ${injected}`)
 })
@@ -49,6 +50,7 @@ test('an invalid option is explained in one line', async (t) => {
   const wrong: [string[], RegExp][] = [
     [['--faults', 'rain'], /^there is no fault "rain"$/m],
     [['--minutes', 'ten'], /^"ten" is not a number from 0\.05 to 1440$/m],
+    [['--jobs', '0'], /^"0" is not a number from 1 to 500000$/m],
     [['--servers', '0'], /^"0" is not a number from 1 to 9$/m],
   ]
   for (const [words, message] of wrong) {

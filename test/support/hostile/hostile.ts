@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { loadConfig } from '../../../src/platform/config/config.ts'
+import { PORTS } from '../../../src/protocol/ports.ts'
 import { type Cluster, type ProcessName, startCluster } from '../cluster.ts'
 import { ask } from '../keys.ts'
 import { freeOffset } from '../ports.ts'
@@ -21,6 +22,8 @@ export type HostileOptions = {
   /** For some processes, a command in front of Node. */
   prefixes?: Record<ProcessName, string[]>
   env?: Record<string, string>
+  /** The servers' endpoint of a further broker, which the caller runs. No relay is in front of it. */
+  secondBroker?: string | undefined
 }
 
 export type Hostile = {
@@ -61,7 +64,11 @@ export async function startHostile(options: HostileOptions = {}): Promise<Hostil
   const control = createControl(join(directory, 'control'))
   for (const [name, command] of Object.entries(options.prefixes ?? {})) control.prefix(name, command)
   const world = await createWorld(options, { directory, dataDir, servers, names, control, base, portOffset })
-  const env = { ...base, ...control.env, ...world.network?.env }
+  const env: Record<string, string> = { ...base, ...control.env, ...world.network?.env }
+  if (options.secondBroker !== undefined) {
+    const first = env.BROKER_BACK_URL ?? `tcp://127.0.0.1:${PORTS.brokerBack + portOffset}`
+    env.BROKER_BACK_URL = `${first},${options.secondBroker}`
+  }
   const cluster = await startCluster({ servers: count, env, dataDir, portOffset, preload: control.preload })
   world.started({ names, pid: cluster.pid, onRecord: cluster.onRecord })
   const hostile: Hostile = {

@@ -1,0 +1,75 @@
+/** The pipeline's workers, which are killed and paused at random. */
+import { spawn } from 'node:child_process'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { CHECKOUT, PYTHON, PYTHON_ENV, packageIsMissing } from '../../test/support/python-package.ts'
+import type { Chance } from '../chance.ts'
+import { seconds } from '../fault.ts'
+import { CHANNELS } from './outputs.ts'
+import { supervise } from './supervised.ts'
+
+export const LEASE_MS = 1500
+const WORKERS = 4
+/** The share of faults that are pauses. They outlast a lease, so the worker comes back with a stale finish. */
+const PAUSES = 0.3
+
+export type WorkersOptions = {
+  brokers: readonly string[]
+  chance: Chance
+  /** Ends the faults. */
+  calm: AbortSignal
+  log(line: string): void
+  onFailure(what: string): void
+}
+
+export type Workers = { describe(): string; stop(): Promise<unknown> }
+
+export function startWorkers({ brokers, chance, calm, log, onFailure }: WorkersOptions): Workers {
+  const missing = packageIsMissing()
+  if (missing !== false) log(`the pipeline's workers use Node instead of Python: ${missing}`)
+  const [command, program] =
+    missing === false
+      ? [PYTHON, join(CHECKOUT, 'chaos', 'pipeline', 'steps.py')]
+      : [process.execPath, join(import.meta.dirname, 'steps-main.js')]
+  const refused = new Set<string>()
+  const workers = Array.from({ length: WORKERS }, (_, index) => {
+    const name = `worker-${index + 1}`
+    const order = index % 2 === 0 ? brokers : brokers.toReversed()
+    const start = () => {
+      // It ends when its standard input closes, and Ctrl-C does not reach it.
+      const child = spawn(command, [program, order.join(), ...CHANNELS], { env: PYTHON_ENV, detached: true })
+      createInterface({ input: child.stdout }).on('line', (line) =>
+        line.startsWith('refused ') ? refused.add(line) : onFailure(`${name}: ${line}`),
+      )
+      return child
+    }
+    return { name, ...supervise(name, start, onFailure) }
+  })
+
+  let [kills, pauses] = [0, 0]
+  const wait = (ms: number): Promise<unknown> => sleep(ms, null, { signal: calm }).catch(() => {})
+  async function disturb(): Promise<void> {
+    for (await wait(1000); !calm.aborted; await wait(chance.between(500, 3000))) {
+      const { name, signal } = chance.pick(workers)
+      if (chance.next() < PAUSES) {
+        if (!signal('SIGSTOP')) continue
+        const ms = chance.between(1.5 * LEASE_MS, 2.5 * LEASE_MS)
+        pauses++
+        log(`pause a worker: ${name} for ${seconds(ms)}`)
+        await wait(ms)
+        signal('SIGCONT')
+      } else if (signal('SIGKILL')) {
+        kills++
+        log(`kill a worker: ${name}`)
+      }
+    }
+  }
+  void disturb()
+
+  return {
+    describe: () =>
+      `workers in ${missing === false ? 'Python' : 'Node'}: ${kills} kills, ${pauses} pauses, ${refused.size} refused finishes`,
+    stop: () => Promise.all(workers.map(({ stop }) => stop())),
+  }
+}

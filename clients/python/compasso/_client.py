@@ -1,0 +1,188 @@
+"""The client's public methods."""
+
+import json
+import math
+import os
+import time
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any, Literal
+
+import zmq
+
+from ._calls import Calls, Pace, wait_seconds
+from ._errors import CallError
+from ._lease import Handler, OnError
+from ._running import Running, wait_for_all
+from ._serving import ServeHandler, Serving
+from ._subscription import Subscription
+from ._wire import WAIT_MS, Data, Wire, never
+from ._worker import Worker
+
+Endpoints = str | Sequence[str]
+
+CURVE = {"serverkey": zmq.CURVE_SERVERKEY, "publickey": zmq.CURVE_PUBLICKEY, "secretkey": zmq.CURVE_SECRETKEY}
+
+
+class Client:
+    """A client of a cluster. Any number of threads may use it at once; after a fork, make a new one.
+
+    `broker` and `proxy` are endpoints, as a list or separated by commas. Only `subscribe` needs a proxy. `key` is the
+    path of a file from `compasso keys add`, which also has the default endpoints.
+    """
+
+    def __init__(
+        self,
+        broker: Endpoints | None = None,
+        *,
+        proxy: Endpoints | None = None,
+        key: str | os.PathLike[str] | None = None,
+    ) -> None:
+        curve, brokers, proxies = ({}, [], []) if key is None else _read_key(key)
+        self._brokers = _endpoints(broker) or brokers
+        self._proxies = _endpoints(proxy) or proxies
+        if not self._brokers:
+            raise ValueError('a client needs a broker, as in Client("tcp://127.0.0.1:5555"), or a key')
+        self._wire = Wire(curve)
+        self._calls = Calls(self._wire, self._brokers)
+        self._workers: list[Running] = []
+
+    @property
+    def clock(self) -> int:
+        """The current value of the client's Lamport clock."""
+        return self._wire.clock
+
+    def call(
+        self, service: str, data: Mapping[str, Any] | None = None, *, id: str | None = None, deadline_ms: float = 15_000
+    ) -> Data:
+        """Sends a request, repeats it until it is answered, and returns the reply's data. Raises CallError.
+
+        A repeated write with the same `id` has no second effect. The request's `wait_ms` is added to `deadline_ms`.
+        """
+        fields = dict(data or {})
+        return self._calls.call(service, fields, id=id, seconds=deadline_ms / 1000 + wait_seconds(fields))
+
+    def subscribe(
+        self,
+        channel: str | None = None,
+        *,
+        user: str | None = None,
+        token: str | None = None,
+        from_: int | Literal["last"] | None = None,
+    ) -> Subscription:
+        """Subscribes to a channel, or to the direct messages to `user`. Returns when the subscription is active.
+
+        With `from_`, it gives every message after that position, old and new, in order and once. Without it, it gives
+        new publications, of which some may be lost.
+        """
+        if (channel is None) == (user is None):
+            raise ValueError("subscribe needs either a channel or a user")
+        if from_ is None and not self._proxies:
+            raise ValueError("a subscription without from_ needs a client with a proxy")
+        of = {"channel": channel} if user is None else {"user": user, "token": token}
+        return Subscription(self._wire, self._calls, self._proxies, of, from_)
+
+    def work(
+        self,
+        queue: str,
+        handler: Handler,
+        *,
+        concurrency: int = 1,
+        batch: int = 1,
+        name: str | None = None,
+        on_error: OnError | None = None,
+    ) -> Worker:
+        """Starts `concurrency` threads that run `handler` for the jobs of a queue, and extend their leases.
+
+        What the handler returns is stored as the result; an exception is a failure. A thread takes up to `batch` jobs
+        at once, runs them in order, and finishes them together. `name` is what `queues` and a job's history show.
+        `on_error` is called when an attempt does not count; by default, the logger `compasso` gets a warning.
+        """
+        worker = Worker(self._calls, queue, handler, concurrency, batch, name, on_error)
+        self._workers.append(worker)
+        return worker
+
+    def serve(
+        self,
+        name: str,
+        handler: ServeHandler,
+        *,
+        summary: str | None = None,
+        schema: Mapping[str, Any] | None = None,
+        concurrency: int = 1,
+    ) -> Serving:
+        """Makes this program a worker of the service `name`, at every broker.
+
+        The handler gets a request's data and returns the reply's. A CallError that it raises chooses the error's code.
+        `schema` is a JSON Schema for people and tools; nothing checks requests against it.
+        """
+        about: Data = {} if summary is None else {"summary": summary}
+        if schema is not None:
+            about["schema"] = dict(schema)
+        serving = Serving(self._wire, self._brokers, name, handler, about, concurrency)
+        self._workers.append(serving)
+        return serving
+
+    def result(self, queue: str, n: int, *, deadline_ms: float = math.inf) -> Any:
+        """Waits until a job is done, through any outage, and returns its result.
+
+        Raises CallError: `job_dead` with the job's last error, `job_dropped`, `not_found`, or `timeout`.
+        """
+        until = time.monotonic() + deadline_ms / 1000
+        job = f"job {n} of queue {queue!r}"
+        pace = Pace()
+        while True:
+            sent_at = time.monotonic()
+            left = max(0, until - sent_at)
+            data = {"queue": queue, "n": n, "wait_ms": math.ceil(min(left * 1000, WAIT_MS))}
+            # A second more, for the answer to the last wait.
+            reply = self._calls.call("queue.job", data, seconds=left + 1)
+            if reply["state"] == "done":
+                return reply.get("result")
+            if reply["state"] == "dropped":
+                raise CallError("job_dropped", f"{job} was dropped")
+            if reply["state"] == "dead":
+                raise CallError("job_dead", f"{job} is dead: {reply.get('error') or 'its last lease ran out'}")
+            if time.monotonic() >= until:
+                raise CallError("timeout", f"{job} is still {reply['state']}", True)
+            pace.after_empty(sent_at, never)
+
+    def wait(self) -> None:
+        """Like `Worker.wait`, for all workers of this client. If one cannot go on, the others are stopped too."""
+        wait_for_all(self._workers)
+
+    def close(self, grace_ms: float | None = 5000) -> None:
+        """Stops the workers, within `grace_ms`. Then it ends all calls and subscriptions."""
+        for worker in self._workers:
+            worker._begin_stop(grace_ms)
+        for worker in self._workers:
+            worker.stop()
+        self._calls.close()
+
+    def __enter__(self) -> "Client":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+def _endpoints(given: Endpoints | None) -> list[str]:
+    parts = given.split(",") if isinstance(given, str) else given or []
+    endpoints = list(dict.fromkeys(part.strip() for part in parts if part.strip()))
+    for endpoint in endpoints:
+        if not endpoint.startswith(("tcp://", "ipc://")):
+            raise ValueError(f"{endpoint!r} is not an endpoint such as tcp://127.0.0.1:5555")
+    return endpoints
+
+
+def _read_key(path: str | os.PathLike[str]) -> tuple[dict[int, bytes], list[str], list[str]]:
+    """Returns the sockets' options, the brokers and the proxies."""
+    content = Path(path).read_bytes()
+    try:
+        key = json.loads(content)
+        curve = {int(option): bytes.fromhex(key[name]) for name, option in CURVE.items()}
+        if any(len(value) != 32 for value in curve.values()):
+            raise ValueError("a key has 32 bytes")
+        return curve, _endpoints(key.get("broker")), _endpoints(key.get("proxy"))
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+        raise ValueError(f"{os.fspath(path)} is not a key file from `compasso keys add`") from None

@@ -1,0 +1,35 @@
+/** The tests of clients/python, against a real cluster that wants keys. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { startCluster } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
+import { CHECKOUT, PYTHON, PYTHON_ENV, packageIsMissing } from '../../support/python-package.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
+import { watch } from '../processes/broker-harness.ts'
+
+test('the Python package passes its tests', { skip: packageIsMissing() }, async (t) => {
+  const cluster = await startCluster({ servers: 1, env: { ACCESS: 'keys' } })
+  t.after(() => cluster.stop())
+  await cluster.ready
+  const folder = temporaryFolder(t)
+  const keys = async (...words: string[]): Promise<void> => {
+    const env = { ACCESS: 'keys', DATA_DIR: cluster.dataDir, PORT_OFFSET: String(cluster.portOffset) }
+    const { code, errors } = await compasso(['keys', ...words], env)
+    assert.equal(code, 0, errors)
+  }
+  const files = { KEY: join(folder, 'a.key'), WORKER_KEY: join(folder, 'b.key'), REMOVED_KEY: join(folder, 'c.key') }
+  await keys('add', 'removed', '--out', files.REMOVED_KEY)
+  await keys('remove', 'removed')
+  await keys('add', 'client', '--out', files.KEY)
+  await keys('add', 'worker', '--out', files.WORKER_KEY, '--worker', 'halve')
+
+  const words = ['-m', 'unittest', 'discover', '--verbose', '--start-directory', join(CHECKOUT, 'clients/python/tests')]
+  const { child, output } = watch(spawn(PYTHON, words, { env: { ...PYTHON_ENV, ...files }, timeout: 300_000 }))
+  const [code] = await once(child, 'close')
+  assert.equal(code, 0, output())
+  assert.match(output(), /^Ran [1-9]\d+ tests/m)
+  t.diagnostic(/^Ran .*/m.exec(output())![0])
+})
