@@ -51,9 +51,7 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
     const load = await startLoad({ broker: hostile.brokerUrl, library: 4, plain: 4, seed, pauseMs })
     const signal = AbortSignal.any([options.signal, pipeline.over])
     const until = begun + minutes * 60_000
-    const storm = await atFullSpeed(
-      runStorm({ hostile, faults, chance: createChance(seed), until, signal, log }),
-    )
+    const storm = await atFullSpeed(runStorm({ hostile, faults, chance: createChance(seed), until, signal, log }))
     pipeline.calm()
     const failures = [...storm.failures, ...(await settle(hostile, load, pipeline, log))]
     failures.push(...pipeline.failures, ...(second?.failures ?? []))
@@ -77,7 +75,12 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
 }
 
 /** After all faults have ended, the cluster must become whole, answer every client, and have equal files. @returns the failures */
-async function settle({ cluster, whole }: Hostile, load: Load, pipeline: Pipeline, log: (line: string) => void): Promise<string[]> {
+async function settle(
+  { cluster, whole }: Hostile,
+  load: Load,
+  pipeline: Pipeline,
+  log: (line: string) => void,
+): Promise<string[]> {
   const failures: string[] = []
   const must = async (what: string, work: () => Promise<unknown>): Promise<void> => {
     const from = Date.now()

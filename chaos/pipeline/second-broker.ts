@@ -6,7 +6,13 @@ import { freePorts } from '../../test/support/ports.ts'
 import type { Fault } from '../fault.ts'
 import { supervise } from './supervised.ts'
 
-export type SecondBroker = { url: string; backUrl: string; killEither: Fault; failures: string[]; stop(): Promise<void> }
+export type SecondBroker = {
+  url: string
+  backUrl: string
+  killEither: Fault
+  failures: string[]
+  stop(): Promise<void>
+}
 
 const PROGRAM = join(import.meta.dirname, '..', '..', 'src', 'broker', 'main.js')
 
