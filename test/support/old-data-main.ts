@@ -19,6 +19,7 @@ import { type Cluster, linesOf, startCluster, waitFor } from './cluster.ts'
 import { compasso } from './command.ts'
 import { startEtcd } from './etcd.ts'
 import { type Answered, answer, connectTo, ETCD_FOLDER, KEY_FILE, type Known, packData } from './old-data.ts'
+import { fillQueues } from './old-queues.ts'
 
 const [track, other] = CATALOGUE.map(({ id }) => id) as [string, string]
 const ana = { user: 'ana' }
@@ -146,7 +147,9 @@ async function fill(cluster: Cluster, client: Client): Promise<Omit<Known, 'last
   const { hash } = await waitFor(() => linesOf(cluster.publicFiles(), 'server-1', 'passwords.jsonl')[3], 'the hashes')
   // The token of a login would end after a week.
   const token = createTokens(readClusterKey(cluster.config.keysDir)!).make('eva', String(hash), Date.UTC(2200, 0))
-  const reads: Answered[] = []
+  const ofQueues = await fillQueues(client)
+  writes.push(...ofQueues.writes)
+  const { reads } = ofQueues
   for (const [service, data] of [...READS, ['history', { ...eva, token }] as const])
     reads.push(await answer(client, { service, data }))
   return { reads, writes }

@@ -30,8 +30,8 @@ test('the decisions of the services match the digests recorded for RULES', () =>
     idLength: 64,
     pluginEventBytes: 131_072,
     window: 1_000_000,
-    requests: 'fc0f7560323ccedd',
-    effects: '9f7502b8967992f2',
+    requests: '9bf5a235ddc60920',
+    effects: '9bdcbb52431a2489',
   }
   assert.deepEqual(rules, known, 'the rules have changed: raise RULES in src/services/index.ts, and note them here')
 })
