@@ -7,12 +7,11 @@ import { type Data, errorReply, readBody } from '../../src/protocol/envelope.ts'
 import { type Park, writePark } from '../../src/protocol/park.ts'
 import { mayPark, restamp, stampClock } from '../../src/protocol/stamp.ts'
 import { isTooEarly, refusedIn } from '../checks/raw.ts'
-import type { ParkingAnswer } from '../queues/desk.ts'
 import { carry } from '../weather/network.ts'
 import { countFault } from '../world.ts'
 import type { Answer } from './effects.ts'
 import { feed } from './server.ts'
-import type { Cluster, SimServer } from './types.ts'
+import type { Cluster, ParkingAnswer, SimServer } from './types.ts'
 
 const EMPTY = Buffer.alloc(0)
 

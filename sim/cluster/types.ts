@@ -4,10 +4,10 @@ import type { ParsedLine } from '../../src/core/records/lines.ts'
 import type { Deputy } from '../../src/core/ref/deputy.ts'
 import type { Persisted, RefState } from '../../src/core/ref/state.ts'
 import type { Replica } from '../../src/core/replica.ts'
-import type { Effect, Input } from '../../src/core/types.ts'
+import type { ClientRequest, Effect, Input, Outcome } from '../../src/core/types.ts'
 import type { Late } from '../../src/core/writes/late.ts'
+import type { Park } from '../../src/protocol/park.ts'
 import type { Beat, Instance, Rank, ReplicaMessage, View } from '../../src/protocol/replica.ts'
-import type { Desk } from '../queues/desk.ts'
 import type { World } from '../world.ts'
 import type { Disk } from './disk.ts'
 
@@ -47,6 +47,15 @@ export type SimServer = {
   suspect: boolean
   /** The damage done to its disk since it last ran. */
   spoiled: string | null
+}
+
+export type ParkingAnswer = (outcome: Outcome, clock: number, park?: Park) => void
+
+/** What a server does for queues beside its core. */
+export type Desk = {
+  /** @returns the request as the core gets it; its answer is completed before it goes to `answer` */
+  attend(request: ClientRequest, answer: ParkingAnswer): ClientRequest
+  stepDone(effects: readonly Effect[]): void
 }
 
 export type Cluster = {

@@ -36,6 +36,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: 'seq < events.held && isFollowUp(',
     replace: 'false && isFollowUp(',
     ...CALM,
+    caughtBy: 2,
   },
   {
     name: 'queues: a load counts although the queue has moved on',

@@ -1,5 +1,5 @@
 /** What a simulated server does for queues beside its core, as server/queues/desk.ts and completion.ts do. */
-import type { ClientRequest, Effect, Outcome } from '../../src/core/types.ts'
+import type { ClientRequest, Outcome } from '../../src/core/types.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { refuse } from '../../src/protocol/errors.ts'
 import { type Park, writeWakes } from '../../src/protocol/park.ts'
@@ -10,8 +10,7 @@ import { endStory, type JobStory, tell } from '../../src/services/queues/story.t
 import { nextChange, type Taken, take, unusedId } from '../../src/services/queues/take.ts'
 import type { Queue, QueueState } from '../../src/services/queues/types.ts'
 import { createWaking } from '../../src/services/queues/waking.ts'
-import type { Answer } from '../cluster/effects.ts'
-import type { Cluster, SimServer } from '../cluster/types.ts'
+import type { Cluster, Desk, ParkingAnswer, SimServer } from '../cluster/types.ts'
 import { carry } from '../weather/network.ts'
 import { checkChains } from './chains.ts'
 import { itemAt, itemsOf } from './files.ts'
@@ -22,14 +21,7 @@ const LOADING_MS = 300
 const READ_MS = 3
 const PAUSED_MS = 50
 
-export type ParkingAnswer = (outcome: Outcome, clock: number, park?: Park) => void
 type Reply = (outcome: Outcome, park?: Park) => void
-
-export type Desk = {
-  /** @returns the request as the core gets it; its answer is completed before it goes to `answer` */
-  attend(request: ClientRequest, answer: ParkingAnswer): ClientRequest
-  stepDone(effects: readonly Effect[]): void
-}
 
 export function createDesk(cluster: Cluster, server: SimServer): Desk {
   const { world, check, times } = cluster
@@ -95,7 +87,7 @@ export function createDesk(cluster: Cluster, server: SimServer): Desk {
       const requests = [attend({ ...request, stamp: 0 }, answer, true)]
       cluster.feed(server, { type: 'requests', requests, time: times.now(server), agreed: agreed() })
     }
-    const replyTo: Answer = (outcome) => {
+    const replyTo: ParkingAnswer = (outcome) => {
       if (!('data' in outcome)) return reply(outcome)
       if (request.service === take.name)
         return replyToTake(request, outcome.data as Taken, reply, hasWaited ? null : again)

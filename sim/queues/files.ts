@@ -1,8 +1,13 @@
 /** What a simulated server reads of its public files for queues. */
-import { readItem } from '../../src/platform/files/item.ts'
+import { parseLine } from '../../src/core/records/lines.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { type Disk, publicFile } from '../cluster/disk.ts'
 import { contents, linesBetween } from '../cluster/file.ts'
+
+function readItem(line: string, log: string): Data {
+  const { n, time, body } = parseLine(line, log)!
+  return { n, timestamp: time, ...body }
+}
 
 /** The items with positions in (after, upTo] whose lines contain a text. */
 export function itemsOf(disk: Disk, log: string, after: number, upTo: number, text = '', most = Infinity): Data[] {

@@ -57,7 +57,7 @@ export class Ledger {
       const wrong = job === undefined ? 'Q2: it is not open' : this.#whyNotFree(job, now, handed)
       if (wrong !== null) this.#fail(`lease ${lease} gets job ${n}, against ${wrong}`)
       else if (attempt !== job!.attempt + 1) this.#fail(`attempt ${attempt} of job ${n} follows ${job!.attempt}`)
-      else Object.assign(job!, { attempt, lease, until: now + lease_ms })
+      else Object.assign(job!, { attempt, lease, due: 0, until: now + lease_ms })
     }
   }
 

@@ -2,8 +2,7 @@
 import { PUBLICATIONS } from '../../src/services/queues/feed.ts'
 import { load, loadOf, queryOf, wantsLoad } from '../../src/services/queues/load.ts'
 import type { Queue, Queues } from '../../src/services/queues/types.ts'
-import type { Answer } from '../cluster/effects.ts'
-import type { Cluster, SimServer } from '../cluster/types.ts'
+import type { Cluster, ParkingAnswer, SimServer } from '../cluster/types.ts'
 import { itemsOf } from './files.ts'
 
 const AGAIN_MS = 500
@@ -30,7 +29,7 @@ export function createLoader(cluster: Cluster, server: SimServer, all: Queues, l
     const found = itemsOf(server.disk, PUBLICATIONS, query.after!, upTo, channel, query.limit + 1)
     const items = found.slice(0, query.limit)
     const data = loadOf(queue, query, items, found.length > items.length ? (items.at(-1)!.n as number) : upTo)
-    const replyTo: Answer = (outcome) =>
+    const replyTo: ParkingAnswer = (outcome) =>
       later(() => {
         const hasSucceeded = !('refusal' in outcome) || outcome.refusal.code === 'already_exists'
         if (!hasSucceeded) failedAt = world.schedule.now

@@ -1,6 +1,7 @@
 /** The operator makes the queues, meddles with them while the faults last, and afterwards leaves no job dead. */
 import type { Data } from '../../src/protocol/envelope.ts'
 import { DEAD, type Job, LEASED, type Queue, type Queues } from '../../src/services/queues/types.ts'
+import { CLOCKS_PROFILE } from '../cluster/timekeeping.ts'
 import type { Cluster } from '../cluster/types.ts'
 import type { Caller } from './callers.ts'
 import { CHAT, FIRST, SECOND, SERIAL } from './plan.ts'
@@ -19,13 +20,14 @@ export function startOperator(cluster: Cluster, caller: Caller, seen: () => [Que
   const { random, schedule, weather } = world
   const serialAt = random.between(0, weather.rage)
 
+  const hasWrongClocks = weather.jump > 0 || weather.profile === CLOCKS_PROFILE
   const isFar = (queue: Queue, job: Job): boolean => {
     const time = job.place === LEASED ? queue.leases.get(job.lease)!.until : job.due
     return servers.some((server) => server.replica?.active && time > times.agreed(server) + FAR_MS)
   }
   const repair = (queue: Queue): Order | null => {
     if (queue.settings.paused) return ['queue.set', { queue: queue.name, paused: false }]
-    const stuck = [...queue.jobs.values()].filter((job) => job.place === DEAD || isFar(queue, job))
+    const stuck = [...queue.jobs.values()].filter((job) => job.place === DEAD || (hasWrongClocks && isFar(queue, job)))
     return stuck.length === 0 ? null : ['queue.retry', { queue: queue.name, jobs: stuck.map(({ n }) => n) }]
   }
   const meddle = (queue: Queue): Order | null => {

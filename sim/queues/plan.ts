@@ -1,10 +1,8 @@
-/** The queues of a run, and how the weather differs when it has them. */
+/** The queues of a run. */
 import type { Application } from '../../src/protocol/service.ts'
 import { type State, withInternal } from '../../src/services/index.ts'
 import { createQueues } from '../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../src/services/queues/types.ts'
-import type { Random } from '../random.ts'
-import type { Weather } from '../weather/weather.ts'
 
 export const LEASE_MS = 1000
 const USUAL = { lease_ms: LEASE_MS, backoff_ms: 40, attempts: 3 }
@@ -22,36 +20,6 @@ export const SERVED = 'echo'
 
 /** What the payload of a job says. A poisonous job kills every worker that begins it, until the faults stop. */
 export type Work = { of: string; poison?: boolean }
-
-/** Large clusters are drawn less often than usual, because the cost of a seed grows with the square of its servers. */
-export const SERVERS: readonly number[] = [...Array<number>(16).fill(3), 4, 5, 5, 7]
-/** The faults last a quarter as long, and the chat has a quarter of its clients and names. */
-const SHARE = 4
-const SHORTEST_RAGE_MS = 7500
-const LEAST_THINK_MS = 100
-
-/** So little fits into memory and into a batch that tails overflow, loads race, and chains meet the ends of batches. */
-export function withQueues(weather: Weather, random: Random): Weather {
-  const { rage, clients, publishers, names, think, options } = weather
-  const part = (whole: number): number => Math.ceil(whole / SHARE)
-  const queues: Sizes = {
-    ready: random.between(3, 8),
-    tail: random.between(1, 5),
-    load: random.between(2, 3),
-    entries: random.between(8, 24),
-    dedupe: random.between(3, 8),
-  }
-  return {
-    ...weather,
-    queues,
-    rage: Math.max(SHORTEST_RAGE_MS, part(rage)),
-    clients: part(clients),
-    publishers: part(publishers),
-    names: part(names),
-    think: Math.max(LEAST_THINK_MS, think),
-    options: { ...options, checkpointBytes: part(options.checkpointBytes), batchBytes: random.pick([300, 600, 2000]) },
-  }
-}
 
 export function withSizes(app: Application<State>, sizes: Sizes | null): Application<State> {
   if (sizes === null) return app

@@ -4,8 +4,8 @@
  */
 import { DEFAULT_OPTIONS, type Options } from '../../src/core/state.ts'
 import type { Sizes } from '../../src/services/queues/types.ts'
-import { SERVERS, withQueues } from '../queues/plan.ts'
 import type { Random } from '../random.ts'
+import { SERVERS, withQueues } from './queues.ts'
 
 /** The kinds of fault that are planned repeatedly. */
 export const PLANNED = [
@@ -22,7 +22,7 @@ export type Weather = {
   moods: number
   /** Whether clients publish in batches, and servers keep those as bytes (batches.ts). */
   batches: boolean
-  /** How much queues keep in memory; null if there are no queues (queues/plan.ts). */
+  /** How much queues keep in memory; null if there are no queues (queues.ts). */
   queues: Sizes | null
   servers: number
   clients: number
