@@ -50,7 +50,7 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
     const pauseMs = jobs === null ? 20 : 500
     const load = await startLoad({ broker: hostile.brokerUrl, library: 4, plain: 4, seed, pauseMs })
     const signal = AbortSignal.any([options.signal, pipeline.over])
-    const until = begun + minutes * 60_000
+    const until = Date.now() + minutes * 60_000
     const storm = await atFullSpeed(runStorm({ hostile, faults, chance: createChance(seed), until, signal, log }))
     pipeline.calm()
     const failures = [...storm.failures, ...(await settle(hostile, load, pipeline, log))]

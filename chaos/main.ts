@@ -6,6 +6,7 @@ import { parseArgs } from 'node:util'
 import { isMissing } from '../test/support/hostile/tools.ts'
 import { runChaos } from './chaos.ts'
 import type { Fault } from './fault.ts'
+import { killAndWait } from './server-faults.ts'
 import { FAULTS } from './storm.ts'
 
 const USAGE = `usage: npm run chaos -- [--minutes 5 | --jobs 100000] [--seed S] [--servers 3] [--faults "kill,pause"]
@@ -26,7 +27,8 @@ async function main(): Promise<number> {
   const minutes = jobs === null ? number(values.minutes ?? '5', 0.05, 24 * 60) : Number.POSITIVE_INFINITY
   const seed = number(values.seed ?? String(Date.now() % 1_000_000), 0, 2 ** 31)
   const servers = number(values.servers ?? '3', 1, 9)
-  const faults = usable(values.faults?.split(',') ?? (jobs === null ? FAULTS.map(({ kind }) => kind) : ['kill']))
+  const kinds = values.faults?.split(',') ?? FAULTS.map(({ kind }) => kind)
+  const faults = jobs !== null && values.faults === undefined ? [killAndWait] : usable(kinds)
   const stop = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => stop.abort())
   return (await runChaos({ minutes, jobs, seed, servers, faults, signal: stop.signal })) ? 0 : 1

@@ -1,8 +1,9 @@
 /** Faults of a server's process, network and clock. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { between, type Direction } from '../test/support/hostile/network.ts'
+import { waitFor } from '../test/support/wait.ts'
 import type { Chance } from './chance.ts'
-import { type Fault, type Struck, seconds } from './fault.ts'
+import { type Fault, READY_LIMIT_MS, type Struck, seconds } from './fault.ts'
 
 const HOUR_S = 3600
 
@@ -12,6 +13,20 @@ const kill: Fault = {
   scope: 'server',
   async strike({ cluster }, target) {
     cluster.kill(target)
+    return { what: target, fired: true }
+  },
+}
+
+/** Waits until the server is back, so that the next fault may hit any server, not only the one that is still away. */
+export const killAndWait: Fault = {
+  kind: 'kill a server',
+  tools: [],
+  scope: 'server',
+  async strike({ cluster }, target) {
+    const starts = cluster.starts(target)
+    cluster.kill(target)
+    const isBack = async (): Promise<boolean> => cluster.starts(target) > starts && (await cluster.isReady(target))
+    await waitFor(isBack, `${target} to be ready again`, READY_LIMIT_MS)
     return { what: target, fired: true }
   },
 }
