@@ -40,7 +40,8 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
   console.log(`seed ${seed}, ${servers} servers, ${length}; kinds of faults: ${faults.length}`)
   const tools = new Set(faults.flatMap((fault) => fault.tools))
   const parts = { network: tools.has('proc'), disks: tools.has('disks'), clocks: tools.has('faketime') }
-  const hostile = await startHostile({ servers, ...parts, secondBroker: second?.backUrl })
+  const env = { LOG_URL: process.env.LOG_URL ?? '' }
+  const hostile = await startHostile({ servers, ...parts, env, secondBroker: second?.backUrl })
   const begun = Date.now()
   const log = (line: string): void => console.log(`${((Date.now() - begun) / 1000).toFixed(1).padStart(6)} s  ${line}`)
   let clean = false
@@ -57,7 +58,7 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
     failures.push(...pipeline.failures, ...(second?.failures ?? []))
     const files = hostile.cluster.publicFiles()
     const operations = load.operations()
-    const verdict = judge(operations, files, !process.env.LOG_URL)
+    const verdict = judge(operations, files, !hostile.cluster.config.logAddress)
     const outputs = judgeOutputs(pipeline.sent(), files)
     failures.push(...outputs.wrong)
     const diverged = hostile.cluster.records().filter(({ msg }) => /DIVERGED|crashed/.test(String(msg)))

@@ -11,7 +11,7 @@ from typing import Any, Literal
 import zmq
 
 from ._calls import Calls, Pace, wait_seconds
-from ._errors import CallError
+from ._errors import CallError, text_of
 from ._lease import Handler, OnError
 from ._running import Running, wait_for_all
 from ._serving import ServeHandler, Serving
@@ -184,5 +184,5 @@ def _read_key(path: str | os.PathLike[str]) -> tuple[dict[int, bytes], list[str]
         if any(len(value) != 32 for value in curve.values()):
             raise ValueError("a key has 32 bytes")
         return curve, _endpoints(key.get("broker")), _endpoints(key.get("proxy"))
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
-        raise ValueError(f"{os.fspath(path)} is not a key file from `compasso keys add`") from None
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
+        raise ValueError(f"{os.fspath(path)} is not a key file from `compasso keys add`: {text_of(error)}") from None

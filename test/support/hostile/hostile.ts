@@ -161,6 +161,8 @@ async function whole(cluster: Cluster, names: readonly string[], servers: number
       const ready = await Promise.all(names.map((name) => cluster.isReady(name)))
       missing = names.filter((_, index) => !ready[index])
       if (missing.length > 0) return false
+      // With a log there are no views.
+      if (cluster.config.logAddress) return true
       const status = await ask(cluster.config.refUrl, 'status').catch(() => null)
       const members = (status?.view as { members: unknown[] } | null)?.members.length ?? 0
       if (members !== servers) missing = [`${servers - members} servers in the view`]
