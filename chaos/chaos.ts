@@ -40,7 +40,8 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
   console.log(`seed ${seed}, ${servers} servers, ${length}; kinds of faults: ${faults.length}`)
   const tools = new Set(faults.flatMap((fault) => fault.tools))
   const parts = { network: tools.has('proc'), disks: tools.has('disks'), clocks: tools.has('faketime') }
-  const hostile = await startHostile({ servers, ...parts, secondBroker: second?.backUrl })
+  const env = { LOG_URL: process.env.LOG_URL ?? '' }
+  const hostile = await startHostile({ servers, ...parts, env, secondBroker: second?.backUrl })
   const begun = Date.now()
   const log = (line: string): void => console.log(`${((Date.now() - begun) / 1000).toFixed(1).padStart(6)} s  ${line}`)
   let clean = false
@@ -50,14 +51,14 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
     const pauseMs = jobs === null ? 20 : 500
     const load = await startLoad({ broker: hostile.brokerUrl, library: 4, plain: 4, seed, pauseMs })
     const signal = AbortSignal.any([options.signal, pipeline.over])
-    const until = begun + minutes * 60_000
+    const until = Date.now() + minutes * 60_000
     const storm = await atFullSpeed(runStorm({ hostile, faults, chance: createChance(seed), until, signal, log }))
     pipeline.calm()
     const failures = [...storm.failures, ...(await settle(hostile, load, pipeline, log))]
     failures.push(...pipeline.failures, ...(second?.failures ?? []))
     const files = hostile.cluster.publicFiles()
     const operations = load.operations()
-    const verdict = judge(operations, files, !process.env.LOG_URL)
+    const verdict = judge(operations, files, !hostile.cluster.config.logAddress)
     const outputs = judgeOutputs(pipeline.sent(), files)
     failures.push(...outputs.wrong)
     const diverged = hostile.cluster.records().filter(({ msg }) => /DIVERGED|crashed/.test(String(msg)))
