@@ -1,13 +1,14 @@
 /**
- * Reads plain lines as bytes, without making a string or an object. A line is plain if its id needs no escaping, its
- * body has only texts, and no key of the body has a meaning in a public line. Nearly all lines are plain. The functions
+ * Reads plain lines as bytes, without making a string or an object. A line is plain if its id needs no escaping,
+ * and no key of its body has a meaning in a public line. Nearly all lines are plain. The functions
  * here return -1 for any other line, valid or not, and their callers then parse it as JSON.
  */
 
 import { type Hash, hashAscii } from '../../protocol/hash.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Origin } from '../../protocol/replica.ts'
-import { after, type Fixed, fixed, plainUpTo, unescapedUpTo } from './bytes.ts'
+import { after, type Fixed, fixed, plainUpTo } from './bytes.ts'
+import { readValue, tableOf } from './json.ts'
 
 export const POSITION = fixed('{"n":')
 export const CLOCK = fixed('{"clock":')
@@ -74,11 +75,9 @@ function readDigits(view: DataView, start: number): number {
 
 const LINE_END = 0x7d0a
 const COMMA_AND_QUOTE = 0x2c22
-const QUOTE_COLON_QUOTE = 0x223a22
-const QUOTE = 0x22
-const BACKSLASH = 0x5c
+const QUOTE_AND_COLON = 0x223a
 
-/** Reads `,"key":"text"` any number of times, and the end of the line. */
+/** Reads `,"key":value` any number of times, and the end of the line. */
 function readBody(view: DataView, start: number): number {
   const end = view.byteLength
   for (let at = start; at >= 0 && at + 2 <= end; ) {
@@ -88,34 +87,14 @@ function readBody(view: DataView, start: number): number {
     const key = at + 2
     at = key
     while (at < end && IN_KEY[view.getUint8(at)] === 1) at++
-    if (at === key || at + 4 > end || view.getUint32(at) >>> 8 !== QUOTE_COLON_QUOTE) return -1
+    if (at === key || at + 4 > end || view.getUint16(at) !== QUOTE_AND_COLON) return -1
     if (RESERVED[at - key]?.includes(view.getUint16(key))) return -1
-    at = readText(view, at + 3, end)
+    at = readValue(view, at + 2, end)
   }
   return -1
-}
-
-/** Reads a JSON text after its first quote. */
-function readText(view: DataView, start: number, end: number): number {
-  for (let at = unescapedUpTo(view, start, end); at + 2 < end; at = unescapedUpTo(view, at, end)) {
-    const byte = view.getUint8(at)
-    if (byte !== BACKSLASH) return byte === QUOTE ? at + 1 : -1
-    const letter = view.getUint8(at + 1)
-    at += 2
-    if (ESCAPED[letter] === 1) continue
-    if (letter !== 0x75 || at + 4 > end) return -1
-    for (const upTo = at + 4; at < upTo; at++) if (HEX[view.getUint8(at)] === 0) return -1
-  }
-  return -1
-}
-
-function tableOf(pattern: RegExp): Uint8Array {
-  return Uint8Array.from({ length: 256 }, (_, byte) => Number(pattern.test(String.fromCharCode(byte))))
 }
 
 const IN_KEY = tableOf(/\w/)
-const ESCAPED = tableOf(/["\\bfnrt]/)
-const HEX = tableOf(/[\da-f]/)
 
 /** The first two bytes of the keys of public lines, by their length. A key that merely begins alike is not plain. */
 const RESERVED: number[][] = Array.from({ length: 8 }, () => [])

@@ -45,7 +45,10 @@ const dueField = z
     return due ?? 0
   })
   .nullish()
-  .describe('instead of delay_ms: the time before which no worker gets the job, as ms since 1970 or ISO text')
+  .meta({
+    description: 'instead of delay_ms: the time before which no worker gets the job, as ms since 1970 or ISO text',
+    type: ['number', 'string', 'null'],
+  })
 
 /** The fields of a message that is to become a job. */
 export const message = {

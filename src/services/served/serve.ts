@@ -53,7 +53,7 @@ export const serve = orderedService({
   schema: z.object({
     name: checked(checkServedName).describe('the name of the service'),
     summary: optionalText(summaryLength, 'one sentence that says what the service does'),
-    schema: schema.describe('the JSON Schema of its requests'),
+    schema: schema.meta({ description: 'the JSON Schema of its requests', type: ['object', 'null'] }),
     wait_ms: optional(0, waitMs, 'how long to wait for a call'),
     call: z.unknown().optional().describe('the call that is answered'),
     reply: z.unknown().optional().describe('its reply'),

@@ -1,0 +1,74 @@
+/**
+ * Checks JSON as bytes, without making a value. It takes only what servers write, so no white space. Each function
+ * returns where its part ends, or -1 for anything else, valid or not.
+ */
+import { LIMITS } from '../../protocol/limits.ts'
+import { after, fixed, unescapedUpTo } from './bytes.ts'
+
+const QUOTE = 0x22
+const COMMA = 0x2c
+const COLON = 0x3a
+const BACKSLASH = 0x5c
+const [NULL, TRUE, FALSE] = [fixed('null'), fixed('true'), fixed('false')]
+
+/** Something must follow the value. @param levels how deeply it may be nested */
+export function readValue(view: DataView, start: number, end: number, levels: number = LIMITS.depth): number {
+  const byte = start < end ? view.getUint8(start) : 0
+  if (byte === QUOTE) return readText(view, start + 1, end)
+  if (byte === 0x7b || byte === 0x5b) return levels === 0 ? -1 : readItems(view, start + 1, end, byte + 2, levels - 1)
+  if (byte === 0x6e || byte === 0x74 || byte === 0x66)
+    return after(view, start, byte === 0x6e ? NULL : byte === 0x74 ? TRUE : FALSE)
+  return readNumber(view, byte === 0x2d ? start + 1 : start, end)
+}
+
+/** Reads an object or an array after its first bracket. @param closer its last bracket */
+function readItems(view: DataView, start: number, end: number, closer: number, levels: number): number {
+  if (start < end && view.getUint8(start) === closer) return start + 1
+  for (let at = start; at < end; at++) {
+    if (closer === 0x7d) {
+      at = view.getUint8(at) === QUOTE ? readText(view, at + 1, end) : -1
+      if (at < 0 || view.getUint8(at++) !== COLON) return -1
+    }
+    at = readValue(view, at, end, levels)
+    if (at < 0 || at >= end) return -1
+    const next = view.getUint8(at)
+    if (next !== COMMA) return next === closer ? at + 1 : -1
+  }
+  return -1
+}
+
+/** Reads a number after its sign. */
+function readNumber(view: DataView, start: number, end: number): number {
+  let at = start < end && view.getUint8(start) === 0x30 ? start + 1 : readDigits(view, start, end)
+  if (at >= 0 && at < end && view.getUint8(at) === 0x2e) at = readDigits(view, at + 1, end)
+  if (at < 0 || at + 1 >= end || view.getUint8(at) !== 0x65) return at
+  const sign = view.getUint8(at + 1)
+  return readDigits(view, sign === 0x2b || sign === 0x2d ? at + 2 : at + 1, end)
+}
+
+function readDigits(view: DataView, start: number, end: number): number {
+  let at = start
+  while (at < end && (view.getUint8(at) - 0x30) >>> 0 < 10) at++
+  return at === start ? -1 : at
+}
+
+/** Reads a JSON text after its first quote. */
+function readText(view: DataView, start: number, end: number): number {
+  for (let at = unescapedUpTo(view, start, end); at + 2 < end; at = unescapedUpTo(view, at, end)) {
+    const byte = view.getUint8(at)
+    if (byte !== BACKSLASH) return byte === QUOTE ? at + 1 : -1
+    const letter = view.getUint8(at + 1)
+    at += 2
+    if (ESCAPED[letter] === 1) continue
+    if (letter !== 0x75 || at + 4 > end) return -1
+    for (const upTo = at + 4; at < upTo; at++) if (HEX[view.getUint8(at)] === 0) return -1
+  }
+  return -1
+}
+
+export function tableOf(pattern: RegExp): Uint8Array {
+  return Uint8Array.from({ length: 256 }, (_, byte) => Number(pattern.test(String.fromCharCode(byte))))
+}
+
+const ESCAPED = tableOf(/["\\bfnrt]/)
+const HEX = tableOf(/[\da-f]/)
