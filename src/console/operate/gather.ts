@@ -19,9 +19,10 @@ export async function readFrom({ url, state }: Process, path: string, token?: st
     .catch(() => null)
 }
 
-export async function gatherMetrics(processes: Processes): Promise<Measured[]> {
+/** @param isScrape adds the metrics of job queues, which may be thousands */
+export async function gatherMetrics(processes: Processes, isScrape = false): Promise<Measured[]> {
   const read = async (process: Process): Promise<Measured> => {
-    const answer = await readFrom(process, '/metrics.json')
+    const answer = await readFrom(process, isScrape ? '/metrics.json?scrape' : '/metrics.json')
     return { ...process, readings: isMap(answer) ? { ...answer, up: 1 } : { up: 0 } }
   }
   return withRoster(withRef(await Promise.all((await processes.list()).map(read))))

@@ -25,10 +25,12 @@ const RECORDS = z.array(z.looseObject({ level: z.number(), time: z.number(), msg
 
 export function addOperatorRoutes(app: FastifyInstance, processes: Processes): void {
   const gather = shared(() => gatherMetrics(processes))
+  const scrape = shared(async () => {
+    const measured = [...(await gatherMetrics(processes, true)), ...unseenOf(processes)]
+    return toPrometheus(measured.map(({ name, role, readings }) => ({ labels: { process: name, role }, readings })))
+  })
   app.get('/metrics', async (_, reply) => {
-    const measured = [...(await gather()), ...unseenOf(processes)]
-    const all = measured.map(({ name, role, readings }) => ({ labels: { process: name, role }, readings }))
-    const { type, text } = await toPrometheus(all)
+    const { type, text } = await scrape()
     return reply.type(type).send(text)
   })
   app.get('/summary', shared(createSummaries(gather)))

@@ -3,8 +3,8 @@
  * compares the two.
  */
 
-/** A metric with a `label` has one value for each value of the label. */
-export type Metric = { type: 'counter' | 'gauge' | 'histogram'; help: string; label?: string }
+/** A metric with a `label` has one value for each value of the label. An `inner` label divides each of these again. */
+export type Metric = { type: 'counter' | 'gauge' | 'histogram'; help: string; label?: string; inner?: string }
 
 export const METRICS = {
   up: { type: 'gauge', help: '1 if the process answered the console, 0 if not.' },
@@ -47,6 +47,19 @@ export const METRICS = {
   clock_offset_seconds: { type: 'gauge', help: 'How far the corrected clock is ahead of the agreed time.' },
   clock_raw_offset_seconds: { type: 'gauge', help: 'The same for the clock of the machine.' },
   clock_error_seconds: { type: 'gauge', help: 'The largest possible error of both offsets.' },
+
+  jobs: { type: 'gauge', label: 'queue', inner: 'state', help: 'Open jobs of a job queue.' },
+  jobs_limit: { type: 'gauge', label: 'queue', help: 'The most open jobs that a job queue takes, if it has a limit.' },
+  jobs_paused: { type: 'gauge', label: 'queue', help: '1 while a job queue is paused.' },
+  jobs_total: {
+    type: 'counter',
+    label: 'queue',
+    inner: 'outcome',
+    help: 'Done and dropped jobs, and failed attempts.',
+  },
+  job_oldest_seconds: { type: 'gauge', label: 'queue', help: 'How long the oldest job that is due has waited.' },
+  job_entries: { type: 'gauge', help: 'Jobs of all queues that are in memory.' },
+  job_entries_limit: { type: 'gauge', help: 'The number of jobs in memory at which long queues read no further.' },
 } as const satisfies Record<string, Metric>
 
 export type MetricName = keyof typeof METRICS

@@ -7,25 +7,31 @@ import type { Histogram } from './histogram.ts'
 
 type ValueOf<M> = M extends { type: 'histogram' }
   ? Histogram
-  : M extends { label: string }
-    ? Record<string, number>
-    : number
+  : M extends { inner: string }
+    ? Record<string, Record<string, number>>
+    : M extends { label: string }
+      ? Record<string, number>
+      : number
 
 /** The values of metrics at one moment. An unknown value is left out. */
 export type Readings = { [Name in MetricName]?: ValueOf<(typeof METRICS)[Name]> | undefined }
 
-const sources: (() => Readings)[] = []
+/** `isScrape` is false if the readings are for the console's summary, which is made every second. */
+type Source = (isScrape: boolean) => Readings
+
+const sources: Source[] = []
 
 /** Adds a source of metrics, for as long as the process runs. */
-export function measure(source: () => Readings): void {
+export function measure(source: Source): void {
   sources.push(source)
 }
 
 /** Reads all sources. Several may contribute to a metric that has a label. */
-export function readMetrics(): Readings {
+export function readMetrics(isScrape = false): Readings {
   const all: Record<string, unknown> = {}
-  for (const [name, value] of sources.flatMap((source) => Object.entries(source())))
-    all[name] = 'label' in METRICS[name as MetricName] ? Object.assign({}, all[name], value) : value
+  // Object.assign would lose a label `__proto__`.
+  for (const [name, value] of sources.flatMap((source) => Object.entries(source(isScrape))))
+    all[name] = 'label' in METRICS[name as MetricName] ? { ...(all[name] as object), ...(value as object) } : value
   return all
 }
 

@@ -12,19 +12,23 @@ export async function toPrometheus(
 ): Promise<{ type: string; text: string }> {
   // The library is loaded by the first scrape, so that it does not slow down the start of every process.
   const { AggregatorRegistry } = await import('prom-client')
-  const families = Object.entries<Metric>(METRICS).flatMap(([key, { type, help, label }]) => {
+  const families = Object.entries<Metric>(METRICS).flatMap(([key, { type, help, label, inner }]) => {
     const name = `compasso_${key}`
     const values = processes.flatMap(({ labels, readings }): Sample[] => {
       const value = readings[key as MetricName]
       if (value === undefined) return []
-      if (typeof value === 'number') return [{ labels, value }]
-      if (label === undefined) return histogramSamples(name, labels, value as Histogram)
-      return Object.entries(value).map(([kind, one]) => ({ labels: { ...labels, [label]: kind }, value: Number(one) }))
+      if (type === 'histogram') return histogramSamples(name, labels, value as Histogram)
+      return samplesOf(value, labels, label, inner)
     })
     return values.length === 0 ? [] : [{ name, help, type, values, aggregator: 'first' }]
   })
   const registry = AggregatorRegistry.aggregate([families])
   return { type: registry.contentType, text: await registry.metrics() }
+}
+
+function samplesOf(value: number | object, labels: Labels, label?: string, inner?: string): Sample[] {
+  if (label === undefined || typeof value !== 'object') return [{ labels, value: Number(value) }]
+  return Object.entries(value).flatMap(([kind, one]) => samplesOf(one ?? 0, { ...labels, [label]: kind }, inner))
 }
 
 function histogramSamples(name: string, labels: Labels, { counts, sumMs }: Histogram): Sample[] {

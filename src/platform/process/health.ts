@@ -46,9 +46,9 @@ export async function startHealth(
 ): Promise<HealthServer> {
   let ready = false
   let detail: Record<string, unknown> = {}
-  const readings = (): Readings => ({
+  const readings = (isScrape: boolean): Readings => ({
     ...processReadings(),
-    ...readMetrics(),
+    ...readMetrics(isScrape),
     ready: Number(ready),
     lamport_time: clock(),
   })
@@ -56,8 +56,8 @@ export async function startHealth(
     ['/healthz', (response) => sendJson(response, ready ? 200 : 503, { role, ready, ...detail, clock: clock() })],
     ['/trace', sendTrace],
     ['/logs', (response) => sendJson(response, 200, recentLog.read())],
-    ['/metrics', (response) => sendMetrics(response, readings())],
-    ['/metrics.json', (response) => sendJson(response, 200, readings())],
+    ['/metrics', (response) => sendMetrics(response, readings(true))],
+    ['/metrics.json', (response) => sendJson(response, 200, readings(response.req.url!.endsWith('?scrape')))],
   ])
   const server = createServer(async (request, response) => {
     response.setHeader('cache-control', 'no-store').setHeader('x-content-type-options', 'nosniff')

@@ -22,6 +22,7 @@ import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import { createCompletion, type Files, type Known, MissingLines } from './completion.ts'
 import { createLoader } from './loader.ts'
+import { measureQueues } from './metrics.ts'
 
 /** How long a `take` that finds no job waits for the loads of its queue, ms. The broker repeats a slower one. */
 const LOADING_MS = 300
@@ -56,6 +57,7 @@ class NoJob extends Error {}
 export function createDesk({ time, complain }: ServerContext, options: DeskOptions): Desk | null {
   if (options.app.watch === undefined) return null
   const { state, rank, files, intake, position, canWrite } = options
+  measureQueues(state.queues, () => time.agreed())
   const waking = createWaking(rank)
   const completion = createCompletion(files)
   const lookups = createLookups<(upTo: number) => Promise<Data>>(async (complete, upTo) => {

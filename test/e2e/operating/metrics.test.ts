@@ -39,8 +39,47 @@ test('every process serves its metrics, and the console serves every metric of t
     assert.match(response.headers.get('content-type')!, /^text\/plain; version=0\.0\.4/)
     assert.match(await response.text(), /^compasso_memory_bytes \d{7,}$/m, name)
   }
+  await client.call('queue.set', { queue: 'limited', limit: 5 })
   for (const name of Object.keys(METRICS))
     await counted(new RegExp(`^compasso_${name}(_count)?\\{`), Number.NEGATIVE_INFINITY)
+})
+
+test('every server counts the jobs of 1,000 queues, whatever their names, and only for a scrape', async () => {
+  const queue = 'a"b\\c{},é'
+  const names = [queue, '__proto__', ...Array.from({ length: 997 }, (_, index) => `queue-${index}`)]
+  await Promise.all(names.map((name) => client.call('queue.set', { queue: name, limit: 9, lease_ms: 3_600_000 })))
+  for (const delay_ms of [0, 0, 0, 0, 0, 3_600_000])
+    await client.call('enqueue', { channel: queue, payload: null, ...(delay_ms > 0 && { delay_ms }) })
+  const { lease, jobs } = await waitFor(async () => {
+    const taken = await client.call('queue.take', { queue, max: 3 })
+    return taken.jobs.length > 0 && taken
+  }, 'a lease')
+  const failed = [{ n: jobs[1]!.n, error: 'no', final: true }]
+  await client.call('queue.finish', { queue, lease: lease!, done: [{ n: jobs[0]!.n }], failed })
+
+  const label = String.raw`queue="a\"b\\c{},é"`
+  const expected = [1, 2, 3].flatMap((rank) => {
+    const server = `process="server-${rank}",role="server"`
+    return [
+      ...Object.entries({ waiting: 2, leased: 1, delayed: 1, dead: 1 }).map(
+        ([state, count]) => `compasso_jobs{${server},${label},state="${state}"} ${count}`,
+      ),
+      ...Object.entries({ done: 1, failed: 1, dropped: 0 }).map(
+        ([outcome, count]) => `compasso_jobs_total{${server},${label},outcome="${outcome}"} ${count}`,
+      ),
+      `compasso_jobs_limit{${server},queue="__proto__"} 9`,
+      `compasso_jobs_paused{${server},queue="queue-996"} 0`,
+      `compasso_job_entries{${server}} 5`,
+    ]
+  })
+  await waitFor(async () => {
+    const lines = new Set((await (await get('/metrics')).text()).split('\n'))
+    return expected.every((line) => lines.has(line))
+  }, 'all servers to count the jobs')
+  await counted(/^compasso_job_oldest_seconds/, 0.001)
+  const readings = await (await fetch(new URL('/metrics.json', cluster.healthUrl('server-1')))).text()
+  assert.doesNotMatch(readings, /queue-996/)
+  await Promise.all(names.map((name) => client.call('queue.delete', { queue: name })))
 })
 
 test('each request of a batch is counted, and unknown services share one label', async () => {

@@ -23,9 +23,9 @@ export async function readSurface(): Promise<Surface> {
     commands: describeCommand(await createProgram(), 'compasso'),
     routes: http.routes,
     variables: VARIABLE_NAMES,
-    metrics: Object.entries<Metric>(METRICS).flatMap(([name, { type, label }]) => [
+    metrics: Object.entries<Metric>(METRICS).flatMap(([name, { type, label, inner }]) => [
       `compasso_${name} is a ${type}`,
-      ...(label === undefined ? [] : [`compasso_${name} has the label ${label}`]),
+      ...[label, inner].flatMap((one) => (one === undefined ? [] : [`compasso_${name} has the label ${one}`])),
     ]),
   }
 }

@@ -1,0 +1,28 @@
+/** The metrics of job queues. They are made from the state for each scrape, so a job costs nothing extra. */
+import { measure, type Readings } from '../../platform/metrics/measure.ts'
+import type { Queues } from '../../services/queues/types.ts'
+import { type QueueView, viewQueue } from '../../services/queues/view.ts'
+
+let read: (() => Readings) | null = null
+
+/** A later call replaces an earlier one, because the log engine makes a new state whenever it reads its files again. */
+export function measureQueues(all: Queues, now: () => number): void {
+  if (read === null) measure((isScrape) => (isScrape ? read!() : {}))
+  read = () => readingsOf(all, now())
+}
+
+function readingsOf({ byName, entries, sizes }: Queues, now: number): Readings {
+  const views = [...byName.values()].map((queue) => viewQueue(queue, now))
+  const each = <Value>(value: (view: QueueView) => Value, among = views): Record<string, Value> =>
+    Object.fromEntries(among.map((view) => [view.queue, value(view)]))
+  const limited = views.filter(({ limit }) => limit > 0)
+  return {
+    jobs: each(({ waiting, leased, delayed, dead }) => ({ waiting, leased, delayed, dead })),
+    jobs_limit: each(({ limit }) => limit, limited),
+    jobs_paused: each(({ paused }) => Number(paused)),
+    jobs_total: each(({ done, failed, dropped }) => ({ done, failed, dropped })),
+    job_oldest_seconds: each(({ oldest_ms }) => oldest_ms / 1000),
+    job_entries: entries,
+    job_entries_limit: sizes.entries,
+  }
+}
