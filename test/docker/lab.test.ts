@@ -34,7 +34,7 @@ const lessonRests = (): Promise<LessonState> =>
   )
 
 // Between them, the lessons kill, pause and cut off servers, set clocks wrong, and heal all of it.
-test('all ten lessons come to the right result', async () => {
+test('all eleven lessons come to the right result', async () => {
   await consoleAnswers(200)
   const outcomes = [
     /^(ana|bento)$/,
@@ -47,6 +47,7 @@ test('all ten lessons come to the right result', async () => {
     'majority',
     'stay',
     /^\w+ \d$/,
+    'fenced',
   ]
   for (const [index, outcome] of outcomes.entries()) {
     await useLab(cluster, '/lesson', { number: index + 1 })

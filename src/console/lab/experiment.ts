@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { CallError, type Publication } from '../../client/client.ts'
+import { CallError, type Data, type Publication } from '../../client/client.ts'
 import type { Copy, Line, Observation, Said } from '../../protocol/console/lab.ts'
 import { type FaultKind, MAX_FAULT_SECONDS } from '../../protocol/faults.ts'
 import { httpGet } from '../watch/processes.ts'
@@ -14,6 +14,7 @@ const CHANNEL = 'lab'
 const PUBLICATIONS = 'publications.jsonl'
 const POLL_MS = 100
 const FLUSH_MS = 1000
+const TIDYING_MS = 10_000
 /** The limit for each wait. A lesson's faults last longer, so they never heal in the middle of one. */
 const PATIENCE_MS = 40_000
 
@@ -50,7 +51,7 @@ export async function beginExperiment(
     throw new Error(`timed out after ${PATIENCE_MS / 1000} s waiting for ${what}`)
   }
 
-  async function call(service: string, data: Record<string, string>, options: SayOptions = {}) {
+  async function call(service: string, data: Data, options: SayOptions = {}) {
     const { id = `${name}-${++requests}`, deadlineMs = PATIENCE_MS } = options
     const from = performance.now()
     let answer = 'OK'
@@ -109,6 +110,12 @@ export async function beginExperiment(
     until,
     look,
     call,
+    /** Like `call`, but it returns the reply, and a refusal ends the experiment. */
+    ask: (service: string, data: Data): Promise<Data> =>
+      client.call(service, data, { id: `${name}-${++requests}`, deadlineMs: PATIENCE_MS, signal }),
+    /** Sends a request even if the experiment has been ended, and ignores the answer. */
+    tidyUp: (service: string, data: Data): Promise<unknown> =>
+      client.call(service, data, { deadlineMs: TIDYING_MS }).catch(() => {}),
     say,
     follow,
     settle,

@@ -64,8 +64,8 @@ async function follow(files: Files, server: number, name: string, prefix: string
 const sizeOf = (path: string): Promise<number> => stat(path).then(({ size }) => size, ifMissing(0))
 
 function parse(text: string): Line {
-  const { n, id, clock, time, origin, user = '', message, channel } = JSON.parse(text)
-  return { n, id, clock, time, server: serverOf(origin), user, text: message ?? channel }
+  const { n, id, clock, time, origin, worker = '', user = worker, message, channel, op } = JSON.parse(text)
+  return { n, id, clock, time, server: serverOf(origin), user, text: message ?? op ?? channel }
 }
 
 /** 2 for the origin `server-2@5`. */

@@ -24,7 +24,7 @@ export type LessonState = {
   failure: string | null
 }
 
-/** A line of a public file. `server` took the request; `text` is the message, or the name of a new channel. */
+/** A line of a public file. `server` took it; `text` is the message, a new channel's name or a queue's `op`. */
 export type Line = { n: number; id: string; clock: number; time: number; server: number; user: string; text: string }
 /** The lines of an experiment in one server's file. `isUnread`: the server is away, so there may be more. */
 export type Copy = { server: number; lines: Line[]; isUnread?: true }
@@ -55,6 +55,9 @@ export type Observation =
   | { type: 'stranded'; server: number; events: number }
   | { type: 'clocks'; clocks: { server: number; machineMs: number; correctedMs: number }[] }
   | { type: 'symptoms'; sent: number; servers: Symptoms[] }
+  | { type: 'leased'; user: string; job: number; lease: number }
+  | { type: 'asleep' | 'awake'; user: string }
+  | { type: 'finished'; user: string; lease: number; answer: string }
   | { type: 'score'; n: number; byClocks: boolean }
 
 export type ChallengeState = {

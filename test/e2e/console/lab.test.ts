@@ -8,7 +8,7 @@ import type { Browser, Page } from 'playwright-core'
 import { connect } from '../../../src/client/client.ts'
 import type { ChallengeState } from '../../../src/protocol/console/lab.ts'
 import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
-import { areEqual, type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
 import { useLab } from '../../support/lab.ts'
 
 const press = (page: Page, name: string | RegExp) => page.getByRole('button', { name }).press('Enter')
@@ -71,7 +71,19 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
     return `${fault} ${server}`
   }
 
-  const ANSWERS = [lowerStamp, 'ana', 'safe', 'refused', 'once', 'one', 'position', 'majority', 'stay', hiddenFault]
+  const ANSWERS = [
+    lowerStamp,
+    'ana',
+    'safe',
+    'refused',
+    'once',
+    'one',
+    'position',
+    'majority',
+    'stay',
+    hiddenFault,
+    'fenced',
+  ]
   /** Together these lessons show every kind of element. */
   const LOOKED_AT = [2, 10]
 
@@ -109,6 +121,13 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
       if (lesson === 3) {
         await page.locator('.lesson-score .story').getByText('Bravo!').first().waitFor()
         await page.locator('.lesson-score').getByText('Safe after').waitFor()
+      }
+      if (answer === 'fenced') {
+        const seen = await page.locator('.lesson-steps').innerText()
+        assert.match(seen, /Ana says “done”, with lease \d+ → lease_lost\s+Bento says “done”, with lease \d+ → OK/)
+        assert.deepEqual(seen.match(/\w+: finish/g), Array(3).fill('Bento: finish'))
+        const lines = () => linesOf(cluster.publicFiles(), 'server-1', 'queues.jsonl')
+        await waitFor(() => lines().filter(({ op }) => op === 'delete').length === 2, 'both queues to be deleted')
       }
       if (LOOKED_AT.includes(lesson)) await assertAccessible(page)
       await page.getByRole('link', { name: 'Next:' }).press('Enter')

@@ -8,6 +8,7 @@ import { detective } from './detective.ts'
 import type { Lesson } from './lesson.ts'
 import { askTwice, loseTheMajority, splitTheBrain, whatOkMeans } from './majority.ts'
 import { lateListener, oneNameTwoOwners, whoWasFirst } from './order.ts'
+import { pausedWorker } from './workers.ts'
 
 export const LESSONS: readonly Lesson[] = [
   whoWasFirst,
@@ -20,6 +21,7 @@ export const LESSONS: readonly Lesson[] = [
   splitTheBrain,
   clockThatLies,
   detective,
+  pausedWorker,
 ]
 
 export type LessonRun = {

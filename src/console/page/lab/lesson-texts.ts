@@ -233,6 +233,29 @@ const detective = (): LessonText => ({
   ),
 })
 
+const pausedWorker = (): LessonText => ({
+  title: t('The worker who slept', 'O worker que dormiu'),
+  scene: t(
+    'Ana and Bento are workers, and a queue has one job for them. Whoever takes it gets a lease: the job is theirs for two seconds, or longer if they keep asking. Nobody can tell a dead worker from a slow one, so when a lease runs out, the job goes to the next worker.',
+    'Ana e Bento são workers, e uma fila tem uma tarefa para eles. Quem a pega recebe uma reserva: a tarefa é sua por dois segundos, ou mais, se continuar pedindo. Ninguém distingue um worker morto de um lento, então, quando uma reserva expira, a tarefa passa ao próximo.',
+  ),
+  start: t('Call the workers', 'Chamar os workers'),
+  hint: t(
+    'Ana will take the job and then fall silent, like a laptop that is closed. Bento will get the same job. Then Ana wakes up and says “done”, just before Bento does.',
+    'Ana vai pegar a tarefa e se calar, como um notebook que se fecha. Bento vai receber a mesma tarefa. Então Ana acorda e diz “pronto”, pouco antes de Bento.',
+  ),
+  question: t('Whose “done” counts?', 'Qual “pronto” vale?'),
+  choices: {
+    twice: t('Both count: the job is done twice', 'Os dois: a tarefa é concluída duas vezes'),
+    first: t('Ana’s, because it comes first; Bento is refused', 'O de Ana, que chega primeiro; Bento é recusado'),
+    fenced: t('Bento’s; Ana is refused, although she is first', 'O de Bento; Ana é recusada, embora chegue primeiro'),
+  },
+  why: t(
+    'Every lease has a higher number than the one before, and only a job’s newest lease may finish it. This is called fencing. All servers see Bento’s take before Ana’s finish, so all refuse her. The job is done once, but it ran twice: if it sends an e-mail, give the mail service the job’s id, so that it can tell a repeat.',
+    'Cada reserva tem um número maior que o da anterior, e só a reserva mais nova de uma tarefa pode concluí-la. Isso se chama fencing. Todos os servidores veem o take de Bento antes do finish de Ana, e por isso todos a recusam. A tarefa é concluída uma vez, mas rodou duas: se ela envia um e-mail, passe o id da tarefa ao serviço de e-mail, para que ele reconheça a repetição.',
+  ),
+})
+
 export const lessonTexts = (): LessonText[] => [
   whoWasFirst(),
   heardBeforeSaid(),
@@ -244,4 +267,5 @@ export const lessonTexts = (): LessonText[] => [
   splitTheBrain(),
   clockThatLies(),
   detective(),
+  pausedWorker(),
 ]

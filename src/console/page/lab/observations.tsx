@@ -46,6 +46,33 @@ export function Observed({ what }: { what: Observation }) {
           : <b>{number(what.events)}</b>
         </p>
       )
+    case 'leased':
+      return (
+        <p class="event">
+          {capitalised(what.user)}{' '}
+          {t(`takes job ${what.job}, and gets lease`, `pega a tarefa ${what.job} e recebe a reserva`)}{' '}
+          <b>{what.lease}</b>.
+        </p>
+      )
+    case 'asleep':
+      return (
+        <p class="event bad">
+          {capitalised(what.user)} {t('is paused, and the lease runs out.', 'para, e a reserva expira.')}
+        </p>
+      )
+    case 'awake':
+      return (
+        <p class="event">
+          {capitalised(what.user)} {t('wakes up, and has noticed nothing.', 'acorda, sem ter notado nada.')}
+        </p>
+      )
+    case 'finished':
+      return (
+        <p class="event">
+          {capitalised(what.user)} {t('says “done”, with lease', 'diz “pronto”, com a reserva')} {what.lease} →{' '}
+          <b class={what.answer === 'OK' ? 'good' : 'warn'}>{what.answer}</b>
+        </p>
+      )
     case 'stamps':
       return <Stamps {...what} />
     case 'files':
