@@ -14,6 +14,7 @@ import { Differences, Verdict } from './verdict.tsx'
 import { locale, t } from './words.ts'
 
 const Messages = later(async () => (await import('./messages/messages.tsx')).Messages)
+const Queues = later(async () => (await import('./queues/queues.tsx')).Queues)
 const Servers = later(async () => (await import('./servers/servers.tsx')).Servers)
 const Clocks = later(async () => (await import('./clocks/clocks.tsx')).Clocks)
 const History = later(async () => (await import('./history/history.tsx')).History)
@@ -22,6 +23,7 @@ const Lab = later(async () => (await import('./lab/lab.tsx')).Lab)
 const VIEWS = [
   { name: 'now', title: () => t('Now', 'Agora'), View: Now },
   { name: 'messages', title: () => t('Messages', 'Mensagens'), View: Messages },
+  { name: 'queues', title: () => t('Queues', 'Filas'), View: Queues },
   { name: 'servers', title: () => t('Servers', 'Servidores'), View: Servers },
   { name: 'clocks', title: () => t('Clocks', 'Relógios'), View: Clocks },
   { name: 'history', title: () => t('History', 'Histórico'), View: History },

@@ -12,6 +12,10 @@ const MAX_TEXT = 500
 const BLOCK_BYTES = 64 * 1024
 /** No other field is shown: the text of a direct message is in `messages.jsonl`, and may be in `skipped.jsonl`. */
 const SHOWN = ['user', 'channel', 'src', 'dst', 'operation', 'name', 'track', 'skipped'] as const
+const ALSO_SHOWN = new Map<string, readonly ('message' | 'payload' | 'op' | 'queue' | 'worker')[]>([
+  ['publications', ['message', 'payload']],
+  ['queues', ['op', 'queue', 'worker']],
+])
 
 export async function lastLines(files: Files, position: number): Promise<PastLine[]> {
   const lines: PastLine[] = []
@@ -31,7 +35,7 @@ function toLine(log: string, item: Data): PastLine {
     clock: Number(item.clock),
     origin: String(item.origin),
   }
-  for (const field of log === 'publications' ? ([...SHOWN, 'message', 'payload'] as const) : SHOWN) {
+  for (const field of [...SHOWN, ...(ALSO_SHOWN.get(log) ?? [])]) {
     const value = item[field]
     const text = value instanceof Payload ? value.text : value
     if (typeof text === 'string') line[field] = text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT)}…` : text

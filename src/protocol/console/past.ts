@@ -12,7 +12,20 @@ export type PastPlaylist = { user: string; name: string; tracks: string[] }
 /** A line of the public file `log`. Only a publication has its `message`, or its `payload` as JSON. */
 export type PastLine = { n: number; log: string; time: number; clock: number; origin: string } & Partial<
   Record<
-    'user' | 'channel' | 'message' | 'payload' | 'src' | 'dst' | 'operation' | 'name' | 'track' | 'title' | 'skipped',
+    | 'user'
+    | 'channel'
+    | 'message'
+    | 'payload'
+    | 'src'
+    | 'dst'
+    | 'operation'
+    | 'name'
+    | 'track'
+    | 'title'
+    | 'skipped'
+    | 'op'
+    | 'queue'
+    | 'worker',
     string
   >
 >

@@ -187,8 +187,11 @@ suite('with ACCESS=keys', () => {
     assert.deepEqual([cookie?.httpOnly, cookie?.sameSite], [true, 'Strict'])
     const isLive = () => page.evaluate(`import('/page/live.js').then(({ connection }) => connection.value === 'open')`)
     await waitFor(isLive, 'the live stream')
+    await page.getByRole('link', { name: 'Queues' }).click()
+    await page.getByText('There are no queues yet').waitFor()
     await page.getByRole('button', { name: 'Log out rita' }).click()
     await page.getByLabel('Password').waitFor()
+    assert.equal(await page.locator('.queues').count(), 0)
     await waitFor(async () => !(await isLive()), 'the page to close the live stream')
   })
 

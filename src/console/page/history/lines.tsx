@@ -30,7 +30,23 @@ export function Lines({ lines }: { lines: PastLine[] }) {
   )
 }
 
-function sentenceOf({ log, user, channel, src, dst, operation, name, title, skipped }: PastLine): string {
+function sentenceOfQueue({ op, queue, worker = t('a worker', 'um worker') }: PastLine): string | undefined {
+  const sentences: Record<string, string> = {
+    set: t(`the queue ${queue} is set up`, `a fila ${queue} é configurada`),
+    take: t(`${worker} asks for jobs of ${queue}`, `${worker} pede tarefas de ${queue}`),
+    extend: t(`a lease of ${queue} is extended`, `uma reserva de ${queue} é prorrogada`),
+    finish: t(`${worker} reports on jobs of ${queue}`, `${worker} presta contas de tarefas de ${queue}`),
+    retry: t(`jobs of ${queue} are retried`, `tarefas de ${queue} são repetidas`),
+    drop: t(`jobs of ${queue} are dropped`, `tarefas de ${queue} são descartadas`),
+    load: t(`the queue ${queue} reads its backlog`, `a fila ${queue} lê as tarefas acumuladas`),
+    delete: t(`the queue ${queue} is deleted`, `a fila ${queue} é apagada`),
+  }
+  return sentences[op ?? '']
+}
+
+function sentenceOf(line: PastLine): string {
+  const { log, user, channel, src, dst, operation, name, title, skipped } = line
+  const ofPlugin = t('an event of a plug-in', 'um evento de um plug-in')
   switch (log === 'playlists' ? `playlist ${operation}` : log) {
     case 'logins':
       return t(`${user} logs in`, `${user} entra`)
@@ -55,7 +71,12 @@ function sentenceOf({ log, user, channel, src, dst, operation, name, title, skip
       return t(`${user} removes ${title} from ${name}`, `${user} tira ${title} de ${name}`)
     case 'skipped':
       return t(`a request without effect (${skipped})`, `um pedido sem efeito (${skipped})`)
+    case 'queues':
+      return sentenceOfQueue(line) ?? ofPlugin
+    case 'services':
+      if (name === undefined) return ofPlugin
+      return t(`a worker announces the service ${name}`, `um worker anuncia o serviço ${name}`)
     default:
-      return t('an event of a plug-in', 'um evento de um plug-in')
+      return ofPlugin
   }
 }

@@ -236,6 +236,8 @@ function Title({ line, children }: { line: PublicLine; children: ComponentChildr
     channels: t('A new channel', 'Um novo canal'),
     plays: t('A track was played', 'Uma faixa foi tocada'),
     playlists: t('A change to a playlist', 'Uma alteração numa playlist'),
+    queues: t('A change to a queue or its jobs', 'Uma alteração numa fila ou nas suas tarefas'),
+    services: t('A worker announces a service', 'Um worker anuncia um serviço'),
     skipped: t('A request that had no effect', 'Um pedido que não teve efeito'),
   }
   const isSaid = line.message !== undefined

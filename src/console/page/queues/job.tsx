@@ -1,0 +1,110 @@
+/** A job's story. Its payload and result are shown as the JSON text of the files, so no digit is lost. */
+import { useLayoutEffect, useRef } from 'preact/hooks'
+import type { Happening, JobStory } from '../../../services/queues/story.ts'
+import type { QueueView } from '../../../services/queues/view.ts'
+import { call } from '../api.ts'
+import type { Message } from '../messages/composer.tsx'
+import { linkTo } from '../route.ts'
+import { number, t } from '../words.ts'
+import { type Answer, useReading, Warning } from './reading.tsx'
+import { Retry } from './retry.tsx'
+import { outlookOf, stateNamed, timeOf, toneOf } from './words.ts'
+
+type Story = Answer & JobStory & { result?: string }
+type Item = Message & { key?: string; dedupe?: string }
+
+export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: number }) {
+  const heading = useRef<HTMLHeadingElement>(null)
+  useLayoutEffect(() => heading.current!.focus(), [])
+  const reading = useReading<Story>(
+    () => call('queue.job', { queue, n }),
+    [],
+    ({ state }) => state === 'done' || state === 'dropped',
+  )
+  const story = reading.value
+  return (
+    <section class="queue-job" aria-labelledby="job-title">
+      <h2 id="job-title" ref={heading} tabIndex={-1}>
+        {t('Job', 'Tarefa')} {n} {story !== null && <span class={toneOf(story.state)}>{stateNamed(story.state)}</span>}
+      </h2>
+      <Warning of={reading} />
+      {story !== null && (
+        <>
+          <p class="faint">{outlookOf(story)}</p>
+          <div class="row">
+            <Retry
+              queue={queue}
+              jobs={story.state === 'dead' || story.state === 'delayed' ? [n] : []}
+              label={story.state === 'dead' ? t('Retry', 'Repetir') : t('Run now', 'Executar agora')}
+            />
+          </div>
+          <Sent channel={channel} n={n} />
+          {story.result !== undefined && <Text title={t('Result', 'Resultado')} text={story.result} />}
+          <h3>{t('Story', 'História')}</h3>
+          <ol>
+            {story.timestamp !== undefined && (
+              <li>
+                <time>{timeOf(story.timestamp)}</time> {t('added', 'criada')}
+              </li>
+            )}
+            {story.history.map((happening, index) => (
+              <Happened key={index} {...happening} />
+            ))}
+          </ol>
+          <a href={linkTo('now', 'publications', n)}>{t('how did it get here?', 'como chegou aqui?')}</a>
+        </>
+      )}
+    </section>
+  )
+}
+
+/** A job is a message of the queue's channel. One from `publish` may have a text in place of a payload. */
+function Sent({ channel, n }: { channel: string; n: number }) {
+  const reading = useReading<Answer & { items: Item[] }>(
+    () => call('history', { channel, after: n - 1, limit: 1 }),
+    [],
+    ({ items }) => items[0]?.n === n,
+  )
+  const item = reading.value?.items.find((one) => one.n === n)
+  if (item === undefined) return <Warning of={reading} />
+  return (
+    <>
+      {item.payload === undefined ? (
+        <Text title={t('Message', 'Mensagem')} text={item.message} />
+      ) : (
+        <Text title="Payload" text={item.payload} />
+      )}
+      {(['id', 'key', 'dedupe'] as const).map(
+        (field) =>
+          item[field] !== undefined && (
+            <p key={field} class="faint">
+              {field} <code>{item[field]}</code>
+            </p>
+          ),
+      )}
+    </>
+  )
+}
+
+function Text({ title, text }: { title: string; text: string }) {
+  return (
+    <>
+      <h3>{title}</h3>
+      <section tabIndex={0} aria-label={title}>
+        <pre>{text}</pre>
+      </section>
+    </>
+  )
+}
+
+function Happened({ event, attempt, timestamp, worker, error }: Happening) {
+  return (
+    <li>
+      {timestamp !== undefined && <time>{timeOf(timestamp)}</time>}{' '}
+      {attempt !== undefined && `${t('attempt', 'tentativa')} ${number(attempt)}: `}
+      <span class={toneOf(event)}>{stateNamed(event)}</span>
+      {worker !== undefined && <span class="faint"> · {worker}</span>}
+      {event === 'failed' && <pre>{error}</pre>}
+    </li>
+  )
+}

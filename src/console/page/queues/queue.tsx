@@ -1,0 +1,161 @@
+/** One queue: its settings, its open jobs by state, and the job that the address names. */
+import { useState } from 'preact/hooks'
+import type { OpenJob, OpenState, QueueView } from '../../../services/queues/view.ts'
+import { call } from '../api.ts'
+import { linkTo } from '../route.ts'
+import { list, number, t } from '../words.ts'
+import { Job } from './job.tsx'
+import { type Answer, useReading, Warning } from './reading.tsx'
+import { Retry } from './retry.tsx'
+import { ageOf, countOf, OPEN_STATES, outlookOf, stateNamed, statesNamed, timeOf, toneOf } from './words.ts'
+
+const PAGE = 25
+
+export function Queue({ queue, job }: { queue: QueueView; job: number | null }) {
+  const [state, setState] = useState<OpenState | null>(null)
+  return (
+    <>
+      <Facts queue={queue} />
+      <fieldset class="queue-states">
+        <legend class="unseen">{t('Show only jobs in one state', 'Mostrar só as tarefas em um estado')}</legend>
+        {OPEN_STATES.map((one) => (
+          <button
+            key={one}
+            type="button"
+            aria-pressed={one === state}
+            onClick={() => setState(one === state ? null : one)}
+          >
+            <strong class={queue[one] === 0 ? 'faint' : toneOf(one)}>{countOf(queue, one)}</strong> {statesNamed(one)}
+          </button>
+        ))}
+      </fieldset>
+      <div class="queue-parts">
+        {job !== null && <Job key={job} queue={queue} n={job} />}
+        <Jobs key={state} queue={queue.queue} state={state} chosen={job} />
+      </div>
+    </>
+  )
+}
+
+function Facts({ queue }: { queue: QueueView }) {
+  const { channel, workers, oldest_ms, limit } = queue
+  const facts = [
+    [t('channel', 'canal'), <a href={linkTo('messages', 'channel', channel)}>#{channel}</a>],
+    [t('lease', 'reserva'), ageOf(queue.lease_ms)],
+    [t('attempts', 'tentativas'), number(queue.attempts)],
+    ...(limit > 0 ? [[t('limit', 'limite'), number(limit)]] : []),
+    ...(queue.serial ? [[t('order', 'ordem'), t('serial', 'em série')]] : []),
+    [t('done', 'concluídas'), number(queue.done)],
+    [t('failed attempts', 'falhas'), number(queue.failed)],
+    [t('dropped', 'descartadas'), number(queue.dropped)],
+    [t('oldest', 'mais antiga'), oldest_ms === 0 ? '–' : ageOf(oldest_ms)],
+    ['workers', workers.length === 0 ? '–' : list(workers)],
+  ]
+  return (
+    <>
+      {queue.paused && (
+        <p class="notice warn">
+          {t('This queue is paused: workers get no jobs.', 'Esta fila está pausada: os workers não recebem tarefas.')}
+        </p>
+      )}
+      <dl class="queue-facts">
+        {facts.map(([title, value]) => (
+          <div key={title}>
+            <dt>{title}</dt>
+            <dd>{value}</dd>
+          </div>
+        ))}
+      </dl>
+    </>
+  )
+}
+
+function Jobs({ queue, state, chosen }: { queue: string; state: OpenState | null; chosen: number | null }) {
+  /** Where each later page begins that was opened. */
+  const [afters, setAfters] = useState<number[]>([])
+  const after = afters.at(-1)
+  const reading = useReading<Answer & { jobs: OpenJob[]; next: number | null }>(
+    () => call('queue.jobs', { queue, state, after, limit: PAGE }),
+    [after],
+  )
+  const { jobs = [], next = null } = reading.value ?? {}
+  const title = state === null ? t('Open jobs', 'Tarefas abertas') : `${t('Jobs', 'Tarefas')}: ${statesNamed(state)}`
+  const open = (event: SubmitEvent): void => {
+    event.preventDefault()
+    location.assign(linkTo('queues', queue, Number(new FormData(event.target as HTMLFormElement).get('n'))))
+  }
+  const numberLabel = t('Job number', 'Nº da tarefa')
+  return (
+    <section class="queue-jobs" aria-label={title}>
+      <div class="row">
+        <h2>{title}</h2>
+        <form class="row" onSubmit={open}>
+          <input
+            name="n"
+            type="number"
+            min={1}
+            max={1e15 - 1}
+            required
+            aria-label={numberLabel}
+            placeholder={numberLabel}
+          />
+          <button type="submit">{t('Open', 'Abrir')}</button>
+        </form>
+      </div>
+      <Warning of={reading} />
+      {jobs.length > 0 && <JobTable queue={queue} jobs={jobs} chosen={chosen} />}
+      {jobs.length === 0 && reading.problem === null && (
+        <p class="lead">{reading.value === null ? t('Reading…', 'Lendo…') : t('None here.', 'Nenhuma aqui.')}</p>
+      )}
+      <div class="row">
+        {(after !== undefined || next !== null) && (
+          <>
+            <button type="button" disabled={after === undefined} onClick={() => setAfters(afters.slice(0, -1))}>
+              {t('Older', 'Anteriores')}
+            </button>
+            <button type="button" disabled={next === null} onClick={() => setAfters([...afters, next!])}>
+              {t('Newer', 'Seguintes')}
+            </button>
+          </>
+        )}
+        {state === 'dead' && (
+          <Retry queue={queue} jobs={jobs.map(({ n }) => n)} label={t('Retry these jobs', 'Repetir estas tarefas')} />
+        )}
+      </div>
+    </section>
+  )
+}
+
+function JobTable({ queue, jobs, chosen }: { queue: string; jobs: OpenJob[]; chosen: number | null }) {
+  return (
+    <table>
+      <thead>
+        <tr>
+          <th scope="col">{t('job', 'tarefa')}</th>
+          <th scope="col">{t('added', 'criada')}</th>
+          <th scope="col" class="number">
+            {t('attempts', 'tentativas')}
+          </th>
+          <th scope="col">{t('state', 'estado')}</th>
+        </tr>
+      </thead>
+      <tbody>
+        {jobs.map((job) => (
+          <tr key={job.n}>
+            <th scope="row">
+              <a href={linkTo('queues', queue, job.n)} aria-current={job.n === chosen}>
+                {job.n}
+              </a>
+            </th>
+            <td>{timeOf(job.timestamp)}</td>
+            <td class="number">{number(job.attempt)}</td>
+            <td>
+              <span class={toneOf(job.state)}>{stateNamed(job.state)}</span> <span class="faint">{outlookOf(job)}</span>
+              {job.error !== undefined && <code>{job.error}</code>}
+            </td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  )
+}

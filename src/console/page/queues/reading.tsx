@@ -1,0 +1,65 @@
+/** How the view Queues reads: it calls the same services as any client, again and again. */
+import { useState } from 'preact/hooks'
+import type { QueueView } from '../../../services/queues/view.ts'
+import { ApiError, call } from '../api.ts'
+import { usePoll } from '../poll.ts'
+import { capitalised, t } from '../words.ts'
+
+export const POLL_MS = 1500
+
+export type Answer = { stale?: boolean }
+export type Reading<Value> = { value: Value | null; problem: ApiError | null }
+
+/**
+ * Keeps the last value while reading fails, and forgets it when `inputs` change.
+ * @param isFinal whether a value can no longer change
+ */
+export function useReading<Value extends Answer>(
+  read: () => Promise<Value>,
+  inputs: unknown[],
+  isFinal?: (value: Value) => boolean,
+): Reading<Value> {
+  const key = JSON.stringify(inputs)
+  const nothing = { key, value: null, problem: null }
+  const [reading, setReading] = useState<Reading<Value> & { key: string }>(nothing)
+  usePoll(
+    POLL_MS,
+    async (signal) => {
+      const found = await read().catch((error: ApiError) => error)
+      if (signal.aborted) return
+      if (found instanceof Error) {
+        setReading((last) => ({ ...(last.key === key ? last : nothing), problem: found }))
+        return
+      }
+      setReading({ key, value: found, problem: null })
+      return !found.stale && isFinal?.(found) ? 'done' : undefined
+    },
+    [key],
+  )
+  return reading.key === key ? reading : nothing
+}
+
+/** There are at most ten pages. */
+export async function readQueues(): Promise<Answer & { queues: QueueView[] }> {
+  const all = { queues: [] as QueueView[], stale: false }
+  let after: string | null = null
+  do {
+    const page: Answer & { queues?: QueueView[]; next: string | null } = await call('queues', { after })
+    if (!Array.isArray(page.queues))
+      throw new ApiError('unknown_service', t('a plug-in has replaced the queues', 'um plug-in substituiu as filas'))
+    all.queues.push(...page.queues)
+    all.stale ||= page.stale === true
+    after = page.next
+  } while (typeof after === 'string')
+  return all
+}
+
+export function Warning({ of: { value, problem } }: { of: Reading<Answer> }) {
+  if (problem === null && !value?.stale) return null
+  return (
+    <p class="notice warn" role="status">
+      {value !== null && t('This may be out of date. ', 'Isto pode estar desatualizado. ')}
+      {problem !== null && capitalised(problem.message)}
+    </p>
+  )
+}

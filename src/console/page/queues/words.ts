@@ -1,0 +1,61 @@
+/** The words for jobs and their states. */
+import type { Happening, JobStory } from '../../../services/queues/story.ts'
+import type { OpenState, QueueView } from '../../../services/queues/view.ts'
+import { locale, number, t } from '../words.ts'
+
+export const OPEN_STATES: readonly OpenState[] = ['waiting', 'leased', 'delayed', 'dead']
+
+type Named = JobStory['state'] | Happening['event']
+
+export function stateNamed(state: Named): string {
+  const names: Record<Named, string> = {
+    waiting: t('waiting', 'em espera'),
+    leased: t('leased', 'reservada'),
+    delayed: t('delayed', 'adiada'),
+    dead: t('dead', 'morta'),
+    done: t('done', 'concluída'),
+    dropped: t('dropped', 'descartada'),
+    failed: t('failed', 'falhou'),
+    expired: t('the lease ran out', 'a reserva expirou'),
+    released: t('given back', 'devolvida'),
+    retried: t('retried', 'repetida'),
+  }
+  return names[state] ?? state
+}
+
+/** The same for several jobs. */
+export const statesNamed = (state: OpenState): string => stateNamed(state) + (state === 'waiting' ? '' : t('', 's'))
+
+const TONES: Partial<Record<Named, string>> = {
+  leased: 'ask',
+  delayed: 'warn',
+  dead: 'bad',
+  done: 'good',
+  failed: 'bad',
+  expired: 'bad',
+}
+export const toneOf = (state: Named): string => TONES[state] ?? ''
+
+/** A queue that has not read all of its past knows only how many jobs wait at least. */
+export const countOf = (queue: QueueView, state: OpenState): string =>
+  `${state === 'waiting' && !queue.counted ? '≥ ' : ''}${number(queue[state])}`
+
+/** A time from seconds to months. */
+export function ageOf(ms: number): string {
+  const minutes = ms / 60_000
+  if (minutes < 2) return `${number(ms / 1000)} s`
+  if (minutes < 120) return `${number(minutes)} min`
+  return minutes < 48 * 60 ? `${number(minutes / 60)} h` : `${number(minutes / (24 * 60))} d`
+}
+
+export function timeOf(timestamp: number): string {
+  const time = new Date(timestamp)
+  const dateStyle = time.toDateString() === new Date().toDateString() ? undefined : 'medium'
+  return time.toLocaleString(locale(), { hourCycle: 'h23', timeStyle: 'medium', dateStyle })
+}
+
+/** Who has a job and for how long, or when it is due; empty if neither applies. */
+export function outlookOf({ worker, until, due }: Pick<JobStory, 'worker' | 'until' | 'due'>): string {
+  if (until !== undefined) return `${worker === undefined ? '' : `${worker}, `}${t('until', 'até')} ${timeOf(until)}`
+  return due === undefined ? '' : `${t('until', 'até')} ${timeOf(due)}`
+}
