@@ -4,8 +4,8 @@
  */
 import { DEFAULT_OPTIONS, type Options } from '../../src/core/state.ts'
 import type { Sizes } from '../../src/services/queues/types.ts'
-import { withQueues } from '../queues/plan.ts'
 import type { Random } from '../random.ts'
+import { SERVERS, withQueues } from './queues.ts'
 
 /** The kinds of fault that are planned repeatedly. */
 export const PLANNED = [
@@ -22,7 +22,7 @@ export type Weather = {
   moods: number
   /** Whether clients publish in batches, and servers keep those as bytes (batches.ts). */
   batches: boolean
-  /** How much queues keep in memory; null if there are no queues (queues/plan.ts). */
+  /** How much queues keep in memory; null if there are no queues (queues.ts). */
   queues: Sizes | null
   servers: number
   clients: number
@@ -346,7 +346,7 @@ export function drawWeather(seed: number, random: Random, forced?: string, queue
   const make = PROFILES[profile]
   if (make === undefined)
     throw new Error(`there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}`)
-  const servers = random.pick([3, 3, 3, 3, 4, 5, 5, 7])
+  const servers = random.pick(hasQueues ? SERVERS : [3, 3, 3, 3, 4, 5, 5, 7])
   const think = random.pick([10, 60, 200])
   const { slow = 0, ...rest } = make(random)
   const weather = { ...CALM, profile, moods: 0, batches, servers, think, ...rest, ...(isMoody ? MOODS : {}) }

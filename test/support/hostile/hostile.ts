@@ -3,6 +3,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { loadConfig } from '../../../src/platform/config/config.ts'
+import { PORTS } from '../../../src/protocol/ports.ts'
 import { type Cluster, type ProcessName, startCluster } from '../cluster.ts'
 import { ask } from '../keys.ts'
 import { freeOffset } from '../ports.ts'
@@ -21,6 +22,8 @@ export type HostileOptions = {
   /** For some processes, a command in front of Node. */
   prefixes?: Record<ProcessName, string[]>
   env?: Record<string, string>
+  /** The servers' endpoint of a further broker, which the caller runs. No relay is in front of it. */
+  secondBroker?: string | undefined
 }
 
 export type Hostile = {
@@ -61,7 +64,11 @@ export async function startHostile(options: HostileOptions = {}): Promise<Hostil
   const control = createControl(join(directory, 'control'))
   for (const [name, command] of Object.entries(options.prefixes ?? {})) control.prefix(name, command)
   const world = await createWorld(options, { directory, dataDir, servers, names, control, base, portOffset })
-  const env = { ...base, ...control.env, ...world.network?.env }
+  const env: Record<string, string> = { ...base, ...control.env, ...world.network?.env }
+  if (options.secondBroker !== undefined) {
+    const first = env.BROKER_BACK_URL ?? `tcp://127.0.0.1:${PORTS.brokerBack + portOffset}`
+    env.BROKER_BACK_URL = `${first},${options.secondBroker}`
+  }
   const cluster = await startCluster({ servers: count, env, dataDir, portOffset, preload: control.preload })
   world.started({ names, pid: cluster.pid, onRecord: cluster.onRecord })
   const hostile: Hostile = {
@@ -154,6 +161,8 @@ async function whole(cluster: Cluster, names: readonly string[], servers: number
       const ready = await Promise.all(names.map((name) => cluster.isReady(name)))
       missing = names.filter((_, index) => !ready[index])
       if (missing.length > 0) return false
+      // With a log there are no views.
+      if (cluster.config.logAddress) return true
       const status = await ask(cluster.config.refUrl, 'status').catch(() => null)
       const members = (status?.view as { members: unknown[] } | null)?.members.length ?? 0
       if (members !== servers) missing = [`${servers - members} servers in the view`]
