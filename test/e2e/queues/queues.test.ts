@@ -57,6 +57,9 @@ onEachEngine(prepare, () => {
     assert.equal(await codeOf(call('queue.job', { queue: 'emails', n: lease })), 'not_found')
     assert.equal(await codeOf(call('queue.job', { queue: 'emails', n: n + 1000 })), 'not_found')
     assert.deepEqual((await call('queue.take', { queue: 'emails', wait_ms: 50 })).jobs, [])
+    const scrape = async () => (await fetch(new URL('/metrics', cluster.healthUrl('server-1')))).text()
+    const counted = 'compasso_jobs_total{queue="emails",outcome="done"} 1\n'
+    await waitFor(async () => (await scrape()).includes(counted), 'a server to count the job')
   })
 
   test('a repeated request gets the same number and the same lease', async () => {

@@ -21,7 +21,13 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
     [],
     ({ state }) => state === 'done' || state === 'dropped',
   )
+  const sent = useReading<Answer & { items: Item[] }>(
+    () => call('history', { channel, after: n - 1, limit: 1 }),
+    [],
+    ({ items }) => items.length > 0,
+  )
   const story = reading.value
+  const item = sent.value?.items.find((one) => one.n === n)
   return (
     <section class="queue-job" aria-labelledby="job-title">
       <h2 id="job-title" ref={heading} tabIndex={-1}>
@@ -38,13 +44,13 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
               label={story.state === 'dead' ? t('Retry', 'Repetir') : t('Run now', 'Executar agora')}
             />
           </div>
-          <Sent channel={channel} n={n} />
+          {item === undefined ? <Warning of={sent} /> : <Sent item={item} />}
           {story.result !== undefined && <Text title={t('Result', 'Resultado')} text={story.result} />}
           <h3>{t('Story', 'História')}</h3>
           <ol>
-            {story.timestamp !== undefined && (
+            {item !== undefined && (
               <li>
-                <time>{timeOf(story.timestamp)}</time> {t('added', 'criada')}
+                <time>{timeOf(item.timestamp)}</time> {t('added', 'criada')}
               </li>
             )}
             {story.history.map((happening, index) => (
@@ -59,14 +65,7 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
 }
 
 /** A job is a message of the queue's channel. One from `publish` may have a text in place of a payload. */
-function Sent({ channel, n }: { channel: string; n: number }) {
-  const reading = useReading<Answer & { items: Item[] }>(
-    () => call('history', { channel, after: n - 1, limit: 1 }),
-    [],
-    ({ items }) => items[0]?.n === n,
-  )
-  const item = reading.value?.items.find((one) => one.n === n)
-  if (item === undefined) return <Warning of={reading} />
+function Sent({ item }: { item: Item }) {
   return (
     <>
       {item.payload === undefined ? (

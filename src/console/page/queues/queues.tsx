@@ -91,7 +91,7 @@ function Overview({ queues }: { queues: QueueView[] }) {
       <table class="queue-list">
         <thead>
           <tr>
-            <th scope="col">{t('Queue', 'Fila')}</th>
+            <th scope="col">{t('queue', 'fila')}</th>
             {[...OPEN_STATES.map(statesNamed), t('oldest', 'mais antiga')].map((title) => (
               <th key={title} scope="col" class="number">
                 {title}
