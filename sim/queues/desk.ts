@@ -5,7 +5,7 @@ import { refuse } from '../../src/protocol/errors.ts'
 import { type Park, writeWakes } from '../../src/protocol/park.ts'
 import { PUBLICATIONS } from '../../src/services/queues/feed.ts'
 import { findQueue, lacksQueue, QUEUES_LOG } from '../../src/services/queues/fields.ts'
-import { readJob } from '../../src/services/queues/reads.ts'
+import { isGuess, readJob } from '../../src/services/queues/reads.ts'
 import { endStory, type JobStory, tell } from '../../src/services/queues/story.ts'
 import { nextChange, type Taken, take, unusedId } from '../../src/services/queues/take.ts'
 import type { Queue, QueueState } from '../../src/services/queues/types.ts'
@@ -66,7 +66,7 @@ export function createDesk(cluster: Cluster, server: SimServer): Desk {
 
   const replyToJob = (request: ClientRequest, queue: Queue, seen: JobStory, stale: boolean, reply: Reply): void => {
     const { n } = seen
-    const isClosed = seen.timestamp === undefined && seen.state === 'done'
+    const isClosed = isGuess(seen) && seen.state === 'done'
     const isOver = isClosed || seen.state === 'dead' || (!queue.jobs.has(n) && n <= queue.loaded)
     const park = isOver || waitOf(request) === 0 ? undefined : waking.parkJob(queue, n, waitOf(request), agreed())
     const { position } = replica

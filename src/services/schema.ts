@@ -30,6 +30,8 @@ export function checked(check: (value: unknown) => Refusal | null) {
 const issueOf = (input: unknown, code: ErrorCode, message: string) =>
   ({ code: 'custom', input, message, params: { code } }) as const
 
+export const ANY_TYPE = ['object', 'array', 'string', 'number', 'boolean', 'null']
+
 /** A field with a payload. nil is one. A server's intake has made it from the bytes; any other value is encoded. */
 export const payloadField = (field: string, description: string) =>
   z
@@ -41,7 +43,7 @@ export const payloadField = (field: string, description: string) =>
       issues.push(issueOf(value, refusal.code, `${field} ${refusal.description}`))
       return z.NEVER
     })
-    .meta({ description, type: ['object', 'array', 'string', 'number', 'boolean', 'null'] })
+    .meta({ description, type: ANY_TYPE })
 
 function asPayload(value: unknown): Payload | BadPayload {
   if (value instanceof BadPayload) return value

@@ -147,7 +147,7 @@ async function fill(cluster: Cluster, client: Client): Promise<Omit<Known, 'last
   const { hash } = await waitFor(() => linesOf(cluster.publicFiles(), 'server-1', 'passwords.jsonl')[3], 'the hashes')
   // The token of a login would end after a week.
   const token = createTokens(readClusterKey(cluster.config.keysDir)!).make('eva', String(hash), Date.UTC(2200, 0))
-  const ofQueues = await fillQueues(client)
+  const ofQueues = await fillQueues(client, cluster.config.access !== 'keys')
   writes.push(...ofQueues.writes)
   const { reads } = ofQueues
   for (const [service, data] of [...READS, ['history', { ...eva, token }] as const])

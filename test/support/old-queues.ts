@@ -4,7 +4,7 @@ import { type Answered, answer, type Known } from './old-data.ts'
 import { waitFor } from './wait.ts'
 
 /** Only answers that do not depend on the time are kept. */
-export async function fillQueues(client: Client): Promise<Omit<Known, 'last'>> {
+export async function fillQueues(client: Client, mayServe: boolean): Promise<Omit<Known, 'last'>> {
   const writes: Answered[] = []
   const write = async (service: string, data: Data): Promise<number> => {
     writes.push(await answer(client, { service, data, id: `old-queues-${writes.length}` }))
@@ -41,9 +41,11 @@ export async function fillQueues(client: Client): Promise<Omit<Known, 'last'>> {
   await write('queue.retry', { queue, jobs: [retried] })
   await write('queue.set', { queue: 'replay', channel: queue, serial: true })
   await write('queue.finish', { queue: 'replay', lease: await take('replay', 1), done: [{ n: done }] })
-  const serving = client.serve('old.echo', { summary: 'Answers.' }, (request) => request)
-  await serving.ready
-  await serving.stop()
+  if (mayServe) {
+    const serving = client.serve('old.echo', { summary: 'Answers.' }, (request) => request)
+    await serving.ready
+    await serving.stop()
+  }
 
   const reads: Answered[] = []
   const read = async (service: string, data: Data) => reads.push(await answer(client, { service, data }))

@@ -75,7 +75,7 @@ export function createCompletion(files: Files): Completion {
         const anyOf = [{ channel: queue.channel.name }]
         const [item] = (await pageOf({ log: PUBLICATIONS, anyOf, limit: 1, after: n - 1, before: n + 1 }, position))
           .items
-        return item === undefined ? null : { ...story, timestamp: item.timestamp }
+        return item === undefined ? null : story
       }
       const query = { log: QUEUES_LOG, anyOf: [{ queue: queue.name }], job: n, limit: 100, before: null }
       for (let after = is === 'new' ? null : Math.max(n, queue.since); after !== null; ) {

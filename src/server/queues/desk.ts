@@ -8,7 +8,7 @@ import { refuse } from '../../protocol/errors.ts'
 import type { Park } from '../../protocol/park.ts'
 import type { Application } from '../../protocol/service.ts'
 import { findQueue, lacksQueue } from '../../services/queues/fields.ts'
-import { listJobs, noJob, readJob } from '../../services/queues/reads.ts'
+import { isGuess, listJobs, noJob, readJob } from '../../services/queues/reads.ts'
 import type { JobStory } from '../../services/queues/story.ts'
 import { nextChange, type Taken, take, unusedId } from '../../services/queues/take.ts'
 import type { Queue, QueueState } from '../../services/queues/types.ts'
@@ -116,10 +116,9 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
   const replyToJob = (replyTo: ReplyTo, queue: Queue, seen: JobStory, stale: boolean): void => {
     const { n } = seen
     const job = queue.jobs.get(n)
-    const isAbsent = seen.timestamp === undefined
     const known: Known = {
       queue,
-      is: isAbsent ? (seen.state === 'done' ? 'closed' : 'unloaded') : job?.namedAt === 0 ? 'new' : 'named',
+      is: isGuess(seen) ? (seen.state === 'done' ? 'closed' : 'unloaded') : job?.namedAt === 0 ? 'new' : 'named',
     }
     const isOver = known.is === 'closed' || seen.state === 'dead' || (job === undefined && n <= queue.loaded)
     const park = isOver || waitOf(replyTo) === 0 ? undefined : waking.parkJob(queue, n, waitOf(replyTo), time.agreed())

@@ -88,9 +88,15 @@ export const readJob = timedRead({
         ),
       }
     const job = queue.jobs.get(n)
+    const channel = queue.channel.name
     // For a job that is not in memory, only the files can tell whether there is such a job, and how it was closed.
-    const seen =
-      job === undefined ? { n, state: n > queue.loaded ? 'waiting' : 'done', attempt: 0 } : viewJob(queue, job, now)
-    return { data: seen as JobStory }
+    if (job === undefined)
+      return { data: { n, channel, state: n > queue.loaded ? 'waiting' : 'done', attempt: 0 } as JobStory }
+    // A reply has a timestamp of its own.
+    const { timestamp: _, ...seen } = viewJob(queue, job, now)
+    return { data: { ...seen, channel, history: [] } as JobStory }
   },
 })
+
+/** Whether an answer of `queue.job` is about a job that was not in memory. Its state is then only a guess. */
+export const isGuess = (seen: JobStory): boolean => seen.history === undefined

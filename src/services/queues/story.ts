@@ -12,7 +12,7 @@ export type Happening = {
 
 export type JobStory = Omit<OpenJob, 'state' | 'timestamp'> & {
   state: OpenState | 'done' | 'dropped'
-  timestamp?: number
+  channel: string
   result?: unknown
   history: Happening[]
 }

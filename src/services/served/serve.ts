@@ -3,7 +3,7 @@ import { type Data, isDeeper, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { orderedService } from '../../protocol/own-service.ts'
 import { isServedName, RECORDED, SERVE, SERVED_LIMITS, SERVED_NAME_FORM } from '../../protocol/served.ts'
-import { checked, optional, optionalText } from '../schema.ts'
+import { ANY_TYPE, checked, optional, optionalText } from '../schema.ts'
 import { findServed, type ServedState } from './state.ts'
 
 const { names, schemaBytes, schemaDepth, summaryLength, waitMs } = SERVED_LIMITS
@@ -43,6 +43,9 @@ const schema = z
   })
   .optional()
 
+/** A field that the broker checks. */
+const anything = (description: string, type: string[]) => z.unknown().optional().meta({ description, type })
+
 /**
  * Records the name of a worker. The servers get only the first `serve` of a connection, and only if the broker allows
  * it (server/clients/served.ts). The broker reads the fields from `wait_ms` on, and writes the worker's reply.
@@ -55,9 +58,9 @@ export const serve = orderedService({
     summary: optionalText(summaryLength, 'one sentence that says what the service does'),
     schema: schema.meta({ description: 'the JSON Schema of its requests', type: ['object', 'null'] }),
     wait_ms: optional(0, waitMs, 'how long to wait for a call'),
-    call: z.unknown().optional().describe('the call that is answered'),
-    reply: z.unknown().optional().describe('its reply'),
-    error: z.unknown().optional().describe('why it has failed: a text, or code and description'),
+    call: anything('the call that is answered', ['string', 'null']),
+    reply: anything('its reply', ANY_TYPE),
+    error: anything('why it has failed: a text, or code and description', ['string', 'object', 'null']),
     last: z.boolean().nullish().describe('whether the worker takes no further calls'),
   }),
   log: 'services',

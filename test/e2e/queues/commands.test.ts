@@ -37,7 +37,7 @@ test('a job whose worker is killed is done by the next one, and its output is se
   t.after(() => second.child.kill('SIGKILL'))
   await shows(`job emails ${n}`, /is done/)
   const story = await done(`job emails ${n}`)
-  assert.ok(story.startsWith(`job ${n} is done\nresult: ${payload}\n`), story)
+  assert.ok(story.startsWith(`job ${n} is done\npayload: ${payload}\nresult: ${payload}\n`), story)
   assert.match(story, /^1 +expired .*the lease ran out.*\n(.*\n)*\d+ +done .* mail-2$/m)
   assert.equal(await done('enqueue emails --wait', '\ufeff"a"\r\n\r\n[1,\r\n 2]\r\n'), '"a"\n[1,2]')
   await shows('history sent --json', /\[1,2\]/)

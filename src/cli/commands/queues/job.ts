@@ -1,5 +1,6 @@
 /** `compasso job`: shows a job with all its attempts. */
 import { type Command, InvalidArgumentError } from 'commander'
+import type { Data } from '../../../client/client.ts'
 import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import type { JobStory } from '../../../services/queues/story.ts'
@@ -22,7 +23,7 @@ export function readJobNumber(text: string): number {
 export function addJob(program: Command): void {
   program
     .command('job')
-    .description('Show a job: its state, its result and all its attempts.')
+    .description('Show a job: its state, payload and result, and all its attempts.')
     .argument('<queue>')
     .argument('[job]', 'its number', readJobNumber)
     .option('--dedupe <name>', 'instead of a number: the name that its sender gave it')
@@ -33,16 +34,25 @@ export function addJob(program: Command): void {
         throw new Failure("give either a job's number or --dedupe", EXIT.usage)
       return withClient(async (client) => {
         const story = await client.call('queue.job', { queue, n, dedupe })
-        if (json === true) printJson(story)
-        else printStory(story)
+        if (json === true) return printJson(story)
+        const { items } = await client.call('history', {
+          channel: story.channel,
+          after: story.n - 1,
+          before: story.n + 1,
+        })
+        printStory(story, items[0])
       })
     })
 }
 
-function printStory({ n, state, attempt, due, until, worker, result, history }: JobStory): void {
+function printStory(
+  { n, state, attempt, due, until, worker, result, history }: JobStory,
+  item: Data | undefined,
+): void {
   const by = worker === undefined ? '' : ` to ${escapeControls(worker)}`
   const detail = state === 'leased' ? `${by} until ${timeOf(until)}, in attempt ${attempt}` : ''
   print(`job ${n} is ${state}${state === 'delayed' ? ` until ${timeOf(due)}` : detail}`)
+  if (item !== undefined) print(`payload: ${stringify('payload' in item ? item.payload : item.message)}`)
   if (result !== undefined) print(`result: ${stringify(result)}`)
   if (history.length === 0) return
   print('')
