@@ -6,7 +6,8 @@
  * - S2: A snapshot counts only if it is whole, has this version's format and rules, is not ahead of the checkpoint, and
  *   was made from exactly the beginnings of these files. It replaces the last one only when a start would use it. No
  *   failure with a snapshot stops a server.
- * - S3: Making one causes no long step, and no second state in memory.
+ * - S3: Making one causes no long step, and no second state in memory. Only the queues' jobs are copied at once, 80
+ *   bytes for each, so a step is long if hundreds of thousands are delayed or dead.
  */
 import type { FoldFrom } from '../../core/restart/fold.ts'
 import { isWatched } from '../../core/writes/applying.ts'

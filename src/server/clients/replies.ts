@@ -79,6 +79,10 @@ export function answerFound(replyTo: ReplyTo, found: Found | null, stale: boolea
   answer(replyTo, { refusal: TOO_LARGE })
 }
 
+/** Whether the reply is sure to have room for a result, if its other answers are short. */
+export const fits = ({ batch }: ReplyTo, { bytes }: Found): boolean =>
+  batch.found + bytes.length <= LIMITS.frameBytes - 2 * ERROR_BYTES * batch.requests.length
+
 /** Whether the reply has room for further query results. */
 export const hasRoom = ({ batch }: ReplyTo): boolean => batch.found < LIMITS.frameBytes
 

@@ -17,7 +17,7 @@ import { createWaking } from '../../services/queues/waking.ts'
 import { ask } from '../accounts/ask.ts'
 import type { Intake } from '../clients/intake.ts'
 import { createLookups } from '../clients/lookups.ts'
-import { answer, answerFound, type ReplyTo } from '../clients/replies.ts'
+import { answer, answerFound, fits, type ReplyTo } from '../clients/replies.ts'
 import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import { createCompletion, type Files, type Known, MissingLines } from './completion.ts'
@@ -28,6 +28,7 @@ import { measureQueues } from './metrics.ts'
 const LOADING_MS = 300
 
 const BUSY = refuse('unavailable', 'too many requests wait for the files; try again')
+const NO_ROOM = refuse('unavailable', 'the reply to this batch has no room for the jobs; try again')
 const UNREADABLE = refuse('unavailable', 'this server cannot read the lines of the jobs; try again')
 const UNCERTAIN = refuse('unavailable', 'it is not certain whether there is such a job; try again')
 
@@ -81,7 +82,12 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
 
   const complete = (replyTo: ReplyTo, stale: boolean, work: (upTo: number) => Promise<Data>, park?: Park): void => {
     lookups.ask(work, position()).then(
-      (found) => (found === null ? answer(replyTo, { refusal: BUSY }) : answerFound(replyTo, found, stale, park)),
+      (found) => {
+        if (found !== null && fits(replyTo, found)) return answerFound(replyTo, found, stale, park)
+        // The refusal must not be final, because jobs may have been leased.
+        found?.release()
+        answer(replyTo, { refusal: found === null ? BUSY : NO_ROOM })
+      },
       (error: Error) => {
         if (error instanceof NoJob)
           return answer(replyTo, { refusal: stale ? UNCERTAIN : refuse('not_found', error.message) })
@@ -137,6 +143,8 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
       if (!('data' in outcome) || (service !== take.name && service !== readJob.name && service !== listJobs.name))
         return false
       const { data, stale = false } = outcome
+      // A write that reuses the id of another request gets that one's answer.
+      if (service === take.name && !Array.isArray(data.jobs)) return false
       const name = request!.data.queue as string
       const queue = findQueue(state, name)
       if (service === take.name) replyToTake(replyTo, queue, data as Taken)

@@ -83,7 +83,7 @@ export const finish = orderedService({
     const body = bodyOf(request, queue, occasion.now)
     const followUps = followUpsOf(request, state, occasion)
     if ('code' in followUps) return { refusal: followUps }
-    let bytes = 0
+    let bytes = ID_BYTES
     for (const one of [body, ...followUps.map(({ body }) => body)])
       bytes += HEAD_BYTES + Buffer.byteLength(stringify(one))
     if (bytes <= LIMITS.chainBytes) return { body, followUps }
@@ -98,6 +98,8 @@ export const finish = orderedService({
 
 /** The size of a follow-up's line before its body. */
 const HEAD_BYTES = 128
+/** What a client's id and a position may add to the first line. */
+const ID_BYTES = 256
 
 /** The line also says who worked on the jobs, and in which attempt, because a `take` names none. */
 function bodyOf({ lease, done, failed, released }: Request, queue: Queue, now: number): Data {

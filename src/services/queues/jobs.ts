@@ -19,6 +19,7 @@ import {
 
 const LONGEST_BACKOFF_MS = 3_600_000
 const MAX_WORKERS = 32
+const SPARE_NUMBERS = 1000
 
 const byNumber = (): number => 0
 const byDue = (job: Job): number => job.due
@@ -30,6 +31,7 @@ export function addQueue(all: Queues, name: string, channel: Channel, settings: 
     channel,
     settings,
     jobs: new Map(),
+    numbers: [],
     ready: new Heap<Job>(byNumber),
     timers: new Heap(byDue),
     lastOfKey: new Map(),
@@ -66,6 +68,8 @@ export function addJob(all: Queues, queue: Queue, { n, bytes, time, key, due }: 
   }
   if (before !== null) before.after = job
   if (key !== 0) queue.lastOfKey.set(key, job)
+  if (queue.numbers.length > 2 * queue.jobs.size + SPARE_NUMBERS) queue.numbers = [...queue.jobs.keys()]
+  queue.numbers.push(n)
   queue.jobs.set(n, job)
   all.entries++
   return job

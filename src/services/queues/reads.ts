@@ -32,7 +32,17 @@ export const listQueues = timedRead({
 })
 
 /** A page that has looked at so many jobs ends early, with `next`. */
-const MOST_LOOKS = 100_000
+const MOST_LOOKS = 25_000
+
+function indexAfter(numbers: readonly number[], after: number): number {
+  let [low, high] = [0, numbers.length]
+  while (low < high) {
+    const middle = (low + high) >> 1
+    if (numbers[middle]! <= after) low = middle + 1
+    else high = middle
+  }
+  return low
+}
 
 export const listJobs = timedRead({
   name: 'queue.jobs',
@@ -48,15 +58,15 @@ export const listJobs = timedRead({
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
     const jobs: OpenJob[] = []
-    let [looks, last] = [0, request.after ?? 0]
-    for (const job of queue.jobs.values()) {
-      if (job.n <= last) continue
-      const seen = viewJob(queue, job, now)
-      const isWanted = request.state == null || seen.state === request.state
-      if (++looks > MOST_LOOKS || (isWanted && jobs.length === pageSize(request.limit)))
-        return { data: { jobs, next: last as number | null } }
+    const { numbers } = queue
+    const first = indexAfter(numbers, request.after ?? 0)
+    for (let at = first; at < numbers.length; at++) {
+      const job = queue.jobs.get(numbers[at]!)
+      const seen = job && viewJob(queue, job, now)
+      const isWanted = seen !== undefined && (request.state == null || seen.state === request.state)
+      if (at - first === MOST_LOOKS || (isWanted && jobs.length === pageSize(request.limit)))
+        return { data: { jobs, next: numbers[at - 1] as number | null } }
       if (isWanted) jobs.push(seen)
-      last = job.n
     }
     return { data: { jobs, next: null } }
   },

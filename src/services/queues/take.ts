@@ -90,7 +90,7 @@ export function nextChange(queue: Queue): number {
   const deadline = queue.deadlines.first?.until ?? never
   if (!queue.settings.serial) return queue.ready.size > 0 ? 0 : Math.min(deadline, queue.timers.first?.due ?? never)
   const first = queue.jobs.values().next().value
-  return first !== undefined && isWaiting(first) ? Math.min(deadline, first.due) : deadline
+  return queue.leased === 0 && first !== undefined && isWaiting(first) ? Math.min(deadline, first.due) : deadline
 }
 
 export function applyTake({ n, now, body }: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {
@@ -133,9 +133,13 @@ function endLeases(queue: Queue, now: number): void {
 /** The oldest jobs that are due and first of their key. The caller moves each away before it asks for the next. */
 function* freeJobs({ sizes }: Queues, queue: Queue, now: number): Generator<Job> {
   const { ready, timers } = queue
-  for (;;) {
-    while (ready.size < sizes.ready && timers.first !== undefined && timers.first.due <= now)
+  // A million jobs may come due at once, so only some become ready at a time.
+  const promote = (): void => {
+    for (let left = sizes.load; left > 0 && timers.first !== undefined && timers.first.due <= now; left--)
       move(queue, timers.first, READY)
+  }
+  for (promote(); ; ) {
+    if (ready.size === 0) promote()
     const job = ready.first
     if (job === undefined) return
     // Q6: a clock that was ahead may have made it ready.
@@ -144,8 +148,9 @@ function* freeJobs({ sizes }: Queues, queue: Queue, now: number): Generator<Job>
   }
 }
 
-/** The first jobs of a serial queue, up to one that is not free. */
+/** The first jobs of a serial queue, up to one that is not free. It has one lease at a time. */
 function* freeRun(queue: Queue, now: number): Generator<Job> {
+  if (queue.leased > 0) return
   for (const job of queue.jobs.values()) {
     if (!isWaiting(job) || job.due > now) return
     yield job

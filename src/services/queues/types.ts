@@ -73,6 +73,8 @@ export type Queue = Counts & {
   settings: Settings
   /** The open jobs up to `loaded`, in the order of their numbers. */
   jobs: Map<number, Job>
+  /** Their numbers, for pages. Some of them are closed already. */
+  numbers: number[]
   ready: Heap<Job>
   timers: Heap<Job>
   /** The last open job of each key. */

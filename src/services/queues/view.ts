@@ -47,7 +47,18 @@ export type QueueView = Settings &
     counted: boolean
   }
 
+/** A view takes long if very many timers have run out, so the reads of one step share it. */
+const lastViews = new WeakMap<Queue, { now: number; stirredAt: number; view: QueueView }>()
+
 export function viewQueue(queue: Queue, now: number): QueueView {
+  const last = lastViews.get(queue)
+  if (last?.now === now && last.stirredAt === queue.stirredAt) return last.view
+  const view = makeView(queue, now)
+  lastViews.set(queue, { now, stirredAt: queue.stirredAt, view })
+  return view
+}
+
+function makeView(queue: Queue, now: number): QueueView {
   const counts = { waiting: 0, delayed: queue.timers.size, leased: queue.leased, dead: queue.dead }
   queue.timers.upTo(now, () => counts.delayed--)
   queue.deadlines.upTo(now, (lease) => {

@@ -1,7 +1,9 @@
 /** Queues as a program meets them, on each engine. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
+import { Request } from 'zeromq'
 import { connect } from '../../../src/client/client.ts'
+import { encode } from '../../../src/protocol/codec.ts'
 import { type Cluster, linesOf, waitFor } from '../../support/cluster.ts'
 import { onEachEngine } from '../../support/engines.ts'
 import { assertSettled } from '../../support/history.ts'
@@ -74,6 +76,26 @@ onEachEngine(prepare, () => {
     const first = await taken()
     assert.deepEqual(first[1], ['again-1'])
     assert.deepEqual(await taken(), first)
+  })
+
+  test('requests that share an id, and takes that do not fit into one reply, do no harm', async () => {
+    const queue = 'odd'
+    await call('queue.set', { queue, lease_ms: 600_000 })
+    const starts = () => ['server-1', 'server-2', 'server-3'].map((name) => cluster.starts(name))
+    const before = starts()
+    const socket = new Request({ receiveTimeout: 60_000, linger: 0 })
+    socket.connect(cluster.config.brokerUrls[0]!)
+    const taking = { service: 'queue.take', id: 'shared', data: { queue } }
+    await socket.send(encode([{ service: 'enqueue', id: 'shared', data: { channel: queue, payload: 0 } }, taking]))
+    await socket.receive().finally(() => socket.close())
+    await take(queue)
+    for (let i = 0; i < 5; i++) await call('enqueue', { channel: queue, payload: 'x'.repeat(250_000) })
+    const leases = await Promise.all([1, 2, 3, 4, 5].map(() => call('queue.take', { queue })))
+    assert.deepEqual(
+      leases.map(({ jobs }) => jobs[0].attempt),
+      [1, 1, 1, 1, 1],
+    )
+    assert.deepEqual(starts(), before)
   })
 
   test('a worker whose job was taken again is refused, and its follow-ups are not sent', async () => {

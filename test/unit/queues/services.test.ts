@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { EVENTS_BYTES } from '../../../src/core/writes/repair.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { createApplication, NO_HOST } from '../../../src/services/index.ts'
 import type { Kit } from '../../../src/services/kit.ts'
@@ -97,6 +98,54 @@ test('a delayed job is refused when the queues keep as many jobs as they can', (
   for (let i = 0; i < 3; i++) add({ delay_ms: 1000 })
   assert.equal(bench.call('enqueue', { channel: queue, payload: 1, delay_ms: 1000 }).code, 'full')
   assert.ok(add() > 0)
+})
+
+test('a job that comes due is handed out although the queue is always well stocked', () => {
+  const { bench, add, take } = withQueue({}, { ready: 10 })
+  const n = add({ delay_ms: 1000 })
+  for (let i = 0; i < 20; i++) add()
+  bench.now += 1000
+  assert.deepEqual(take(1).numbers, [n])
+})
+
+test('a serial queue has one lease at a time', () => {
+  const { add, take, finish } = withQueue({ serial: true, backoff_ms: 0 })
+  const [a, b] = [add(), add()]
+  const { lease } = take()
+  finish(lease, { failed: [{ n: a, error: 'no' }] })
+  assert.deepEqual(take().numbers, [])
+  finish(lease, { released: [b] })
+  assert.deepEqual(take().numbers, [a, b])
+})
+
+test('pages list every open job once, however many were closed between them', () => {
+  const { bench, add } = withQueue()
+  const open: number[] = []
+  for (let i = 0; i < 4000; i++) {
+    const n = add()
+    if (i % 16 === 0) open.push(n)
+    else bench.call('queue.drop', { queue, jobs: [n] })
+  }
+  const listed: number[] = []
+  for (let after = 0; after !== null; ) {
+    const { jobs, next } = bench.call('queue.jobs', { queue, after })
+    listed.push(...jobs.map(({ n }: { n: number }) => n))
+    after = next
+  }
+  assert.deepEqual(listed, open)
+})
+
+test('the largest finish has a line that other servers take, whatever its id', () => {
+  const { bench, add, take, finish } = withQueue()
+  const numbers = [add(), add(), add()]
+  const { lease } = take()
+  const sized = (last: number) => numbers.map((n, index) => ({ n, result: 'x'.repeat(index < 2 ? 250_000 : last) }))
+  let last = 24_300
+  while (finish(lease, { done: sized(last) }).code === 'too_large') last -= 10
+  const body = bench.lines.at(-1)!.replace(/^.*?,"op"/, ',"op"')
+  const most = Number.MAX_SAFE_INTEGER
+  const head = { clock: most, origin: `server-9999@${most}`, seq: most, id: '世'.repeat(64), time: START }
+  assert.ok(last < 24_300 && Buffer.byteLength(JSON.stringify(head) + body) <= EVENTS_BYTES)
 })
 
 test('a queue can become serial and parallel again', () => {

@@ -30,8 +30,8 @@ test('the decisions of the services match the digests recorded for RULES', () =>
     idLength: 64,
     pluginEventBytes: 131_072,
     window: 1_000_000,
-    requests: '9bf5a235ddc60920',
-    effects: '9bdcbb52431a2489',
+    requests: '689bb5357baeaae4',
+    effects: '51dd030515c06833',
   }
   assert.deepEqual(rules, known, 'the rules have changed: raise RULES in src/services/index.ts, and note them here')
 })
