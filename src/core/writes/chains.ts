@@ -2,8 +2,8 @@
  * Chains: an event with follow-ups, which are events of their own and have an effect exactly if the first one has.
  *
  * - C1. A server makes all events of a chain in one step, so they have consecutive seqs.
- * - C2. The id of a follow-up consists of the hash of the first event's id and an index. So if two servers make the same
- *   chain, each follow-up counts once. It has an effect only if the id window has success for that hash.
+ * - C2. The id of a follow-up consists of the hash of the first event's id and an index. So if two servers make the
+ *   same chain, each follow-up counts once. It has an effect only if the id window has success for that hash.
  * - C3. No message, journal record or batch of a log ends inside a chain. So whoever has its first event on disk has
  *   all of them, and no seal (R6) cuts it.
  */

@@ -1,6 +1,6 @@
 /**
- * The last names that senders gave their jobs, each with the job's number. The names are hashes in a ring. Each links to
- * the previous one of its bucket, so nothing has to be removed: a search ends where the ring has been overwritten.
+ * The last names that senders gave their jobs, each with the job's number. The names are hashes in a ring. Each links
+ * to the previous one of its bucket, so nothing has to be removed: a search ends where the ring has been overwritten.
  */
 const BUCKETS = 1 << 18
 

@@ -37,7 +37,7 @@ export const watch: Watch<QueueState> = {
   apply: (line, { queues }) => takeMessage(queues, line),
 }
 
-/** Only `enqueue` writes `dedupe` and `limited`. Other messages were answered before they came here, so they all count. */
+/** Only `enqueue` writes `dedupe` and `limited`. Other messages may have been answered `OK`, so they all count. */
 function takeMessage(all: Queues, { n, rank, time, bytes, fields }: WatchedLine): ErrorCode | null {
   const channel = all.channels.get(fields.channel as string)
   if (channel === undefined) return null

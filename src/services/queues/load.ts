@@ -1,4 +1,4 @@
-/** A queue that has fallen behind its channel's tail gets its messages from events that a server makes from its files. */
+/** A queue that has fallen behind its channel's tail gets its messages from events, made from a server's files. */
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'

@@ -1,4 +1,4 @@
-/** What people and programs see of a queue. A lease that has run out counts as ended, although no `take` has ended it. */
+/** What clients see of a queue. A lease that has run out counts as ended, although no `take` has ended it. */
 import { openJobs } from './feed.ts'
 import { backoffOf, hasAttempts, heldBy, isWaiting } from './jobs.ts'
 import { DEAD, EXPIRED, type Job, LEASED, type Queue, type Settings, TIMED } from './types.ts'

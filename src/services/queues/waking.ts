@@ -4,7 +4,7 @@ import { stockOf } from './feed.ts'
 import { nextChange } from './take.ts'
 import { DEAD, type Queue, type Queues } from './types.ts'
 
-/** A broker asks again after a second at the latest, so a job that nobody has asked for in this time has no waiter, ms. */
+/** A broker asks again within a second, so a job that nobody has asked for in this time has no waiter, ms. */
 const AWAITED_MS = 2500
 const MAX_AWAITED = 20_000
 
@@ -72,7 +72,7 @@ export function createWaking(rank: number): Waking {
 /** How soon a timer must end, so that a broker may not ask again in time by itself, ms. */
 const SOON_MS = 1000
 
-/** Whether a job is free now, or so soon that a parked `take` must learn of it. A lease that was just made is no news. */
+/** Whether a job is free now, or so soon that a parked `take` must learn of it. A new lease is no news. */
 function isNews(queue: Queue, now: number): boolean {
   const next = nextChange(queue)
   return next <= now || (next < now + SOON_MS && next !== queue.deadlines.first?.until)

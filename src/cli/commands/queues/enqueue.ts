@@ -24,8 +24,8 @@ type Options = {
 }
 
 const HELP = `
-It prints the job's number once the job is on the disks of a majority of the servers. The payload is JSON, so a text needs
-its own quotes. Without a payload, each JSON value on standard input is a job.
+It prints the job's number once the job is on the disks of a majority of the servers. The payload is JSON, so a text
+needs its own quotes. Without a payload, each JSON value on standard input is a job.
 
 Examples:
   ./compasso enqueue emails '{"to": "ana@example.com"}'

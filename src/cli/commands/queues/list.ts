@@ -7,8 +7,8 @@ import { withClient } from '../../cluster/session.ts'
 import { printJson, printTable, say } from '../../terminal/output.ts'
 
 const HELP = `
-"delayed" jobs wait for their time, also after a failure. "dead" jobs have used up their attempts, and stay until you retry
-or drop them. "oldest" is how long the next job has waited for a worker.
+"delayed" jobs wait for their time, also after a failure. "dead" jobs have used up their attempts, and stay until you
+retry or drop them. "oldest" is how long the next job has waited for a worker.
 
 Examples:
   ./compasso queues

@@ -19,7 +19,8 @@ const FINAL = 65
 const HELP = `
 The command gets the job's payload as one line of JSON on its standard input, and COMPASSO_JOB, COMPASSO_ATTEMPT,
 COMPASSO_ID, COMPASSO_KEY and COMPASSO_LEASE in its environment. Its standard output is stored as the result.
-If its exit code is not 0, the job is tried again later; with ${FINAL}, it is dead at once. It may take as long as it needs.
+If its exit code is not 0, the job is tried again later; with ${FINAL}, it is dead at once.
+It may take as long as it needs.
 After Ctrl-C, running jobs are finished; a second Ctrl-C gives them back.
 Start it several times, on any machine, to share the load. See docs/queues.md.
 
