@@ -32,6 +32,8 @@ export class ChildError extends Error {
   }
 }
 
+export class TooMuchOutput extends ChildError {}
+
 /** @throws {Failure} if the program cannot be run, so that a typing error does not fail every call or job */
 export function requireProgram([program = '']: readonly string[]): void {
   // Windows also tries extensions.
@@ -103,7 +105,7 @@ export function runChild(
     child.on('close', (code, killedBy) => {
       clearTimeout(killer)
       signal.removeEventListener('abort', end)
-      if (size > LIMITS.frameBytes) return reject(new ChildError(`${program} printed more than 1 MiB`))
+      if (size > LIMITS.frameBytes) return reject(new TooMuchOutput(`${program} printed more than 1 MiB`))
       if (code === 0) return resolve(readOutput(Buffer.concat(output)))
       const said = tail.toString().trimEnd().split('\n').at(-1)!.trim()
       const how = code === null ? `was ended by ${killedBy}` : `ended with exit code ${code}`

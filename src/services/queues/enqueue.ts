@@ -6,20 +6,26 @@ import { orderedService } from '../../protocol/own-service.ts'
 import { publicationOf } from '../publication.ts'
 import { name, optionalText } from '../schema.ts'
 import { findDedupe, isAtLimit, PUBLICATIONS } from './feed.ts'
-import { dueOf, message } from './fields.ts'
+import { dueOf, message, omissible } from './fields.ts'
 import { describeFull } from './full.ts'
-import type { QueueState } from './types.ts'
+import type { QueueState, Queues } from './types.ts'
 
 const schema = z.object({
   ...message,
   dedupe: optionalText(LIMITS.keyLength, "the sender's name for the job; a second one with this name is refused"),
-  user: name('user', 'the user who sends it').nullish(),
+  user: omissible(name('user', 'the user who sends it')),
 })
 
 function describe(code: ErrorCode, { channel, dedupe }: z.output<typeof schema>): string {
   if (code === 'full') return describeFull(channel)
   if (code === 'already_exists') return `channel ${quote(channel)} has a job with the dedupe ${quote(dedupe)} already`
   return code === 'not_found' ? `channel ${quote(channel)} has no queue; queue.set makes one` : code
+}
+
+function noQueueOn(channel: string, queues: Queues): string {
+  const other = queues.byName.get(channel)?.channel.name
+  const advice = other === undefined ? 'queue.set makes one' : `the queue with this name reads channel ${quote(other)}`
+  return `channel ${quote(channel)} has no queue; ${advice}`
 }
 
 const NO_ROOM = refuse('full', 'the queues keep as many jobs in memory as they can; delayed ones must wait')
@@ -36,7 +42,7 @@ export const enqueue = orderedService({
     const due = dueOf(request, now)
     if (typeof due === 'object') return { refusal: due }
     const channel = queues.channels.get(request.channel) ?? queues.channels.get(channels.find(request.channel) ?? '')
-    if (channel === undefined) return refused('not_found')
+    if (channel === undefined) return { refusal: refuse('not_found', noQueueOn(request.channel, queues)) }
     if (dedupe != null && findDedupe(queues, channel.name, dedupe) !== 0) return refused('already_exists')
     const limited = channel.queues.some(({ settings }) => settings.limit > 0) || undefined
     if (limited && channel.queues.some(isAtLimit)) return refused('full')

@@ -4,6 +4,7 @@ import { readTimestamp } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { name, optional, optionalText, payloadField, shown, whole } from '../schema.ts'
+import { unknownField } from './strict.ts'
 import type { Queue, QueueState } from './types.ts'
 
 export const QUEUES_LOG = 'queues'
@@ -35,7 +36,15 @@ export const listOf = <Item extends z.ZodType>(item: Item, description: string) 
     .describe(description) as unknown as z.ZodType<z.output<Item>[], z.input<Item>[]>
 
 export const mapOf = <Shape extends z.ZodRawShape>(shape: Shape) =>
-  z.object(shape, { error: ({ input }) => `must be a map {${Object.keys(shape).join(', ')}}, got ${shown(input)}` })
+  z.strictObject(shape, {
+    error: (issue) =>
+      issue.code === 'unrecognized_keys'
+        ? unknownField(issue.keys[0]!, Object.keys(shape))
+        : `must be a map {${Object.keys(shape).join(', ')}}, got ${shown(issue.input)}`,
+  })
+
+/** A field that may be missing or nil, with its description. */
+export const omissible = <Field extends z.ZodType>(field: Field) => field.nullish().describe(field.description!)
 
 const dueField = z
   .unknown()

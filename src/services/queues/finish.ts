@@ -21,6 +21,7 @@ import {
   mapOf,
   message,
   noQueue,
+  omissible,
   QUEUES_LOG,
   queueField,
 } from './fields.ts'
@@ -35,21 +36,22 @@ const error = z
 const fields = z.object({
   queue: queueField,
   lease: leaseField,
-  done: listOf(
-    mapOf({ n: jobField, result: payloadField('result', 'any value').optional() }),
-    'the jobs that are done',
-  ).nullish(),
-  failed: listOf(
-    mapOf({
-      n: jobField,
-      error,
-      delay_ms: delayField("the pause before the next attempt, ms; by default the queue's back-off"),
-      final: flag('whether the job is dead at once'),
-    }),
-    'the jobs that have failed',
-  ).nullish(),
-  released: listOf(jobField, 'the jobs to give back without using up an attempt').nullish(),
-  send: listOf(mapOf(message), 'messages that are published exactly if this request counts').nullish(),
+  done: omissible(
+    listOf(mapOf({ n: jobField, result: payloadField('result', 'any value').optional() }), 'the jobs that are done'),
+  ),
+  failed: omissible(
+    listOf(
+      mapOf({
+        n: jobField,
+        error,
+        delay_ms: delayField("the pause before the next attempt, ms; by default the queue's back-off"),
+        final: flag('whether the job is dead at once'),
+      }),
+      'the jobs that have failed',
+    ),
+  ),
+  released: omissible(listOf(jobField, 'the jobs to give back without using up an attempt')),
+  send: omissible(listOf(mapOf(message), 'messages that are published exactly if this request counts')),
 })
 
 type Request = z.output<typeof fields>

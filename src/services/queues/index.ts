@@ -10,14 +10,15 @@ import { applyLoad, load } from './load.ts'
 import { applyDelete, applyDrop, applyRetry, deleteQueue, drop, retry } from './manage.ts'
 import { listJobs, listQueues, readJob } from './reads.ts'
 import { applySet, setQueue } from './set.ts'
+import { strict } from './strict.ts'
 import { applyExtend, applyTake, extend, take } from './take.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
 export const QUEUE_SERVICES = [
-  setQueue,
-  enqueue,
-  take,
-  finish,
+  strict(setQueue),
+  strict(enqueue),
+  strict(take),
+  strict(finish),
   extend,
   readJob,
   listQueues,

@@ -5,7 +5,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { timedRead } from '../../protocol/own-service.ts'
 import { name, oneOf, optional, optionalText } from '../schema.ts'
 import { findDedupe } from './feed.ts'
-import { findQueue, jobField, lacksQueue, queueField, waitField } from './fields.ts'
+import { findQueue, jobField, lacksQueue, omissible, queueField, waitField } from './fields.ts'
 import type { JobStory } from './story.ts'
 import type { QueueState } from './types.ts'
 import { OPEN_STATES, type OpenJob, viewJob, viewQueue } from './view.ts'
@@ -21,7 +21,7 @@ export const listQueues = timedRead({
   summary: 'The queues, with their settings and the numbers of their jobs, in pages.',
   schema: z.object({
     limit: limitField('queues'),
-    after: name('after', 'the value of `next` in the previous page').nullish(),
+    after: omissible(name('after', 'the value of `next` in the previous page')),
   }),
   read({ limit, after }, { queues: all }: QueueState, now) {
     const names = [...all.byName.keys()].filter((one) => after == null || one > after).sort()
@@ -81,7 +81,7 @@ export const readJob = timedRead({
   schema: z
     .object({
       queue: queueField,
-      n: jobField.nullish(),
+      n: omissible(jobField),
       dedupe: optionalText(LIMITS.keyLength, "instead of n: the sender's name for the job"),
       wait_ms: waitField('until the job is done, dead or dropped'),
     })

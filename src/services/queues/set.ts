@@ -6,7 +6,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { orderedService } from '../../protocol/own-service.ts'
 import { markOf } from '../look-alikes.ts'
 import { name, optional, shown } from '../schema.ts'
-import { findQueue, flag, QUEUES_LOG, queueField } from './fields.ts'
+import { findQueue, flag, omissible, QUEUES_LOG, queueField } from './fields.ts'
 import { addQueue, isWaiting, letWait } from './jobs.ts'
 import type { Queue, QueueEvent, QueueState, Settings } from './types.ts'
 
@@ -14,7 +14,7 @@ const DEFAULTS: Settings = { lease_ms: 30_000, attempts: 15, backoff_ms: 1000, s
 
 const schema = z.object({
   queue: queueField,
-  channel: name('channel', "the channel whose messages are its jobs; the queue's own name by default").nullish(),
+  channel: omissible(name('channel', "the channel whose messages are its jobs; the queue's own name by default")),
   from: z
     .union([z.int().min(0), z.literal('last')], {
       error: ({ input }) => `must be a position or "last", got ${shown(input)}`,

@@ -1,7 +1,7 @@
 /** What clients see of a queue. A lease that has run out counts as ended, although no `take` has ended it. */
 import { openJobs } from './feed.ts'
 import { backoffOf, hasAttempts, heldBy, isWaiting } from './jobs.ts'
-import { DEAD, EXPIRED, type Job, LEASED, type Queue, type Settings, TIMED } from './types.ts'
+import { BLOCKED, DEAD, EXPIRED, type Job, LEASED, type Queue, type Settings, TIMED } from './types.ts'
 
 export const OPEN_STATES = ['waiting', 'delayed', 'leased', 'dead'] as const
 export type OpenState = (typeof OPEN_STATES)[number]
@@ -20,6 +20,8 @@ export type OpenJob = {
   until?: number
   worker?: string
   error?: string
+  /** The open job with the same key that it waits for. */
+  behind?: number
 }
 
 export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
@@ -31,8 +33,8 @@ export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
   if (lease !== undefined && !hasRunOut)
     return { ...seen, state: 'leased', until: lease.until, ...(lease.worker !== '' && { worker: lease.worker }) }
   if (place === DEAD || (hasRunOut && !hasAttempts(queue, job))) return { ...seen, state: 'dead' }
+  if (place === BLOCKED) return { ...seen, behind: job.before!.n }
   const due = hasRunOut ? lease.until + backoffOf(queue, job) : job.due
-  // A job behind another one of its key is waiting, whatever its time.
   return due > now && (hasRunOut || place === TIMED) ? { ...seen, state: 'delayed', due } : seen
 }
 

@@ -67,6 +67,17 @@ test('dead jobs are listed with their errors as plain text, and can be retried a
   assert.equal(await done('queue delete fragile --yes'), 'queue fragile has been deleted')
 })
 
+test('a command does not run again because its output cannot be stored', async (t) => {
+  await done('queue set chatty --channel talk')
+  const script = 'read size; if [ $size = 0 ]; then echo 123456789012345678901234; else yes | head -c $size; fi'
+  const worker = startCommand(['work', 'chatty', '--', 'sh', '-c', script], env)
+  t.after(() => worker.child.kill('SIGKILL'))
+  assert.equal(await done('enqueue talk 0 --wait'), '"123456789012345678901234"')
+  const ended = await compasso(['enqueue', 'talk', '400000', '--wait'], env)
+  assert.match(ended.errors, /is dead: the command has ended well, but its output has \d+ bytes/)
+  assert.doesNotMatch(worker.errors(), /attempt 2/)
+})
+
 test('a mistake is explained', async () => {
   const cases: [string, number, RegExp][] = [
     ['work nothing -- cat', 1, /no queue "nothing".* queue set NAME/],
@@ -74,6 +85,7 @@ test('a mistake is explained', async () => {
     ['enqueue emails hello', 2, /the payload .*JSON/],
     ['enqueue emails 1 --due tomorrow', 2, /must be a time such as/],
     ['queue retry emails', 2, /either the numbers of jobs or --dead/],
+    ['enqueue chatty 1', 1, /reads channel "talk"/],
     ['job emails 1', 1, /has no job 1/],
   ]
   for (const [words, code, cause] of cases) {

@@ -207,6 +207,8 @@ test('a wrong request changes nothing and names its cause', () => {
     ['enqueue', { channel: queue, payload: 1, due: 'soon' }, 'bad_request', /^due: must be a time/],
     ['queue.set', { queue, channel: 'plain' }, 'already_exists', /exists on another channel/],
     ['queue.set', { queue, serial: 'yes' }, 'bad_request', /^serial: must be true or false/],
+    ['enqueue', { channel: queue, payload: 1, delay: 5 }, 'bad_request', /unknown field "delay"; there .*delay_ms/],
+    ['queue.finish', { ...done, done: [{ n, reslt: 1 }] }, 'bad_request', /^done.0: unknown field "reslt"/],
     ['queue.take', { queue: 'other' }, 'not_found', /no queue "other"/],
     ['queue.finish', { queue, lease }, 'bad_request', /at least one job/],
     ['queue.finish', { ...done, released: [n] }, 'bad_request', /only once/],

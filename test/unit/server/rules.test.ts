@@ -30,7 +30,7 @@ test('the decisions of the services match the digests recorded for RULES', () =>
     idLength: 64,
     pluginEventBytes: 131_072,
     window: 1_000_000,
-    requests: '689bb5357baeaae4',
+    requests: 'd0775f62654ab5ad',
     effects: '51dd030515c06833',
   }
   assert.deepEqual(rules, known, 'the rules have changed: raise RULES in src/services/index.ts, and note them here')
@@ -106,7 +106,8 @@ function queues(): unknown {
   for (let i = 0; i < 80; i++) {
     const queue = i % 3 === 0 ? 'b' : 'a'
     const { lease, jobs } = bench.call('queue.take', { queue, max: 1 + (i % 12) })
-    const ends = [{ done: jobs }, { failed: jobs.map(({ n }: { n: number }) => ({ n, error: 'no' })) }, { done: jobs }]
+    const each = (more: object) => jobs.map(({ n }: { n: number }) => ({ n, ...more }))
+    const ends = [{ done: each({}) }, { failed: each({ error: 'no' }) }, { done: each({}) }]
     if (jobs.length > 0 && i % 4 < 3) bench.call('queue.finish', { queue, lease, ...ends[i % 4] })
     taken.push(jobs)
     bench.now += 1100 * (i % 9)

@@ -2,6 +2,7 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Client } from '../../../client/client.ts'
 import { CallError } from '../../../client/error.ts'
+import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Payload } from '../../../protocol/payload/payload.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
@@ -10,6 +11,7 @@ import { DEADLINE_OPTION, ID_OPTION, inMs, newId, undecided } from '../../cluste
 import { withClient } from '../../cluster/session.ts'
 import { print, printJsonLine, say } from '../../terminal/output.ts'
 import { payloadsOfInput, readPayload } from '../../terminal/payloads.ts'
+import { readQueues } from './list.ts'
 import { asMs } from './set.ts'
 
 type Options = {
@@ -44,7 +46,7 @@ export function addEnqueue(program: Command): void {
     .option('--delay <seconds>', 'how long no worker gets the job', secondsBetween(0, LIMITS.delayMs / 1000))
     .option('--due <time>', 'the same as a time, such as 2027-01-31T09:00', readDue)
     .option('--dedupe <name>', 'refuse the job if the channel has one with this name')
-    .option('--wait', "wait until the queue with the channel's name has done the job, and print the result")
+    .option('--wait', 'wait until the job is done, and print its result')
     .option(...ID_OPTION)
     .option(...DEADLINE_OPTION)
     .option('--json', 'print a line of JSON for each job')
@@ -66,6 +68,7 @@ async function enqueue(channel: string, typed: string | undefined, options: Opti
   if (!isTyped && process.stdin.isTTY) throw none
   const payloads: Iterable<Payload> | AsyncIterable<Payload> = isTyped ? [readPayload(typed)] : payloadsOfInput()
   await withClient(async (client) => {
+    const queue = wait === true ? await queueOf(client, channel) : ''
     const numbers: number[] = []
     try {
       for await (const payload of payloads) {
@@ -80,8 +83,18 @@ async function enqueue(channel: string, typed: string | undefined, options: Opti
       throw error instanceof CallError && error.retriable ? undecided(error, 'the job may still appear', id) : error
     }
     if (numbers.length === 0) throw none
-    if (wait === true) await printResults(client, channel, numbers, json === true)
+    if (wait === true) await printResults(client, queue, numbers, json === true)
   })
+}
+
+/** The queue whose result to wait for. It is chosen before anything is sent. */
+async function queueOf(client: Client, channel: string): Promise<string> {
+  const { queues } = await readQueues(client)
+  const names = queues.filter((one) => one.channel.normalize() === channel.normalize()).map(({ queue }) => queue)
+  if (names.length === 0 || names.includes(channel.normalize())) return channel
+  if (names.length === 1) return names[0]!
+  const why = `channel ${quote(channel)} has ${names.length} queues, so there is no single result; nothing was sent`
+  throw new Failure(`${why} — leave out --wait`, EXIT.usage)
 }
 
 const PATIENCE_MS = 2000

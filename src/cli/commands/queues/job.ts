@@ -46,11 +46,12 @@ export function addJob(program: Command): void {
 }
 
 function printStory(
-  { n, state, attempt, due, until, worker, result, history }: JobStory,
+  { n, state, attempt, due, until, worker, behind, result, history }: JobStory,
   item: Data | undefined,
 ): void {
   const by = worker === undefined ? '' : ` to ${escapeControls(worker)}`
-  const detail = state === 'leased' ? `${by} until ${timeOf(until)}, in attempt ${attempt}` : ''
+  const waits = behind === undefined ? '' : ` behind job ${behind}, which has the same key`
+  const detail = state === 'leased' ? `${by} until ${timeOf(until)}, in attempt ${attempt}` : waits
   print(`job ${n} is ${state}${state === 'delayed' ? ` until ${timeOf(due)}` : detail}`)
   if (item !== undefined) print(`payload: ${stringify('payload' in item ? item.payload : item.message)}`)
   if (result !== undefined) print(`result: ${stringify(result)}`)

@@ -3,9 +3,12 @@ import type { Command } from 'commander'
 import { type Job, JobError } from '../../../client/client.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { quote } from '../../../protocol/errors.ts'
+import { LIMITS } from '../../../protocol/limits.ts'
+import { parsePayload } from '../../../protocol/payload/input.ts'
+import { Payload } from '../../../protocol/payload/payload.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import { firstLine } from '../../../protocol/service.ts'
-import { ChildError, requireProgram, runChild } from '../../child/run.ts'
+import { ChildError, requireProgram, runChild, TooMuchOutput } from '../../child/run.ts'
 import { wholeBetween } from '../../cluster/numbers.ts'
 import { withClient } from '../../cluster/session.ts'
 import { say } from '../../terminal/output.ts'
@@ -52,13 +55,15 @@ async function work(queue: string, command: string[], { concurrency, name, send 
   })
   const handle = async (job: Job): Promise<unknown> => {
     say(`job ${job.n} begins${job.attempt > 1 ? `, attempt ${job.attempt}` : ''}`)
-    const result = await run(command, job)
+    const result = storable(await run(command, job))
     if (send !== undefined && result !== undefined) job.send(send, result, { key: job.key })
     say(`job ${job.n} has ended well`)
     return result
   }
-  const onError = (error: unknown, { n }: Job): void =>
-    say(`this attempt at job ${n} does not count: ${firstLine(error)}`)
+  const onError = (error: unknown, { n, attempt }: Job): void => {
+    const what = error instanceof JobError ? 'is dead' : `has failed in attempt ${attempt}`
+    say(`job ${n} ${what}: ${firstLine(error)}`)
+  }
   await withClient(
     async (client) => {
       const worker = client.work(queue, { concurrency, name, onError }, handle)
@@ -90,6 +95,23 @@ async function run(
   try {
     return await runChild(command, stringify(payload === undefined ? message : payload), { env, signal })
   } catch (error) {
-    throw error instanceof ChildError && error.exitCode === FINAL ? new JobError(error.message, { final: true }) : error
+    const isFinal = error instanceof TooMuchOutput || (error instanceof ChildError && error.exitCode === FINAL)
+    throw isFinal ? new JobError(error.message, { final: true }) : error
   }
+}
+
+/** The command has done its work, so it must not run again because of its output. @throws {JobError} */
+function storable(output: unknown): unknown {
+  let result = output
+  try {
+    if (output instanceof Payload) result = parsePayload(output.text)
+  } catch {
+    // JSON that cannot be a payload, such as a very long number, is stored as text.
+    result = (output as Payload).text
+  }
+  const json = result instanceof Buffer ? `{"$bin":"${result.toString('base64')}"}` : stringify(result)
+  const bytes = Buffer.byteLength(json)
+  if (bytes <= LIMITS.payloadBytes) return result
+  const why = `the command has ended well, but its output has ${bytes} bytes as JSON`
+  throw new JobError(`${why}, at most ${LIMITS.payloadBytes} can be stored`, { final: true })
 }

@@ -1,0 +1,26 @@
+/** A misspelt field such as `delay` would silently change what happens to a job, so writes refuse unknown fields. */
+import type { z } from 'zod'
+import type { Data } from '../../protocol/envelope.ts'
+import { quote } from '../../protocol/errors.ts'
+import type { Schema } from '../../protocol/service.ts'
+
+/** Clients add these to every request. */
+const OF_ANY_REQUEST = ['timestamp', 'clock', 'token', 'user']
+
+export const unknownField = (field: string, known: readonly string[]): string =>
+  `unknown field ${quote(field)}; there are ${known.join(', ')}`
+
+/** @param service its schema must be that of a map */
+export function strict<Service extends { schema: Schema }>(service: Service): Service {
+  const { schema } = service
+  const fields = Object.keys((schema as unknown as z.ZodObject).shape)
+  const allowed = new Set([...fields, ...OF_ANY_REQUEST])
+  const safeParse = (data: Data): ReturnType<Schema['safeParse']> => {
+    for (const field in data) {
+      if (allowed.has(field) || data[field] == null) continue
+      return { success: false, error: { issues: [{ path: [], message: unknownField(field, fields) }] } }
+    }
+    return schema.safeParse(data)
+  }
+  return { ...service, schema: Object.create(schema, { safeParse: { value: safeParse } }) }
+}
