@@ -95,12 +95,13 @@ test('all channels are followed from a position in one pass, new channels includ
   assert.deepEqual([seen, [...services]], [['x;=1+1', 'heard', 'last'], ['publications']])
 })
 
-test('history and the menu find a message beyond the lines that one page scans', async () => {
+test('history and the menu find a message behind more lines than one page may scan', async () => {
   for (let sent = 0; sent < BULK; sent += 20)
     await Promise.all(Array.from({ length: 20 }, () => publish('bulk', 'x'.repeat(65_536))))
   await publish('2024', 'newest')
-  assert.deepEqual((await client.call('history', { channel: 'rare' })).items, [])
-  // One after the other, because each of them makes a server scan the whole file.
+  // The index leads past them. Without one, pages may be empty; see unit/cli/pages.
+  const { items: first, next: more } = await client.call('history', { channel: 'rare' })
+  assert.deepEqual([first.map(({ message }) => message), more], [['x;=1+1'], null])
   const rare = await run('history rare')
   const forwards = await run('history 2024 --after 0')
   const bulk = await run('history bulk -n 20 --json')
