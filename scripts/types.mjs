@@ -27,6 +27,7 @@ function declare(folder) {
   const compilerOptions = {
     declaration: true,
     emitDeclarationOnly: true,
+    stripInternal: true,
     sourceMap: false,
     rootDir: root,
     outDir: folder,

@@ -28,6 +28,7 @@ export const QUEUE_SERVICES = [
   deleteQueue,
 ] as const
 
+/** @internal */
 export const QUEUES = { name: 'queues', services: [...QUEUE_SERVICES, { ...load, apply }], watch }
 
 const CHANGES = new Map<unknown, (event: QueueEvent, queue: Queue, all: Queues) => ErrorCode | null>([

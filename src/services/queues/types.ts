@@ -75,11 +75,14 @@ export type Queue = Counts & {
   jobs: Map<number, Job>
   /** Their numbers, for pages. Some of them are closed already. */
   numbers: number[]
+  /** @internal */
   ready: Heap<Job>
+  /** @internal */
   timers: Heap<Job>
   /** The last open job of each key. */
   lastOfKey: Map<number, Job>
   leases: Map<number, Lease>
+  /** @internal */
   deadlines: Heap<Lease>
   leased: number
   dead: number
@@ -115,6 +118,7 @@ export type Queues = {
   byName: Map<string, Queue>
   channels: Map<string, Channel>
   entries: number
+  /** @internal */
   dedupe: Dedupe | null
 }
 

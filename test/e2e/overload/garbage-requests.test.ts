@@ -6,6 +6,7 @@ import { after, before, test } from 'node:test'
 import { Request } from 'zeromq'
 import { decode } from '../../../src/protocol/codec.ts'
 import { ERROR_CODES } from '../../../src/protocol/errors.ts'
+import { createApplication } from '../../../src/services/index.ts'
 import { plainClient } from '../../support/clients.ts'
 import { MALFORMED, MISTAKEN, sendTo } from '../../support/garbage.ts'
 import { assertSettled } from '../../support/history.ts'
@@ -23,6 +24,8 @@ after(() => target?.cluster.stop())
 const complaints = (name: string): unknown[] =>
   target.cluster.records().filter(({ process, level }) => process === name && level === 40)
 
+const ALL_SERVICES = [...createApplication().services.keys()].sort().join(', ')
+
 test('broker, ref and servers answer every kind of invalid request with an error', async (t) => {
   for (const url of target.requestUrls) {
     const socket = new Request({ ...optionsFor(target.cluster.config, url), linger: 0, receiveTimeout: 20_000 })
@@ -36,7 +39,10 @@ test('broker, ref and servers answer every kind of invalid request with an error
       const { status, code, description, message, retriable } = envelope.data
       assert.equal(status, 'erro', `${what} to ${url}: ${JSON.stringify(envelope)}`)
       assert.ok((ERROR_CODES as readonly unknown[]).includes(code), `${what}: ${code}`)
-      assert.ok(typeof description === 'string' && description.length < 400, `${what}: ${description}`)
+      assert.ok(typeof description === 'string', what)
+      // The list of all services is constant. Beside it, there is no room to repeat a long request.
+      const own = description.replace(ALL_SERVICES, '')
+      assert.ok(own.length < (own === description ? 400 : 100), `${what}: ${description}`)
       assert.equal(message, description)
       assert.equal(retriable, false, `${what} to ${url}: ${description}`)
     }
