@@ -3,7 +3,10 @@ import type { Options } from '../../src/core/state.ts'
 import type { Sizes } from '../../src/services/queues/types.ts'
 import type { Random } from '../random.ts'
 
-type Changed = Record<'rage' | 'clients' | 'publishers' | 'names' | 'think', number> & { options: Options }
+type Changed = Record<'rage' | 'clients' | 'publishers' | 'names' | 'think', number> & {
+  options: Options
+  alone: readonly unknown[]
+}
 
 /** Large clusters are rarer than usual, because the cost of a seed grows with the square of its servers. */
 export const SERVERS: readonly number[] = [...Array<number>(16).fill(3), 4, 5, 5, 7]
@@ -31,6 +34,15 @@ export function withQueues<Weather extends Changed>(weather: Weather, random: Ra
     publishers: part(publishers),
     names: part(names),
     think: Math.max(LEAST_THINK_MS, think),
-    options: { ...options, checkpointBytes: part(options.checkpointBytes), batchBytes: random.pick([300, 600, 2000]) },
+    options: { ...options, checkpointBytes: part(options.checkpointBytes), batchBytes: batchBytesOf(weather, random) },
   }
+}
+
+/**
+ * A fetch is answered with four messages. If each has one event, a server that has missed some cannot catch up with a
+ * busy one, and reports it as silent. So runs that check for needless views keep the usual size.
+ */
+function batchBytesOf({ alone, options }: Changed, random: Random): number {
+  const tiny = random.pick([300, 600, 2000])
+  return alone.length > 0 ? options.batchBytes : tiny
 }
