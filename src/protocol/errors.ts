@@ -18,6 +18,7 @@ export const ERROR_CODES = [
   'internal',
   'lease_lost',
   'full',
+  'expired',
 ] as const
 
 export type ErrorCode = (typeof ERROR_CODES)[number]

@@ -1,0 +1,112 @@
+/**
+ * The manifest of a base: what a server's directory holds of the positions up to a cut. All servers make the same
+ * bytes, and agree on their SHA-256.
+ */
+import type { Data } from '../../protocol/envelope.ts'
+
+export const MANIFEST_FORMAT = 1
+export const ARCHIVE = 'archive'
+
+/** Some bytes, with their checksums as a checkpoint states them. */
+export type Stated = { bytes: number; sums: string }
+
+/** The lines of a channel that have not expired, and position and time of the first. `name` is empty for all others. */
+export type Owner = [name: string, bytes: number, lines: number, first: number, time: number]
+
+/** A piece, or the beginning of a live file. `first` and `last` are the positions of its first and last line. */
+export type Part = Stated & {
+  first: number
+  last: number
+  owners: Owner[]
+  /** The bytes of lines that may be deleted, and the time of the cut that found the first of them. */
+  dead: number
+  deadAt: number
+  /** How many lines have expired, but are needed by open jobs. */
+  held: number
+}
+
+/** `name` is that of its file in `archive/`. */
+export type Piece = Part & { name: string }
+
+export type Archived = {
+  /** In the order of their positions. */
+  pieces: Piece[]
+  /** The live file has all lines of this log with higher positions, and no others. */
+  from: number
+  /** Its lines up to the cut. */
+  head: Part
+  /** For a channel, the position of its newest line that has expired. The empty name stands for all lines. */
+  floors: [name: string, n: number][]
+}
+
+/** A queue that has lines in `queues.jsonl`, from its first position to its last, which is 0 while it exists. */
+export type QueueSpan = [queue: string, channel: string, since: number, until: number]
+
+export type Manifest = {
+  format: number
+  cut: number
+  position: number
+  snapshot: Stated
+  files: Record<string, Archived>
+  queues: QueueSpan[]
+  /** The number of lines of each erasure that this cut has worked on, and whether all of them are gone. */
+  erasures: [n: number, lines: number][]
+  isErased: boolean
+  /** The last cut that has removed the last line of an erasure; 0 if none has. */
+  erasedAt: number
+  /** `more`: the room did not suffice. `stuck`: it sufficed for nothing. `aging`: time alone will remove lines. */
+  next: 'more' | 'stuck' | 'aging' | 'settled'
+  /** After so many more bytes, a limit by size may be exceeded by a quarter. */
+  slack: number
+}
+
+export const emptyPart = (): Part => ({
+  bytes: 0,
+  sums: '',
+  first: 0,
+  last: 0,
+  owners: [],
+  dead: 0,
+  deadAt: 0,
+  held: 0,
+})
+
+export const emptyArchived = (): Archived => ({ pieces: [], from: 0, head: emptyPart(), floors: [] })
+
+/** The entry of a log; an empty one if the base has no line of it, or if there is no base. */
+export const archivedOf = (manifest: Manifest | null, log: string): Archived =>
+  manifest !== null && Object.hasOwn(manifest.files, log) ? manifest.files[log]! : emptyArchived()
+
+export const manifestName = (cut: number): string => `manifest-${cut}.json`
+export const snapshotName = (cut: number): string => `snapshot-${cut}`
+
+const POSITION_DIGITS = 15
+const padded = (n: number): string => String(n).padStart(POSITION_DIGITS, '0')
+
+/** Such names sort in the order of positions. */
+export const pieceName = (log: string, { first, last }: Part, cut: number): string =>
+  `${log}.${padded(first)}-${padded(last)}.c${cut}.jsonl`
+
+/** Whether a name can be that of a file in `archive/`. */
+export const isArchiveName = (name: string): boolean =>
+  /^(?:[a-z_]{1,64}\.\d{15}-\d{15}\.c\d{1,15}\.jsonl|manifest-\d{1,15}\.json|snapshot-\d{1,15})$/.test(name)
+
+/** The files of `archive/` apart from the manifest itself. */
+export const filesOf = (manifest: Manifest): Map<string, Stated> =>
+  new Map<string, Stated>([
+    [snapshotName(manifest.cut), manifest.snapshot],
+    ...Object.values(manifest.files).flatMap(({ pieces }) => pieces.map((one): [string, Stated] => [one.name, one])),
+  ])
+
+export const showManifest = (manifest: Manifest): Buffer => Buffer.from(`${JSON.stringify(manifest)}\n`)
+
+/** Reads bytes whose SHA-256 the caller has checked. @throws if a newer version wrote them */
+export function readManifest(bytes: Uint8Array): Manifest {
+  const value = JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString()) as Data
+  if (value.format !== MANIFEST_FORMAT)
+    throw new Error(`the manifest has format ${value.format}, and this version knows format ${MANIFEST_FORMAT}`)
+  const manifest = value as Manifest
+  const wrong = [...filesOf(manifest).keys()].find((name) => !isArchiveName(name))
+  if (wrong !== undefined) throw new Error('the manifest names a file that cannot be in the archive')
+  return manifest
+}

@@ -1,0 +1,52 @@
+/** Which lines an erasure names by their own fields. A build also removes repeats, and what tells of erased jobs. */
+import type { Data } from './envelope.ts'
+import type { Erasure, Storage, Subject } from './storage.ts'
+
+/** The files in which a position can be erased as a message. */
+export const MESSAGE_LOGS: readonly string[] = ['publications', 'messages', 'skipped']
+
+/** @returns the erasure that names a line of one of Compasso's own files, if any */
+export type Matcher = (log: string, n: number, fields: Data) => Erasure | undefined
+
+const reaches = ({ upTo }: Erasure, n: number): boolean => upTo === 0 || n <= upTo
+
+function nameOf(subject: Subject): unknown {
+  if (subject.kind === 'message') return subject.message
+  if (subject.kind === 'user') return subject.user
+  return subject.kind === 'key' ? `${subject.channel}\n${subject.key}` : subject.channel
+}
+
+export function createMatcher(erasures: readonly Erasure[]): Matcher {
+  const byKind = { message: new Map(), key: new Map(), channel: new Map(), user: new Map() } as Record<
+    Subject['kind'],
+    Map<unknown, Erasure[]>
+  >
+  for (const erasure of erasures) {
+    if (erasure.subject === null) continue
+    const [names, name] = [byKind[erasure.subject.kind], nameOf(erasure.subject)]
+    names.set(name, [...(names.get(name) ?? []), erasure])
+  }
+  const find = (kind: Subject['kind'], name: unknown, n: number): Erasure | undefined =>
+    byKind[kind].get(name)?.find((erasure) => reaches(erasure, n))
+  return (log, n, { user, src, dst, channel, key }) =>
+    (MESSAGE_LOGS.includes(log) ? find('message', n, n) : undefined) ??
+    (typeof key === 'string' ? find('key', `${channel}\n${key}`, n) : undefined) ??
+    find('channel', channel, n) ??
+    find('user', user, n) ??
+    find('user', src, n) ??
+    find('user', dst, n)
+}
+
+/** K8: what reads of this server's files must leave out; null if nothing. */
+export function hiddenBy({ open, lingering }: Storage): Matcher | null {
+  return open.length + lingering.length === 0 ? null : createMatcher([...open, ...lingering])
+}
+
+/** Whether an event with this body would be erased at once, because no cut has taken its subject's erasure up yet. */
+export function isClosed({ open }: Storage, body: Data): boolean {
+  return open.some(({ subject, upTo }) => {
+    if (subject === null || upTo !== 0 || subject.kind === 'message') return false
+    if (subject.kind === 'user') return [body.user, body.src, body.dst].includes(subject.user)
+    return body.channel === subject.channel && (subject.kind === 'channel' || body.key === subject.key)
+  })
+}
