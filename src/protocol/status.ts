@@ -12,6 +12,7 @@ import {
   type Rank,
   type View,
 } from './replica.ts'
+import type { BaseReport } from './storage-tools.ts'
 
 /** `installed`: in a view, and answering. `frozen`: a newer view is known but not installed. `learner`: in no view. */
 export type BuiltinState = 'installed' | 'frozen' | 'learner'
@@ -48,6 +49,8 @@ export type ServerStatus = Partial<Outlook> & {
   diskFull?: boolean
   /** The servers with which it exchanges messages through the proxy. Only the built-in engine has this. */
   throughProxy?: Rank[]
+  /** The last cut to which it has switched its files. A server without one lacks the field. */
+  base?: BaseReport
 }
 
 /** A status with what the peer port adds to it. */

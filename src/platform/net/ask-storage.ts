@@ -1,0 +1,36 @@
+/** Asks a server's peer port about storage, and asks again while the server is reading its files. */
+import { randomUUID } from 'node:crypto'
+import type { Data } from '../../protocol/envelope.ts'
+import type { StoragePreviews, StorageTools } from '../../protocol/storage-tools.ts'
+import { type Asked, ask } from './ask.ts'
+
+/** A server answers within a second that the reply is pending, but a busy one takes longer. */
+const LIMIT_MS = 10_000
+
+/** To repeat a request after an error without doing it twice, also on another server, pass the same `id`. */
+export type Asking = { id?: string; onPending?(): void }
+
+async function askUntilDone(to: Asked, service: string, data: Data, asking: Asking): Promise<Data> {
+  const request = { ...data, id: asking.id ?? randomUUID() }
+  for (;;) {
+    const reply = await ask({ limitMs: LIMIT_MS, ...to }, service, request)
+    if (reply.pending !== true) return reply
+    asking.onPending?.()
+  }
+}
+
+/** @throws {AskError} */
+export const askStorage = <Service extends keyof StorageTools>(
+  to: Asked,
+  service: Service,
+  data: StorageTools[Service][0],
+  asking: Asking = {},
+) => askUntilDone(to, service, data, asking) as Promise<StorageTools[Service][1]>
+
+/** Asks what `keep` or `erase` would remove. Nothing changes. @throws {AskError} */
+export const askPreview = <Service extends keyof StoragePreviews>(
+  to: Asked,
+  service: Service,
+  data: StorageTools[Service][0],
+  asking: Asking = {},
+) => askUntilDone(to, service, { ...data, preview: true }, asking) as Promise<StoragePreviews[Service]>

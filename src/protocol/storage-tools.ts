@@ -1,0 +1,149 @@
+/**
+ * The requests about storage that a server answers on its peer port, and their replies. They need the cluster's key.
+ * Times are in ms since 1970. `askStorage` in platform/net/ask-storage.ts gives each request an id and waits for it.
+ */
+import type { Rank } from './replica.ts'
+import type { Rule, RuledFile, Subject } from './storage.ts'
+
+export type EngineName = 'builtin' | 'etcd' | 'rabbitmq'
+
+/** The server is still reading its files. Send the same request again, with the same `id`. */
+export type Pending = { pending: true }
+
+/** A report names so many channels: those that a queue holds back or that have a rule, and then the largest. */
+export const REPORT_CHANNELS = 1000
+
+export type Amount = { lines: number; bytes: number }
+
+/** Position and time of a line. */
+export type Oldest = { n: number; time: number }
+
+export type FileReport = {
+  /** Without `.jsonl`. */
+  file: string
+  /** What the live file and its pieces take on the disk, also with lines that have expired. */
+  bytes: number
+  pieces: number
+  /** How many lines have not expired. Null in a brief report, and for the file of a plug-in. */
+  lines: number | null
+  oldest: Oldest | null
+  rule: Rule | null
+  /** The position of the newest line that has expired by the file's rule; 0 if none has. */
+  floor: number
+}
+
+/** `lines` and `bytes` are those of the channel's messages that have not expired. */
+export type ChannelReport = Amount & {
+  channel: string
+  oldest: Oldest | null
+  /** Its own rule, or else the default. 0 in both fields keeps everything. */
+  rule: Rule | null
+  isDefault: boolean
+  /** The position of its newest message that has expired; 0 if none has. */
+  floor: number
+  /** The queue that has not loaded messages which the rule would remove. */
+  heldBy: string | null
+}
+
+/** The last cut to which a server has switched its files. `sha256` is that of the manifest. */
+export type BaseReport = { cut: number; position: number; sha256: string }
+
+/** A cut that is not agreed yet. A majority of `ranks` must build it, and `built` have. */
+export type CutReport = { cut: number; position: number; time: number; ranks: Rank[]; built: Rank[] }
+
+/** Where an erasure stands. It never names the subject. */
+export type ErasureReport = {
+  /** The position of its event. */
+  erasure: number
+  kind: Subject['kind']
+  time: number
+  /** `hidden`: no read returns the lines. `cleaning`: a cut has removed them, and `waiting` may still have traces. */
+  state: 'hidden' | 'cleaning' | 'complete'
+  /** Both are null while it is `hidden`. */
+  cut: number | null
+  lines: number | null
+  clean: { rank: Rank; time: number }[]
+  waiting: Rank[]
+  /** Ranks that were forgotten before they were clean. Their directories may still have the lines. */
+  forgotten: Rank[]
+}
+
+/**
+ * Without `fresh`, lines and channels may be those of an earlier reading of the files, which is repeated in the
+ * background now and then. With `brief`, no file is read, the reply is never `Pending`, and the only channels are those
+ * with a rule of their own or that a queue holds back, with 0 as their lines and bytes. All other fields are current.
+ */
+export type StorageRequest = { fresh?: boolean; brief?: boolean }
+
+export type StorageReport = {
+  rank: Rank
+  engine: EngineName
+  position: number
+  /** When the files were read; null in a brief report. */
+  surveyed: number | null
+  freeBytes: number
+  diskFull: boolean
+  /** Whether this server's log output has the texts of messages. */
+  logsTexts: boolean
+  files: FileReport[]
+  /** The largest first. */
+  channels: ChannelReport[]
+  /** How many more channels have messages or a rule. */
+  moreChannels: number
+  defaultRule: Rule | null
+  base: BaseReport | null
+  cut: CutReport | null
+  /** All that are not complete and the newest that are, newest first. */
+  erasures: ErasureReport[]
+}
+
+/** What a rule is for. */
+export type KeepTarget = { channel: string } | { default: true } | { file: RuledFile }
+
+/**
+ * `ms` and `bytes` are 0 for no limit, and one of them may be left out. With `unset`, the rule is removed, and a channel
+ * follows the default again. With `preview`, nothing changes. Refused with `not_found` if there is no such channel.
+ */
+export type KeepRequest = KeepTarget & (Partial<Rule> | { unset: true }) & { preview?: boolean }
+
+/** The lines that would go. Rewriting the files around them takes `roomBytes` for a while, or else several cuts. */
+export type Preview = Amount & { roomBytes: number; freeBytes: number }
+
+/** The channel is spelt as in the files. `rule` is null after `unset`, and `before` is the rule that it replaces. */
+type Keeping = { target: KeepTarget; rule: Rule | null; before: Rule | null }
+
+/** `heldBy` has some of the queues that keep messages which the rule would remove. */
+export type KeepPreview = Keeping & Preview & { heldBy: { channel: string; queue: string }[] }
+
+export type KeepReply = Keeping
+
+/**
+ * Refused with `not_found` if the subject is unknown and no line names it. On RabbitMQ, whose stream keeps everything,
+ * it is refused with `bad_request` unless `files_only` is set, also with `preview`.
+ */
+export type EraseRequest = Subject & { preview?: boolean; files_only?: boolean }
+
+/** `notCovered` has the places that may keep copies, as phrases for people, such as `backups`. */
+export type Coverage = { notCovered: string[]; logsTexts: boolean }
+
+/** `subject` is spelt as in the files. `queues` are removed with their channel. */
+export type ErasePreview = Preview & Coverage & { subject: Subject; queues: string[] }
+
+/** Refused with `not_found` if there is no such erasure, or its receipt is no longer kept. */
+export type ErasureRequest = { erasure: number }
+
+export type ErasureReply = ErasureReport & Coverage
+
+/** Refused with `not_found` if the server has no base. `file` gives the files of `archive/` for `{name, from, to}`. */
+export type BaseReply = BaseReport
+
+/** Requests and replies by service. With `preview`, the replies are those of `StoragePreviews`. */
+export type StorageTools = {
+  storage: [StorageRequest, StorageReport]
+  keep: [KeepRequest, KeepReply]
+  erase: [EraseRequest, ErasureReply]
+  erasure: [ErasureRequest, ErasureReply]
+  base: [Record<string, never>, BaseReply]
+}
+
+export type StoragePreviews = { keep: KeepPreview; erase: ErasePreview }
