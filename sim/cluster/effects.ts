@@ -61,6 +61,8 @@ export function carryOut(cluster: Cluster, server: SimServer, effect: Effect): v
     }
     case 'checkpoint':
       return checkpoint(cluster, server, effect)
+    case 'rebase':
+      return cluster.check.fail(`${server.name} rebases without a cut`)
     case 'reply':
       return (effect.replyTo as Answer)(effect.outcome, server.replica!.clock)
     case 'stop':

@@ -14,6 +14,7 @@ import {
   readOrigin,
 } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
+import { switchIfDue, takeRebased } from './archive/switch.ts'
 import { merge, mergeClient } from './lamport.ts'
 import { takeRaw } from './raw/take.ts'
 import { DEFAULT_OPTIONS, type Options, type OtherMember, type Replica, type Restored, stamp, tell } from './state.ts'
@@ -94,7 +95,7 @@ export function createReplica(
     change: null,
     flush: null,
     flushedAt: 0,
-    copying: { attempt: 0, askedAt: 0, received: null, early: null },
+    copying: { attempt: 0, askedAt: 0, received: null, early: null, base: 0 },
     level: false,
     hears: new Map(),
     behindAt: Number.NEGATIVE_INFINITY,
@@ -107,6 +108,8 @@ export function createReplica(
       lastCommitId: 0,
       bytes: 0,
       checkpoint: null,
+      wanted: null,
+      isRebasing: false,
     },
     acks: { due: false, sentAt: 0, promised: 0, asks: false, askedAt: 0, asked: 0, toldOfDivergence: false },
     urgency: { until: Number.NEGATIVE_INFINITY, isHolding: false, have: {}, patientLogs: patientLogs(app) },
@@ -146,6 +149,7 @@ export function step(r: Replica, now: number, inputs: readonly Input[]): Effect[
   // The sooner events are released, the more of them die young, which costs the garbage collector nothing.
   if (r.position > position) releaseEvents(r)
   sendAck(r)
+  switchIfDue(r)
   checkpointIfDue(r)
   startCommit(r)
   return r.effects
@@ -179,6 +183,12 @@ function take(r: Replica, input: Input): void {
     case 'disk':
       r.requests.diskFull = input.full
       return
+    case 'switch':
+    case 'purge':
+      r.journal.wanted = input
+      return
+    case 'rebased':
+      return takeRebased(r, input)
     case 'drain':
       r.requests.draining = true
       return

@@ -145,6 +145,8 @@ export type Copying = {
   received: { files: CopiedMessage['files']; lines: CopiedLine[]; to: Position; commitId: number } | null
   /** The piece after `received`, if it has arrived already. */
   early: CopiedMessage | null
+  /** The position of another server's base, if that server has refused to give earlier lines. */
+  base: Position
 }
 
 export type Replica = {
@@ -244,6 +246,9 @@ export type JournalState = {
   bytes: number
   /** The id of the checkpoint that is being made. */
   checkpoint: number | null
+  /** What the keeper has asked for, until it begins. A rebase counts as a checkpoint. */
+  wanted: { type: 'switch'; position: Position } | { type: 'purge' } | null
+  isRebasing: boolean
 }
 
 /** What this server has told the others about its disk and its clock. */

@@ -7,6 +7,8 @@
  *   time.
  * - `checkpoint` makes everything written so far durable, then discards the journal before it, and answers
  *   `checkpointed`. The new journal begins with `carry`. There is one at a time.
+ * - `rebase` durably replaces the checkpoint and the public files by the staged base, keeps the journal, and answers
+ *   `rebased`. Until then there is no `write` and no `checkpoint`.
  * - `stop` ends this server with a line that says why: going on would break a promise.
  * - `broadcast` and `send` may lose, repeat, delay and reorder messages.
  */
@@ -16,6 +18,7 @@ import type { LogEffect } from '../protocol/log-messages.ts'
 import type { Cluster, Instance, Origin, Position, ReplicaMessage, Seqs, View } from '../protocol/replica.ts'
 import type { Query, WriteService } from '../protocol/service.ts'
 import type { RawBatch } from './raw/batch.ts'
+import type { Window } from './writes/window.ts'
 
 /**
  * A request as the replica takes it. `replyTo` comes back with the reply. `clock` is the client's Lamport clock, and
@@ -37,6 +40,12 @@ export type Input =
   | { type: 'view'; view: View }
   | { type: 'reach'; server: Instance; isReached: boolean }
   | { type: 'disk'; full: boolean }
+  /** The staging folder has an agreed base at this position. A `checkpoint` that `switches`, or a `rebase`, follows. */
+  | { type: 'switch'; position: Position }
+  /** A `checkpoint` that `purges` follows. */
+  | { type: 'purge' }
+  /** `base` is null if the rebase has failed and changed nothing. */
+  | { type: 'rebased'; base: { checkpoint: Checkpoint; state: unknown; window: Window } | null }
   | { type: 'drain' }
   | { type: 'tick' }
 
@@ -58,6 +67,9 @@ export type Notice = {
 /** The events of a raw batch. `seq` and `clock` are those of the first, and `bodies` has one for each of its heads. */
 export type RawNotice = { raw: RawBatch; bodies: Data[]; origin: Origin; seq: number; clock: number; time: number }
 
+/** Why a checkpoint is made, if the keeper has asked for it. */
+export type Occasion = { switches?: true; purges?: true }
+
 export type Effect =
   /** With `soon`, only these servers need the message at once. The others may get it a few milliseconds later. */
   | { type: 'broadcast'; message: ReplicaMessage; soon?: Instance[] | null }
@@ -65,7 +77,8 @@ export type Effect =
   | { type: 'copy'; to: Instance; from: Position; upTo: Position; view: number }
   | { type: 'commit'; commitId: number; records: Uint8Array[] }
   | { type: 'write'; log: string; lines: Uint8Array; first: Position; last: Position }
-  | { type: 'checkpoint'; commitId: number; checkpoint: Checkpoint; carry: Uint8Array[] }
+  | ({ type: 'checkpoint'; commitId: number; checkpoint: Checkpoint; carry: Uint8Array[] } & Occasion)
+  | { type: 'rebase' }
   | { type: 'reply'; replyTo: unknown; outcome: Outcome }
   /** `replyTo` is that of the request, if its client still waits. */
   | { type: 'notify'; event: Notice; origin: Origin; replyTo: unknown }

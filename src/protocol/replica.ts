@@ -101,6 +101,8 @@ export type CopiedMessage = From & {
   position: Position
   view: number
   files: [log: string, lines: Uint8Array][]
+  /** Only if `from` is before the sender's base: the position of that base. There are no lines then. */
+  base?: Position
   writes: Writes
 }
 /**
@@ -255,7 +257,8 @@ function isFlush({ view, installed, position, ordered, have, writes }: Data): bo
   return installed === null || isInstalled(installed)
 }
 
-function isCopied({ from, to, position, view, files, writes }: Data): boolean {
+function isCopied({ from, to, position, view, files, writes, base }: Data): boolean {
+  if (base !== undefined && !isCount(base)) return false
   if (!isWrites(writes) || !isCount(from) || !isCount(to) || !isCount(position) || !isViewNumber(view)) return false
   if (to < from || !Array.isArray(files) || files.length > MAX_FILES) return false
   for (const file of files) {

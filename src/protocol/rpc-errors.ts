@@ -32,6 +32,7 @@ export const RPC_ERROR_OF: Readonly<Record<ErrorCode, RpcErrorKind>> = {
   unavailable: { code: -32010, message: 'Unavailable' },
   timeout: { code: -32011, message: 'Timeout' },
   expelled: { code: -32012, message: 'Expelled' },
+  expired: { code: -32013, message: 'Expired' },
 }
 
 /** For codes that are not ours, which a worker in another language may return. */

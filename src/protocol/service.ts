@@ -7,6 +7,7 @@ import type { Data } from './envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from './errors.ts'
 import { isInternal } from './names.ts'
 import type { Snapshots } from './snapshot.ts'
+import type { Forgetting } from './storage.ts'
 
 /** An ordered event as `apply` sees it: the body that `prepare` made, and when it was made. */
 export type AppliedEvent<Body = Data> = { time: number; clock: number; body: Body }
@@ -266,6 +267,8 @@ export type Application<State = unknown> = {
   /** How many plug-ins are loaded. */
   plugins?: number
   snapshots: Snapshots<State>
+  /** @internal Missing if rules and erasures are switched off. */
+  forgetting?: Forgetting<State> | undefined
   /** The state before the first event. A start rebuilds the state from a snapshot and the public files. */
   create(): State
 }

@@ -2,6 +2,7 @@
 import { isInternal } from '../protocol/names.ts'
 import type { Module } from '../protocol/plugin.ts'
 import type { Application, Host, Service, Watch, WriteService } from '../protocol/service.ts'
+import { createStorage, type StorageState } from '../protocol/storage.ts'
 import { account, storeHash } from './chat/account.ts'
 import { channel } from './chat/channel.ts'
 import { channels } from './chat/channels.ts'
@@ -34,6 +35,7 @@ import { createMusic, type MusicState } from './music/state.ts'
 import { top } from './music/top.ts'
 import { type Plugin, readPlugins } from './plugins.ts'
 import { withinLimits } from './queues/full.ts'
+import { holdsOf } from './queues/holds.ts'
 import { QUEUES } from './queues/index.ts'
 import { createQueues } from './queues/snapshot.ts'
 import type { Queues } from './queues/types.ts'
@@ -41,6 +43,7 @@ import { serve } from './served/serve.ts'
 import { listServed } from './served/services.ts'
 import { createServed, type ServedState } from './served/state.ts'
 import { captureState, restoreState, SNAPSHOT_FORMAT } from './snapshot.ts'
+import { STORAGE } from './storage/index.ts'
 
 export const SERVICES = [
   login,
@@ -85,11 +88,12 @@ const REPLACEABLE: readonly Service<State>[] = [getHistory, privateHistory, onli
 /** Services that belong together. If a plug-in has one of their names or files, it wins, and the group is off. */
 export type Group = { name: string; services: readonly Service<State>[]; watch?: Watch<State> }
 
-const OPTIONAL: readonly Group[] = [QUEUES, { name: 'workers by name', services: [serve, listServed] }]
+const OPTIONAL: readonly Group[] = [QUEUES, { name: 'workers by name', services: [serve, listServed] }, STORAGE]
 
 export type State = ChatState &
   MusicState &
-  ServedState & {
+  ServedState &
+  StorageState & {
     queues: Queues
     /** Plug-in's name → its state. */
     plugins: Record<string, unknown>
@@ -133,11 +137,13 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
     folds: new Map(folding.map((service) => [service.log, service])),
     writes: [...rules, ...plugins.flatMap(describeWriters)].sort(),
     snapshots: { format: SNAPSHOT_FORMAT, rules, capture: captureState, restore: restoreState },
+    forgetting: groups.includes(STORAGE) ? { storage: ({ storage }) => storage, holds: holdsOf } : undefined,
     create: () => ({
       ...createChat(),
       ...createMusic(),
       ...createServed(),
       queues: createQueues(),
+      storage: createStorage(),
       plugins: Object.fromEntries(plugins.map(({ name, create }): [string, unknown] => [name, create()])),
     }),
   }

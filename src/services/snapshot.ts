@@ -1,20 +1,24 @@
 /**
  * The built-in services' state as bytes. The fields follow each other in the order of `FIELDS`. Each is a row of
- * pieces, with four bytes of length (little-endian) before each, and ends with a length of 0.
+ * pieces, with four bytes of length (little-endian) before each, and ends with a length of 0. The last field is left out
+ * while it has no pieces.
  */
+
 import type { Capture } from '../protocol/snapshot.ts'
+import type { StorageState } from '../protocol/storage.ts'
 import type { ChatState } from './chat/state.ts'
 import type { MusicState } from './music/state.ts'
 import { readQueues, showQueues } from './queues/snapshot.ts'
 import type { Queues } from './queues/types.ts'
 import type { ServedState } from './served/state.ts'
 import { type Codec, encoded, list, map, names, playlists, profiles, small, speltNames } from './snapshot-codecs.ts'
+import { readStorage, showStorage } from './storage/snapshot.ts'
 
 /** Raise this when the bytes of a state change. A snapshot of another format is ignored. */
 export const SNAPSHOT_FORMAT = 1
 
 /** The state without that of plug-ins. */
-export type OwnState = ChatState & MusicState & ServedState & { queues: Queues }
+export type OwnState = ChatState & MusicState & ServedState & StorageState & { queues: Queues }
 
 const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   users: speltNames,
@@ -31,6 +35,7 @@ const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   checksPlaylists: small(),
   queues: encoded(showQueues, readQueues),
   served: list(),
+  storage: encoded(showStorage, readStorage),
 }
 
 export const SNAPSHOT_FIELDS = Object.keys(FIELDS) as (keyof OwnState)[]
@@ -51,6 +56,7 @@ export function captureState(state: OwnState): Capture {
 
 function* framed(fields: readonly Iterable<Uint8Array>[]): Generator<Uint8Array> {
   for (const pieces of fields) {
+    if (pieces === fields.at(-1) && Array.isArray(pieces) && pieces.length === 0) return
     for (const piece of pieces) {
       const frame = Buffer.allocUnsafe(LENGTH_BYTES + piece.length)
       frame.set(piece, frame.writeUInt32LE(piece.length))
@@ -83,6 +89,6 @@ export function restoreState(shown: Uint8Array, state: OwnState): void {
     for (let piece = next(); piece.length > 0; piece = next()) pieces.push(piece)
     state[field] = FIELDS[field].read(pieces, state[field])
   }
-  for (const field of SNAPSHOT_FIELDS) read(field)
+  for (const field of SNAPSHOT_FIELDS) if (field !== 'storage' || at < bytes.length) read(field)
   if (at < bytes.length) throw new Error('there are bytes after the state')
 }

@@ -44,7 +44,7 @@ function send(r: Replica, giver: Instance, to: number | null): void {
 }
 
 /** The position up to which lines are wanted now; null for all there are, undefined for none. */
-function wantedUpTo(r: Replica): number | null | undefined {
+export function wantedUpTo(r: Replica): number | null | undefined {
   if (r.change !== null) return r.change.phase === 'copy' && r.position < r.change.target ? r.change.target : undefined
   return r.origin === null && r.known !== null ? null : undefined
 }
@@ -60,11 +60,11 @@ export function answerCopy(r: Replica, copy: CopyMessage): void {
   r.effects.push({ type: 'copy', to: copy.instance, from: copy.from, upTo: Math.max(copy.from, upTo), view })
 }
 
-/** The message with the lines that a `copy` effect asked for. */
+/** The message with the lines that a `copy` effect asked for; or, if `from` is before the base, with that and none. */
 export function makeCopied(
   r: Replica,
   from: Position,
-  lines: Pick<CopiedMessage, 'to' | 'files'>,
+  lines: Pick<CopiedMessage, 'to' | 'files' | 'base'>,
   view: number,
 ): ReplicaMessage {
   return stamp(r, { type: 'copied', from, ...lines, position: r.position, view, writes: r.app.writes })
@@ -79,8 +79,12 @@ export function takeCopied(r: Replica, message: CopiedMessage): void {
 
 function takePiece(r: Replica, message: CopiedMessage): void {
   const to = wantedUpTo(r)
-  if (to === undefined || message.from !== r.position) return
+  if (to === undefined || message.from !== r.position || r.journal.isRebasing) return
   if (!stopIfDifferent(r, message)) return
+  if (message.base !== undefined) {
+    r.copying.base = Math.max(r.copying.base, message.base)
+    return
+  }
   if (r.origin === null) r.level = message.position - message.to <= NEARLY_LEVEL
   if (message.to === message.from || (to !== null && message.to > to)) return
   // A member may have clients that wait for these ids.
@@ -129,7 +133,7 @@ function absorbReceived(r: Replica): void {
   if (early === null) return
   // A checkpoint is possible only between two pieces.
   checkpointIfDue(r)
-  takePiece(r, early)
+  if (r.journal.wanted === null) takePiece(r, early)
 }
 
 /** A joining server that is level sends `hello`, so that the members can tell `ref` that they hear it. */

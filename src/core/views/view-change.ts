@@ -74,7 +74,7 @@ export function learnView(r: Replica, view: View): void {
   r.effects.push({ type: 'report' })
   if (r.origin === null) {
     r.level = false
-    r.copying = { attempt: 0, askedAt: 0, received: null, early: null }
+    r.copying = { attempt: 0, askedAt: 0, received: null, early: null, base: 0 }
     return
   }
   // Seals from a view change that was never completed do not count.
@@ -133,7 +133,8 @@ export function takeFlush(r: Replica, flush: FlushMessage): void {
 /** Takes the current view change as far as it can go now. */
 export function progressChange(r: Replica): void {
   const change = r.change
-  if (change === null) return
+  // A rebase changes the position, which a flush must state.
+  if (change === null || r.journal.isRebasing) return
   if (change.phase === 'freeze' && r.journal.committed >= change.commitId) {
     r.flush = makeFlush(r)
     r.flushedAt = 0
@@ -207,7 +208,7 @@ function plan(r: Replica): void {
   for (const flush of flushes) r.clock = merge(r.clock, flush.clock)
   const decision = decide(r.known!, flushes)
   Object.assign(change, decision)
-  r.copying = { attempt: 0, askedAt: 0, received: r.copying.received, early: null }
+  r.copying = { attempt: 0, askedAt: 0, received: r.copying.received, early: null, base: 0 }
   say(r, 'info', 'flushed', { view: r.known!.number, position: r.position, target: change.target })
 }
 

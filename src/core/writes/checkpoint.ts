@@ -2,7 +2,7 @@
 import { showDigest } from '../../protocol/hash.ts'
 import { eventsRecord, installedRecord, knownRecord } from '../records/journal.ts'
 import { orderedSeqs, type Replica } from '../state.ts'
-import type { Effect } from '../types.ts'
+import type { Effect, Occasion } from '../types.ts'
 import { takeBatch } from './origin-events.ts'
 
 /**
@@ -22,13 +22,13 @@ export type CheckpointEffect = Extract<Effect, { type: 'checkpoint' }>
  * Asks for a checkpoint at the current position.
  * @returns its commit id
  */
-export function startCheckpoint(r: Replica): number {
+export function startCheckpoint(r: Replica, occasion: Occasion = {}): number {
   const commitId = ++r.journal.lastCommitId
   r.journal.checkpoint = commitId
   r.journal.bytes = 0
   const { cluster, position, clock } = r
   const checkpoint = { cluster, position, ordered: orderedSeqs(r), digest: showDigest(r.digest), clock }
-  r.effects.push({ type: 'checkpoint', commitId, checkpoint, carry: carry(r) })
+  r.effects.push({ type: 'checkpoint', commitId, checkpoint, carry: carry(r), ...occasion })
   return commitId
 }
 
@@ -53,7 +53,7 @@ export function lastCheckpoint(r: Replica): CheckpointEffect | null {
  * There is one checkpoint at a time. None is made while copied lines wait to be written, because only the old journal
  * has them.
  */
-const mayCheckpoint = (r: Replica): boolean => r.journal.checkpoint === null && r.copying.received === null
+export const mayCheckpoint = (r: Replica): boolean => r.journal.checkpoint === null && r.copying.received === null
 
 /** What the new journal takes over from the old one: the views, and the events that are not ordered yet. */
 function carry(r: Replica): Uint8Array[] {

@@ -176,7 +176,7 @@ function passLine(r: Ordering, line: CopiedLine, rank: number): void {
 }
 
 /** Moves an origin's `ordered` forward. Earlier events that are missing here are no longer needed. */
-function skipTo(events: OriginEvents, { seq, clock }: CopiedLine): void {
+export function skipTo(events: OriginEvents, { seq, clock }: Pick<CopiedLine, 'seq' | 'clock'>): void {
   events.ordered = Math.max(events.ordered, seq)
   if (events.held >= events.ordered) {
     if (events.committed < events.ordered) events.committed = events.ordered

@@ -1,7 +1,9 @@
 /** Requests: each is checked, and then answered or made into an event. */
+
 import type { Data } from '../../protocol/envelope.ts'
 import { type FollowUp, prepareWrite } from '../../protocol/own-service.ts'
 import { checkRequest, unknownService } from '../../protocol/service.ts'
+import { CUTS_LOG } from '../../protocol/storage.ts'
 import { mergeClient, mergeTrusted } from '../lamport.ts'
 import { findRaw } from '../raw/waiters.ts'
 import { type Replica, type Waiter, type WriteItem, waitForState } from '../state.ts'
@@ -51,7 +53,7 @@ export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
     else if (raw.waiter.replyTos.push(replyTo) === 1) raw.waiter.deadline = r.now + r.options.requestTimeoutMs
     return
   }
-  const hindrance = cannotWrite(r)
+  const hindrance = cannotWrite(r, 0, service.log === CUTS_LOG)
   if (hindrance !== null) return reply(r, replyTo, hindrance)
   const before = codeOf(known) ?? recordedRefusal(r, id)
   if (before !== null) return refuseWrite(r, item, refusalOf(before, service, request))
@@ -75,11 +77,15 @@ function attach(r: Replica, waiter: Waiter, replyTo: unknown): void {
   r.requests.writes.set(waiter.id, waiter)
 }
 
-/** Why no event can be made now, or null. @param before how many others are to be made before it */
-export function cannotWrite(r: Replica, before = 0): Outcome | null {
+/**
+ * Why no event can be made now, or null.
+ * @param before how many others are to be made before it
+ * @param makesRoom whether it may use the reserve of a full disk
+ */
+export function cannotWrite(r: Replica, before = 0, makesRoom = false): Outcome | null {
   if (r.requests.draining) return UNAVAILABLE('this server is stopping')
   if (r.own === null) return UNAVAILABLE('this server is not in a view')
-  if (r.requests.diskFull) return UNAVAILABLE('the disk of this server is full')
+  if (r.requests.diskFull && !makesRoom) return UNAVAILABLE('the disk of this server is full')
   if (!hearsQuorum(r)) return UNAVAILABLE('no quorum of servers is reachable')
   // This limits the memory, whatever keeps events from being ordered or released: a slow member, or a `ref` that is
   // down. `bytes` does not include the events of this step yet.

@@ -83,6 +83,8 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
       case 'checkpoint':
         store.checkpoint(effect, replica.position, () => post({ type: 'checkpointed', commitId: effect.commitId }))
         return null
+      case 'rebase':
+        return { type: 'rebased', base: null }
       case 'reply':
         outcomes.reply(effect, replica.position)
         return null

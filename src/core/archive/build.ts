@@ -1,0 +1,120 @@
+/**
+ * Builds the base of a cut. The result depends only on the last base and the lines up to the cut, so all servers get
+ * the same bytes (K1), whenever they build and however often.
+ */
+import type { Application } from '../../protocol/service.ts'
+import { type Erasure, hasLimits, isLimit, type Rule, type Rules } from '../../protocol/storage.ts'
+import { bytesByOwner, type Limits, PUBLICATIONS, ruleFor } from './expiry.ts'
+import { type Archived, MANIFEST_FORMAT, type Manifest, manifestName, showManifest } from './manifest.ts'
+import { planRewrites } from './plan.ts'
+import { QUEUES } from './queue-spans.ts'
+import { type Rewriting, rewriteFile } from './rewrite.ts'
+import type { Shelf } from './shelf.ts'
+import { Sieve } from './sift.ts'
+import { type FoldOptions, foldUpTo, writeBaseSnapshot } from './snapshot.ts'
+
+/** `position` is that of the cut's event. */
+export type BuildOptions = FoldOptions & { cut: number }
+
+/** With rules, `cuts.jsonl` keeps this share of a piece. */
+const CUTS_SHARE = 1 / 32
+
+export const cutsRuleOf = (rules: Rules, piece: number): Rule | null =>
+  hasLimits(rules) ? { ms: 0, bytes: Math.ceil(piece * CUTS_SHARE) } : null
+
+/** The logs that a cut may change: all but those of plug-ins. */
+export const ownLogs = ({ logs, pluginLogs = [] }: Application): string[] => [
+  ...logs.filter((log) => !pluginLogs.includes(log)),
+  'skipped',
+]
+
+/**
+ * Writes snapshot, new pieces and manifest to the shelf.
+ * @param app it need not have the server's plug-ins
+ * @throws if the files are damaged or incomplete, or cannot be written
+ */
+export function build(app: Application, shelf: Shelf, options: BuildOptions): Manifest {
+  const { previous, cut, position, own } = options
+  const folded = foldUpTo(app, shelf, options)
+  const storage = app.forgetting!.storage(folded.state)
+  const { pending, rules, calendar } = storage
+  if (pending?.cut !== cut || pending.n !== position || pending.after !== (previous?.cut ?? 0))
+    throw new Error(`position ${position} is not that of a cut ${cut} after this server's base`)
+
+  const { now, room, piece, eager } = pending
+  const holds = app.forgetting!.holds(folded.state)
+  const limits: Limits = { rules, calendar, holds, now, cutsRule: cutsRuleOf(rules, piece) }
+  const erasures = storage.open.filter(({ upTo }) => upTo > 0)
+  const sieve = new Sieve(shelf, { ...limits, previous, position, own, erasures })
+  const sifted = [...sieve.logs.values()]
+  const changeable = sifted.filter(({ log }) => own.includes(log))
+  const plan = planRewrites({ ...limits, room, piece, eager }, changeable)
+  const w: Rewriting = { shelf, sieve, plan, cut, position, piece, hasChanged: false, hasErased: false }
+  const files = new Map(sifted.map((file): [string, Archived] => [file.log, rewriteFile(w, file)]))
+
+  const isErased = erasures.length > 0 && !w.hasErased
+  const gone = isErased ? channelsOf(erasures) : new Map<string, number>()
+  for (const file of files.values()) file.floors = file.floors.filter(([name, n]) => n > (gone.get(name) ?? 0))
+  if (isErased) for (const erasure of erasures) erasure.subject = null
+  const counted = new Map([...sieve.counts, ...(previous?.isErased ? [] : (previous?.erasures ?? []))])
+  const ruled = [...files].filter(([log]) => own.includes(log))
+  const manifest: Manifest = {
+    format: MANIFEST_FORMAT,
+    cut,
+    position,
+    snapshot: writeBaseSnapshot(shelf, cut, folded),
+    files: Object.fromEntries(files),
+    queues: spansWithLines(sieve, files, gone),
+    erasures: [...counted],
+    isErased,
+    erasedAt: isErased ? cut : (previous?.erasedAt ?? 0),
+    next: plan.isWhole ? (isAging(limits, ruled) ? 'aging' : 'settled') : w.hasChanged ? 'more' : 'stuck',
+    slack: slackOf(limits, files, piece),
+  }
+  shelf.write(manifestName(cut), showManifest(manifest))
+  return manifest
+}
+
+/** The erased channels, each with the last position of its lines. The manifest must not name them either. */
+function channelsOf(erasures: readonly Erasure[]): Map<string, number> {
+  return new Map(
+    erasures.flatMap(({ subject, upTo }) => (subject?.kind === 'channel' ? [[subject.channel, upTo]] : [])),
+  )
+}
+
+function spansWithLines(sieve: Sieve, files: Map<string, Archived>, gone: Map<string, number>): Manifest['queues'] {
+  const file = files.get(QUEUES)
+  const first = file?.pieces[0]?.first ?? (file?.head.first || Number.POSITIVE_INFINITY)
+  return sieve.spans.all.flatMap(([queue, channel, since, until]): Manifest['queues'] =>
+    since <= (gone.get(channel) ?? 0) || (until !== 0 && until < first) ? [] : [[queue, channel, since, until]],
+  )
+}
+
+/** Whether a later cut may remove a line even if nothing is written until then. */
+function isAging(limits: Limits, files: readonly [string, Archived][]): boolean {
+  return files.some(([log, { pieces, head }]) =>
+    [...pieces, head].some(
+      ({ dead, owners }) =>
+        (dead > 0 && log !== 'cuts') ||
+        owners.some(([name]) => ruleFor(limits, log, name)?.ms || ruleFor(limits, log, '')?.ms),
+    ),
+  )
+}
+
+function slackOf({ rules }: Limits, files: ReadonlyMap<string, Archived>, piece: number): number {
+  const sizesOf = (log: string): Map<string, number> => {
+    const file = files.get(log)
+    return bytesByOwner(file === undefined ? [] : [...file.pieces, file.head])
+  }
+  let slack = piece
+  const consider = (rule: Rule | null | undefined, bytes: number): void => {
+    if (isLimit(rule) && rule.bytes > 0)
+      slack = Math.min(slack, Math.ceil(Math.max(0, rule.bytes - bytes) + rule.bytes / 4))
+  }
+  const channels = sizesOf(PUBLICATIONS)
+  consider(rules.default, 0)
+  for (const [name, rule] of rules.channels) consider(rule, channels.get(name) ?? 0)
+  for (const [name, bytes] of channels) if (name !== '' && !rules.channels.has(name)) consider(rules.default, bytes)
+  for (const [log, rule] of Object.entries(rules.files)) consider(rule, sizesOf(log).get('')!)
+  return slack
+}

@@ -1,0 +1,117 @@
+/**
+ * Raises the floors of one file by the rules. It is asked about the lines that have not expired yet, oldest first. The
+ * floor of a channel stops at its first line that stays.
+ */
+import { CUTS_LOG, type Holds, isLimit, type Rule, type RuledFile, type Rules, ruleOf } from '../../protocol/storage.ts'
+import { DEPENDENT_LOGS } from './erasing.ts'
+import type { Owner, Part } from './manifest.ts'
+
+export const PUBLICATIONS = 'publications'
+
+/** The owner of lines without a channel, and the name of the floor for all lines of a file. */
+export const ALL = ''
+
+export type Limits = {
+  rules: Rules
+  calendar: readonly (readonly [n: number, time: number])[]
+  holds: Holds
+  now: number
+  /** How much `cuts.jsonl` keeps. Its events count only through the state. */
+  cutsRule: Rule | null
+}
+
+type Cursor = {
+  /** Lines go up to this position; and up to `undated`, if their own time is at most `time`. */
+  upTo: number
+  undated: number
+  time: number
+  /** By how many bytes the lines exceed the limit by size. */
+  excess: number
+  /** K6: no line after this position goes. */
+  most: number
+}
+
+/** The rule for an owner's lines in a file. A channel's size counts only its publications. */
+export function ruleFor({ rules, cutsRule }: Limits, log: string, owner: string): Rule | null {
+  if (owner === ALL) return log === CUTS_LOG ? cutsRule : (rules.files[log as RuledFile] ?? null)
+  const rule = ruleOf(rules, owner)
+  return log === PUBLICATIONS || rule === null ? rule : { ms: rule.ms, bytes: 0 }
+}
+
+/** The bytes that have not expired, for each owner and for all. */
+export function bytesByOwner(parts: readonly Part[]): Map<string, number> {
+  const sizes = new Map([[ALL, 0]])
+  for (const { owners } of parts)
+    for (const [name, bytes] of owners)
+      for (const key of new Set([name, ALL])) sizes.set(key, (sizes.get(key) ?? 0) + bytes)
+  return sizes
+}
+
+export class Expiry {
+  readonly #floors: Map<string, number>
+  readonly #cursors = new Map<string, Cursor>()
+
+  /**
+   * @param floors those of this file, which are raised
+   * @param published the floors of the publications. A channel's lines in other files expire with them.
+   */
+  constructor(
+    limits: Limits,
+    log: string,
+    parts: readonly Part[],
+    floors: Map<string, number>,
+    published: ReadonlyMap<string, number>,
+  ) {
+    this.#floors = floors
+    const { calendar, holds, now } = limits
+    for (const [owner, bytes] of bytesByOwner(parts)) {
+      const rule = ruleFor(limits, log, owner)
+      const followed = DEPENDENT_LOGS.includes(log) && owner !== ALL ? (published.get(owner) ?? 0) : 0
+      if (!isLimit(rule) && followed === 0) continue
+      const time = rule?.ms ? now - rule.ms : Number.NEGATIVE_INFINITY
+      this.#cursors.set(owner, {
+        upTo: Math.max(followed, calendar.findLast(([, dated]) => dated <= time)?.[0] ?? 0),
+        undated: calendar[0]?.[0] ?? Number.POSITIVE_INFINITY,
+        time,
+        excess: rule?.bytes ? bytes - rule.bytes : 0,
+        most: (log === PUBLICATIONS ? holds.loaded.get(owner) : undefined) ?? Number.POSITIVE_INFINITY,
+      })
+    }
+  }
+
+  /** Whether a line of the next part expires. If not, the part is passed. */
+  touches({ owners }: Part): boolean {
+    const passes = ([name, , , first, time]: Owner): boolean =>
+      this.#passes(name, first, time) || this.#passes(ALL, first, time)
+    if (owners.some(passes)) return true
+    for (const [name] of owners) for (const key of [name, ALL]) this.#cursors.delete(key)
+    return false
+  }
+
+  /** Decides on the next line. */
+  take(owner: string, n: number, time: number, bytes: number): void {
+    const goes = this.#raise(ALL, n, time)
+    const goesAsOwned = owner !== ALL && this.#raise(owner, n, time)
+    if (!goes && !goesAsOwned) return
+    this.#shrink(ALL, bytes)
+    if (owner !== ALL) this.#shrink(owner, bytes)
+  }
+
+  #shrink(key: string, bytes: number): void {
+    const cursor = this.#cursors.get(key)
+    if (cursor !== undefined) cursor.excess -= bytes
+  }
+
+  #raise(key: string, n: number, time: number): boolean {
+    const passes = this.#passes(key, n, time)
+    if (passes) this.#floors.set(key, n)
+    else this.#cursors.delete(key)
+    return passes
+  }
+
+  #passes(key: string, n: number, time: number): boolean {
+    const cursor = this.#cursors.get(key)
+    if (cursor === undefined || n > cursor.most) return false
+    return n <= cursor.upTo || (n <= cursor.undated && time <= cursor.time) || cursor.excess > 0
+  }
+}

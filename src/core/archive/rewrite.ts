@@ -1,0 +1,186 @@
+/** Writes the pieces of one file, without the lines that go. */
+import { type Archived, emptyPart, type Owner, type Part, type Piece, pieceName } from './manifest.ts'
+import { keptBytes, type Plan } from './plan.ts'
+import {
+  asBuffer,
+  CHUNK_BYTES,
+  chunksOf,
+  type Line,
+  linesIn,
+  NEWLINE,
+  type Shelf,
+  Summer,
+  statedUpTo,
+} from './shelf.ts'
+import { type Sieve, type Sifted, type SiftedLog, Tally, type Verdict } from './sift.ts'
+
+export type Rewriting = {
+  shelf: Shelf
+  sieve: Sieve
+  plan: Plan
+  cut: number
+  position: number
+  /** The size at which a piece ends. */
+  piece: number
+  /** Results: whether a part has shrunk or was split, and whether an erased line is left. */
+  hasChanged: boolean
+  hasErased: boolean
+}
+
+const stays = (verdict: Verdict): boolean => verdict === 'stays' || verdict === 'held'
+
+export function rewriteFile(w: Rewriting, file: SiftedLog): Archived {
+  const pieces: Piece[] = []
+  let { from } = file
+  let head = emptyPart()
+  const keep = ({ name, part, erased }: Sifted): void => {
+    if (erased > 0) w.hasErased = true
+    if (name === null) head = part
+    else pieces.push({ name, ...part })
+  }
+  for (const run of runsOf(w, file)) {
+    const last = run.at(-1)!
+    const share = w.plan.shares.get(last)
+    const isPartial = typeof share === 'number' && share < keptBytes(last)
+    const start = share === 'link' ? last.part.bytes : isPartial ? splitOf(w, file, last, share) : 0
+    if (share === undefined || (isPartial && start === last.part.bytes)) {
+      keep(last)
+      continue
+    }
+    if (last.name === null) from = w.position
+    w.hasChanged ||= share !== 'link'
+    if (start > 0) keep(shareBeginning(w, file, last, start))
+    const writer = new PieceWriter(w, file.log, pieces)
+    for (const { path, part } of run.filter((one) => keptBytes(one) > 0))
+      for (const chunk of chunksOf(w.shelf, path, start, part.bytes))
+        for (const line of linesIn(file.log, chunk)) {
+          const owner = w.sieve.ownerOf(file.log, line)
+          const verdict = w.sieve.verdictOf(file, line, owner)
+          if (stays(verdict)) writer.add(line, owner, verdict)
+        }
+    writer.end()
+  }
+  return { pieces, from, head, floors: [...file.floors] }
+}
+
+/**
+ * Groups the parts that are written together. A part that is rewritten takes small ones before it along, so that the
+ * pieces stay few. Those are at most twice as large, so no line is copied often.
+ */
+function runsOf({ plan, piece }: Rewriting, { parts }: SiftedLog): Sifted[][] {
+  const runs: Sifted[][] = []
+  const sizeOf = (run: readonly Sifted[]): number => run.reduce((sum, one) => sum + keptBytes(one), 0)
+  const isWhole = (sifted: Sifted): boolean => plan.shares.get(sifted) === keptBytes(sifted)
+  for (const sifted of parts) {
+    let run = [sifted]
+    for (let before = runs.at(-1); before !== undefined && isWhole(sifted); before = runs.at(-1)) {
+      const last = before.at(-1)!
+      const [size, cost] = [sizeOf(before), isWhole(last) ? 0 : keptBytes(last)]
+      if (!isWhole(last) && (plan.shares.has(last) || last.erased > 0)) break
+      if (size > 2 * sizeOf(run) || size + sizeOf(run) > piece || cost > plan.room) break
+      plan.room -= cost
+      run = [...runs.pop()!, ...run]
+    }
+    runs.push(run)
+  }
+  return runs
+}
+
+/** The offset of the longest end of a part of which at most `room` bytes stay. */
+function splitOf({ shelf, sieve }: Rewriting, file: SiftedLog, { path, part }: Sifted, room: number): number {
+  let [at, left] = [part.bytes, room]
+  while (at > 0) {
+    const from = Math.max(0, at - CHUNK_BYTES)
+    const bytes = asBuffer(shelf.read(path, from, at))
+    for (const line of [...linesIn(file.log, bytes.subarray(from === 0 ? 0 : bytes.indexOf(NEWLINE) + 1))].reverse()) {
+      if (stays(sieve.verdictOf(file, line, sieve.ownerOf(file.log, line)))) left -= line.end - line.start
+      if (left < 0) return at
+      at -= line.end - line.start
+    }
+  }
+  return 0
+}
+
+/** Makes a piece of the beginning of a part. Only the rest is read, because the beginning may be very long. */
+function shareBeginning({ shelf, sieve, cut }: Rewriting, file: SiftedLog, sifted: Sifted, bytes: number): Sifted {
+  const { path, part } = sifted
+  const rest = new Tally()
+  for (const chunk of chunksOf(shelf, path, bytes, part.bytes))
+    for (const line of linesIn(file.log, chunk)) {
+      const owner = sieve.ownerOf(file.log, line)
+      rest.add(line, owner, sieve.verdictOf(file, line, owner))
+    }
+  const gone = new Map(rest.owners.map((owner) => [owner[0], owner]))
+  const less = ([name, size, lines, first, time]: Owner): Owner => {
+    const [, goneSize = 0, goneLines = 0] = gone.get(name) ?? []
+    return [name, size - goneSize, lines - goneLines, first, time]
+  }
+  const end = asBuffer(shelf.read(path, Math.max(0, bytes - CHUNK_BYTES), bytes))
+  const [last] = linesIn(file.log, end.subarray(end.lastIndexOf(NEWLINE, -2) + 1))
+  const dead = part.dead - rest.dead
+  const beginning: Part = {
+    ...part,
+    ...statedUpTo(shelf, path, part, bytes),
+    last: last!.n,
+    owners: part.owners.map(less).filter(([, size]) => size > 0),
+    dead,
+    deadAt: dead === 0 ? 0 : part.deadAt,
+    held: part.held - rest.held,
+  }
+  const name = pieceName(file.log, beginning, cut)
+  shelf.share(path, name, bytes)
+  return { path, name, part: beginning, erased: sifted.erased - rest.erased }
+}
+
+/** A piece's name has its last position, so its lines wait in memory until it is full. */
+class PieceWriter {
+  readonly #w: Rewriting
+  readonly #log: string
+  readonly #pieces: Piece[]
+  #chunks: Buffer[] = []
+  #used = 0
+  #tally = new Tally()
+  #part = emptyPart()
+
+  constructor(w: Rewriting, log: string, pieces: Piece[]) {
+    this.#w = w
+    this.#log = log
+    this.#pieces = pieces
+  }
+
+  add(line: Line, owner: string, verdict: Verdict): void {
+    const { blob, start, end, n } = line
+    if (this.#used + end - start > (this.#chunks.at(-1)?.length ?? 0)) {
+      this.#trim()
+      this.#chunks.push(Buffer.allocUnsafe(Math.max(end - start, Math.min(this.#w.piece, CHUNK_BYTES))))
+    }
+    this.#chunks.at(-1)!.set(blob.subarray(start, end), this.#used)
+    this.#used += end - start
+    this.#tally.add(line, owner, verdict)
+    this.#part.first ||= n
+    this.#part.last = n
+    this.#part.bytes += end - start
+    if (this.#part.bytes >= this.#w.piece) this.end()
+  }
+
+  end(): void {
+    if (this.#part.bytes === 0) return
+    this.#trim()
+    const name = pieceName(this.#log, this.#part, this.#w.cut)
+    const summer = new Summer()
+    for (const chunk of this.#chunks) {
+      this.#w.shelf.write(name, chunk)
+      summer.add(chunk)
+    }
+    const { owners, held } = this.#tally
+    this.#pieces.push({ name, ...this.#part, ...summer.stated, owners, held })
+    this.#chunks = []
+    this.#tally = new Tally()
+    this.#part = emptyPart()
+  }
+
+  #trim(): void {
+    if (this.#chunks.length > 0) this.#chunks.push(this.#chunks.pop()!.subarray(0, this.#used))
+    this.#used = 0
+  }
+}

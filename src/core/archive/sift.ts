@@ -1,0 +1,167 @@
+/** Finds out, for each piece and live file, which of its lines stay. It reads only those that may have changed. */
+import { CUTS_LOG, type Erasure } from '../../protocol/storage.ts'
+import { DEPENDENT_LOGS, Erasing } from './erasing.ts'
+import { ALL, Expiry, type Limits, PUBLICATIONS } from './expiry.ts'
+import { ARCHIVE, archivedOf, type Manifest, type Owner, type Part } from './manifest.ts'
+import { QUEUES, QueueSpans } from './queue-spans.ts'
+import { chunksOf, chunksUpTo, type Line, lastPosition, linesIn, positionAt, type Shelf, Summer } from './shelf.ts'
+
+/** A piece, or the head of a live file, which has no name. `erased` counts lines, whose bytes are among the dead. */
+export type Sifted = { path: string; name: string | null; part: Part; erased: number }
+
+export type SiftedLog = {
+  log: string
+  from: number
+  /** The pieces, then the head. */
+  parts: Sifted[]
+  floors: Map<string, number>
+}
+
+export type SiftOptions = Limits & {
+  previous: Manifest | null
+  position: number
+  own: readonly string[]
+  erasures: readonly Erasure[]
+}
+
+/** `held` has expired, but an open job needs it. */
+export type Verdict = 'stays' | 'held' | 'expired' | Erasure
+
+/** Adds up the lines of a part. */
+export class Tally {
+  readonly #owners: Map<string, Owner>
+  dead: number
+  held: number
+  erased = 0
+
+  constructor({ owners = [], dead = 0, held = 0 }: Partial<Part> = {}) {
+    this.#owners = new Map(owners.map((owner) => [owner[0], [...owner]]))
+    this.dead = dead
+    this.held = held
+  }
+
+  add({ n, time, start, end }: Line, name: string, verdict: Verdict): void {
+    if (verdict === 'held') this.held++
+    else if (verdict !== 'stays') {
+      this.dead += end - start
+      if (verdict !== 'expired') this.erased++
+    } else {
+      const owner = this.#owners.get(name) ?? this.#owners.set(name, [name, 0, 0, n, time]).get(name)!
+      owner[1] += end - start
+      owner[2]++
+    }
+  }
+
+  get owners(): Owner[] {
+    return [...this.#owners.values()]
+  }
+}
+
+export class Sieve {
+  readonly logs = new Map<string, SiftedLog>()
+  readonly spans: QueueSpans
+  /** How many lines each erasure has in the files. */
+  readonly counts = new Map<number, number>()
+  /** For each file and owner, the bytes and lines that have expired in this sifting. */
+  readonly expired = new Map<string, Tally>()
+  readonly #shelf: Shelf
+  readonly #options: SiftOptions
+  #erasing: Erasing | null = null
+
+  constructor(shelf: Shelf, options: SiftOptions) {
+    const { previous, own, erasures } = options
+    this.#shelf = shelf
+    this.#options = options
+    this.spans = new QueueSpans(previous?.queues ?? [])
+    // A line may depend on those of the files before it.
+    const order = (log: string): number => DEPENDENT_LOGS.indexOf(log)
+    const logs = [...new Set([...shelf.logs, ...Object.keys(previous?.files ?? {})])].sort()
+    for (const log of logs.sort((a, b) => order(a) - order(b))) this.#extend(log)
+    const sifted = [...this.logs.values()].filter(({ log }) => own.includes(log))
+    if (erasures.length > 0) this.#erase(sifted)
+    for (const file of sifted) this.#expire(file)
+  }
+
+  ownerOf(file: string, line: Line): string {
+    if (line.log === QUEUES) return this.spans.channelOf(line)
+    const { channel } = line.fields
+    const hasChannels = file === PUBLICATIONS || DEPENDENT_LOGS.includes(file)
+    return hasChannels && typeof channel === 'string' ? channel : ALL
+  }
+
+  verdictOf({ log, floors }: SiftedLog, line: Line, owner: string): Verdict {
+    const erasure = this.#erasing?.find(log, line, owner)
+    if (erasure !== undefined) return erasure
+    if (line.n > (floors.get(owner) ?? 0) && line.n > (floors.get(ALL) ?? 0)) return 'stays'
+    return this.#options.holds.pinned.get(log)?.has(line.n) ? 'held' : 'expired'
+  }
+
+  /** Adds the lines since the last base to the head of a live file. */
+  #extend(log: string): void {
+    const { previous, position, own } = this.#options
+    const { pieces, from, head, floors } = archivedOf(previous, log)
+    const [summer, tally] = [new Summer(head), new Tally(head)]
+    let { first, last } = head
+    for (const chunk of this.#shelf.logs.includes(log) ? chunksUpTo(this.#shelf, log, head.bytes, position) : []) {
+      summer.add(chunk)
+      first ||= positionAt(chunk, 0)
+      last = lastPosition(chunk)
+      for (const line of own.includes(log) ? linesIn(log, chunk) : []) {
+        if (log === QUEUES) this.spans.note(line)
+        tally.add(line, this.ownerOf(log, line), 'stays')
+      }
+    }
+    // Servers differ in which empty files they have.
+    if (last === 0 && from === 0) return
+    const part = { ...head, ...summer.stated, first, last, owners: tally.owners }
+    const parts: Sifted[] = pieces.map(({ name, ...part }) => ({ path: `${ARCHIVE}/${name}`, name, part, erased: 0 }))
+    parts.push({ path: `${log}.jsonl`, name: null, part, erased: 0 })
+    this.logs.set(log, { log, from, parts, floors: new Map(floors) })
+  }
+
+  /** An erasure trusts no summary: it reads every line. */
+  #erase(files: readonly SiftedLog[]): void {
+    const { erasures } = this.#options
+    this.#erasing = new Erasing(erasures, new Set(this.spans.all.map(([, channel]) => channel)))
+    for (const { n } of erasures) this.counts.set(n, 0)
+    for (const file of files)
+      for (const sifted of file.parts)
+        this.#measure(file, sifted, (line, _, verdict) => {
+          if (typeof verdict !== 'string' && line.log !== CUTS_LOG)
+            this.counts.set(verdict.n, this.counts.get(verdict.n)! + 1)
+          return verdict
+        })
+  }
+
+  #expire(file: SiftedLog): void {
+    const { log, parts, floors } = file
+    const published = this.logs.get(PUBLICATIONS)?.floors ?? new Map()
+    const all = parts.map(({ part }) => part)
+    const expiry = new Expiry(this.#options, log, all, floors, published)
+    const expired = this.expired.set(log, new Tally()).get(log)!
+    for (const sifted of parts) {
+      // Nothing tells that a job was closed, so a part with lines of open jobs is read each time.
+      if (!expiry.touches(sifted.part) && sifted.part.held === 0) continue
+      this.#measure(file, sifted, (line, owner, before) => {
+        if (before !== 'stays') return before
+        expiry.take(owner, line.n, line.time, line.end - line.start)
+        const verdict = this.verdictOf(file, line, owner)
+        if (verdict === 'expired') expired.add(line, owner, 'stays')
+        return verdict
+      })
+    }
+  }
+
+  #measure(file: SiftedLog, sifted: Sifted, judge: (line: Line, owner: string, verdict: Verdict) => Verdict): void {
+    const { path, part } = sifted
+    const tally = new Tally()
+    for (const chunk of chunksOf(this.#shelf, path, 0, part.bytes))
+      for (const line of linesIn(file.log, chunk)) {
+        const owner = this.ownerOf(file.log, line)
+        tally.add(line, owner, judge(line, owner, this.verdictOf(file, line, owner)))
+      }
+    const { owners, dead, held, erased } = tally
+    sifted.part = { ...part, owners, dead, held, deadAt: dead === 0 ? 0 : part.deadAt || this.#options.now }
+    sifted.erased = erased
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * The snapshot of a base: all that a fold needs to go on after the cut (K5). It is a line of JSON, the id window, and
+ * the state without that of plug-ins. The lines before it may be gone, so every later version must read it.
+ */
+import { readDigest, showDigest } from '../../protocol/hash.ts'
+import { NO_CLUSTER, type Origin, type Seqs } from '../../protocol/replica.ts'
+import type { Application } from '../../protocol/service.ts'
+import { readCopied } from '../records/copied.ts'
+import { EMPTY_CHECKPOINT } from '../restart/recovery.ts'
+import { orderedSeqs } from '../state.ts'
+import type { Checkpoint } from '../types.ts'
+import { absorbLine, absorbPlain, type Ordering } from '../writes/ordering.ts'
+import {
+  advance,
+  createWindow,
+  NO_OUTCOME,
+  readWindow,
+  showWindow,
+  WINDOW_FORMAT,
+  type Window,
+} from '../writes/window.ts'
+import { ARCHIVE, archivedOf, type Manifest, type Stated, snapshotName } from './manifest.ts'
+import { asBuffer, chunksUpTo, endOf, lastPosition, NEWLINE, type Shelf, Summer } from './shelf.ts'
+
+type Head = {
+  formats: { state: number; window: number }
+  checkpoint: { position: number; ordered: Seqs; digest: string; clock: number }
+  windowBytes: number
+}
+
+/** Its checkpoint names no cluster, and the plug-ins of its state have seen no event. */
+export type Snapshot = { checkpoint: Checkpoint; state: unknown; window: Window }
+
+/** @throws if a newer version wrote the bytes */
+export function readBaseSnapshot(app: Application, shown: Uint8Array, windowPositions: number): Snapshot {
+  const bytes = asBuffer(shown)
+  const start = bytes.indexOf(NEWLINE) + 1
+  const { formats, checkpoint, windowBytes } = JSON.parse(bytes.toString('utf8', 0, start)) as Head
+  if (formats.state !== app.snapshots.format || formats.window !== WINDOW_FORMAT)
+    throw new Error(`the snapshot has the formats ${JSON.stringify(formats)}, which this version does not know`)
+  const window = readWindow(windowPositions, bytes.subarray(start, start + windowBytes))
+  if (window === null) throw new Error('the snapshot has an id window of another size')
+  const state = app.create()
+  app.snapshots.restore(bytes.subarray(start + windowBytes), state)
+  return { checkpoint: { cluster: NO_CLUSTER, ...checkpoint }, state, window }
+}
+
+/** Makes room in a base's window for the positions up to `to`, whose lines may then be remembered in any order. */
+export function moveWindow(window: Window, from: number, to: number): void {
+  for (let n = from + 1; n <= Math.min(to, from + window.capacity); n++) advance(window, n, NO_OUTCOME)
+}
+
+export type FoldOptions = {
+  previous: Manifest | null
+  position: number
+  /** Compasso's own logs. Those of plug-ins are neither applied nor changed. */
+  own: readonly string[]
+  windowPositions: number
+}
+
+/** Folds the lines from the last base up to a position. @throws if one is missing (K4) */
+export function foldUpTo(whole: Application, shelf: Shelf, options: FoldOptions): Ordering {
+  const { previous, position, own, windowPositions } = options
+  const app = { ...whole, folds: new Map([...whole.folds].filter(([log]) => own.includes(log))) }
+  const stored = previous && shelf.read(`${ARCHIVE}/${snapshotName(previous.cut)}`, 0, previous.snapshot.bytes)
+  const { checkpoint, state, window } =
+    stored === null
+      ? { checkpoint: EMPTY_CHECKPOINT, state: app.create(), window: createWindow(windowPositions) }
+      : readBaseSnapshot(app, stored, windowPositions)
+  const past = new Map(Object.entries(checkpoint.ordered)) as Map<Origin, number>
+  const { clock, digest } = checkpoint
+  const r = { app, state, window, digest: readDigest(digest), position: checkpoint.position, clock, past }
+  const ordering: Ordering = { ...r, origins: new Map() }
+  const readers = shelf.logs.map((log) => ({
+    log,
+    chunks: chunksUpTo(shelf, log, archivedOf(previous, log).head.bytes, position),
+    rest: Buffer.alloc(0) as Buffer,
+  }))
+  while (ordering.position < position) {
+    for (const reader of readers) if (reader.rest.length === 0) reader.rest = reader.chunks.next().value ?? reader.rest
+    const open = readers.filter(({ rest }) => rest.length > 0)
+    // No file has unread lines up to the lowest last position of the chunks.
+    const to = Math.min(position, ...open.map(({ rest }) => lastPosition(rest)))
+    const files = open.map((reader): [string, Uint8Array] => {
+      const lines = reader.rest.subarray(0, endOf(reader.rest, to))
+      reader.rest = reader.rest.subarray(lines.length)
+      return [reader.log, lines]
+    })
+    const lines = readCopied({ from: ordering.position, to, files }, (log) => !app.folds.has(log))
+    if (lines === null) throw new Error(`the files lack lines between the positions ${ordering.position} and ${to}`)
+    for (const line of lines) {
+      if ('body' in line) absorbLine(ordering, line)
+      else absorbPlain(ordering, line)
+    }
+  }
+  return ordering
+}
+
+export function writeBaseSnapshot(shelf: Shelf, cut: number, r: Ordering): Stated {
+  const window = showWindow(r.window)
+  const head: Head = {
+    formats: { state: r.app.snapshots.format, window: WINDOW_FORMAT },
+    checkpoint: { position: r.position, ordered: orderedSeqs(r), digest: showDigest(r.digest), clock: r.clock },
+    windowBytes: window.reduce((sum, { length }) => sum + length, 0),
+  }
+  const capture = r.app.snapshots.capture(r.state)
+  const summer = new Summer()
+  for (const pieces of [[Buffer.from(`${JSON.stringify(head)}\n`)], window, capture.pieces])
+    for (const piece of pieces) {
+      shelf.write(snapshotName(cut), piece)
+      summer.add(piece)
+    }
+  capture.release()
+  return summer.stated
+}

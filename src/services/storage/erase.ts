@@ -1,0 +1,91 @@
+/** Opens an erasure, and says where it stands. */
+import { z } from 'zod'
+import type { Data } from '../../protocol/envelope.ts'
+import { type ErrorCode, refuse } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
+import { orderedService, timedRead } from '../../protocol/own-service.ts'
+import { CUTS_LOG, STORAGE_LIMITS, type Storage, type StorageState, type Subject } from '../../protocol/storage.ts'
+import { type Forgetful, forget } from '../forget.ts'
+import { whole } from '../schema.ts'
+
+/** The files may have names that are no longer allowed, and those can be erased too. */
+const text = z.string().min(1).max(Math.max(LIMITS.nameLength, LIMITS.keyLength))
+const position = (description: string) => whole(1, Number.MAX_SAFE_INTEGER, description)
+
+const subject = z.discriminatedUnion('kind', [
+  z.object({ kind: z.literal('message'), message: position("the message's position") }),
+  z.object({ kind: z.literal('key'), channel: text, key: text }),
+  z.object({ kind: z.literal('channel'), channel: text }),
+  z.object({ kind: z.literal('user'), user: text }),
+])
+
+export const describeErase = (code: ErrorCode): string =>
+  code === 'full'
+    ? `${STORAGE_LIMITS.openErasures} erasures are open; wait until some are done`
+    : 'the cluster has not reached that position'
+
+export const eraseEvent = (what: Subject, now: number): Data => ({ op: 'erase', now, ...what })
+
+export const erase = orderedService({
+  name: '(erase)',
+  summary: 'Erases a message, a key, a channel or a user.',
+  schema: subject,
+  log: CUTS_LOG,
+  prepare: (what, _: StorageState, { now }) => ({ body: eraseEvent(what, now) }),
+  describe: describeErase,
+  reply: (n) => ({ status: 'OK', erasure: n }),
+})
+
+export function applyErase(n: number, now: number, body: Data, state: Forgetful): ErrorCode | null {
+  const { data } = subject.safeParse(body)
+  if (data === undefined || (data.kind === 'message' && data.message >= n)) return 'bad_request'
+  if (state.storage.open.length >= STORAGE_LIMITS.openErasures) return 'full'
+  state.storage.open.push({ n, time: now, kind: data.kind, subject: data, upTo: 0 })
+  forget(state, data, now)
+  return null
+}
+
+/** What anybody may know of an erasure. It never names the subject. */
+export type ErasureStatus = {
+  erasure: number
+  kind: Subject['kind']
+  /** Since when its lines are hidden. */
+  time: number
+  /** `hidden` until a cut has removed the lines, and `removed` until all servers are clean. */
+  state: 'hidden' | 'removed' | 'complete'
+  lines: number | null
+  clean: number[]
+  /** When each server of `clean` became so. */
+  clean_at: number[]
+  waiting: number[]
+  forgotten: number[]
+}
+
+export function statusOfErasure({ open, receipts }: Storage, n: number): ErasureStatus | null {
+  const receipt = receipts.find((one) => one.n === n)
+  const found = receipt ?? open.find((one) => one.n === n)
+  if (found === undefined) return null
+  const { lines = null, clean = [], waiting = [], forgotten = [] } = receipt ?? {}
+  return {
+    erasure: n,
+    kind: found.kind,
+    time: found.time,
+    state: receipt === undefined ? 'hidden' : waiting.length > 0 ? 'removed' : 'complete',
+    lines,
+    clean: clean.map(([rank]) => rank),
+    clean_at: clean.map(([, time]) => time),
+    waiting: [...waiting],
+    forgotten: [...forgotten],
+  }
+}
+
+export const erasure = timedRead({
+  name: 'erasure',
+  summary: 'Says where an erasure stands.',
+  schema: z.object({ erasure: position("the erasure's number") }),
+  read({ erasure: n }, { storage }: StorageState) {
+    const data = statusOfErasure(storage, n)
+    const why = `there is no erasure ${n}; the last ${STORAGE_LIMITS.receipts} receipts are kept`
+    return data === null ? { refusal: refuse('not_found', why) } : { data }
+  },
+})

@@ -1,0 +1,31 @@
+/** The services of storage, and the one `apply` for all events of `cuts.jsonl`. */
+import type { ErrorCode } from '../../protocol/errors.ts'
+import type { PlacedEvent } from '../../protocol/own-service.ts'
+import { readOrigin } from '../../protocol/replica.ts'
+import type { AppliedEvent } from '../../protocol/service.ts'
+import type { Forgetful } from '../forget.ts'
+import { applyBuilt, applyClean, applyCut, cut } from './cuts.ts'
+import { applyErase, erase, erasure } from './erase.ts'
+import { applyKeep, keep } from './keep.ts'
+
+/** @internal */
+export const STORAGE = { name: 'rules and erasures', services: [erasure, keep, erase, { ...cut, apply }] }
+
+function apply(event: AppliedEvent, state: Forgetful): ErrorCode | null {
+  const { n, origin, body, time } = event as PlacedEvent
+  const { rank } = readOrigin(origin)!
+  switch (body.op) {
+    case 'keep':
+      return applyKeep(n, body, state)
+    case 'erase':
+      return applyErase(n, typeof body.now === 'number' ? body.now : time, body, state)
+    case 'cut':
+      return applyCut(n, body, state)
+    case 'built':
+      return applyBuilt(rank, body, state)
+    case 'clean':
+      return applyClean(rank, body, state)
+    default:
+      return 'bad_request'
+  }
+}

@@ -1,0 +1,75 @@
+/** Sets or removes the rule of a channel or a file, or the default. */
+import { z } from 'zod'
+import type { Data } from '../../protocol/envelope.ts'
+import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import { orderedService } from '../../protocol/own-service.ts'
+import { beginRule, CUTS_LOG, RULED_FILES, STORAGE_LIMITS, type StorageState } from '../../protocol/storage.ts'
+import type { SpeltNames } from '../look-alikes.ts'
+import { name, shown } from '../schema.ts'
+
+type State = StorageState & { channels: SpeltNames }
+
+const amount = (unit: string) =>
+  z
+    .int({ error: ({ input }) => `must be a whole number of ${unit}, got ${shown(input)}` })
+    .min(0)
+    .default(0)
+
+const event = z
+  .object({
+    channel: name('channel', 'the channel').optional(),
+    default: z.literal(true).optional(),
+    file: z.enum(RULED_FILES).optional(),
+    ms: amount('ms'),
+    bytes: amount('bytes'),
+    unset: z.literal(true).optional(),
+  })
+  .refine(
+    ({ channel, default: other, file }) => [channel, other, file].filter((one) => one !== undefined).length === 1,
+    'give one of channel, default and file',
+  )
+
+const schema = event.refine(({ ms }) => ms === 0 || ms >= STORAGE_LIMITS.leastMs, 'an age must be at least an hour')
+
+function check({ channels, storage: { rules } }: State, { channel, unset }: z.output<typeof event>): ErrorCode | null {
+  if (channel === undefined || rules.channels.has(channel)) return null
+  if (!channels.has(channel)) return 'unknown_channel'
+  return unset || rules.channels.size < STORAGE_LIMITS.rules ? null : 'too_large'
+}
+
+const describe = (code: ErrorCode, { channel }: z.output<typeof event>): string =>
+  code === 'too_large'
+    ? `at most ${STORAGE_LIMITS.rules} channels may have a rule of their own; the default covers all others`
+    : `there is no channel ${quote(channel)}`
+
+export const keep = orderedService({
+  name: '(keep)',
+  summary: 'Says how long, or how much, a channel or a file keeps.',
+  schema,
+  log: CUTS_LOG,
+  prepare(request, state: State, { now }) {
+    const channel = request.channel && (state.channels.find(request.channel) ?? request.channel)
+    const code = check(state, { ...request, channel })
+    if (code !== null) return { refusal: refuse(code, describe(code, request)) }
+    return { body: { op: 'keep', now, ...request, channel } }
+  },
+  describe,
+})
+
+export function applyKeep(n: number, body: Data, state: State): ErrorCode | null {
+  const { data } = event.safeParse(body)
+  const code = data === undefined ? 'bad_request' : check(state, data)
+  if (data === undefined || code !== null) return code
+  const { channel, file, ms, bytes, unset } = data
+  const { storage } = state
+  const { rules } = storage
+  beginRule(storage)
+  if (channel !== undefined) unset ? rules.channels.delete(channel) : rules.channels.set(channel, { ms, bytes })
+  else if (file === undefined) rules.default = unset ? null : { ms, bytes }
+  else if (unset) delete rules.files[file]
+  else rules.files[file] = { ms, bytes }
+  storage.ruledAt = n
+  // The rule may have been taken back just in time.
+  storage.pending = null
+  return null
+}

@@ -1,0 +1,17 @@
+/** The rules, erasures and cuts as bytes. */
+import { createStorage, type Storage } from '../../protocol/storage.ts'
+
+/** A cluster that has never asked for deletion has no bytes. */
+export function showStorage({ rules, lingering: _, ...rest }: Storage): Uint8Array[] {
+  if (rest.cuts + rest.ruledAt + rest.open.length + rules.channels.size === 0) return []
+  const files = Object.entries(rules.files).sort(([a], [b]) => (a < b ? -1 : 1))
+  const shown = { rules: { channels: [...rules.channels], default: rules.default, files }, ...rest }
+  return [Buffer.from(JSON.stringify(shown))]
+}
+
+export function readStorage(bytes: Uint8Array): Storage {
+  if (bytes.length === 0) return createStorage()
+  const { rules, ...rest } = JSON.parse(Buffer.from(bytes).toString())
+  const read = { channels: new Map(rules.channels), default: rules.default, files: Object.fromEntries(rules.files) }
+  return { ...createStorage(), ...rest, rules: read }
+}
