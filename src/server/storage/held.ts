@@ -1,0 +1,36 @@
+/** Finds the queues that hold back their channel: its rule would remove a message that they have not loaded (K6). */
+import { PUBLICATIONS } from '../../core/archive/expiry.ts'
+import { archivedOf, type Manifest, type Owner } from '../../core/archive/manifest.ts'
+import { isLimit, type Rules, ruleOf } from '../../protocol/storage.ts'
+import type { Queues } from '../../services/queues/types.ts'
+
+export type Held = { channel: string; queue: string }
+
+/**
+ * @param kept what is left of each channel with queues when the rules have removed what they may
+ * @returns for each channel, the queue that is furthest behind comes first
+ */
+export function findHeld(queues: Queues, rules: Rules, kept: ReadonlyMap<string, Owner>, now: number): Held[] {
+  return [...queues.channels.values()].flatMap(({ name: channel, queues }) => {
+    const [rule, owner] = [ruleOf(rules, channel), kept.get(channel)]
+    if (!isLimit(rule) || owner === undefined) return []
+    const [, bytes, , first, time] = owner
+    const isDue = (rule.bytes > 0 && bytes > rule.bytes) || (rule.ms > 0 && time <= now - rule.ms)
+    const behind = isDue ? queues.filter(({ loaded }) => loaded < first) : []
+    return behind.sort((a, b) => a.loaded - b.loaded).map(({ name }) => ({ channel, queue: name }))
+  })
+}
+
+/** What the last cut has left of the channels with queues. */
+export function keptAtBase(manifest: Manifest | null, { channels }: Queues): Map<string, Owner> {
+  const kept = new Map<string, Owner>()
+  if (channels.size === 0) return kept
+  const { pieces, head } = archivedOf(manifest, PUBLICATIONS)
+  for (const { owners } of [...pieces, head])
+    for (const [name, bytes, lines, first, time] of owners) {
+      if (!channels.has(name)) continue
+      const [, before = 0, count = 0, oldest = first, since = time] = kept.get(name) ?? [name]
+      kept.set(name, [name, before + bytes, count + lines, oldest, since])
+    }
+  return kept
+}

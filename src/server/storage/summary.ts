@@ -1,0 +1,43 @@
+/** What the server needs of a survey. The worker makes it, so a million channels never reach the server's thread. */
+import { ALL, PUBLICATIONS } from '../../core/archive/expiry.ts'
+import type { Owner } from '../../core/archive/manifest.ts'
+import type { Survey } from '../../core/archive/survey.ts'
+import { type Amount, type Oldest, REPORT_CHANNELS } from '../../protocol/storage-tools.ts'
+
+export type Summary = Pick<Survey, 'erasures' | 'freed' | 'room'> & {
+  files: Map<string, { lines: number; oldest: Oldest | null }>
+  /** What would stay of the named channels and of the largest others, and how many channels are left out. */
+  channels: Map<string, Owner>
+  more: number
+  /** What would expire. */
+  goes: Amount
+}
+
+export function summarise({ files, erasures, freed, room }: Survey, named: ReadonlySet<string>): Summary {
+  const summary: Summary = {
+    erasures,
+    freed,
+    room,
+    files: new Map(),
+    channels: new Map(),
+    more: 0,
+    goes: { lines: 0, bytes: 0 },
+  }
+  for (const [log, { stays, goes }] of Object.entries(files)) {
+    const file = { lines: 0, oldest: null as Oldest | null }
+    for (const [, , lines, n, time] of stays) {
+      file.lines += lines
+      if (file.oldest === null || n < file.oldest.n) file.oldest = { n, time }
+    }
+    summary.files.set(log, file)
+    for (const [, bytes, lines] of goes) {
+      summary.goes.bytes += bytes
+      summary.goes.lines += lines
+    }
+  }
+  const channels = (files[PUBLICATIONS]?.stays ?? []).filter(([name]) => name !== ALL).sort((a, b) => b[1] - a[1])
+  for (const [place, owner] of channels.entries())
+    if (place < REPORT_CHANNELS || named.has(owner[0])) summary.channels.set(owner[0], owner)
+  summary.more = channels.length - summary.channels.size
+  return summary
+}
