@@ -5,7 +5,7 @@
  */
 import type { ChannelModel, ConfirmChannel } from 'amqplib'
 import type { Client } from '../client/client.ts'
-import { type Item, type Page, readPage } from '../client/pages.ts'
+import { type Item, type Page, readPage, watchFloor } from '../client/pages.ts'
 import { endedBy, pause } from '../platform/base/waiting.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { LIMITS } from '../protocol/limits.ts'
@@ -58,8 +58,13 @@ export const copyEvents = (
     await savePosition(channel, position)
     onReady()
 
+    const checkFloor = watchFloor((after, floor) =>
+      logger.warn({ after, floor }, `some publications have expired before they were copied to ${EVENTS_EXCHANGE}`),
+    )
     for (let pollMs = SOONEST_POLL_MS; ; ) {
-      const { items, upTo, more } = await read(position)
+      const page = await read(position)
+      checkFloor(page, position)
+      const { items, upTo, more } = page
       const confirmed = await Promise.all(items.map((item) => publishEvent(channel, item)))
       closed.throwIfAborted()
       // RabbitMQ does not say which queue is full or down. A retry would go to all subscribers, and hold them up.

@@ -2,7 +2,8 @@
  * Subscriptions with `from`: every message after a position, in order, once, without gaps.
  *
  * The messages come from `history`, page by page. All servers have the same public files, or shorter prefixes of them. So
- * each page continues exactly where the last one ended, whichever server answers, even if the answer is `stale`.
+ * each page continues exactly where the last one ended, whichever server answers, even if the answer is `stale`. If
+ * messages after it have expired, the server refuses, and the subscription ends with that error.
  *
  * Live publications only signal that there is something to read. A read that follows a publication contains it, because the
  * request carries the clock that the client took from the publication. If publications are lost, because a proxy is down

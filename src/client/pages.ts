@@ -15,6 +15,8 @@ export type Page = {
   more: boolean
   /** Whether newer items may exist that the server did not know. The page still has no gaps. */
   stale: boolean
+  /** The position of the newest item that has expired, if any has. */
+  floor?: number
 }
 
 /**
@@ -35,7 +37,7 @@ export const topicOf = (of: string | OfUser): string => (typeof of === 'string' 
  * @throws {CallError} if the reply does not have the form of `history`, which happens only with foreign servers
  */
 export function readPage(reply: Data, after: number | null): Page {
-  const { items, next, position, stale } = reply
+  const { items, next, position, stale, floor } = reply
   if (!Array.isArray(items) || !items.every(isItem) || !(next === null || isPosition(next)))
     throw new CallError('internal', 'the reply is not a page of the history', false)
   const begin = after ?? 0
@@ -47,6 +49,21 @@ export function readPage(reply: Data, after: number | null): Page {
     upTo: Math.max(begin, behind.at(-1)?.n ?? 0, more ?? (isPosition(position) ? position : 0)),
     more: more !== null,
     stale: stale === true,
+    ...(isPosition(floor) && { floor }),
+  }
+}
+
+/**
+ * `publications` does not refuse a position that has expired, so its reader must notice that.
+ * @param tell called once for each floor up to which messages are missing
+ * @returns a function to call with each page, and the position after which it was read
+ */
+export function watchFloor(tell: (after: number, floor: number) => void): (page: Page, after: number) => void {
+  let told = 0
+  return ({ floor = 0 }, after) => {
+    if (floor <= Math.max(after, told)) return
+    told = floor
+    tell(after, floor)
   }
 }
 

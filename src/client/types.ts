@@ -116,7 +116,7 @@ export type Subscription<Item = Data> = AsyncIterable<Item> & {
    * Live: resolves when the subscription is active: a proxy and its servers know it. Delivery remains best effort.
    * Rejects with `bad_request` if the topic has more than 256 bytes or is not well-formed Unicode.
    * With `from`: resolves when the starting position is known. Every message after it arrives. Rejects with the same error as
-   * the first read (`unknown_channel`, `unknown_user`).
+   * the first read (`unknown_channel`, `unknown_user`, `expired`).
    * Also resolves when the subscription is closed.
    */
   ready: Promise<void>
@@ -139,7 +139,10 @@ export type Client = {
     data: RequestOf<Name>,
     options?: CallOptions,
   ): Promise<ReplyOf<Name>>
-  /** With `from`: all messages in a channel or to a user after a position, old and new, in order, each once, without gaps. */
+  /**
+   * With `from`: all messages in a channel or to a user after a position, old and new, in order, each once, without
+   * gaps. The loop throws a `CallError` with the code `expired` if a rule has removed messages before they were read.
+   */
   subscribe(channel: string, options: OrderedOptions): Subscription<Positioned<Publication>>
   subscribe(of: OfUser, options: OrderedOptions): Subscription<Positioned<DirectMessage>>
   /** Without `from`: new publications on exactly this topic. Some may be lost; repeated ones are left out. */

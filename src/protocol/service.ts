@@ -230,7 +230,7 @@ export function writeService<
 
 type BodyOf<P> = Extract<P, { body: unknown }>['body']
 type DataOf<A> = Extract<A, { data: unknown }>['data']
-type Page = { items: (Item & Data)[]; next: number | null; position: number | null }
+type Page = { items: (Item & Data)[]; next: number | null; position: number | null; floor?: number }
 type ReadReply<A> = (A extends { query: Query } ? Page : DataOf<A>) & { stale?: boolean }
 
 /** A line of a watched log. `fields` has its body without the last value, and `bytes` is the size of the whole body. */

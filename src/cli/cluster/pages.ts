@@ -2,8 +2,8 @@
 import type { Client, Data } from '../../client/client.ts'
 
 export type PageRequest = Data & { limit: number; before?: number; after?: number }
-/** `next` continues after these items. `stale` is there only if a page was stale. */
-export type Items = { items: Data[]; next: number | null; stale?: true }
+/** `next` continues after these items. `stale` is there only if a page was stale, `floor` if items have expired. */
+export type Items = { items: Data[]; next: number | null; stale?: true; floor?: number }
 
 /** Follows `next` until there are `limit` items or no further pages. @returns the items, the oldest first */
 export async function readItems(client: Client, service: string, request: PageRequest): Promise<Items> {
@@ -16,7 +16,8 @@ export async function readItems(client: Client, service: string, request: PageRe
     const next = typeof reply.next === 'number' ? reply.next : null
     items = direction === 'after' ? [...items, ...page] : [...page, ...items]
     stale ||= reply.stale === true
-    if (next === null || items.length >= request.limit) return { items, next, ...(stale && { stale }) }
+    const floor = typeof reply.floor === 'number' && { floor: reply.floor }
+    if (next === null || items.length >= request.limit) return { items, next, ...(stale && { stale }), ...floor }
     asked = { ...request, [direction]: next, limit: request.limit - items.length }
   }
 }

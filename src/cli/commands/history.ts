@@ -50,14 +50,21 @@ export function addHistory(program: Command): void {
       if (json === true) return printJson(found)
       if (found.items.length === 0) say('there are no messages')
       for (const item of found.items) print(describeEvent(item))
+      if (asked.after === 0) sayExpired(found, 'messages')
       sayNext(found, 'messages', asked.after !== undefined)
     })
 }
 
 /** Says how to see the items that the limit has left out. */
-export function sayNext({ next }: Items, what: string, isForward = false): void {
+export function sayNext(found: Items, what: string, isForward = false): void {
+  const { next } = found
+  if (next === null && !isForward) sayExpired(found, what)
   if (next === null) return
   say(`there may be ${isForward ? 'newer' : 'older'} ${what} — use --${isForward ? 'after' : 'before'} ${next}`)
+}
+
+function sayExpired({ floor }: Items, what: string): void {
+  if (floor !== undefined) say(`the ${what} up to #${floor} have expired`)
 }
 
 /** Parses a position in the order of all events. */

@@ -9,6 +9,8 @@ import { NEWLINE, type Readable } from '../../platform/files/lines.ts'
 import type { Copy, Line } from '../../protocol/console/lab.ts'
 
 const PIECE_BYTES = 512 * 1024
+/** Enough for the position of a file's first line. */
+const HEAD_BYTES = 24
 
 export type Files = {
   /** A server's file at its present length; null if it cannot be read while the server is paused or dead. */
@@ -43,15 +45,23 @@ export async function followCopies(
 async function follow(files: Files, server: number, name: string, prefix: string): Promise<() => Promise<Copy>> {
   const mark = `"id":"${prefix}`
   const lines: Line[] = []
-  let offset = (await files.open(server, name))?.length ?? 0
+  const first = await files.open(server, name)
+  let offset = first?.length ?? 0
+  let head = await headOf(first)
   return async () => {
     const file = await files.open(server, name)
     if (file === null) return { server, lines: [...lines], isUnread: true }
+    // A cut moves the first lines into the archive.
+    const now = await headOf(file)
+    if (now !== head) [head, offset] = [now, 0]
     let rest = Buffer.alloc(0)
     for (; offset < file.length; offset = Math.min(offset + PIECE_BYTES, file.length)) {
       const bytes = Buffer.concat([rest, await file.read(offset, Math.min(offset + PIECE_BYTES, file.length))])
       const end = bytes.lastIndexOf(NEWLINE) + 1
-      for (const text of bytes.toString('utf8', 0, end).split('\n')) if (text.includes(mark)) lines.push(parse(text))
+      for (const text of bytes.toString('utf8', 0, end).split('\n')) {
+        const line = text.includes(mark) ? parse(text) : null
+        if (line !== null && line.n > (lines.at(-1)?.n ?? 0)) lines.push(line)
+      }
       rest = bytes.subarray(end)
     }
     // A server that is killed in the middle of a line writes that line anew.
@@ -59,6 +69,9 @@ async function follow(files: Files, server: number, name: string, prefix: string
     return { server, lines: [...lines] }
   }
 }
+
+const headOf = async (file: Pick<Readable, 'length' | 'read'> | null): Promise<string> =>
+  file === null || file.length === 0 ? '' : (await file.read(0, HEAD_BYTES)).toString()
 
 /** A file does not exist before its first line. */
 const sizeOf = (path: string): Promise<number> => stat(path).then(({ size }) => size, ifMissing(0))

@@ -2,50 +2,41 @@
  * Finds the users, channels and playlists at any position, by applying the lines of their public files with the
  * services' own `apply`. Each of the three depends on one file only, and no other file is read.
  *
- * Users and channels are never removed, so their files are folded once, and the position of each name is noted.
+ * Only an erasure removes users and channels, so their files are folded once, and each name's position is noted.
  * Playlists also shrink, so their file is folded again to go back. The memory is that of one state, however many events
  * there are.
  */
 import { parseLine, spans, textOf } from '../../core/records/lines.ts'
-import { positionAt, type Readable } from '../../platform/files/lines.ts'
 import type { Listing, PastName, PastPlaylist, PastState } from '../../protocol/console/past.ts'
 import type { Application } from '../../protocol/service.ts'
 import type { State } from '../../services/index.ts'
 import { describeTrack } from '../../services/music/tracks.ts'
+import type { ReadLines } from './source.ts'
 
-/** Far longer than any line of these files. The console serves other requests between two chunks. */
-const CHUNK_BYTES = 256 * 1024
 const MAX_NAMES = 40
 const MAX_PLAYLISTS = 8
 
-/** The public files that exist, by log. */
-export type Files = ReadonlyMap<string, Readable>
+/** A file that has been applied to `state` up to `position`. */
+type Fold = { log: string; state: State; position: number }
 
-/** A file that has been applied to `state` up to a byte `offset`. `position` is that of the last applied line. */
-type Fold = { log: string; state: State; offset: number; position: number }
-
-/** Calls must not overlap, and all files must be those of one cluster. */
-export type StateAt = (files: Files, position: number) => Promise<PastState>
+/** Calls must not overlap, and all files must be those of one cluster, with the same erasures. */
+export type StateAt = (read: ReadLines, position: number) => Promise<PastState>
 
 export function createStateAt(app: Application<State>): StateAt {
-  const begin = (log: string): Fold => ({ log, state: app.create(), offset: 0, position: 0 })
+  const begin = (log: string): Fold => ({ log, state: app.create(), position: 0 })
 
-  const advance = async (fold: Fold, files: Files, upTo: number, onApplied?: () => void): Promise<void> => {
+  const advance = async (fold: Fold, read: ReadLines, upTo: number, onApplied?: () => void): Promise<void> => {
     const { log, state } = fold
-    const file = files.get(log)
-    while (file !== undefined && fold.offset < file.length && fold.position < upTo) {
-      const from = fold.offset
-      const chunk = await file.read(from, from + CHUNK_BYTES)
-      for (const [start, end] of spans(chunk)) {
-        if (positionAt(chunk, start) > upTo) return
-        const line = parseLine(textOf(chunk, start, end), log)
-        if (line === null) break
+    for (let after: number | null = fold.position; after !== null && after < upTo; ) {
+      const { bytes, next } = await read(log, after, upTo)
+      for (const [start, end] of spans(bytes)) {
+        const line = parseLine(textOf(bytes, start, end), log)
+        if (line === null) throw new Error(`${log}.jsonl has an unreadable line after position ${fold.position}`)
         app.folds.get(log)?.apply?.(line, state)
-        fold.offset = from + end
         fold.position = line.n
         onApplied?.()
       }
-      if (fold.offset === from) throw new Error(`${log}.jsonl has an unreadable line at byte ${from}`)
+      after = next
     }
   }
 
@@ -53,8 +44,8 @@ export function createStateAt(app: Application<State>): StateAt {
     const fold = begin(log)
     const names = fold.state[kind]
     const positions: number[] = []
-    return async (files: Files, position: number): Promise<Listing<PastName>> => {
-      await advance(fold, files, position, () => {
+    return async (read: ReadLines, position: number): Promise<Listing<PastName>> => {
+      await advance(fold, read, position, () => {
         if (names.size > positions.length) positions.push(fold.position)
       })
       const count = positions.findLastIndex((n) => n <= position) + 1
@@ -66,12 +57,12 @@ export function createStateAt(app: Application<State>): StateAt {
   const usersAt = createNamesAt('logins', 'users')
   const channelsAt = createNamesAt('channels', 'channels')
   let playlists = begin('playlists')
-  return async (files, position) => {
+  return async (read, position) => {
     if (position < playlists.position) playlists = begin('playlists')
-    await advance(playlists, files, position)
+    await advance(playlists, read, position)
     return {
-      users: await usersAt(files, position),
-      channels: await channelsAt(files, position),
+      users: await usersAt(read, position),
+      channels: await channelsAt(read, position),
       playlists: listPlaylists(playlists.state),
     }
   }

@@ -4,16 +4,16 @@ import { z } from 'zod'
 import { SKIPPED } from '../../core/records/lines.ts'
 import { HttpError } from '../../gateway/http-error.ts'
 import { readQuery } from '../../gateway/query.ts'
-import type { Readable } from '../../platform/files/lines.ts'
 import { AskError, askServerStatus } from '../../platform/net/ask.ts'
 import type { Past } from '../../protocol/console/past.ts'
 import type { Application } from '../../protocol/service.ts'
 import { isStarting } from '../../protocol/status.ts'
 import type { State } from '../../services/index.ts'
 import type { KeptRoster } from '../watch/roster.ts'
-import { at, openRemoteFile } from '../watch/servers.ts'
+import { at } from '../watch/servers.ts'
 import { createStateAt, type StateAt } from './fold.ts'
 import { lastLines } from './lines.ts'
+import { linesOf } from './source.ts'
 
 /** Requests are answered one at a time. This many may wait. */
 const MAX_WAITING = 16
@@ -32,23 +32,20 @@ const QUERY = z.strictObject({
 type Source = { server: string; peer: string; last: number; cluster: unknown }
 
 export function addPastRoute(http: FastifyInstance, app: Application<State>, roster: KeptRoster): void {
-  let kept: { cluster: unknown; stateAt: StateAt } | null = null
+  let kept: { cluster: unknown; erased: number; stateAt: StateAt } | null = null
   const forget = setTimeout(() => {
     kept = null
   }, KEEP_MS).unref()
 
   const readFrom = async ({ server, peer, last, cluster }: Source, position: number): Promise<Past> => {
-    const files = new Map<string, Readable>()
-    for (const log of [...app.logs, SKIPPED]) {
-      const file = await openRemoteFile(peer, log)
-      if (file !== null) files.set(log, file)
-    }
-    const lines = await lastLines(files, position)
+    const readLines = linesOf(peer)
+    const { lines, isComplete, erased } = await lastLines(readLines, [...app.logs, SKIPPED], position)
     // While its disk is full, a server has ordered events that are not in its files.
-    if ((lines.at(-1)?.n ?? 0) !== position) throw new AskError('unavailable', `${server} lacks line ${position}`)
-    if (kept === null || kept.cluster !== cluster) kept = { cluster, stateAt: createStateAt(app) }
+    if (!isComplete) throw new AskError('unavailable', `${server} lacks line ${position}`)
+    if (kept === null || kept.cluster !== cluster || kept.erased !== erased)
+      kept = { cluster, erased, stateAt: createStateAt(app) }
     forget.refresh()
-    return { position, last, server, lines, ...(await kept.stateAt(files, position)) }
+    return { position, last, server, lines, ...(await kept.stateAt(readLines, position)) }
   }
 
   const read = async (wanted: number | undefined): Promise<Past> => {

@@ -16,6 +16,8 @@ import { type Feed, itemOf } from './feeds.ts'
 /** The source of the events. */
 export type Source = {
   feed: Feed
+  /** The position when the reader came. Up to it, the feed may have events that were erased before. */
+  cameAt?: number
   /** Reads the page of the history after a position. */
   read(after: number, signal: AbortSignal): Promise<Page>
   /** Limits how many pages are in memory, for all readers together. */
@@ -37,10 +39,10 @@ const PAUSE_MS = 100
 
 /** Sends all events after a position until the signal is aborted. @throws {CallError} if the history is refused for good */
 export async function streamEvents(source: Source, from: number, sink: Sink, signal: AbortSignal): Promise<void> {
-  const { feed } = source
+  const { feed, cameAt = 0 } = source
   let position = from
   while (!signal.aborted) {
-    if (position < feed.base) {
+    if (position < Math.max(feed.base, cameAt)) {
       const reached = await catchUp(source, position, sink, signal)
       await sink.drained(signal)
       if (reached === position) await pause(PAUSE_MS, signal)

@@ -11,6 +11,7 @@ import { type Complain, createComplaints } from '../../platform/logger/complaint
 import type { Logger } from '../../platform/logger/logger.ts'
 import { checkName } from '../../protocol/names.ts'
 import { createTurns } from '../../rpc/turns.ts'
+import { toJson } from '../../rpc/to-json.ts'
 import { callerOf, tokenOf } from '../access/caller.ts'
 import { shareStreams } from '../access/shares.ts'
 import { HttpError } from '../http-error.ts'
@@ -27,6 +28,8 @@ const RETRY_MS = 1000
 const FIRST_BYTE_MS = 5000
 export const STOPPING = 'the gateway is stopping'
 const STREAM_TYPE = 'text/event-stream; charset=utf-8'
+/** The id of the last event of a stream whose position has expired. It stops an EventSource from reconnecting. */
+const EXPIRED = 'expired'
 
 type Of = string | OfUser
 
@@ -57,7 +60,8 @@ export function addEventsRoute(app: FastifyInstance, client: Client, logger: Log
     const key = typeof of === 'string' ? `channel ${of}` : request.id
     const feed = feeds.join(key, feedOptions(client, of, logger, reply.raw))
     try {
-      const begun = Promise.all([feed.begun, from ?? newest(client, of, signal)]).then(([, position]) => position)
+      const askedAt = performance.now()
+      const begun = Promise.all([feed.begun, findStart(client, of, from, signal)]).then(([, start]) => start)
       // If it fails later, `stream` below reports that.
       begun.catch(() => {})
       await isDoneWithin(begun, FIRST_BYTE_MS)
@@ -65,12 +69,14 @@ export function addEventsRoute(app: FastifyInstance, client: Client, logger: Log
       const source: Source = {
         feed,
         turns,
-        read: (after, signal) => share(`${key} ${after}`, (shared) => readPage(of, after, shared), signal),
+        read: (after, signal) => share(`${key} ${after}`, (shared) => readPage(of, after, shared), signal, askedAt),
       }
       await stream(begun, source, from, startEventStream(reply), signal)
     } catch (error) {
       // If the client has closed the connection, there is nobody to answer.
       if (left.signal.aborted) reply.hijack()
+      else if (error instanceof CallError && error.code === 'expired' && (reply.sent || isEventSource(request)))
+        tellExpired(reply.sent ? reply.raw : startEventStream(reply), error)
       else if (!reply.sent) throw stopping.signal.aborted ? new HttpError(503, STOPPING) : refusalOf(error)
       else logger.debug({ of: topicOf(of), error: String(error) }, 'an event stream ended')
     } finally {
@@ -107,7 +113,7 @@ const createPages =
   }
 
 async function stream(
-  begun: Promise<number>,
+  begun: Promise<Start>,
   source: Source,
   from: number | null,
   response: ServerResponse,
@@ -119,14 +125,20 @@ async function stream(
   }, KEEP_ALIVE_MS)
   try {
     response.write(`retry: ${RETRY_MS}\n${from === null ? '' : `id: ${from}\n`}\n`)
-    const position = await Promise.race([begun, aborted(signal)])
-    if (position === null) return
+    const start = await Promise.race([begun, aborted(signal)])
+    if (start === null) return
+    const { position, cameAt } = start
     // An id without data fires no event, but lets the client resume from here if it is disconnected before the first event.
     if (from === null) response.write(`id: ${position}\n\n`)
-    await streamEvents(source, position, sinkOf(response), signal)
+    await streamEvents({ ...source, cameAt }, position, sinkOf(response), signal)
   } finally {
     clearInterval(keepAlive)
   }
+}
+
+/** An EventSource cannot read the status or the body of a refusal, so it gets an event. */
+function tellExpired(response: ServerResponse, { code, description }: CallError): void {
+  response.write(`event: ${EXPIRED}\nid: ${EXPIRED}\ndata: ${toJson({ code, description })}\n\n`)
 }
 
 /**
@@ -173,6 +185,7 @@ function readQuestion(request: FastifyRequest): { of: Of; from: number | null } 
   const of = channel === undefined ? { user: user as string, token: tokenOf(request) } : (channel as string)
   // A browser that reconnects sends the same URL again, with its last position in this header. So the header takes precedence.
   const header = headers['last-event-id']
+  if (header === EXPIRED) throw new HttpError(410, 'the position of this stream has expired; open a new one')
   if (header !== undefined && header !== '') return { of, from: readPosition(String(header), 'Last-Event-ID') }
   return { of, from: from === undefined || from === 'last' ? null : readPosition(String(from), 'from') }
 }
@@ -180,6 +193,17 @@ function readQuestion(request: FastifyRequest): { of: Of; from: number | null } 
 export function readPosition(text: string, what: string): number {
   if (/^\d{1,15}$/.test(text)) return Number(text)
   throw new HttpError(400, `${what} must be a position: a whole number, 0 or more`)
+}
+
+/** The position after which a stream begins, and the cluster's position at that time. */
+type Start = { position: number; cameAt: number }
+
+/** @throws {CallError} `expired` if messages after `from` have expired */
+async function findStart(client: Client, of: Of, from: number | null, signal: AbortSignal): Promise<Start> {
+  if (from === null) return { position: await newest(client, of, signal), cameAt: 0 }
+  const question = { ...(typeof of === 'string' ? { channel: of } : of), after: from, limit: 1 }
+  const reply = await client.call('history', question, { deadlineMs: Number.POSITIVE_INFINITY, signal })
+  return { position: from, cameAt: reply.position ?? 0 }
 }
 
 /** Asks for the newest position. Repeats the request if the answer is `stale`, because it may lack the newest events. */
@@ -195,6 +219,7 @@ async function newest(client: Client, of: Of, signal: AbortSignal): Promise<numb
 function refusalOf(error: unknown): unknown {
   if (!(error instanceof CallError)) return error
   if (error.code === 'unauthorised') return new HttpError(401, error.description)
+  if (error.code === 'expired') return new HttpError(410, error.description)
   const isMissing = error.code === 'unknown_channel' || error.code === 'unknown_user'
   return new HttpError(isMissing ? 404 : error.retriable ? 503 : 400, error.description)
 }

@@ -3,7 +3,7 @@
  * subscription of the client library, and the newest items in memory. A reader that needs older ones reads pages of the history
  * until it has caught up; see event-stream.ts.
  */
-import type { Data, Subscription } from '../../client/client.ts'
+import { CallError, type Data, type Subscription } from '../../client/client.ts'
 import { pause } from '../../platform/base/waiting.ts'
 import { toJson } from '../../rpc/to-json.ts'
 import { createKept, type Item } from './kept.ts'
@@ -34,6 +34,8 @@ export type FeedOptions = {
 
 /** The pause before the feed subscribes again. */
 const AGAIN_MS = 1000
+/** After these errors, the feed cannot go on from its position. */
+const LOST = ['expired', 'unknown_channel', 'unknown_user']
 
 export function createFeed({ open, newest, onFailure }: FeedOptions): Feed {
   let kept = createKept(Number.POSITIVE_INFINITY)
@@ -47,8 +49,13 @@ export function createFeed({ open, newest, onFailure }: FeedOptions): Feed {
     void follow(from)
   }
   const follow = async (from: number): Promise<void> => {
-    for (let position = from; !closed.signal.aborted; await pause(AGAIN_MS, closed.signal)) {
+    for (let position: number | null = from; !closed.signal.aborted; await pause(AGAIN_MS, closed.signal)) {
       try {
+        if (position === null) {
+          position = await newest(closed.signal)
+          if (closed.signal.aborted) return
+          kept = createKept(position)
+        }
         subscription = open(position)
         for await (const map of subscription) {
           const item = itemOf(map)
@@ -57,7 +64,12 @@ export function createFeed({ open, newest, onFailure }: FeedOptions): Feed {
           for (const wake of waiting) wake()
         }
       } catch (error) {
-        onFailure(error)
+        if (error instanceof CallError && LOST.includes(error.code)) {
+          // Each reader now asks the history, which tells it what has happened.
+          position = null
+          kept = createKept(Number.POSITIVE_INFINITY)
+          for (const wake of waiting) wake()
+        } else if (!closed.signal.aborted) onFailure(error)
       }
     }
   }

@@ -13,24 +13,28 @@ export type Kept = {
 
 const MAX_ITEMS = 1000
 const MAX_BYTES = 256 << 10
+/** The gateway does not hear of erasures, so a reader that is further behind asks the servers. */
+const MAX_AGE_MS = 5000
 
 /** @param from every item after this position will be added */
 export function createKept(from: number): Kept {
-  const items: Item[] = []
+  const items: (Item & { at: number })[] = []
   let held = 0
   let base = from
+  const dropOldest = (): void => {
+    const oldest = items.shift()!
+    held -= Buffer.byteLength(oldest.text)
+    base = oldest.n
+  }
   return {
     get base() {
+      while (items.length > 0 && performance.now() - items[0]!.at > MAX_AGE_MS) dropOldest()
       return base
     },
     add(item) {
-      items.push(item)
+      items.push({ ...item, at: performance.now() })
       held += Buffer.byteLength(item.text)
-      while (items.length > 1 && (items.length > MAX_ITEMS || held > MAX_BYTES)) {
-        const oldest = items.shift()!
-        held -= Buffer.byteLength(oldest.text)
-        base = oldest.n
-      }
+      while (items.length > 1 && (items.length > MAX_ITEMS || held > MAX_BYTES)) dropOldest()
     },
     next(after) {
       if (items.length === 0 || items.at(-1)!.n <= after) return null

@@ -103,6 +103,16 @@ async function firstLine(file: Readable, offset: number): Promise<{ start: numbe
   return { start, n: positionAt(await file.read(start, start + HEAD_BYTES), 0) }
 }
 
+/** The first lines of a range: about `size` bytes, but at least one line. */
+export async function chunkAfter(file: Readable, { start, end }: Range, size: number): Promise<Buffer> {
+  for (; ; size *= 2) {
+    if (start + size >= end) return file.read(start, end)
+    const bytes = await file.read(start, start + size)
+    const stop = bytes.lastIndexOf(NEWLINE) + 1
+    if (stop > 0) return bytes.subarray(0, stop)
+  }
+}
+
 /** A public file up to `length`, where a line ends. */
 export type Readable = {
   log: string

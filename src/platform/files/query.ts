@@ -4,14 +4,16 @@
  * The file is scanned in chunks, except for the parts that its index rules out. Only lines that contain the exact text
  * of a wanted field are parsed. This finds every match, because equal values have equal texts, or one of two texts:
  * lines of earlier versions did not escape some characters. A page scans a limited number of bytes. If it reaches the
- * limit, it returns the matches so far and where to continue.
+ * limit, it returns the matches so far and where to continue. Lines that have expired or are erased never match.
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { type JobQuery, namesJob } from '../../protocol/job-query.ts'
 import type { Query } from '../../protocol/service.ts'
+import { floorsOf, NO_FLOORS } from './floors.ts'
 import { readItem, weightOf } from './item.ts'
-import { NEWLINE, offsetAfter, positionAt, type Range, type Readable } from './lines.ts'
+import { chunkAfter, NEWLINE, offsetAfter, positionAt, type Range, type Readable } from './lines.ts'
+import type { Whole } from './whole.ts'
 
 /**
  * Most queries are for a few recent lines, so the first chunk is small. Each further chunk is twice as large, up to
@@ -28,6 +30,8 @@ export type Page = {
   items: Data[]
   /** The value of `before` for the next page, or of `after` if the query has `after`; null if this is the last page. */
   next: number | null
+  /** Lines that would match may have expired up to this position. Missing if none has. */
+  floor?: number
 }
 
 /**
@@ -35,16 +39,22 @@ export type Page = {
  * @param upTo the last position that the answer may contain
  * @throws {DamageError} if the bytes read are damaged
  */
-export async function queryLines(file: Readable | null, query: Query | JobQuery, upTo: number): Promise<Page> {
+export async function queryLines(file: Whole | null, query: Query | JobQuery, upTo: number): Promise<Page> {
   if (file === null) return { items: [], next: null }
   const last = Math.min(upTo, query.before === null ? upTo : query.before - 1)
   const end = await offsetAfter(file, last)
-  const start = query.after === null ? 0 : await offsetAfter(file, query.after)
-  return scan(file, { start, end }, query)
+  // The lines of an open job are kept below a floor.
+  const floors = 'job' in query ? NO_FLOORS : floorsOf(file.archived)
+  const { lowest, highest } = floors.forQuery(query)
+  const after = Math.max(query.after ?? 0, lowest)
+  const start = after === 0 ? 0 : await offsetAfter(file, after)
+  const isKept = ({ n, item }: Match): boolean => n > floors.of(item.channel) && file.isErased?.(n, item) !== true
+  const page = await scan(file, { start, end }, query, isKept)
+  return highest === 0 ? page : { ...page, floor: highest }
 }
 
 /** Without `after`, it goes backwards from the end of the range. */
-async function scan(file: Readable, range: Range, query: Query): Promise<Page> {
+async function scan(file: Readable, range: Range, query: Query, isKept: (match: Match) => boolean): Promise<Page> {
   const isBackwards = query.after === null
   const page: Match[] = []
   const finish = (next: number | null): Page => ({
@@ -59,6 +69,7 @@ async function scan(file: Readable, range: Range, query: Query): Promise<Page> {
     if (part === null) break
     const chunk = await (isBackwards ? chunkBefore : chunkAfter)(file, part, size)
     for (const match of matches(chunk, query, isBackwards)) {
+      if (!isKept(match)) continue
       // One match more than fits: there is a next page.
       if (isComplete(page, bytes + match.bytes, query)) return finish(page.at(-1)!.n)
       page.push(match)
@@ -84,16 +95,6 @@ async function chunkBefore(file: Readable, { start, end }: Range, size: number):
     const bytes = await file.read(end - size - 1, end)
     const first = bytes.indexOf(NEWLINE) + 1
     if (first > 0 && first < bytes.length) return bytes.subarray(first)
-  }
-}
-
-/** The first lines of a range: about `size` bytes, but at least one line. */
-async function chunkAfter(file: Readable, { start, end }: Range, size: number): Promise<Buffer> {
-  for (; ; size *= 2) {
-    if (start + size >= end) return file.read(start, end)
-    const bytes = await file.read(start, start + size)
-    const stop = bytes.lastIndexOf(NEWLINE) + 1
-    if (stop > 0) return bytes.subarray(0, stop)
   }
 }
 

@@ -38,6 +38,6 @@ export type Past = PastState & {
   last: number
   /** The server whose files were read. */
   server: string
-  /** The lines up to `position`, oldest first. */
+  /** The lines of the last positions up to `position`, oldest first, except for expired and erased ones. */
   lines: PastLine[]
 }

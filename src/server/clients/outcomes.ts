@@ -16,6 +16,7 @@ import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import type { Desk } from '../queues/desk.ts'
 import { createChat } from './chat-log.ts'
+import { checkFloor, Expired } from './expired.ts'
 import { createLookups, type Lookups } from './lookups.ts'
 import type { Publisher } from './publisher.ts'
 import { answer, answerFound, hasRoom, type ReplyTo } from './replies.ts'
@@ -40,6 +41,7 @@ export function createOutcomes(
   const lookups = createLookups<Query>(async (query, upTo) => {
     if (isOnlineQuery(query)) return findOnline((page) => look(page, upTo), context.time.now())
     const page = await lookPrivately(query, upTo)
+    checkFloor(query, page.floor as number | undefined)
     return isCourseQuery(query) ? asMessages(page) : page
   })
   const lookPrivately: typeof look = async (query, upTo) => {
@@ -84,6 +86,7 @@ function reply(
     (found) =>
       found === null ? answer(replyTo, { refusal: BUSY }) : answerFound(replyTo, found, stale || found.stale),
     (error: Error) => {
+      if (error instanceof Expired) return answer(replyTo, { refusal: error.refusal })
       complainOfDamage(complain, error)
       answer(replyTo, { refusal: refuse('unavailable', 'this server cannot read the history; try again') })
     },

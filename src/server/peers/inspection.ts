@@ -1,16 +1,23 @@
-/** The services `checksums` and `line`, with which the console looks into a server's public files without copying them. */
+/** The services `checksums`, `line` and `lines`, with which the console looks into a server's public files. */
 import { DamageError } from '../../platform/disk/damage.ts'
-import { offsetAfter, type Readable } from '../../platform/files/lines.ts'
+import { keptLines } from '../../platform/files/kept-lines.ts'
+import type { Readable } from '../../platform/files/lines.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
+import type { Kept } from '../kept.ts'
 import type { FileService } from './tools.ts'
 
 /** The maximum number of reads at the same time. `file` has its own limit, so the console cannot hold up a repair. */
 const MAX_READS = 8
 
-/** @param readable finds the readable part of a public file; null if there is none */
-export function createInspection(readable: (log: string) => Readable | null) {
+const LOADING = refuse('unavailable', 'this server is still loading its files; ask another one')
+
+/**
+ * @param readable finds the readable part of a live file; null if there is none
+ * @param keptNow null while the server cannot know what is erased
+ */
+export function createInspection(readable: (log: string) => Readable | null, keptNow: () => Kept | null) {
   /**
    * For each file in `bytes` that exists here: its length, and the checksum of that many bytes at its beginning. The
    * checksum is null if the file is damaged.
@@ -34,10 +41,22 @@ export function createInspection(readable: (log: string) => Readable | null) {
   /** The line with position `n` in a public file. */
   const line: FileService = async ({ log, n }) => {
     if (typeof log !== 'string' || !isCount(n)) return refuse('bad_request', 'line needs log: text, n: a whole number')
-    const file = readable(log)
+    const kept = keptNow()
+    if (kept === null) return LOADING
+    const file = kept.readable(log)
     if (file === null) return refuse('not_found', 'this server has no such public file')
-    const bytes = await file.read(await offsetAfter(file, n - 1), await offsetAfter(file, n))
+    const { bytes } = await keptLines(file, n - 1, n)
     return bytes.length > 0 ? { line: bytes.toString() } : refuse('not_found', `the file has no position ${n}`)
+  }
+
+  /** The first lines above position `after` and up to `to`. */
+  const lines: FileService = async ({ log, after, to }) => {
+    if (typeof log !== 'string' || !isCount(after) || !isCount(to))
+      return refuse('bad_request', 'lines needs log: text, after and to: whole numbers')
+    const kept = keptNow()
+    if (kept === null) return LOADING
+    const erased = kept.erasedAt()
+    return { ...(await keptLines(kept.readable(log), after, to)), erased }
   }
 
   let reading = 0
@@ -50,5 +69,5 @@ export function createInspection(readable: (log: string) => Readable | null) {
         .catch(() => refuse('unavailable', 'this server cannot read that part of the file'))
         .finally(() => reading--)
     }
-  return { checksums: limited(checksums), line: limited(line) }
+  return { checksums: limited(checksums), line: limited(line), lines: limited(lines) }
 }

@@ -35,12 +35,8 @@ export function addJob(program: Command): void {
       return withClient(async (client) => {
         const story = await client.call('queue.job', { queue, n, dedupe })
         if (json === true) return printJson(story)
-        const { items } = await client.call('history', {
-          channel: story.channel,
-          after: story.n - 1,
-          before: story.n + 1,
-        })
-        printStory(story, items[0])
+        const { items } = await client.call('history', { channel: story.channel, before: story.n + 1, limit: 1 })
+        printStory(story, items.find((item) => item.n === story.n))
       })
     })
 }

@@ -4,8 +4,9 @@
  */
 import type { Client, Data } from '../../../client/client.ts'
 import { HISTORY_DEADLINE_MS, read } from '../../../client/ordered.ts'
-import type { Page } from '../../../client/pages.ts'
+import { type Page, watchFloor } from '../../../client/pages.ts'
 import { createBell, pause } from '../../../platform/base/waiting.ts'
+import { say } from '../../terminal/output.ts'
 
 type Reader = { client: Client; show(event: Data): void; onReady(): void; signal: AbortSignal }
 
@@ -22,7 +23,14 @@ export async function followAllOrdered(
 ): Promise<void> {
   const ask = ({ channel: _, ...page }: Data): Promise<Data> =>
     client.call('publications', page, { signal, deadlineMs: HISTORY_DEADLINE_MS })
-  const pageAfter = (position: number | null): Promise<Page> => read({ ask, complain: () => {} }, '', position, signal)
+  const checkFloor = watchFloor((after, floor) =>
+    say(`some messages after #${after} and up to #${floor} have expired, and are not shown`),
+  )
+  const pageAfter = async (position: number | null): Promise<Page> => {
+    const page = await read({ ask, complain: () => {} }, '', position, signal)
+    if (position !== null && position > 0) checkFloor(page, position)
+    return page
+  }
   const newest = async (): Promise<Page> => {
     for (;;) {
       const page = await pageAfter(null)

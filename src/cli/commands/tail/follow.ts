@@ -59,6 +59,7 @@ export async function followAll(follow: Follow): Promise<void> {
       const subscription = subscribe({ ...follow, signal: ended.signal }, channel, from)
       read(follow, subscription, resolve)
         .catch((error) => {
+          if (error instanceof CallError && error.code === 'unknown_channel') return void followed.delete(channel)
           failure ??= error
           ended.abort()
         })
@@ -117,6 +118,8 @@ async function namesOrNone(client: Client, last: string | null): ReturnType<type
     return await namesAfter(client, 'channels', last)
   } catch (error) {
     if (error instanceof CallError && error.retriable) return { names: [], last, stale: true }
+    // That channel was erased.
+    if (error instanceof CallError && last !== null) return namesOrNone(client, null)
     throw error
   }
 }

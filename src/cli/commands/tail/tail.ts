@@ -16,7 +16,7 @@ Without a channel, the command shows all channels, including those created later
 
 Without --from, it shows messages as they are published, and may miss some. With --from, it shows everything after that
 position, then new messages: each once, in the order of its channel, even if processes die in between. --from 0 starts at
-the beginning, --from last now.
+the oldest message that is kept, --from last now. If messages expire before they are shown, the command says so.
 
 Examples:
   ./compasso tail

@@ -50,7 +50,7 @@ export function History() {
       {past !== null && failure === null && (
         <div class="past" aria-busy={isReading}>
           <State past={past} />
-          <Lines lines={past.lines} />
+          <Lines lines={past.lines} position={past.position} />
         </div>
       )}
     </div>
@@ -85,9 +85,14 @@ function usePast(wanted: number | null): { past: Past | null; failure: string | 
   return { past, failure }
 }
 
-function momentOf({ lines, server }: Past): string {
+function momentOf({ lines, server, position }: Past): string {
+  if (position === 0) return t('Before the first event.', 'Antes do primeiro evento.')
   const line = lines.at(-1)
-  if (line === undefined) return t('Before the first event.', 'Antes do primeiro evento.')
+  if (line?.n !== position)
+    return t(
+      `After event ${number(position)}, which has expired or was erased. From the files of ${processNamed(server)}.`,
+      `Após o evento ${number(position)}, que expirou ou foi apagado. Dos arquivos do ${processNamed(server)}.`,
+    )
   const when = new Date(line.time).toLocaleString(t('en-GB', locale()), { dateStyle: 'long', timeStyle: 'medium' })
   return t(
     `After event ${number(line.n)}: ${when}, Lamport time ${number(line.clock)}. From the files of ${processNamed(server)}.`,

@@ -3,30 +3,39 @@ import type { PastLine } from '../../../protocol/console/past.ts'
 import { linkTo } from '../route.ts'
 import { number, t } from '../words.ts'
 
-export function Lines({ lines }: { lines: PastLine[] }) {
+/** How many positions `/past` covers. */
+const POSITIONS = 12
+
+export function Lines({ lines, position }: { lines: PastLine[]; position: number }) {
+  const positions = Array.from({ length: Math.min(POSITIONS, position) }, (_, index) => position - index)
   return (
     <section>
       <h2>{t('The last lines', 'As últimas linhas')}</h2>
-      {lines.length === 0 && <p class="faint">{t('The files are empty.', 'Os arquivos estão vazios.')}</p>}
+      {position === 0 && <p class="faint">{t('The files are empty.', 'Os arquivos estão vazios.')}</p>}
       <ol class="past-lines">
-        {lines.toReversed().map((line) => (
-          <li key={line.n}>
-            <a class="number" href={linkTo('history', line.n)}>
-              {number(line.n)}
+        {positions.map((n) => (
+          <li key={n}>
+            <a class="number" href={linkTo('history', n)}>
+              {number(n)}
             </a>
-            <span>
-              {sentenceOf(line)}{' '}
-              {line.payload !== undefined ? (
-                <code>{line.payload}</code>
-              ) : (
-                line.message !== undefined && <q>{line.message}</q>
-              )}
-            </span>
-            <code class="faint">{line.log}.jsonl</code>
+            <Line line={lines.find((line) => line.n === n)} />
           </li>
         ))}
       </ol>
     </section>
+  )
+}
+
+function Line({ line }: { line: PastLine | undefined }) {
+  if (line === undefined) return <span class="faint">{t('expired or erased', 'expirou ou foi apagada')}</span>
+  return (
+    <>
+      <span>
+        {sentenceOf(line)}{' '}
+        {line.payload !== undefined ? <code>{line.payload}</code> : line.message !== undefined && <q>{line.message}</q>}
+      </span>
+      <code class="faint">{line.log}.jsonl</code>
+    </>
   )
 }
 
@@ -73,6 +82,8 @@ function sentenceOf(line: PastLine): string {
       return t(`a request without effect (${skipped})`, `um pedido sem efeito (${skipped})`)
     case 'queues':
       return sentenceOfQueue(line) ?? ofPlugin
+    case 'cuts':
+      return t('a rule, an erasure or a step of a cut', 'uma regra, um apagamento ou um passo de um corte')
     case 'services':
       if (name === undefined) return ofPlugin
       return t(`a worker announces the service ${name}`, `um worker anuncia o serviço ${name}`)

@@ -21,10 +21,10 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
     [],
     ({ state }) => state === 'done' || state === 'dropped',
   )
-  const sent = useReading<Answer & { items: Item[] }>(
-    () => call('history', { channel, after: n - 1, limit: 1 }),
+  const sent = useReading<Answer & { items: Item[]; floor?: number }>(
+    () => call('history', { channel, before: n + 1, limit: 1 }),
     [],
-    ({ items }) => items.length > 0,
+    ({ items, floor = 0 }) => items[0]?.n === n || n <= floor,
   )
   const story = reading.value
   const item = sent.value?.items.find((one) => one.n === n)

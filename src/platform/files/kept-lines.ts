@@ -1,0 +1,43 @@
+/** Reads the lines between two positions as bytes, without those that have expired or are erased. */
+import { spans } from '../../core/records/lines.ts'
+import { floorsOf, NO_FLOORS } from './floors.ts'
+import { readItem } from './item.ts'
+import { chunkAfter, NEWLINE, offsetAfter, positionAt } from './lines.ts'
+import type { Whole } from './whole.ts'
+
+const CHUNK_BYTES = 256 * 1024
+
+export type KeptLines = {
+  bytes: Buffer
+  /** The value of `after` for the rest; null if there is none. */
+  next: number | null
+  /** Up to this position, a line that is not in `bytes` was removed, or belongs to another log. */
+  reached: number
+}
+
+/** @throws {DamageError} if the bytes read are damaged */
+export async function keptLines(file: Whole | null, after: number, to: number): Promise<KeptLines> {
+  const archived = Math.min(to, file?.archived?.from ?? 0)
+  const nothing = { bytes: Buffer.alloc(0), next: null, reached: archived }
+  if (file === null) return nothing
+  const [start, end] = [await offsetAfter(file, after), await offsetAfter(file, to)]
+  if (start >= end) return nothing
+  const chunk = await chunkAfter(file, { start, end }, CHUNK_BYTES)
+  const last = positionAt(chunk, chunk.lastIndexOf(NEWLINE, -2) + 1)
+  const bytes = withoutRemoved(file, chunk)
+  return start + chunk.length < end
+    ? { bytes, next: last, reached: last }
+    : { bytes, next: null, reached: Math.max(last, archived) }
+}
+
+function withoutRemoved({ log, archived, isErased }: Whole, chunk: Buffer): Buffer {
+  const floors = floorsOf(archived)
+  if (floors === NO_FLOORS && isErased === undefined) return chunk
+  const kept: Buffer[] = []
+  for (const [start, end] of spans(chunk)) {
+    const n = positionAt(chunk, start)
+    const item = readItem(chunk.toString('utf8', start, end), log)
+    if (n > floors.of(item.channel) && isErased?.(n, item) !== true) kept.push(chunk.subarray(start, end))
+  }
+  return Buffer.concat(kept)
+}

@@ -1,0 +1,84 @@
+/** Reads a log's pieces and its live file as one file. */
+import type { Archived, Piece } from '../../core/archive/manifest.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import type { Query } from '../../protocol/service.ts'
+import type { Index, Range, Readable } from './lines.ts'
+
+/** All lines that a server has of a log, as of one moment. Its offsets mean nothing to another `Whole`. */
+export type Whole = Readable & {
+  /** What the base says of the log; missing without a base. */
+  archived?: Archived
+  /** Whether an erasure names a line; missing if none can. */
+  isErased?: ((n: number, fields: Data) => boolean) | undefined
+}
+
+/** A file at its place in the whole. `piece` is null for the live file. */
+type Placed = Range & { file: Readable; piece: Piece | null }
+
+/**
+ * @param pieces the files of `archived.pieces`, in that order
+ * @param live must belong to the same manifest; null if there is no live file
+ */
+export function joinFiles(log: string, archived: Archived, pieces: readonly Readable[], live: Readable | null): Whole {
+  const parts: Placed[] = []
+  let length = 0
+  const place = (file: Readable, piece: Piece | null): void => {
+    parts.push({ start: length, end: length + file.length, file, piece })
+    length += file.length
+  }
+  for (const [index, piece] of archived.pieces.entries()) place(pieces[index]!, piece)
+  if (live !== null) place(live, null)
+
+  const read: Readable['read'] = async (start, end, room) => {
+    const touched = parts.filter((part) => part.start < end && start < part.end)
+    const readIn = (part: Placed, into?: Buffer): Promise<Buffer> => {
+      const range = within(part, { start, end })
+      return part.file.read(range.start, range.end, into)
+    }
+    if (touched.length === 1) return readIn(touched[0]!, room)
+    const chunks: Buffer[] = []
+    for (const part of touched) chunks.push(await readIn(part))
+    return Buffer.concat(chunks)
+  }
+  return { log, length, read, archived, index: indexOf(parts, length) }
+}
+
+function indexOf(parts: readonly Placed[], length: number): Index {
+  return {
+    async around(n) {
+      const part = parts.find(({ piece }) => piece === null || piece.last > n)
+      if (part === undefined) return { start: length, end: length }
+      if (part.piece !== null && n < part.piece.first) return { start: part.start, end: part.start }
+      const inner = await part.file.index?.around(n)
+      return inner === undefined ? { start: part.start, end: part.end } : moved(inner, part)
+    },
+    async narrow(query, range, isBackwards) {
+      for (const part of isBackwards ? parts.toReversed() : parts) {
+        const inner = within(part, range)
+        if (inner.start >= inner.end || (part.piece !== null && !mayMatch(part.piece, query))) continue
+        const { index } = part.file
+        const found = index === undefined ? inner : await index.narrow(query, inner, isBackwards)
+        if (found !== null) return moved(found, part)
+      }
+      return null
+    },
+  }
+}
+
+/** A range of the whole, as one of a part. */
+const within = (part: Placed, { start, end }: Range): Range => ({
+  start: Math.max(start, part.start) - part.start,
+  end: Math.min(end, part.end) - part.start,
+})
+
+const moved = ({ start, end }: Range, part: Placed): Range => ({ start: start + part.start, end: end + part.start })
+
+const ownersOf = new WeakMap<Piece, ReadonlySet<unknown>>()
+
+/** K12: `owners` lacks only channels whose lines here have all expired, and queries leave those out anyway. */
+function mayMatch(piece: Piece, { log, anyOf }: Query): boolean {
+  if (log !== 'publications') return true
+  const owners = ownersOf.get(piece) ?? new Set(piece.owners.map(([name]) => name))
+  ownersOf.set(piece, owners)
+  return owners.has('') || anyOf.some(({ channel }) => typeof channel !== 'string' || owners.has(channel))
+}
