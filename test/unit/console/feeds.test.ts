@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import fc from 'fast-check'
-import type { Data, Subscription } from '../../../src/client/client.ts'
+import { CallError, type Data, type Subscription } from '../../../src/client/client.ts'
 import type { Page } from '../../../src/client/pages.ts'
 import { type Sink, streamEvents } from '../../../src/gateway/events/event-stream.ts'
 import { createFeed, type Feed, itemOf, type Open } from '../../../src/gateway/events/feeds.ts'
@@ -331,4 +331,49 @@ test('a feed whose client is closed reports it, and ends with its last reader', 
   await turn()
   assert.deepEqual(failures, ['TypeError: the client is closed'])
   feed.close()
+})
+
+test('a reader gets from the history what the feed had before it came, because that may be erased', async () => {
+  const history = createHistory()
+  const feed = createFeed({ open: history.open, newest: async () => 0, onFailure: (error) => assert.ifError(error) })
+  await feed.begun
+  for (let count = 0; count < 3; count++) history.say(10, 0)
+  while (feed.next(2) === null) await turn()
+  history.items.splice(1, 1)
+  const abort = new AbortController()
+  const texts: string[] = []
+  const sink: Sink = { write: (text) => texts.push(text) > 0, drained: async () => {} }
+  const done = streamEvents({ feed, cameAt: 3, turns: createTurns(2), read: history.read }, 0, sink, abort.signal)
+  while (texts.length < 2) await turn()
+  abort.abort()
+  feed.close()
+  await done
+  assert.deepEqual(texts, history.items.map((item) => itemOf(item).text))
+})
+
+test('a feed whose position has expired begins again, and its readers hear it from the history', async (t) => {
+  const pass = fastTime(t)
+  const expired = new CallError('expired', 'too old', false)
+  const history = createHistory()
+  const opened: number[] = []
+  let resume = (): void => {}
+  const paused = new Promise<void>((resolve) => {
+    resume = resolve
+  })
+  const open: Open = (from) => {
+    if (opened.push(from) > 1) return history.open(from)
+    const next = () => paused.then(() => Promise.reject(expired))
+    return { [Symbol.asyncIterator]: () => ({ next }), close() {} } as unknown as Subscription
+  }
+  const feed = createFeed({ open, newest: async () => history.position(), onFailure: (error) => assert.ifError(error) })
+  await feed.begun
+  const sink: Sink = { write: () => assert.fail('an event after a gap'), drained: async () => {} }
+  const source = { feed, turns: createTurns(2), read: () => Promise.reject(expired) }
+  const done = streamEvents(source, 0, sink, new AbortController().signal)
+  history.others(50)
+  resume()
+  await assert.rejects(done, expired)
+  while (opened.length < 2) await pass()
+  feed.close()
+  assert.deepEqual(opened, [0, 50])
 })
