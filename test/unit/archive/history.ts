@@ -1,0 +1,113 @@
+/** One server's files in memory, with the real services, for the tests of builds. */
+import assert from 'node:assert/strict'
+import { build, ownLogs } from '../../../src/core/archive/build.ts'
+import { archivedOf, filesOf, type Manifest, manifestName } from '../../../src/core/archive/manifest.ts'
+import { type Shelf, Summer } from '../../../src/core/archive/shelf.ts'
+import { readHead } from '../../../src/core/records/head.ts'
+import type { Data } from '../../../src/protocol/envelope.ts'
+import { createApplication } from '../../../src/services/index.ts'
+
+export const HOUR = 3_600_000
+const WINDOW = 200
+
+export class History {
+  readonly app = createApplication()
+  readonly state = this.app.create()
+  readonly files = new Map<string, Buffer>()
+  /** Every line that was ever written. */
+  readonly all: { n: number; log: string; text: string; body: Data }[] = []
+  base: Manifest | null = null
+  time = 1_800_000_000_000
+  /** The bytes of pieces that the last cut has written. */
+  written = 0
+
+  add(log: string, body: Data, id = `id-${this.all.length + 1}`): number {
+    const n = this.all.length + 1
+    const { time, app, state } = this
+    const head = { n, clock: n, origin: 'server-1@1', seq: n, id, time }
+    const text = `${JSON.stringify({ ...head, ...body })}\n`
+    const bytes = Buffer.from(text)
+    assert.equal(app.folds.get(log)?.apply?.({ ...head, body }, state) ?? null, null, text)
+    if (log === 'publications') app.watch!.apply(readHead(n, 1, bytes, 0, bytes.length), state)
+    this.files.set(`${log}.jsonl`, Buffer.concat([this.files.get(`${log}.jsonl`) ?? Buffer.alloc(0), bytes]))
+    this.all.push({ n, log, text, body })
+    return n
+  }
+
+  publish(channel: string, count: number, user = 'ana'): number[] {
+    return Array.from({ length: count }, () => this.add('publications', { user, channel, message: 'x'.repeat(30) }))
+  }
+
+  event = (op: string, fields: Data): number => this.add('cuts', { op, now: this.time, ...fields })
+
+  shelf(staged = new Map<string, Buffer>()): Shelf {
+    return {
+      logs: [...this.files.keys()].filter((path) => !path.includes('/')).map((path) => path.replace('.jsonl', '')),
+      read: (path, from, to) => this.files.get(path)!.subarray(from, to),
+      write: (name, bytes) => {
+        if (name.endsWith('.jsonl')) this.written += bytes.length
+        staged.set(name, Buffer.concat([staged.get(name) ?? Buffer.alloc(0), bytes]))
+      },
+      share: (path, name, bytes) => staged.set(name, this.files.get(path)!.subarray(0, bytes)),
+    }
+  }
+
+  /** Proposes a cut, builds it, agrees on it and switches to it. */
+  cut(terms: Data = {}): Manifest {
+    const cut = this.state.storage.cuts + 1
+    const usual = { ranks: [1], known: this.all.length, room: 1 << 30, piece: 2000, eager: true }
+    const position = this.event('cut', { cut, after: this.base?.cut ?? 0, ...usual, ...terms })
+    const options = { previous: this.base, cut, position, own: ownLogs(this.app), windowPositions: WINDOW }
+    const [staged, again] = [new Map<string, Buffer>(), new Map<string, Buffer>()]
+    build(this.app, this.shelf(again), options)
+    // Later lines make no difference.
+    this.add('logins', { user: 'late' })
+    this.written = 0
+    const manifest = build(this.app, this.shelf(staged), options)
+    assert.deepEqual(staged, again)
+    this.event('built', { cut, sha256: 'same', ...(manifest.isErased && { erasures: manifest.erasures }) })
+    this.#switch(manifest, staged)
+    return manifest
+  }
+
+  #switch(manifest: Manifest, staged: Map<string, Buffer>): void {
+    const named = filesOf(manifest)
+    for (const path of this.files.keys())
+      if (path.startsWith('archive/') && !named.has(path.slice('archive/'.length))) this.files.delete(path)
+    for (const [name, bytes] of staged) {
+      assert.ok(named.has(name) || name === manifestName(manifest.cut), `${name} is in the manifest`)
+      this.files.set(`archive/${name}`, bytes)
+    }
+    const stated = (bytes: Buffer) => {
+      const summer = new Summer()
+      summer.add(bytes)
+      return summer.stated
+    }
+    for (const [name, { bytes, sums }] of named)
+      assert.deepEqual(stated(this.files.get(`archive/${name}`)!), { bytes, sums })
+    for (const [log, { from, head }] of Object.entries(manifest.files)) {
+      const lines = linesOf(this.files.get(`${log}.jsonl`)).filter((line) => JSON.parse(line).n > from)
+      const live = Buffer.from(lines.join(''))
+      this.files.set(`${log}.jsonl`, live)
+      assert.deepEqual(stated(live.subarray(0, head.bytes)), { bytes: head.bytes, sums: head.sums })
+    }
+    this.base = manifest
+  }
+
+  /** The positions in the pieces and the live file of a log. Each line must be as it was written. */
+  stored(log: string): number[] {
+    const paths = [...archivedOf(this.base, log).pieces.map(({ name }) => `archive/${name}`), `${log}.jsonl`]
+    return paths.flatMap((path) =>
+      linesOf(this.files.get(path)).map((line) => {
+        const { n } = JSON.parse(line)
+        assert.equal(line, this.all[n - 1]!.text)
+        return n
+      }),
+    )
+  }
+
+  /** The files that have a text. */
+  traces = (text: string): string[] => [...this.files].flatMap(([path, bytes]) => (bytes.includes(text) ? [path] : []))
+}
+
+const linesOf = (bytes: Buffer | undefined): string[] => bytes?.toString().match(/.*\n/g) ?? []
