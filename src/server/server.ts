@@ -133,7 +133,7 @@ export async function startServer({
   let guard: Guard | null = null
   const files = {
     file: createFileService(readable, complain),
-    ...createInspection(readable),
+    ...createInspection(readable, () => tools.kept?.() ?? null),
     changes: changes.list,
     look: (limitMs: number) => guard?.look(limitMs),
   }

@@ -10,7 +10,12 @@ type Shared<Result> = { result: Promise<Result>; startedAt: number; readers: num
  */
 export function shareReads<Result>() {
   const running = new Map<string, Shared<Result>>()
-  return async (key: string, read: (signal: AbortSignal) => Promise<Result>, signal: AbortSignal, notBefore = 0): Promise<Result> => {
+  return async (
+    key: string,
+    read: (signal: AbortSignal) => Promise<Result>,
+    signal: AbortSignal,
+    notBefore = 0,
+  ): Promise<Result> => {
     signal.throwIfAborted()
     if ((running.get(key)?.startedAt ?? -1) < notBefore) {
       const abandoned = new AbortController()

@@ -15,6 +15,7 @@ import { type FileIndex, type IndexOptions, openIndex } from './index/file-index
 import type { Readable } from './lines.ts'
 import { type Page, queryLines } from './query.ts'
 import { BlockSums, type FileState, type Sums } from './sums.ts'
+import type { Whole } from './whole.ts'
 
 /** The lines that were written after the part which `after` covers. `room` is how many more bytes are kept. */
 export type Recent = { after: Sums; lines: Uint8Array[]; room: number }
@@ -157,8 +158,13 @@ export class PublicFiles {
    */
   async query(query: Query, upTo: number): Promise<Page & { position: number | null; stale: boolean }> {
     const stale = this.isBehind(query.log)
-    const page = await queryLines(this.find(query.log), query, upTo)
+    const page = await queryLines(this.whole(query.log), query, upTo)
     return { ...page, position: stale ? null : upTo, stale }
+  }
+
+  /** All lines of a log, for readers; null if it has no file. `joinFiles` adds the pieces of a base. */
+  whole(log: string): Whole | null {
+    return this.find(log)
   }
 
   /** A public file at its current length; null if it does not exist. */

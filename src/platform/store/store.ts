@@ -14,6 +14,7 @@ import { readRest } from '../files/check.ts'
 import { type CopiedLines, copyLines, type Hint } from '../files/copy.ts'
 import type { PublicFiles } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
+import type { Whole } from '../files/whole.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { WriterOptions } from '../journal/writer.ts'
 import type { Logger } from '../logger/logger.ts'
@@ -119,6 +120,14 @@ export class Store {
 
   query(query: Query, upTo: number): ReturnType<PublicFiles['query']> {
     return this.#files.query(query, upTo)
+  }
+
+  whole(log: string): Whole | null {
+    return this.#files.whole(log)
+  }
+
+  isBehind(log: string): boolean {
+    return this.#files.isBehind(log)
   }
 
   readable(log: string): Readable | null {

@@ -12,6 +12,7 @@ import type { Intake } from '../clients/intake.ts'
 import { createOutcomes } from '../clients/outcomes.ts'
 import type { Publisher } from '../clients/publisher.ts'
 import type { ServerContext } from '../context.ts'
+import { createKept } from '../kept.ts'
 import type { Peers } from '../peers/peers.ts'
 import { createDesk } from '../queues/desk.ts'
 import type { Effects } from '../steps.ts'
@@ -39,17 +40,18 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
   const topic = replicaTopic(replica.rank)
   const give = createCopySender(context, options)
   const state = replica.state as State
+  const kept = createKept(store, state, replica.app)
   const desk = createDesk(context, {
     app: replica.app,
     state,
     rank: replica.rank,
-    files: store,
+    files: kept,
     intake,
     position: () => replica.position,
     canWrite: () => replica.active && !replica.requests.draining,
     onRequests: options.onRequests,
   })
-  const outcomes = createOutcomes(context, publisher, state, (query, upTo) => store.query(query, upTo), desk)
+  const outcomes = createOutcomes(context, publisher, state, kept.query, desk)
   const carryOut = (effect: Effect): Input | null => {
     switch (effect.type) {
       case 'broadcast': {

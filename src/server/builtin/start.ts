@@ -8,8 +8,10 @@ import { measure } from '../../platform/metrics/measure.ts'
 import { openStore } from '../../platform/store/open.ts'
 import { NO_CLUSTER } from '../../protocol/replica.ts'
 import type { ChatState } from '../../services/chat/state.ts'
+import type { State } from '../../services/index.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
+import { createKept } from '../kept.ts'
 import { createReadiness } from '../readiness.ts'
 import { createMark } from '../ref/rank.ts'
 import { createSteps } from '../steps.ts'
@@ -87,6 +89,7 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
     }),
     roster: () => membership.roster(),
     readable: (log) => store.readable(log),
+    kept: () => createKept(store, replica.state as State, app),
     state: () => replica.state as ChatState,
     isCurrent: () => replica.own !== null,
     trackReplication() {

@@ -10,7 +10,7 @@ import type { State } from '../../services/index.ts'
 import { createOutcomes } from '../clients/outcomes.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
-import type { Files } from '../queues/completion.ts'
+import { createKept } from '../kept.ts'
 import { createDesk } from '../queues/desk.ts'
 import { createSteps } from '../steps.ts'
 import type { Directory } from './directory.ts'
@@ -25,7 +25,7 @@ const QUIET_LIMIT_MS = 2500
 /** Long enough for the last batches of other servers that stop at the same time. */
 const LOOK_MS = 120
 
-export type Session = Pick<Engine, 'onRequests' | 'onDisk' | 'readable'> & {
+export type Session = Pick<Engine, 'onRequests' | 'onDisk' | 'readable' | 'kept'> & {
   readonly follower: Follower
   /** Answers the requests that were read. */
   drain(): Promise<void>
@@ -56,18 +56,18 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   const follower = createFollower({ app, rank, session, options: limits, now: performance.now() }, options.found)
   parts.keepClockIn(follower)
   const state = follower.state as State
-  const query: Files['query'] = (asked, upTo) => directory.files.query(asked, upTo)
+  const kept = createKept(directory.files, state, app)
   const desk = createDesk(context, {
     app,
     state,
     rank,
-    files: { query, readable: directory.readable },
+    files: kept,
     intake,
     position: () => follower.position,
     canWrite: () => closing === null && stateOf(follower) === 'following',
     onRequests: (requests) => steps.request(requests),
   })
-  const outcomes = createOutcomes(context, publisher, state, query, desk)
+  const outcomes = createOutcomes(context, publisher, state, kept.query, desk)
   const guard = disk.guard?.(directory.files)
   let connection: Connection | null = null
   let closing: Promise<void> | null = null
@@ -145,6 +145,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
     onDisk,
     onRequests: steps.request,
     readable: (log) => (closing === null ? directory.readable(log) : null),
+    kept: () => (closing === null ? kept : null),
     async drain() {
       steps.post({ type: 'drain' })
       const until = performance.now() + QUIET_LIMIT_MS

@@ -162,6 +162,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
       const file = undamaged?.get(fileName)
       return file?.sums.readable(fileName, file.handle.fd) ?? session?.readable(fileName) ?? null
     },
+    kept: () => session?.kept() ?? null,
     state: () => (session?.follower.state ?? null) as ChatState | null,
     isCurrent: () => session !== null && performance.now() - session.follower.currentAt < LEASE_MS,
     trackReplication() {

@@ -9,6 +9,7 @@ import { type Data, errorReply, type Request, readBody, replyEnvelope } from '..
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { RefStatus, ServerStatus } from '../../protocol/status.ts'
 import type { ServerContext } from '../context.ts'
+import type { Kept } from '../kept.ts'
 import type { ClusterTime } from '../time.ts'
 
 /** The part of a server that answers: the engine, or a stand-in while the server is still loading. */
@@ -18,10 +19,12 @@ export type Tools = {
   roster?(): RefStatus
   /** The readable part of a public file; null if there is no such file. */
   readable(log: string): Readable | null
+  /** What readers may see of the files. Only an engine that has its state knows that. */
+  kept?(): Kept | null
 }
 
 export type FileService = (data: Data) => Promise<Data | Refusal>
-type FileServices = Record<'file' | 'line' | 'checksums', FileService> & {
+type FileServices = Record<'file' | 'line' | 'lines' | 'checksums', FileService> & {
   changes(): FileChange[]
   /** Checks the public files now; see `Guard`. */
   look(limitMs: number): Promise<void> | undefined
@@ -81,13 +84,13 @@ async function answer(
     if (roster === undefined) return refuse('unavailable', 'this server is still loading its files; ask another one')
     return service === 'list' ? { list: roster.servers } : roster
   }
-  if (service === 'file' || service === 'line' || service === 'checksums')
+  if (service === 'file' || service === 'line' || service === 'lines' || service === 'checksums')
     return batch ? refuse('bad_request', `${service} must not be in a batch`) : files[service](data)
   // The services `clock` and `election` of the course's protocol, for servers in other languages.
   if (service === 'clock') return { time: time.now() }
   if (service === 'election') return { election: 'OK' }
   return refuse(
     'unknown_service',
-    `unknown service ${quote(service)}; there are checksums, clock, election, file, line, list, roster, status`,
+    `unknown service ${quote(service)}; there are checksums, clock, election, file, line, lines, list, roster, status`,
   )
 }

@@ -348,7 +348,10 @@ test('a reader gets from the history what the feed had before it came, because t
   abort.abort()
   feed.close()
   await done
-  assert.deepEqual(texts, history.items.map((item) => itemOf(item).text))
+  assert.deepEqual(
+    texts,
+    history.items.map((item) => itemOf(item).text),
+  )
 })
 
 test('a feed whose position has expired begins again, and its readers hear it from the history', async (t) => {

@@ -70,7 +70,10 @@ test('the last lines are found without reading whole files, and omit the text of
 test('an erased user is missing from the past', async () => {
   const read = served(() => ({ isErased: (_, { user }) => user === 'user-1' }))
   const { users } = await createStateAt(createApplication())(read, 25)
-  assert.deepEqual(users.newest.map(({ name }) => name), ['user-0', 'user-2'])
+  assert.deepEqual(
+    users.newest.map(({ name }) => name),
+    ['user-0', 'user-2'],
+  )
   const { lines, isComplete } = await lastLines(read, LOGS, 11)
   assert.deepEqual([lines.at(-1)!.n, isComplete], [10, true])
 })
@@ -79,9 +82,24 @@ test('removed lines are a gap, but lines that a server has yet to write are not'
   const archived = { ...emptyArchived(), from: 13, floors: [['choro', 13] as [string, number]] }
   const gone = { length: 0, archived }
   for (const removed of [{ archived }, gone]) {
-    const { lines, isComplete } = await lastLines(served((log) => (log === 'publications' ? removed : {})), LOGS, 13)
-    assert.deepEqual(lines.map(({ n }) => n), [2, 4, 5, 6, 7, 9, 10, 11, 12])
+    const { lines, isComplete } = await lastLines(
+      served((log) => (log === 'publications' ? removed : {})),
+      LOGS,
+      13,
+    )
+    assert.deepEqual(
+      lines.map(({ n }) => n),
+      [2, 4, 5, 6, 7, 9, 10, 11, 12],
+    )
     assert.ok(isComplete)
   }
-  assert.ok(!(await lastLines(served((log) => (log === 'publications' ? gone : {})), LOGS, 18)).isComplete)
+  assert.ok(
+    !(
+      await lastLines(
+        served((log) => (log === 'publications' ? gone : {})),
+        LOGS,
+        18,
+      )
+    ).isComplete,
+  )
 })

@@ -2,6 +2,14 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { shareReads } from '../../../src/gateway/events/shared-reads.ts'
 
+test('a reader does not join a read that began before it came', async () => {
+  const share = shareReads<string>()
+  const { signal } = new AbortController()
+  const read = (text: string, notBefore?: number) => share('page', async () => text, signal, notBefore)
+  const results = [read('old'), read('new', performance.now() + 1), read('newest')]
+  assert.deepEqual(await Promise.all(results), ['old', 'new', 'new'])
+})
+
 test('readers share a read, which goes on until the last one has left, and is not kept afterwards', async () => {
   const share = shareReads<string>()
   const reads: { signal: AbortSignal; finish(text: string): void }[] = []

@@ -117,7 +117,11 @@ test('pieces without the channel are not read', async () => {
   const pieces = groups.map(fileOf).map(counting)
   const file = joinFiles(LOG, archive(groups, new Map()), pieces, null)
   for (const after of [0, null]) {
-    const page = await queryLines(file, { log: LOG, anyOf: [{ channel: 'rare' }], limit: 500, before: null, after }, ALL)
+    const page = await queryLines(
+      file,
+      { log: LOG, anyOf: [{ channel: 'rare' }], limit: 500, before: null, after },
+      ALL,
+    )
     assert.equal(page.items.length, 100)
   }
   assert.deepEqual([pieces[0]!.reads, pieces[2]!.reads], [0, 0])
@@ -134,7 +138,10 @@ test('only a position between 0 and the floor has expired, and never for a reade
       return true
     }
   }
-  assert.deepEqual([null, 0, 1, 6, 7, 8].map((after) => isRefused({ after }, 7)), [false, false, true, true, false, false])
+  assert.deepEqual(
+    [null, 0, 1, 6, 7, 8].map((after) => isRefused({ after }, 7)),
+    [false, false, true, true, false, false],
+  )
   assert.ok(!isRefused({ after: 1 }))
   assert.ok(!isRefused({ after: 1, anyOf: [{}] }, 7))
   assert.ok(isRefused({ after: 1, log: 'messages', anyOf: [{ src: 'ana' }, { dst: 'ana' }] }, 7))

@@ -36,7 +36,10 @@ export function addJob(program: Command): void {
         const story = await client.call('queue.job', { queue, n, dedupe })
         if (json === true) return printJson(story)
         const { items } = await client.call('history', { channel: story.channel, before: story.n + 1, limit: 1 })
-        printStory(story, items.find((item) => item.n === story.n))
+        printStory(
+          story,
+          items.find((item) => item.n === story.n),
+        )
       })
     })
 }
