@@ -48,19 +48,20 @@ async function follow(files: Files, server: number, name: string, prefix: string
   const first = await files.open(server, name)
   let offset = first?.length ?? 0
   let head = await headOf(first)
+  let knownUpTo = -1
   return async () => {
     const file = await files.open(server, name)
     if (file === null) return { server, lines: [...lines], isUnread: true }
     // A cut moves the first lines into the archive.
     const now = await headOf(file)
-    if (now !== head) [head, offset] = [now, 0]
+    if (now !== head) [head, offset, knownUpTo] = [now, 0, lines.at(-1)?.n ?? -1]
     let rest = Buffer.alloc(0)
     for (; offset < file.length; offset = Math.min(offset + PIECE_BYTES, file.length)) {
       const bytes = Buffer.concat([rest, await file.read(offset, Math.min(offset + PIECE_BYTES, file.length))])
       const end = bytes.lastIndexOf(NEWLINE) + 1
       for (const text of bytes.toString('utf8', 0, end).split('\n')) {
         const line = text.includes(mark) ? parse(text) : null
-        if (line !== null && line.n > (lines.at(-1)?.n ?? 0)) lines.push(line)
+        if (line !== null && line.n > knownUpTo) lines.push(line)
       }
       rest = bytes.subarray(end)
     }
