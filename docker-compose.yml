@@ -90,6 +90,7 @@ x-environment: &environment
   CLOCK_DRIFT_PPM: ${CLOCK_DRIFT_PPM:-}
   LOG_LEVEL: ${LOG_LEVEL:-info}
   LOG_FORMAT: ${LOG_FORMAT:-pretty}
+  LOG_TEXTS: ${LOG_TEXTS:-}
   TZ: ${TZ:-}
   # What this machine sees, for the messages that name it.
   COMPOSE_DATA_DIR: ${DATA_DIR:-./data}

@@ -7,6 +7,7 @@
 import { open, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { everySecond } from '../platform/base/every-second.ts'
+import { syncPath } from '../platform/disk/atomic.ts'
 import { privateFolder } from '../platform/disk/private-folder.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
 import { escapeJson } from '../protocol/escape.ts'
@@ -21,14 +22,18 @@ const NAMES_PER_SECOND = 100_000
 
 export type Registered = { users: Names; channels: Names }
 export type Registry = {
+  /** Resolves when no file of the registry has a name that is erased by now. @throws if a file cannot be removed */
+  purge(): Promise<void>
   /** Writes the file if it is out of date, and stops. */
   close(): Promise<void>
 }
 
 export type RegistryOptions = {
   directory: string
-  /** Null while the state is not known, or while nothing should be written. */
+  /** Null while the state is not known. */
   state(): Registered | null
+  /** Nothing is written while the disk is full. */
+  isFull?(): boolean
   complain: Complain
 }
 
@@ -36,6 +41,7 @@ export function keepRegistry(options: RegistryOptions): Registry {
   const file = new RegistryFile(options)
   const stop = everySecond(() => void file.tick())
   return {
+    purge: () => file.purge(),
     close() {
       stop()
       return file.finish()
@@ -48,8 +54,12 @@ export class RegistryFile {
   readonly #path: string
   /** The counts of the names in the file, and the file's stamp. */
   #written = ''
+  /** The sets from which the file was written. An erasure replaces one of them. */
+  #shown: Registered | null = null
   #ticksToWait = 0
-  #updating: Promise<void> | null = null
+  /** The last update that was asked for, and how many have not ended. */
+  #last: Promise<void> = Promise.resolve()
+  #updates = 0
 
   constructor(options: RegistryOptions) {
     this.#options = options
@@ -58,34 +68,68 @@ export class RegistryFile {
 
   /** Call this every second. */
   async tick(): Promise<void> {
-    if (this.#updating !== null || this.#ticksToWait-- > 0) return
-    this.#updating = this.#update()
-    await this.#updating
-    this.#updating = null
+    const isUrgent = this.#shown !== null && this.#mayShowErased()
+    if (this.#updates > 0 || (this.#ticksToWait-- > 0 && !isUrgent)) return
+    await this.finish()
   }
 
-  async finish(): Promise<void> {
-    await this.#updating
-    await this.#update()
+  finish(): Promise<void> {
+    return this.#inTurn(() => this.#update())
   }
 
-  /** Writes the file if there are new names, or if somebody has changed or removed it. */
+  purge(): Promise<void> {
+    return this.#inTurn(async () => {
+      const before = this.#shown
+      await this.#update()
+      if (this.#shown === before && this.#mayShowErased()) await rm(this.#path, { force: true })
+      await rm(this.#temporary(), { force: true })
+      await syncPath(this.#options.directory)
+    })
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    const running = this.#updates++ === 0 ? work() : this.#last.then(work, work)
+    this.#last = running.finally(() => this.#updates--)
+    return this.#last
+  }
+
+  #temporary(): string {
+    return join(privateFolder(this.#options.directory), `${REGISTRY_FILE}.new`)
+  }
+
+  #mayShowErased(): boolean {
+    const [state, shown] = [this.#options.state(), this.#shown]
+    return state === null || state.users !== shown?.users || state.channels !== shown.channels
+  }
+
+  /** Writes the file if the names have changed, or if somebody has changed or removed it. */
   async #update(): Promise<void> {
     const state = this.#options.state()
     if (state === null) return
-    // Names are only added, so these two counts fix the content while the state goes on changing.
-    const [users, channels] = [state.users.size, state.channels.size]
+    // A set only grows, so these two counts fix the content while the state goes on changing.
+    const sets = { users: state.users, channels: state.channels }
+    const [users, channels] = [sets.users.size, sets.channels.size]
+    const isReplaced = this.#mayShowErased()
     const describe = async (): Promise<string> => `${users} ${channels} ${await stampOf(this.#path)}`
-    if (this.#written === (await describe())) return
+    if (!isReplaced && this.#written === (await describe())) return
     this.#ticksToWait = Math.floor((users + channels) / NAMES_PER_SECOND)
-    const temporary = join(privateFolder(this.#options.directory), `${REGISTRY_FILE}.new`)
-    try {
-      await writePieces(temporary, textOf(state, users, channels))
-      await rename(temporary, this.#path)
+    const isWritten = !this.#options.isFull?.() && (await this.#write(textOf(sets, users, channels)))
+    if (isWritten) {
+      this.#shown = sets
       this.#written = await describe()
+    } else if (isReplaced && this.#shown !== null) await rm(this.#path, { force: true }).catch(() => {})
+  }
+
+  async #write(pieces: Iterable<string>): Promise<boolean> {
+    const temporary = this.#temporary()
+    try {
+      await writePieces(temporary, pieces)
+      await rename(temporary, this.#path)
+      return true
     } catch (error) {
       await rm(temporary, { force: true }).catch(() => {})
       this.#options.complain(`${REGISTRY_FILE} could not be written`, { reason: (error as Error).message })
+      return false
     }
   }
 }

@@ -206,7 +206,7 @@ export async function startServer({
   engine = running
   authorise = createAuthoriser(context, app, running)
   tools = running
-  const registry = keepRegistry({ directory, state: () => (space.isFull ? null : running.state()), complain })
+  const registry = keepRegistry({ directory, state: () => running.state(), isFull: () => space.isFull, complain })
   onStop(async () => {
     await running.stop()
     await registry.close()

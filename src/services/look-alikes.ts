@@ -83,11 +83,26 @@ export class SpeltNames extends Names {
   override add(name: string): number {
     const { size } = this
     const index = super.add(name)
-    if (index < size || name.length > LIMITS.nameLength || isPlain(name)) return index
+    if (index === size) this.#noteLook(name)
+    return index
+  }
+
+  /** The new set is as if the name had never been added. */
+  override without(name: string): SpeltNames {
+    if (!this.has(name)) return this
+    const rest = new SpeltNames().copyWithout(this, name)
+    if (!isPlain(name)) for (let index = 0; index < rest.size; index++) rest.#noteLook(rest.at(index))
+    else
+      for (const [which, list] of this.lists.entries())
+        for (let index = 0; which > 0 && index < list.size; index++) rest.lists[which]!.push(list.at(index))
+    return rest
+  }
+
+  #noteLook(name: string): void {
+    if (name.length > LIMITS.nameLength || isPlain(name)) return
     const spelling = this.#spellings.add(spellingOf(name))
     if (spelling === this.#spelt.size) this.#spelt.set(spelling, name)
     this.#looks.add(lookOf(name))
-    return index
   }
 
   /** Finds a name: as it is, or else in another spelling. */

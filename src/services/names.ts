@@ -61,6 +61,17 @@ export class Texts {
     this.set(this.#size, text)
   }
 
+  /** Makes this empty list a copy of another one without the text at an index. */
+  copyWithout(from: Texts, index: number): void {
+    for (const block of from.#blocks) this.#blocks.push(Buffer.from(block))
+    for (const [units, places] of from.#left) this.#left.set(units, [...places])
+    this.#starts = from.#starts.slice().copyWithin(index, index + 1)
+    this.#lengths = from.#lengths.slice().copyWithin(index, index + 1)
+    this.#size = from.#size - 1
+    this.#end = from.#end
+    this.#leave(unitsOf(from.#lengths[index]!), from.#starts[index]!)
+  }
+
   /** All entries, to compare states. */
   toJSON(): string[] {
     return Array.from({ length: this.#size }, (_, index) => this.at(index))
@@ -103,7 +114,7 @@ type Table = { places: Uint32Array; used: number }
  */
 const TABLES = 64
 
-/** A set of names in the order in which they were added. Names are never removed. */
+/** A set of names in the order in which they were added. It only grows, and its readers rely on that. */
 export class Names {
   readonly #names = new Texts()
   #hashes = new Uint32Array(64)
@@ -138,6 +149,24 @@ export class Names {
     const hash = hashOf(name)
     const table = this.#tableOf(hash)
     this.#enter(name, hash, table, emptyPlace(table.places, hash))
+  }
+
+  /** A new set without a name, or this one if it lacks the name. No text is decoded, so this is fast. */
+  without(name: string): Names {
+    return this.has(name) ? new Names().copyWithout(this, name) : this
+  }
+
+  protected copyWithout(from: Names, name: string): this {
+    const index = from.indexOf(name)
+    this.#names.copyWithout(from.#names, index)
+    this.#hashes = from.#hashes.slice().copyWithin(index, index + 1)
+    for (const [at, { places }] of from.#tables.entries()) this.#tables[at]!.places = new Uint32Array(places.length)
+    for (let at = 0; at < this.size; at++) {
+      const table = this.#tableOf(this.#hashes[at]!)
+      table.places[emptyPlace(table.places, this.#hashes[at]!)] = at + 1
+      table.used++
+    }
+    return this
   }
 
   #enter(name: string, hash: number, table: Table, place: number): number {

@@ -92,6 +92,8 @@ export type Config = {
   labDir: string | null
   logLevel: 'debug' | 'info' | 'warn' | 'error'
   logFormat: 'pretty' | 'json'
+  /** Whether the log output may have the texts of messages. */
+  logTexts: boolean
 }
 
 /** An invalid value. The message is one line: the variable, what is allowed, and its value. */
@@ -315,6 +317,7 @@ const VARIABLES = {
   LAB_DIR: path,
   LOG_LEVEL: oneOf('debug, info, warn or error', ['debug', 'info', 'warn', 'error'], 'info', { warning: 'warn' }),
   LOG_FORMAT: oneOf('pretty or json', ['pretty', 'json'], undefined),
+  LOG_TEXTS: flag('1'),
 }
 
 type Given = { [Name in keyof typeof VARIABLES]: ReturnType<(typeof VARIABLES)[Name]> }
@@ -394,6 +397,7 @@ function assemble(given: Given): Config {
     labDir: mayHaveLab && given.LAB_DIR !== undefined && given.LOG_URL === null ? resolve(given.LAB_DIR) : null,
     logLevel: given.LOG_LEVEL,
     logFormat: given.LOG_FORMAT ?? (process.stdout.isTTY ? 'pretty' : 'json'),
+    logTexts: given.LOG_TEXTS === '1',
   }
 }
 

@@ -22,7 +22,7 @@ export const withTell = (logger: pino.Logger): Logger =>
  * @param clock reads the process's Lamport clock, whose current value is part of every record
  */
 export function createLogger(
-  config: Pick<Config, 'logLevel' | 'logFormat'>,
+  config: Pick<Config, 'logLevel' | 'logFormat'> & Partial<Pick<Config, 'logTexts'>>,
   role: string,
   stream: LogStream = createLogStream(config),
   clock?: () => number,
@@ -34,8 +34,15 @@ export function createLogger(
       recentLog.add(line)
     },
   }
-  const options = { level: config.logLevel, base: { pid: process.pid, role } }
+  const formatters = config.logTexts === false ? { log: withoutText } : {}
+  const options = { level: config.logLevel, base: { pid: process.pid, role }, formatters }
   return withTell(pino(clock === undefined ? options : { ...options, ...withClock(clock) }, lines))
+}
+
+/** A message's text is logged as `text`, or as `message` beside its channel. Elsewhere, `message` is a digest. */
+function withoutText({ text: _, ...fields }: Record<string, unknown>): Record<string, unknown> {
+  if ('channel' in fields) delete fields.message
+  return fields
 }
 
 /**

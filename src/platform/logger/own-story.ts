@@ -2,7 +2,7 @@
  * The sentences about the routine work of one process. They are shown if the process has a log of its own, as in a
  * container. The common log of `npm start` leaves them out.
  */
-import { byMessage, count, cut, listed, more, servers, type Told } from './phrases.ts'
+import { byMessage, count, cut, listed, more, saying, servers, type Told } from './phrases.ts'
 
 /** Counts are summed up for this long, ms. */
 const SUM_MS = 15_000
@@ -73,7 +73,7 @@ export class OwnStory {
     'created a channel': ({ channel }) => `created #${channel}`,
     'sent a message': ({ user, channel, text }, room) => {
       this.#user = user
-      return cut(`sent to #${channel}: ${text}`, room)
+      return cut(`sent to #${channel}${saying(text)}`, room)
     },
     'sent further messages in that second': ({ messages }) => `… and sent ${more(messages)}`,
     'sent a direct message': ({ to }, room) => cut(`sent a direct message to ${to}`, room),
@@ -83,7 +83,7 @@ export class OwnStory {
         if (channel === this.#echoedOn) return []
         this.#echoedOn = channel
       }
-      return cut(`heard ${user} on #${channel}: ${text}`, room)
+      return cut(`heard ${user} on #${channel}${saying(text)}`, room)
     },
     'received a direct message': ({ user }, room) => cut(`heard a direct message from ${user}`, room),
     'received further messages in that second': ({ messages }) => `… and heard ${more(messages)}`,

@@ -52,6 +52,9 @@ export const servers = (ranks: readonly number[]): string => `server${ranks.leng
 /** Combining marks take no column, so the length of a line is limited too. */
 const UNITS_A_COLUMN = 8
 
+/** The end of a line about a message. With LOG_TEXTS=0, a record has no text. */
+export const saying = (text: unknown): string => (text === undefined ? '' : `: ${text}`)
+
 /** Escapes a line with a user's text, and cuts it to a number of columns. */
 export function cut(line: string, columns: number): string {
   const longest = UNITS_A_COLUMN * columns

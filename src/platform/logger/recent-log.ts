@@ -20,6 +20,8 @@ export type RecentLog = {
   add(line: string): void
   /** The records, oldest first. */
   read(): KeptRecord[]
+  /** Forgets all records, because they may tell of something that was erased. */
+  clear(): void
 }
 
 export function createRecentLog(): RecentLog {
@@ -33,6 +35,10 @@ export function createRecentLog(): RecentLog {
       if (lines.push(line.length > MAX_LINE ? shorten(line) : line) > KEPT_RECORDS) lines.shift()
     },
     read: () => [...ordinary, ...warnings].map(toRecord).sort((a, b) => a.time - b.time),
+    clear() {
+      ordinary.length = 0
+      warnings.length = 0
+    },
   }
 }
 

@@ -18,6 +18,7 @@ import {
   isList,
   listed,
   more,
+  saying,
   seconds,
   servers,
   tellPlainly,
@@ -258,7 +259,7 @@ function tellRefDown({ ref, silent }: Told<'ref is down'>): string {
 
 function tellMessage({ user, channel, to, text, event_clock }: Told<'said'>, columns: number): string {
   const clock = event_clock === undefined ? '' : `clock ${event_clock}  `
-  const line = to === undefined ? `#${channel}  ${user}: ${text}` : `${user} has sent a direct message to ${to}`
+  const line = to === undefined ? `#${channel}  ${user}${saying(text)}` : `${user} has sent a direct message to ${to}`
   return cut(`${clock}${line}`, Math.min(columns, clock.length + CHAT_COLUMNS))
 }
 

@@ -19,7 +19,7 @@ const MAX_BYTES = 1_000_000
 const HEADER_BYTES = 2
 
 /**
- * A cache of first pages, which nearly every client asks for. Names are never removed. So a page that was full stays
+ * A cache of first pages, which nearly every client asks for. A set of names only grows. So a page that was full stays
  * valid, and any other page is valid until a name is added.
  */
 const firstPages = new WeakMap<Names, NamesPage & { size: number }>()

@@ -84,7 +84,7 @@ export const readLists = (lists: ShownLists): Map<string, Playlist> =>
 
 /** User → profile. */
 export class Profiles {
-  readonly #users = new Names()
+  #users = new Names()
   readonly #profiles = new Texts()
   readonly #old = new OldValues((at: number) => `[${JSON.stringify(this.#users.at(at))},${this.#profiles.at(at)}]`)
 
@@ -108,6 +108,16 @@ export class Profiles {
     const index = this.#users.add(user)
     if (index < this.#profiles.size) this.#old.keep(index)
     this.#profiles.set(index, JSON.stringify([about, city, genre, updated]))
+  }
+
+  /** A new collection without a user's profile, or this one if there is none. */
+  without(user: string): Profiles {
+    const index = this.#users.indexOf(user)
+    if (index === -1) return this
+    const rest = new Profiles()
+    rest.#users = this.#users.without(user)
+    rest.#profiles.copyWithout(this.#profiles, index)
+    return rest
   }
 
   /** Adds a profile of a snapshot. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -80,4 +80,39 @@ test('a failed write of the registry logs a warning, and is retried', async (t) 
   rmSync(path, { recursive: true })
   await file.tick()
   assert.deepEqual(read().users, ['user-0'])
+})
+
+test('an erased name leaves even a large registry at the next tick, also if another name takes its place', async (t) => {
+  const { state, file, read } = setUp(t, 200_001)
+  await file.tick()
+  state.users = state.users.without('user-0')
+  state.users.add('newcomer')
+  await file.tick()
+  assert.deepEqual([read().users[0], read().users.at(-1)], ['user-1', 'newcomer'])
+})
+
+test('a purge waits for a write that began before the erasure, and then leaves no erased name', async (t) => {
+  const { state, file, read } = setUp(t, 5000)
+  const writing = file.tick()
+  state.users = state.users.without('user-4999')
+  await file.purge()
+  assert.equal(read().users.at(-1), 'user-4998')
+  await writing
+})
+
+test('on a full disk, a registry with an erased name is removed, and written again when there is room', async (t) => {
+  const { directory, state, path, read } = setUp(t, 2)
+  let isFull = false
+  const file = new RegistryFile({ directory, state: () => state, isFull: () => isFull, complain: assert.fail })
+  await file.tick()
+  isFull = true
+  state.users.add('late')
+  await file.purge()
+  assert.deepEqual(read().users, ['user-0', 'user-1'])
+  state.users = state.users.without('user-0')
+  await file.tick()
+  assert.equal(existsSync(path), false)
+  isFull = false
+  await file.tick()
+  assert.deepEqual(read().users, ['user-1', 'late'])
 })
