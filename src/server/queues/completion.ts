@@ -1,41 +1,57 @@
 /** Completes the answers of the queues' services with what only the files have. */
+import { archivedOf, type Manifest } from '../../core/archive/manifest.ts'
 import { readItem } from '../../platform/files/item.ts'
 import type { Readable } from '../../platform/files/lines.ts'
 import type { Data } from '../../protocol/envelope.ts'
+import { hiddenBy } from '../../protocol/erasure.ts'
 import type { JobQuery } from '../../protocol/job-query.ts'
 import type { Query } from '../../protocol/service.ts'
+import { judgeLines, type OwnBase } from '../../services/queues/erased.ts'
 import { PUBLICATIONS } from '../../services/queues/feed.ts'
 import { QUEUES_LOG } from '../../services/queues/fields.ts'
 import { endStory, errorIn, type JobStory, tell } from '../../services/queues/story.ts'
 import type { Taken, TakenJob } from '../../services/queues/take.ts'
-import type { Queue } from '../../services/queues/types.ts'
+import type { Queue, QueueState } from '../../services/queues/types.ts'
 import type { OpenJob } from '../../services/queues/view.ts'
 import { createLineReader } from './lines.ts'
 
 export type Files = {
+  /** That of this server's own base. */
+  manifest(): Manifest | null
   readable(log: string): Readable | null
   /** `stale` means that the file lacks lines, because the disk is full. */
   query(query: Query | JobQuery, upTo: number): Promise<{ items: Data[]; next: number | null; stale: boolean }>
 }
+
+const NO_BASE: OwnBase = { cut: 0, position: 0 }
+
+export const baseOf = (files: Files): OwnBase => files.manifest() ?? NO_BASE
+
+/** The position of the newest message of a queue's channel that has expired, or 0. */
+export const floorOf = (files: Files, { channel }: Queue): number =>
+  archivedOf(files.manifest(), PUBLICATIONS).floors.find(([name]) => name === channel.name)?.[1] ?? 0
 
 /** A file lacks lines that the state has seen. */
 export class MissingLines extends Error {}
 
 /** Each function takes the position up to which the files have all lines. */
 export type Completion = {
-  take(taken: Taken, position: number): Promise<Data>
+  /** Leaves out the jobs that are erased, and tells `onErased` of them. */
+  take(taken: Taken, position: number, onErased: (jobs: number[]) => void): Promise<Data>
+  /** Those of some open jobs whose lines are erased. @param jobs in rising order */
+  erasedAmong(jobs: readonly number[], position: number): Promise<number[]>
   /** @param failedAt for each job, the position of the line with its error, if that is above 0 */
   jobs(page: Data, failedAt: readonly number[], position: number): Promise<Data>
   /** @returns null if there is no such job */
-  job(seen: JobStory, known: Known, position: number): Promise<Data | null>
+  job(seen: JobStory, known: Known, position: number): Promise<Data | null | 'erased'>
 }
 
 /** What the state knew of a job when it was asked. */
 export type Known = { queue: Queue; is: 'new' | 'named' | 'unloaded' | 'closed' }
 
-export function createCompletion(files: Files): Completion {
+export function createCompletion(files: Files, state: QueueState): Completion {
   const readers = { [PUBLICATIONS]: createLineReader(), [QUEUES_LOG]: createLineReader() }
-  const itemsAt = async (log: keyof typeof readers, positions: number[], newest: number): Promise<(Data | null)[]> => {
+  const itemsAt = async (log: keyof typeof readers, positions: readonly number[], newest: number): Promise<(Data | null)[]> => {
     const file = files.readable(log)
     const lines = file === null ? positions.map(() => null) : await readers[log](file, positions, newest)
     return lines.map((line) => (line === null ? null : readItem(line, log)))
@@ -45,33 +61,59 @@ export function createCompletion(files: Files): Completion {
     if (page.stale) throw new MissingLines()
     return page
   }
+  /** The lines of open jobs; null for each that is erased. */
+  const linesOf = async (jobs: readonly number[], position: number): Promise<(Data | null)[]> => {
+    const judged = judgeLines(state, baseOf(files))
+    const items = await itemsAt(PUBLICATIONS, jobs, position)
+    const isErased = judged()
+    return items.map((item, index) => {
+      if (isErased(jobs[index]!, item)) return null
+      if (item === null) throw new MissingLines()
+      return item
+    })
+  }
+  /** Those jobs, open or not, whose results and errors are still in the files although they are erased. */
+  const hiddenAmong = async (jobs: readonly number[], position: number): Promise<number[]> => {
+    if (hiddenBy(state.storage) === null) return []
+    const judged = judgeLines(state, NO_BASE)
+    const items = await itemsAt(PUBLICATIONS, jobs, position)
+    const isErased = judged()
+    return jobs.filter((n, index) => isErased(n, items[index]!))
+  }
+  const numbersOf = (jobs: readonly { n: number }[]): number[] => jobs.map(({ n }) => n)
   return {
-    async take(taken, position) {
-      const items = await itemsAt(
-        PUBLICATIONS,
-        taken.jobs.map(({ n }) => n),
-        position,
-      )
-      const jobs = items.map((item, index) => {
-        if (item === null) throw new MissingLines()
+    async take(taken, position, onErased) {
+      const numbers = numbersOf(taken.jobs)
+      const items = await linesOf(numbers, position)
+      const jobs: TakenJob[] = []
+      for (const [index, item] of items.entries()) {
+        if (item === null) continue
         item.attempt = taken.jobs[index]!.attempt
-        return item as TakenJob
-      })
-      return { ...taken, jobs }
+        jobs.push(item as TakenJob)
+      }
+      if (jobs.length < items.length) onErased(numbers.filter((_, index) => items[index] === null))
+      return jobs.length > 0 ? { ...taken, jobs } : { ...taken, lease: null, until: null, jobs }
+    },
+    async erasedAmong(jobs, position) {
+      const items = await linesOf(jobs, position)
+      return jobs.filter((_, index) => items[index] === null)
     },
     async jobs(page, failedAt, position) {
+      const hidden = await hiddenAmong(numbersOf(page.jobs as OpenJob[]), position)
       const positions = [...new Set(failedAt.filter((at) => at > 0))].sort((a, b) => a - b)
       const lines = await itemsAt(QUEUES_LOG, positions, position)
       const jobs = (page.jobs as OpenJob[]).map((job, index) => {
         const line = lines[positions.indexOf(failedAt[index]!)]
         return line == null ? job : { ...job, error: job.error ?? errorIn(line, job.n) }
       })
-      return { ...page, jobs }
+      return { ...page, jobs: jobs.filter(({ n }) => !hidden.includes(n)) }
     },
     async job(seen, { queue, is }, position) {
       const story: JobStory = { ...seen, history: [] }
       const { n } = story
+      if ((await hiddenAmong([n], position)).length > 0) return 'erased'
       if (is === 'unloaded') {
+        if (n <= floorOf(files, queue)) return null
         const anyOf = [{ channel: queue.channel.name }]
         const [item] = (await pageOf({ log: PUBLICATIONS, anyOf, limit: 1, after: n - 1, before: n + 1 }, position))
           .items

@@ -4,9 +4,10 @@
  */
 import type { ClientRequest, Outcome } from '../../core/types.ts'
 import type { Data } from '../../protocol/envelope.ts'
-import { refuse } from '../../protocol/errors.ts'
+import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { Park } from '../../protocol/park.ts'
 import type { Application } from '../../protocol/service.ts'
+import { hasErased } from '../../services/queues/erased.ts'
 import { findQueue, lacksQueue } from '../../services/queues/fields.ts'
 import { isGuess, listJobs, noJob, readJob } from '../../services/queues/reads.ts'
 import type { JobStory } from '../../services/queues/story.ts'
@@ -14,15 +15,16 @@ import { nextChange, type Taken, take, unusedId } from '../../services/queues/ta
 import type { Queue, QueueState } from '../../services/queues/types.ts'
 import type { OpenJob } from '../../services/queues/view.ts'
 import { createWaking } from '../../services/queues/waking.ts'
-import { ask } from '../accounts/ask.ts'
+import { ask, Refused } from '../accounts/ask.ts'
 import type { Intake } from '../clients/intake.ts'
 import { createLookups } from '../clients/lookups.ts'
 import { answer, answerFound, fits, type ReplyTo } from '../clients/replies.ts'
 import type { ServerContext } from '../context.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
-import { createCompletion, type Files, type Known, MissingLines } from './completion.ts'
+import { createCompletion, type Files, floorOf, type Known, MissingLines } from './completion.ts'
 import { createLoader } from './loader.ts'
 import { measureQueues } from './metrics.ts'
+import { createSweeper } from './sweeper.ts'
 
 /** How long a `take` that finds no job waits for the loads of its queue, ms. The broker repeats a slower one. */
 const LOADING_MS = 300
@@ -51,16 +53,13 @@ export type Desk = {
   stepDone(): void
 }
 
-/** Stands for a job that does not exist. */
-class NoJob extends Error {}
-
 /** @returns null if queues are switched off */
 export function createDesk({ time, complain }: ServerContext, options: DeskOptions): Desk | null {
   if (options.app.watch === undefined) return null
   const { state, rank, files, intake, position, canWrite } = options
-  measureQueues(state.queues, () => time.agreed())
+  measureQueues(state, () => time.agreed())
   const waking = createWaking(rank)
-  const completion = createCompletion(files)
+  const completion = createCompletion(files, state)
   const lookups = createLookups<(upTo: number) => Promise<Data>>(async (complete, upTo) => {
     // The lines of the current step are written first.
     await Promise.resolve()
@@ -69,15 +68,15 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
   const onError = (error: Error): void => {
     if (!(error instanceof MissingLines)) complainOfDamage(complain, error)
   }
-  const loader = createLoader({
-    all: state.queues,
-    rank,
-    files,
+  const shared = {
+    state,
     position,
     canWrite,
-    ask: (service, data) => ask(options, { clock: 0, stamp: 0 }, service, data),
+    ask: (service: string, data: Data) => ask(options, { clock: 0, stamp: 0 }, service, data),
     onError,
-  })
+  }
+  const loader = createLoader({ ...shared, rank, files })
+  const sweeper = createSweeper({ ...shared, erasedAmong: (jobs) => completion.erasedAmong(jobs, position()) })
   const hasWaited = new WeakSet<ReplyTo>()
 
   const complete = (replyTo: ReplyTo, stale: boolean, work: (upTo: number) => Promise<Data>, park?: Park): void => {
@@ -89,8 +88,7 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
         answer(replyTo, { refusal: found === null ? BUSY : NO_ROOM })
       },
       (error: Error) => {
-        if (error instanceof NoJob)
-          return answer(replyTo, { refusal: stale ? UNCERTAIN : refuse('not_found', error.message) })
+        if (error instanceof Refused) return answer(replyTo, { refusal: stale ? UNCERTAIN : error.refusal })
         onError(error)
         answer(replyTo, { refusal: UNREADABLE })
       },
@@ -112,11 +110,19 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
   }
 
   const replyToTake = (replyTo: ReplyTo, queue: Queue | undefined, data: Taken): void => {
-    if (data.jobs.length > 0) return complete(replyTo, false, (upTo) => completion.take(data, upTo))
+    const onErased = (jobs: number[]): void => queue && sweeper.found(queue.name, jobs)
+    if (data.jobs.length > 0) return complete(replyTo, false, (upTo) => completion.take(data, upTo, onErased))
     const id = unusedId(data)
     if (queue === undefined || id === undefined) return answer(replyTo, { data })
     if (hasWaited.has(replyTo) || loader.awaited(queue) === null) return parkTake(replyTo, queue, data)
     void takeAfterLoads(replyTo, queue, data, id)
+  }
+
+  /** The lines that are gone do not say whether they were of this job. */
+  const lacksJob = (queue: Queue, n: number): Refusal => {
+    const [missing, floor] = [noJob(queue.name, n), floorOf(files, queue)]
+    if (n <= floor) return refuse('expired', `${missing} any more: its channel has expired up to position ${floor}`)
+    return refuse('not_found', hasErased(state.storage) ? `${missing}, or its lines were erased` : missing)
   }
 
   const replyToJob = (replyTo: ReplyTo, queue: Queue, seen: JobStory, stale: boolean): void => {
@@ -130,7 +136,8 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
     const park = isOver || waitOf(replyTo) === 0 ? undefined : waking.parkJob(queue, n, waitOf(replyTo), time.agreed())
     const work = async (upTo: number): Promise<Data> => {
       const story = await completion.job(seen, known, upTo)
-      if (story === null) throw new NoJob(noJob(queue.name, n))
+      if (story === 'erased') throw new Refused(refuse('not_found', `job ${n} of queue ${quote(queue.name)} was erased`))
+      if (story === null) throw new Refused(lacksJob(queue, n))
       return story
     }
     complete(replyTo, stale, work, park)
@@ -161,6 +168,7 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
       const wakes = waking.wakes(state.queues, time.agreed())
       if (wakes !== null) intake.wake(wakes)
       loader.look()
+      sweeper.look()
     },
   }
 }

@@ -1,15 +1,16 @@
 /** Reads the next messages of queues that have fallen behind, and tells all servers of them. */
+import { judgeLines, mayLoad } from '../../services/queues/erased.ts'
 import { load, loadOf, queryOf, wantsLoad } from '../../services/queues/load.ts'
-import type { Queue, Queues } from '../../services/queues/types.ts'
+import type { Queue, QueueState } from '../../services/queues/types.ts'
 import { Refused } from '../accounts/ask.ts'
-import { type Files, MissingLines } from './completion.ts'
+import { baseOf, type Files, floorOf, MissingLines } from './completion.ts'
 
 /** The pause after a load that has failed, ms. */
 const AGAIN_MS = 500
 const AT_ONCE = 4
 
 export type LoaderOptions = {
-  all: Queues
+  state: QueueState
   rank: number
   files: Files
   position(): number
@@ -26,18 +27,21 @@ export type Loader = {
   awaited(queue: Queue): Promise<boolean> | null
 }
 
-export function createLoader({ all, rank, files, position, canWrite, ask, onError }: LoaderOptions): Loader {
+export function createLoader({ state, rank, files, position, canWrite, ask, onError }: LoaderOptions): Loader {
   const running = new Map<Queue, Promise<boolean>>()
   let failedAt = Number.NEGATIVE_INFINITY
 
   const run = async (queue: Queue): Promise<boolean> => {
     // The lines of the current step are written first.
     await Promise.resolve()
-    const [query, upTo] = [queryOf(all, queue), position()]
+    const [query, upTo] = [queryOf(state.queues, queue), position()]
+    const judged = judgeLines(state, baseOf(files))
     try {
-      const { items, next, stale } = await files.query(query, upTo)
+      const { items, next, stale } = await files.query({ ...query, after: Math.max(query.after!, floorOf(files, queue)) }, upTo)
       if (stale) throw new MissingLines()
-      await ask(load.name, loadOf(queue, query, items, next ?? upTo))
+      const isErased = judged()
+      const kept = items.filter((item) => !isErased(item.n as number, item))
+      await ask(load.name, loadOf(queue, query, kept, next ?? upTo))
       return true
     } catch (error) {
       // Another server was faster.
@@ -51,12 +55,13 @@ export function createLoader({ all, rank, files, position, canWrite, ask, onErro
     }
   }
   const start = (queue: Queue): void => {
-    if (running.has(queue) || !wantsLoad(all, queue, rank)) return
+    const all = state.queues
+    if (running.has(queue) || !wantsLoad(all, queue, rank) || !mayLoad(state.storage, queue, baseOf(files))) return
     if (!canWrite() || all.byName.get(queue.name) !== queue || performance.now() - failedAt < AGAIN_MS) return
     running.set(queue, run(queue))
   }
   const look = (): void => {
-    for (const queue of all.byName.values()) if (running.size < AT_ONCE) start(queue)
+    for (const queue of state.queues.byName.values()) if (running.size < AT_ONCE) start(queue)
   }
   return {
     look,

@@ -6,9 +6,9 @@ import { type QueueView, viewQueue } from '../../services/queues/view.ts'
 let read: (() => Readings) | null = null
 
 /** A later call replaces an earlier one, because the log engine makes a new state whenever it reads its files again. */
-export function measureQueues(all: Queues, now: () => number): void {
+export function measureQueues(state: { queues: Queues }, now: () => number): void {
   if (read === null) measure((isScrape) => (isScrape ? read!() : {}))
-  read = () => readingsOf(all, now())
+  read = () => readingsOf(state.queues, now())
 }
 
 function readingsOf({ byName, entries, sizes }: Queues, now: number): Readings {

@@ -20,6 +20,11 @@ export class Dedupe {
     this.#back = new Uint32Array(capacity)
   }
 
+  /** The job of the last name, or 0. */
+  get last(): number {
+    return this.#count === 0 ? 0 : this.#pairs[2 * ((this.#count - 1) % this.#capacity) + 1]!
+  }
+
   /** @returns the job with this name, or 0 */
   find(hash: number): number {
     for (let count = this.#newest[hash % BUCKETS]!; count > 0 && count > this.#count - this.#capacity; ) {

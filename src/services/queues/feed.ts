@@ -23,8 +23,15 @@ export function hashOf(text: string): number {
 export const keyOf = (key: unknown): number => (typeof key === 'string' ? hashOf(key) : 0)
 
 /** @returns the message of a channel that has this `dedupe`, or 0 */
-export const findDedupe = ({ dedupe }: Queues, channel: string, name: string): number =>
-  dedupe?.find(hashOf(`${channel}\n${name}`)) ?? 0
+export function findDedupe({ dedupe }: Queues, channel: string, name: string): number {
+  const n = dedupe?.find(hashOf(`${channel}\n${name}`)) ?? 0
+  return n !== 0 && n > dedupe!.find(hashOf(channel)) ? n : 0
+}
+
+/** The hashes do not show their channel. So an entry for the channel itself ends all its earlier ones. */
+export function forgetDedupes({ dedupe }: Queues, channel: string): void {
+  dedupe?.add(hashOf(channel), dedupe.last)
+}
 
 export const openJobs = (queue: Queue): number => queue.jobs.size + queue.unloaded
 
@@ -84,6 +91,15 @@ export function refill(all: Queues, queue: Queue, now: number): void {
   if (!hasRoom(all, queue)) return
   while (at > queue.channel.skip && tail[at - 1]!.n > queue.loaded) at--
   for (; at < tail.length && hasRoom(all, queue); at++) admit(all, queue, tail[at]!, now)
+}
+
+/** Corrects `unloaded` after an erasure. Of the messages that are only in the files, nobody knows how many are left. */
+export function recount(queue: Queue): void {
+  const { tail, skip, tailAfter } = queue.channel
+  const after = Math.max(queue.loaded, queue.since)
+  let count = 0
+  for (let at = tail.length - 1; at >= skip && tail[at]!.n > after; at--) count++
+  queue.unloaded = after >= tailAfter ? count : Math.max(queue.unloaded, count + 1)
 }
 
 /** Drops the messages that every queue has loaded, and the oldest ones if there are too many. */

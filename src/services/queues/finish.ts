@@ -9,6 +9,7 @@ import { isCount } from '../../protocol/replica.ts'
 import type { WriteService } from '../../protocol/service.ts'
 import { payloadField, shown } from '../schema.ts'
 import { enqueue } from './enqueue.ts'
+import { awaitsSweep } from './erased.ts'
 import {
   delayField,
   dueOf,
@@ -72,6 +73,8 @@ const schema = fields.check(({ value, issues }) => {
 const lost = ({ queue, lease }: Request, what = 'a job'): string =>
   `${what} of queue ${quote(queue)} is not in lease ${lease}: it was finished, taken again, dropped or retried; nothing was changed`
 
+const SWEEPING = refuse('unavailable', 'a user was erased, and this server is looking for their jobs; try again')
+
 export const finish = orderedService({
   name: 'queue.finish',
   summary: 'Reports jobs of a lease as done, failed or released, and sends their follow-ups.',
@@ -82,6 +85,7 @@ export const finish = orderedService({
     if (queue === undefined) return lacksQueue(request.queue)
     const gone = numbersOf(request).find((n) => queue.jobs.get(n)?.lease !== request.lease)
     if (gone !== undefined) return { refusal: refuse('lease_lost', lost(request, `job ${gone}`)) }
+    if (awaitsSweep(state, request.lease)) return { refusal: SWEEPING }
     const body = bodyOf(request, queue, occasion.now)
     const followUps = followUpsOf(request, state, occasion)
     if ('code' in followUps) return { refusal: followUps }

@@ -4,7 +4,8 @@ import type { PlacedEvent } from '../../protocol/own-service.ts'
 import { isCount, readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
 import { enqueue } from './enqueue.ts'
-import { refill, watch } from './feed.ts'
+import { hasErased } from './erased.ts'
+import { recount, refill, watch } from './feed.ts'
 import { applyFinish, finish } from './finish.ts'
 import { applyLoad, load } from './load.ts'
 import { applyDelete, applyDrop, applyRetry, deleteQueue, drop, retry } from './manage.ts'
@@ -52,6 +53,7 @@ function apply(applied: AppliedEvent, state: QueueState): ErrorCode | null {
   const change = CHANGES.get(op)
   const code = op === 'set' ? null : change === undefined ? 'bad_request' : change(event, queue, all)
   if (code !== null) return code
+  if (op === 'load' && hasErased(state.storage)) recount(queue)
   queue.stirredAt = n
   queue.stirredBy = event.rank
   refill(all, queue, now)

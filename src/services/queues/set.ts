@@ -1,9 +1,12 @@
 /** Makes a queue, or changes its settings. */
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
+import { isClosed } from '../../protocol/erasure.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { orderedService } from '../../protocol/own-service.ts'
+import { beginRule, type Rules, spareQueue, STORAGE_LIMITS } from '../../protocol/storage.ts'
+import { CLOSED } from '../closed.ts'
 import { markOf } from '../look-alikes.ts'
 import { name, optional, shown } from '../schema.ts'
 import { findQueue, flag, omissible, QUEUES_LOG, queueField } from './fields.ts'
@@ -27,6 +30,11 @@ const schema = z.object({
   serial: flag('whether all jobs run one after the other, in order'),
   limit: optional(0, Number.MAX_SAFE_INTEGER, 'with so many open jobs, further ones are refused; 0 for no limit'),
   paused: flag('whether workers get no jobs'),
+  keep_ms: optional(
+    STORAGE_LIMITS.leastMs,
+    Number.MAX_SAFE_INTEGER,
+    'for a channel that this request creates: how long it keeps its messages, ms; by default there is no rule',
+  ),
 })
 
 type Request = z.output<typeof schema>
@@ -37,9 +45,14 @@ function settingsOf(request: Data): Partial<Settings> {
   return Object.fromEntries(given.map((setting) => [setting, request[setting]]))
 }
 
-function describe(code: ErrorCode, { queue, channel, from }: Request): string {
-  if (code === 'too_large') return `a cluster may have at most ${LIMITS.queues} queues`
-  if (code === 'bad_request') return `from: the cluster has not reached position ${from}`
+function describe(code: ErrorCode, { queue, channel, from, keep_ms }: Request): string {
+  const rules = keep_ms == null ? '' : ` and ${STORAGE_LIMITS.rules} rules`
+  if (code === 'too_large') return `a cluster may have at most ${LIMITS.queues} queues${rules}`
+  if (code === 'bad_request') {
+    const early = `from: the cluster has not reached position ${from}`
+    const exists = 'keep_ms: the channel exists already, so only an operator can give it a rule, with compasso keep'
+    return keep_ms == null ? early : typeof from === 'number' && from > 0 ? `${exists}; or ${early}` : exists
+  }
   const twin = `a channel whose name looks like ${quote(channel ?? queue)} exists`
   return channel == null ? twin : `queue ${quote(queue)} exists on another channel, or ${twin}`
 }
@@ -49,6 +62,16 @@ function check({ queues, channels }: QueueState, queue: Queue | undefined, chann
   if (queue !== undefined) return queue.channel.name === channel ? null : 'already_exists'
   if (queues.byName.size >= LIMITS.queues) return 'too_large'
   return !channels.has(channel) && channels.hasTwin(channel) ? 'already_exists' : null
+}
+
+const countRules = ({ channels, default: other, files }: Rules): number =>
+  channels.size + Object.keys(files).length + (other === null ? 0 : 1)
+
+/** Why `keep_ms` is refused, or null. A channel that has a rule keeps it, so a program can repeat its request. */
+function checkKeep({ channels, queues, storage: { rules } }: QueueState, channel: string): ErrorCode | null {
+  if (rules.channels.has(channel)) return null
+  if (channels.has(channel) || queues.channels.has(channel)) return 'bad_request'
+  return countRules(rules) >= STORAGE_LIMITS.rules ? 'too_large' : null
 }
 
 export const setQueue = orderedService({
@@ -61,10 +84,12 @@ export const setQueue = orderedService({
     const existing = findQueue(state, queue)
     const wanted = request.channel ?? existing?.channel.name ?? queue
     const channel = state.channels.find(wanted) ?? wanted
-    const code = check(state, existing, channel)
+    if (isClosed(state.storage, { channel })) return CLOSED
+    const code = check(state, existing, channel) ?? (request.keep_ms == null ? null : checkKeep(state, channel))
     if (code !== null) return { refusal: refuse(code, describe(code, request)) }
     const named = request.channel == null && channel === queue ? {} : { channel }
-    const body = { op: 'set', queue, now, ...named, from: request.from ?? undefined, ...settingsOf(request) }
+    const given = { from: request.from ?? undefined, ...settingsOf(request), keep_ms: request.keep_ms ?? undefined }
+    const body = { op: 'set', queue, now, ...named, ...given }
     if (state.channels.has(channel)) return { body }
     return { body, followUps: [{ log: 'channels', body: { channel, ...markOf(channel), with: id } }] }
   },
@@ -76,12 +101,19 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   if (request === undefined) return 'bad_request'
   const existing = state.queues.byName.get(request.queue)
   const channel = request.channel ?? existing?.channel.name ?? request.queue
-  const code = check(state, existing, channel)
+  const code = check(state, existing, channel) ?? (request.keep_ms == null ? null : checkKeep(state, channel))
   if (code !== null) return code
   if (existing !== undefined) return change(existing, settingsOf(request), now)
   const from = request.from === 'last' ? n : (request.from ?? 0)
   if (from > n) return 'bad_request'
+  const { storage } = state
+  if (request.keep_ms != null && !storage.rules.channels.has(channel)) {
+    beginRule(storage)
+    storage.rules.channels.set(channel, { ms: request.keep_ms, bytes: 0 })
+  }
   const watched = state.queues.channels.get(channel) ?? { name: channel, queues: [], tail: [], skip: 0, tailAfter: n }
+  const loaded = state.channels.has(channel) || watched.queues.length > 0 ? from : n
+  spareQueue(storage, channel, loaded)
   return addQueue(
     state.queues,
     request.queue,
@@ -89,7 +121,7 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
     { ...DEFAULTS, ...settingsOf(request) },
     {
       since: n,
-      loaded: state.channels.has(channel) || watched.queues.length > 0 ? from : n,
+      loaded,
       unloaded: 0,
       done: 0,
       failed: 0,

@@ -23,7 +23,7 @@ type Head = {
 const JOB_NUMBERS = 10
 
 export function createQueues(sizes: Sizes = SIZES): Queues {
-  const all: Queues = { sizes, byName: new Map(), channels: new Map(), entries: 0, dedupe: null }
+  const all: Queues = { sizes, byName: new Map(), channels: new Map(), entries: 0, dedupe: null, swept: 0 }
   // Jobs refer to each other, so states are compared by this.
   const toJSON = (): unknown => [headOf(all), [...jobsOf(all)], [...(all.dedupe?.show() ?? [])]]
   return Object.defineProperty(all, 'toJSON', { value: toJSON })

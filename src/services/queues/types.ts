@@ -1,5 +1,6 @@
 /** The state of all queues. It follows from `queues.jsonl`, and from the publications since the first queue. */
 import type { Data } from '../../protocol/envelope.ts'
+import type { StorageState } from '../../protocol/storage.ts'
 import type { SpeltNames } from '../look-alikes.ts'
 import type { Dedupe } from './dedupe.ts'
 import type { Heap } from './heap.ts'
@@ -53,7 +54,7 @@ export type Counts = {
   since: number
   /** All messages of the channel up to this position are jobs, or were, or came before its beginning. */
   loaded: number
-  /** How many messages after `since` are not loaded yet. */
+  /** How many messages after `since` are not loaded yet. Erased ones count until the queue reaches the tail. */
   unloaded: number
   done: number
   failed: number
@@ -120,9 +121,11 @@ export type Queues = {
   entries: number
   /** @internal */
   dedupe: Dedupe | null
+  /** The last erasure for which this server has dropped the leased jobs (erased.ts). No event or snapshot has it. */
+  swept: number
 }
 
-export type QueueState = { channels: SpeltNames; queues: Queues }
+export type QueueState = StorageState & { channels: SpeltNames; queues: Queues }
 
 /** An event of `queues.jsonl`. Its body may be anything, because a faulty server may have made it. */
 export type QueueEvent = { n: number; rank: number; now: number; body: Data }

@@ -50,13 +50,15 @@ export type QueueView = Settings &
   }
 
 /** A view takes long if very many timers have run out, so the reads of one step share it. */
-const lastViews = new WeakMap<Queue, { now: number; stirredAt: number; view: QueueView }>()
+const lastViews = new WeakMap<Queue, { now: number; stirredAt: number; open: number; view: QueueView }>()
 
 export function viewQueue(queue: Queue, now: number): QueueView {
   const last = lastViews.get(queue)
-  if (last?.now === now && last.stirredAt === queue.stirredAt) return last.view
+  // An erasure closes jobs without stirring their queue.
+  const open = openJobs(queue)
+  if (last?.now === now && last.stirredAt === queue.stirredAt && last.open === open) return last.view
   const view = makeView(queue, now)
-  lastViews.set(queue, { now, stirredAt: queue.stirredAt, view })
+  lastViews.set(queue, { now, stirredAt: queue.stirredAt, open, view })
   return view
 }
 

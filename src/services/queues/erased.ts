@@ -1,0 +1,70 @@
+/**
+ * Jobs whose lines are erased, although the state still has them: those of an erased user, and those of a `load` that
+ * was under way. Only a server's files show which they are. The server never hands them out, and drops them.
+ */
+import type { Data } from '../../protocol/envelope.ts'
+import { hiddenBy } from '../../protocol/erasure.ts'
+import type { Storage } from '../../protocol/storage.ts'
+import { PUBLICATIONS } from './feed.ts'
+import type { Queue, QueueState } from './types.ts'
+
+/** The cut to which a server has switched its files, and its position; both are 0 if there is none. */
+export type OwnBase = { cut: number; position: number }
+
+export const hasErased = ({ open, receipts }: Storage): boolean => open.length + receipts.length > 0
+
+/** Says whether the message at a position is erased. @param item its line, or null if the files lack it */
+export type Judge = (n: number, item: Data | null) => boolean
+
+/**
+ * Call this before the files are read, and the result afterwards: a switch in between ends the hiding, and raises the
+ * base. Up to its base, a server's files are complete, and no open job expires (K6). So a line that is missing there
+ * was erased. After the base, a line may be missing because the disk is full.
+ */
+export function judgeLines(state: QueueState, base: OwnBase): () => Judge {
+  const before = hiddenBy(state.storage)
+  return () => {
+    const after = hiddenBy(state.storage)
+    return (n, item) => {
+      if (item === null && n <= base.position && hasErased(state.storage)) return true
+      return (before?.(PUBLICATIONS, n, item ?? {}) ?? after?.(PUBLICATIONS, n, item ?? {})) !== undefined
+    }
+  }
+}
+
+/** The position of the last erasure of a user; 0 if there is none. */
+export function lastUserErasure({ open, receipts }: Storage): number {
+  let last = 0
+  for (const list of [open, receipts]) for (const { kind, n } of list) if (kind === 'user' && n > last) last = n
+  return last
+}
+
+/**
+ * A sweep is due whenever `mark` changes: when a user is erased, and when a cut has taken that up, because messages
+ * may have been under way. Jobs after `upTo` cannot be erased.
+ * @returns null if no user was ever erased
+ */
+export function sweepOf(storage: Storage): { mark: string; erasure: number; upTo: number } | null {
+  const erasure = lastUserErasure(storage)
+  if (erasure === 0) return null
+  const open = storage.open.filter(({ kind }) => kind === 'user')
+  const closed = open.filter(({ upTo }) => upTo === 0).length
+  const cut = Math.max(0, ...storage.receipts.map((receipt) => (receipt.kind === 'user' ? receipt.cut : 0)))
+  const ends = open.map(({ upTo }) => upTo || Number.POSITIVE_INFINITY)
+  if (cut > 0) ends.push(storage.bases.find((base) => base.cut >= cut)?.n ?? Number.POSITIVE_INFINITY)
+  return { mark: `${erasure} ${closed}`, erasure, upTo: Math.max(...ends) }
+}
+
+/**
+ * Whether a lease may hold a job of an erased user that this server has not dropped yet. Its result or error may quote
+ * the job, and would stay in the files. A later lease is safe, because its worker did not get such jobs.
+ */
+export function awaitsSweep({ storage, queues }: QueueState, lease: number): boolean {
+  return hasErased(storage) && lastUserErasure(storage) > Math.max(lease, queues.swept)
+}
+
+/** K6: a queue that was made after a cut must not get the messages that this cut removes. */
+export function mayLoad({ bases }: Storage, { since }: Queue, own: OwnBase): boolean {
+  const next = bases.find(({ cut }) => cut > own.cut)
+  return next === undefined || (next.after === own.cut && since <= next.n)
+}

@@ -1,0 +1,48 @@
+/** What an erasure does to the queues. The state does not know a job's user; for those jobs, see erased.ts. */
+import { forgetDedupes, hashOf, recount, refill } from './feed.ts'
+import { closeJob } from './jobs.ts'
+import { applyDelete } from './manage.ts'
+import type { Channel, Job, Message, Queue, QueueState, Queues } from './types.ts'
+
+export function forgetMessage(all: Queues, n: number, now: number): void {
+  const jobsIn = ({ jobs }: Queue): Job[] => (jobs.has(n) ? [jobs.get(n)!] : [])
+  for (const channel of all.channels.values()) remove(all, channel, (message) => message.n === n, jobsIn, now)
+}
+
+export function forgetKey(all: Queues, name: string, key: string, now: number): void {
+  const channel = all.channels.get(name)
+  const hash = hashOf(key)
+  const jobsIn = ({ lastOfKey }: Queue): Job[] => {
+    const jobs: Job[] = []
+    for (let job = lastOfKey.get(hash) ?? null; job !== null; job = job.before) jobs.push(job)
+    return jobs
+  }
+  if (channel !== undefined) remove(all, channel, (message) => message.key === hash, jobsIn, now)
+}
+
+/** Call this while the state still has the channel's name. */
+export function forgetChannel({ queues: all, channels }: QueueState, name: string): void {
+  const queues = [...(all.channels.get(name)?.queues ?? [])]
+  if (queues.length > 0 || channels.has(name)) forgetDedupes(all, name)
+  for (const queue of queues) applyDelete(queue, all)
+}
+
+function remove(
+  all: Queues,
+  channel: Channel,
+  isErased: (message: Message) => boolean,
+  jobsIn: (queue: Queue) => Job[],
+  now: number,
+): void {
+  const tail = channel.tail.slice(channel.skip)
+  const isInTail = tail.some(isErased)
+  if (isInTail) Object.assign(channel, { tail: tail.filter((message) => !isErased(message)), skip: 0 })
+  for (const queue of channel.queues) {
+    const jobs = jobsIn(queue)
+    if (!isInTail && jobs.length === 0) continue
+    for (const job of jobs) closeJob(all, queue, job, now)
+    queue.dropped += jobs.length
+    recount(queue)
+    refill(all, queue, now)
+  }
+}
