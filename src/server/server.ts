@@ -204,7 +204,7 @@ export async function startServer({
     throw error
   })
   engine = running
-  authorise = createAuthoriser(context, app, running)
+  authorise = createAuthoriser(context, app, running, config.logAddress?.kind === 'amqp')
   tools = running
   const registry = keepRegistry({ directory, state: () => running.state(), isFull: () => space.isFull, complain })
   onStop(async () => {

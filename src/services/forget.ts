@@ -1,12 +1,54 @@
-/** Removes the subject of an erasure from the state of all services. It may be repeated. */
-import type { StorageState, Subject } from '../protocol/storage.ts'
+/** Removes the subject of an erasure from the state. The files are the business of a cut (core/archive). */
+import { LIMITS } from '../protocol/limits.ts'
+import type { Subject } from '../protocol/storage.ts'
 import type { ChatState } from './chat/state.ts'
+import { isAscii, skeletonOf } from './look-alikes.ts'
 import type { MusicState } from './music/state.ts'
-import type { Queues } from './queues/types.ts'
+import { forgetChannel, forgetKey, forgetMessage } from './queues/forget.ts'
+import type { QueueState } from './queues/types.ts'
 
-export type Forgetful = ChatState & MusicState & StorageState & { queues: Queues }
+export type Forgetful = ChatState & MusicState & QueueState
 
-export function forget(state: Forgetful, subject: Subject, _now: number): void {
-  if (subject.kind === 'user') state.passwords.delete(subject.user)
-  if (subject.kind === 'channel') state.storage.rules.channels.delete(subject.channel)
+/**
+ * It is deterministic, and a repetition changes nothing. Sets of names are replaced, so a snapshot that is being
+ * written keeps the old ones.
+ */
+export function forget(state: Forgetful, subject: Subject, now: number): void {
+  if (subject.kind === 'message') forgetMessage(state.queues, subject.message, now)
+  else if (subject.kind === 'key') forgetKey(state.queues, subject.channel, subject.key, now)
+  else if (subject.kind === 'user') {
+    forgetAccount(state, subject.user)
+    forgetMusic(state, subject.user)
+  } else {
+    forgetChannel(state, subject.channel)
+    state.channels = state.channels.without(subject.channel)
+    state.storage.rules.channels.delete(subject.channel)
+  }
+}
+
+/** Tokens are signed with the hash, and a new password gets a new salt. So the old tokens never come back. */
+function forgetAccount(state: ChatState, user: string): void {
+  if (!state.users.has(user)) return
+  state.users = state.users.without(user)
+  if (state.passwords.delete(user)) state.passwordChanges++
+  const skeleton = skeletonOf(user)
+  if (state.skeletons.has(skeleton) && !isNeeded(state, skeleton)) state.skeletons = state.skeletons.without(skeleton)
+}
+
+function isNeeded({ users, passwords }: ChatState, skeleton: string): boolean {
+  for (const user of passwords.keys()) if (skeletonOf(user) === skeleton) return true
+  for (let index = 0; index < users.size; index++) {
+    const user = users.at(index)
+    if (!isAscii(user) && user.length <= LIMITS.nameLength && skeletonOf(user) === skeleton) return true
+  }
+  return false
+}
+
+/** The counts of plays stay, because they name no user. */
+function forgetMusic(state: MusicState, user: string): void {
+  state.playlists.old.keep(user)
+  state.playlists.delete(user)
+  state.playlistsCreated.delete(user)
+  state.profiles = state.profiles.without(user)
+  state.writers = state.writers.without(user)
 }

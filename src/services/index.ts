@@ -15,6 +15,7 @@ import { publications } from './chat/publications.ts'
 import { publish } from './chat/publish.ts'
 import { type ChatState, createChat } from './chat/state.ts'
 import { users } from './chat/users.ts'
+import { unlessClosed } from './closed.ts'
 import { info } from './compute/info.ts'
 import { mean } from './compute/mean.ts'
 import { search } from './compute/search.ts'
@@ -37,6 +38,7 @@ import { type Plugin, readPlugins } from './plugins.ts'
 import { withinLimits } from './queues/full.ts'
 import { holdsOf } from './queues/holds.ts'
 import { QUEUES } from './queues/index.ts'
+import { withoutRules } from './queues/set.ts'
 import { createQueues } from './queues/snapshot.ts'
 import type { Queues } from './queues/types.ts'
 import { serve } from './served/serve.ts'
@@ -116,10 +118,11 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
     services.map((service) => guard<State>(service, (state) => state.plugins[name])),
   )
   const groups = OPTIONAL.filter((group) => clashOf(group, guarded) === null)
-  const own = [...fixed, ...groups.flatMap((group) => group.services)]
+  const others = [...fixed, ...groups.flatMap((group) => (group === STORAGE ? [] : group.services))]
+  const own = groups.includes(STORAGE) ? [...others.map(unlessClosed), ...STORAGE.services] : others.map(withoutRules)
   const all = [...own, ...guarded]
   const services = new Map(all.map((service): [string, Service<State>] => [service.name, service]))
-  for (const [alias, service] of Object.entries(ALIASES)) services.set(alias, service)
+  for (const [alias, service] of Object.entries(ALIASES)) services.set(alias, services.get(service.name)!)
   for (const service of REPLACEABLE) if (!services.has(service.name)) services.set(service.name, service)
   const internal = own.filter(({ name }) => isInternal(name))
   for (const { name } of internal) services.delete(name)

@@ -6,6 +6,7 @@ import type { InputOf, Schema, Typed } from '../protocol/service.ts'
 import type { ALIASES, SERVICES } from './index.ts'
 import type { QUEUE_SERVICES } from './queues/index.ts'
 import type { listServed } from './served/services.ts'
+import type { STORAGE_SERVICES } from './storage/index.ts'
 
 type Flat<T> = { [K in keyof T]: T[K] }
 type TypesOf<S> =
@@ -18,5 +19,7 @@ type TypesOf<S> =
  * `status: 'erro'`; see protocol/errors.ts.)
  */
 export type ServiceTypes = {
-  [S in (typeof SERVICES | typeof QUEUE_SERVICES)[number] | typeof listServed as S['name']]: TypesOf<S>
+  [S in
+    | (typeof SERVICES | typeof QUEUE_SERVICES | typeof STORAGE_SERVICES)[number]
+    | typeof listServed as S['name']]: TypesOf<S>
 } & { [Alias in keyof typeof ALIASES]: TypesOf<(typeof ALIASES)[Alias]> }

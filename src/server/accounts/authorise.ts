@@ -4,10 +4,12 @@ import { createTokens, type Tokens } from '../../platform/keys/tokens.ts'
 import { type Data, isAboutPassword } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { checkName, isInternal } from '../../protocol/names.ts'
+import { isOfPlugin } from '../../protocol/plugin.ts'
 import { type Application, unknownService } from '../../protocol/service.ts'
 import { checkActor, findUser } from '../../services/actors.ts'
 import type { ChatState } from '../../services/chat/state.ts'
 import type { State } from '../../services/index.ts'
+import { eraseAccount } from '../../services/storage/account.ts'
 import { answer, type ReplyTo } from '../clients/replies.ts'
 import { refuseForeign } from '../clients/served.ts'
 import type { ServerContext } from '../context.ts'
@@ -25,7 +27,18 @@ export function checkToken(tokens: Tokens, { passwords }: ChatState, user: strin
 
 export type Authoriser = Pick<Required<Engine>, 'onRequests' | 'onRaw'>
 
-export function createAuthoriser({ clusterKey, audit }: ServerContext, app: Application, engine: Engine): Authoriser {
+const STREAM_KEEPS = refuse(
+  'bad_request',
+  "this cluster's log is a stream of RabbitMQ, which keeps everything, so it cannot erase a user; ask its operator",
+)
+
+/** @param isLogKept whether the engine's log keeps every event for good */
+export function createAuthoriser(
+  { clusterKey, audit }: ServerContext,
+  app: Application,
+  engine: Engine,
+  isLogKept = false,
+): Authoriser {
   const tokens = createTokens(clusterKey)
   const logIn = createLogin(engine, clusterKey, audit)
 
@@ -42,6 +55,8 @@ export function createAuthoriser({ clusterKey, audit }: ServerContext, app: Appl
     // A worker may have recorded the name just now, so this refusal too is decided again.
     if (service === undefined) return state === null ? UNCERTAIN : refuseForeign(app, name, state as State)
     if (service.ack === 'stateless' || service.actor === undefined) return null
+    const erases = name === eraseAccount.name && !isOfPlugin(service)
+    if (erases && isLogKept) return STREAM_KEEPS
     for (const field of service.actor) {
       const sent = data[field]
       // The schema refuses what is not a name.
@@ -49,6 +64,11 @@ export function createAuthoriser({ clusterKey, audit }: ServerContext, app: Appl
       if (state === null) return UNCERTAIN
       const user = service.name === 'login' ? sent : findUser(sent, state as State)
       if (user !== sent) data[field] = user
+      if (erases) {
+        // A9.
+        if (!state.passwords.has(user)) data.token = null
+        return checkToken(tokens, state, user, data.token)
+      }
       const refusal =
         checkToken(tokens, state, user, data.token) ??
         (service.ack === 'read' ? null : checkActor(user, service.log, state as State))

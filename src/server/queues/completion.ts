@@ -17,7 +17,7 @@ import { createLineReader } from './lines.ts'
 
 export type Files = {
   /** That of this server's own base. */
-  manifest(): Manifest | null
+  manifest?(): Manifest | null
   readable(log: string): Readable | null
   /** `stale` means that the file lacks lines, because the disk is full. */
   query(query: Query | JobQuery, upTo: number): Promise<{ items: Data[]; next: number | null; stale: boolean }>
@@ -25,11 +25,11 @@ export type Files = {
 
 const NO_BASE: OwnBase = { cut: 0, position: 0 }
 
-export const baseOf = (files: Files): OwnBase => files.manifest() ?? NO_BASE
+export const baseOf = (files: Files): OwnBase => files.manifest?.() ?? NO_BASE
 
 /** The position of the newest message of a queue's channel that has expired, or 0. */
 export const floorOf = (files: Files, { channel }: Queue): number =>
-  archivedOf(files.manifest(), PUBLICATIONS).floors.find(([name]) => name === channel.name)?.[1] ?? 0
+  archivedOf(files.manifest?.() ?? null, PUBLICATIONS).floors.find(([name]) => name === channel.name)?.[1] ?? 0
 
 /** A file lacks lines that the state has seen. */
 export class MissingLines extends Error {}
@@ -51,7 +51,11 @@ export type Known = { queue: Queue; is: 'new' | 'named' | 'unloaded' | 'closed' 
 
 export function createCompletion(files: Files, state: QueueState): Completion {
   const readers = { [PUBLICATIONS]: createLineReader(), [QUEUES_LOG]: createLineReader() }
-  const itemsAt = async (log: keyof typeof readers, positions: readonly number[], newest: number): Promise<(Data | null)[]> => {
+  const itemsAt = async (
+    log: keyof typeof readers,
+    positions: readonly number[],
+    newest: number,
+  ): Promise<(Data | null)[]> => {
     const file = files.readable(log)
     const lines = file === null ? positions.map(() => null) : await readers[log](file, positions, newest)
     return lines.map((line) => (line === null ? null : readItem(line, log)))

@@ -136,7 +136,8 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
     const park = isOver || waitOf(replyTo) === 0 ? undefined : waking.parkJob(queue, n, waitOf(replyTo), time.agreed())
     const work = async (upTo: number): Promise<Data> => {
       const story = await completion.job(seen, known, upTo)
-      if (story === 'erased') throw new Refused(refuse('not_found', `job ${n} of queue ${quote(queue.name)} was erased`))
+      if (story === 'erased')
+        throw new Refused(refuse('not_found', `job ${n} of queue ${quote(queue.name)} was erased`))
       if (story === null) throw new Refused(lacksJob(queue, n))
       return story
     }

@@ -37,7 +37,10 @@ export function createLoader({ state, rank, files, position, canWrite, ask, onEr
     const [query, upTo] = [queryOf(state.queues, queue), position()]
     const judged = judgeLines(state, baseOf(files))
     try {
-      const { items, next, stale } = await files.query({ ...query, after: Math.max(query.after!, floorOf(files, queue)) }, upTo)
+      const { items, next, stale } = await files.query(
+        { ...query, after: Math.max(query.after!, floorOf(files, queue)) },
+        upTo,
+      )
       if (stale) throw new MissingLines()
       const isErased = judged()
       const kept = items.filter((item) => !isErased(item.n as number, item))

@@ -4,8 +4,9 @@ import type { Data } from '../../protocol/envelope.ts'
 import { isClosed } from '../../protocol/erasure.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { orderedService } from '../../protocol/own-service.ts'
-import { beginRule, type Rules, spareQueue, STORAGE_LIMITS } from '../../protocol/storage.ts'
+import { type Occasion, type OwnPrepared, orderedService, prepareWrite } from '../../protocol/own-service.ts'
+import type { Service } from '../../protocol/service.ts'
+import { beginRule, STORAGE_LIMITS, spareQueue } from '../../protocol/storage.ts'
 import { CLOSED } from '../closed.ts'
 import { markOf } from '../look-alikes.ts'
 import { name, optional, shown } from '../schema.ts'
@@ -64,14 +65,11 @@ function check({ queues, channels }: QueueState, queue: Queue | undefined, chann
   return !channels.has(channel) && channels.hasTwin(channel) ? 'already_exists' : null
 }
 
-const countRules = ({ channels, default: other, files }: Rules): number =>
-  channels.size + Object.keys(files).length + (other === null ? 0 : 1)
-
 /** Why `keep_ms` is refused, or null. A channel that has a rule keeps it, so a program can repeat its request. */
 function checkKeep({ channels, queues, storage: { rules } }: QueueState, channel: string): ErrorCode | null {
   if (rules.channels.has(channel)) return null
   if (channels.has(channel) || queues.channels.has(channel)) return 'bad_request'
-  return countRules(rules) >= STORAGE_LIMITS.rules ? 'too_large' : null
+  return rules.channels.size >= STORAGE_LIMITS.rules ? 'too_large' : null
 }
 
 export const setQueue = orderedService({
@@ -95,6 +93,16 @@ export const setQueue = orderedService({
   },
   describe,
 })
+
+const NO_RULES = refuse('bad_request', 'keep_ms: rules are switched off, because a plug-in has one of their names')
+
+/** Stands for `queue.set` in a cluster that cannot remove anything. Other services stay as they are. */
+export function withoutRules<State>(service: Service<State>): Service<State> {
+  if (service.name !== setQueue.name || !('log' in service)) return service
+  const prepare = (request: Data, state: State, at: Occasion): OwnPrepared =>
+    request.keep_ms == null ? prepareWrite(service, request, state, at) : { refusal: NO_RULES }
+  return { ...service, prepare } as Service<State>
+}
 
 export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState): Queue | ErrorCode {
   const { data: request } = schema.safeParse(body)

@@ -4,16 +4,19 @@ import type { PlacedEvent } from '../../protocol/own-service.ts'
 import { readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
 import type { Forgetful } from '../forget.ts'
+import { eraseAccount } from './account.ts'
 import { applyBuilt, applyClean, applyCut, cut } from './cuts.ts'
 import { applyErase, erase, erasure } from './erase.ts'
 import { applyKeep, keep } from './keep.ts'
 
+export const STORAGE_SERVICES = [erasure, eraseAccount] as const
+
 /** @internal */
-export const STORAGE = { name: 'rules and erasures', services: [erasure, keep, erase, { ...cut, apply }] }
+export const STORAGE = { name: 'rules and erasures', services: [...STORAGE_SERVICES, keep, erase, { ...cut, apply }] }
 
 function apply(event: AppliedEvent, state: Forgetful): ErrorCode | null {
   const { n, origin, body, time } = event as PlacedEvent
-  const { rank } = readOrigin(origin)!
+  const rank = readOrigin(origin)?.rank ?? 0
   switch (body.op) {
     case 'keep':
       return applyKeep(n, body, state)
