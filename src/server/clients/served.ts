@@ -1,12 +1,15 @@
 /** What a server checks for workers by name, before its engine gets a request. */
 import type { Request } from '../../protocol/envelope.ts'
 import { noWorkerFor, quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { isOfPlugin } from '../../protocol/plugin.ts'
 import { readPermit, SERVE } from '../../protocol/served.ts'
 import { type Application, unknownService } from '../../protocol/service.ts'
 import { serve } from '../../services/served/serve.ts'
 import { findServed, type ServedState } from '../../services/served/state.ts'
 
 const NO_PERMIT = refuse('bad_request', 'serve must be sent alone, not in a batch, and to a broker of this version')
+
+const hasOwnServe = ({ services }: Application): boolean => services.has(SERVE) && !isOfPlugin(services.get(SERVE))
 
 /**
  * Refuses `serve` unless the broker has allowed it, and the name is not one of the servers' own. The service cannot
@@ -15,7 +18,7 @@ const NO_PERMIT = refuse('bad_request', 'serve must be sent alone, not in a batc
  */
 export function checkServe(app: Application, requests: readonly Request[], route: readonly Buffer[]): void {
   for (const request of requests) {
-    if (request.service !== SERVE || request.wrong !== null || app.services.get(SERVE) !== serve) continue
+    if (request.service !== SERVE || request.wrong !== null || !hasOwnServe(app)) continue
     const permit = readPermit(route) ?? NO_PERMIT
     if ('code' in permit) request.wrong = permit
     else if (app.services.has(permit.name))
