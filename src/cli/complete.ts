@@ -27,13 +27,16 @@ type Place = {
   /** The option whose value comes next. */
   option: Option | undefined
   user: string
+  /** Whether an option of `keep` stands for its first argument. */
+  isWithoutChannel: boolean
 }
 
 function placeAfter(program: Command, words: readonly string[]): Place {
-  const place: Place = { command: program, given: [], option: undefined, user: defaultUser() }
+  const place: Place = { command: program, given: [], option: undefined, user: defaultUser(), isWithoutChannel: false }
   for (const word of words[0] === 'help' ? words.slice(1) : words) {
     const { command, option } = place
     const subcommand = command.commands.find((one) => one.name() === word)
+    place.isWithoutChannel ||= command.name() === 'keep' && (word === '--default' || word === '--file')
     if (option !== undefined) {
       if (option.name() === 'user') place.user = word
       place.option = undefined
@@ -47,12 +50,14 @@ function placeAfter(program: Command, words: readonly string[]): Place {
 
 const PATH = /\b(file|directory|folder)\b/
 
-async function offerAt({ command, given, option, user }: Place, current: string): Promise<Offer> {
+async function offerAt({ command, given, option, user, isWithoutChannel }: Place, current: string): Promise<Offer> {
   const help = command.createHelp()
-  if (option !== undefined) return PATH.test(option.flags) ? 'files' : (option.argChoices ?? names(option.name(), user))
+  if (option !== undefined) return option.argChoices ?? (PATH.test(option.flags) ? 'files' : names(option.name(), user))
   if (current.startsWith('-')) return help.visibleOptions(command).flatMap(({ long }) => long ?? [])
   if (command.commands.length > 0) return given.length > 0 ? [] : help.visibleCommands(command).map((one) => one.name())
   if (command.name() === 'call') return offerForCall(given, user)
+  if (command.name() === 'keep' && given.length + Number(isWithoutChannel) === 1) return ['forever']
+  if (isWithoutChannel) return []
   const all = command.registeredArguments
   const argument = all[given.length] ?? all.find(({ variadic }) => variadic)
   if (argument === undefined) return []

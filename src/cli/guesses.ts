@@ -11,6 +11,9 @@ export const OTHER_WORDS: Readonly<Record<string, string>> = {
   verify: 'diff compare',
   top: 'stats metrics monitor',
   'logs export': 'export dump backup csv',
+  storage: 'du df disk size usage',
+  keep: 'retention retain ttl expire prune trim',
+  erase: 'gdpr lgpd redact',
   publish: 'say send post pub write',
   message: 'dm msg whisper tell',
   tail: 'subscribe sub listen follow watch join',
@@ -35,7 +38,7 @@ export const OTHER_WORDS: Readonly<Record<string, string>> = {
 
 const stopping = (): string => `press Ctrl-C where ${startCommand()} runs`
 const deleting = (): string =>
-  `messages, channels and users cannot be deleted — ${resetCommand()} wipes a stopped cluster, ` +
+  `${commandName()} erase removes a message, a channel or a user — ${commandName()} keep limits what a channel keeps, ` +
   `${commandName()} playlist delete removes a playlist`
 const logging = (): string =>
   `the log is the output of ${startCommand()}; with Docker, run docker compose logs -f — ` +
@@ -46,7 +49,7 @@ const ADVICE: readonly [words: string, advice: () => string][] = [
   ['stop down kill shutdown halt', () => `to stop the cluster, ${stopping()}; with Docker, run docker compose down`],
   ['restart reload', () => `${stopping()}, and start it again; with Docker, run docker compose restart`],
   ['delete remove rm del', deleting],
-  ['wipe clean clear purge', () => `${resetCommand()} wipes a stopped cluster`],
+  ['wipe clean clear purge', () => `${resetCommand()} wipes a stopped cluster, ${commandName()} erase a channel`],
   ['log', logging],
   ['console open ui web dashboard', () => 'the console is a web page, by default at http://127.0.0.1:8080'],
   ['exit quit', () => 'it leaves the prompt, which is not open'],
@@ -61,6 +64,8 @@ export function explainGuess(words: readonly string[]): string | null {
   if (!commandNames().includes(typed)) return explainUnknown(typed)
   if (words[0] === 'help' || words.includes('--help') || words.includes('-h')) return null
   if (typed === 'logs') return closest(second ?? '', ['export', 'help']) === undefined ? logging() : null
+  const negative = typed === 'keep' ? words.find((word) => /^-\d/.test(word)) : undefined
+  if (negative !== undefined) return `'${negative}' is not an age or a size — it must be more than 0`
   if (typed !== 'channel' && typed !== 'users' && typed !== 'channels') return null
   // `channel delete` alone creates a channel of that name.
   const hasName = typed !== 'channel' || (third !== undefined && !third.startsWith('-'))

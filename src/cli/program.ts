@@ -66,6 +66,12 @@ const COMMANDS: Readonly<Record<string, readonly Entry[]>> = {
     one('monitoring-token', async () => (await import('./commands/monitoring-token.ts')).addMonitoringToken),
     one('lamport', async () => (await import('./commands/lamport/lamport.ts')).addLamport),
   ],
+  'Storage:': [
+    {
+      names: ['storage', 'keep', 'erase'],
+      load: async () => (await import('./commands/storage/storage.ts')).addStorage,
+    },
+  ],
   'Chat:': [
     {
       names: ['publish', 'message', 'channels', 'channel', 'users'],

@@ -12,7 +12,8 @@ import { type Finding, type State, wrong } from './finding.ts'
 const HELP = `
 Checks the version of Node, the environment variables, the data directory (permissions, free space), whether broker, proxy,
 ref and gateway answer, and the state, version and clock of every server. If no cluster is running, checks that its ports
-are free, and names the programs that use them. Names the public files that somebody has changed.
+are free, and names the programs that use them. Names the public files that somebody has changed, the queues that hold
+back a channel, a cut that is not agreed, and the erasures that are not complete.
 The exit code is 1 if something is wrong. Warnings do not count.
 
 Examples:
@@ -39,6 +40,7 @@ async function examine(): Promise<Finding[]> {
   const { checkCluster, probeAll } = await import('./cluster.ts')
   const { checkConfig, checkData, checkNode, checkPorts } = await import('./machine.ts')
   const { checkFiles } = await import('./files.ts')
+  const { checkStorage } = await import('./storage.ts')
   const { config, findings } = checkConfig()
   const first = [checkNode(), ...findings]
   if (config === null) return first
@@ -55,6 +57,7 @@ async function examine(): Promise<Finding[]> {
   first.push(...(await attempt('ports', () => checkPorts(config, present))))
   first.push(...(await attempt('cluster', () => checkCluster(config, present))))
   first.push(...(await attempt('files', () => checkFiles(config, present))))
+  first.push(...(await attempt('storage', () => checkStorage(config, present))))
   return first
 }
 

@@ -1,4 +1,5 @@
 /** A finding: the result of one check of `doctor`. */
+import { commandName } from '../../../platform/base/installation.ts'
 
 export type State = 'ok' | 'warning' | 'wrong'
 export type Finding = {
@@ -8,6 +9,9 @@ export type Finding = {
   /** What to do about it; empty if there is nothing to do. */
   next: string
 }
+
+/** The advice for a disk that fills. */
+export const MAKE_ROOM = `limit the largest channels of ${commandName()} storage with ${commandName()} keep`
 
 export const fine = (check: string, found: string): Finding => ({ check, state: 'ok', found, next: '' })
 export const warning = (check: string, found: string, next: string): Finding => ({

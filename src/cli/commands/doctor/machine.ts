@@ -11,7 +11,7 @@ import { holderOf } from '../../../platform/disk/lock.ts'
 import { pluginWarnings } from '../../../platform/process/plugin-sources.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
-import { type Finding, fine, warning, wrong } from './finding.ts'
+import { type Finding, fine, MAKE_ROOM, warning, wrong } from './finding.ts'
 
 /** Accepts the same versions as package.json. */
 export function checkNode(version: string = process.versions.node): Finding {
@@ -90,8 +90,11 @@ async function checkSpace(folder: string): Promise<Finding[]> {
   const free = Math.floor((bavail * bsize) / MIB)
   const found = free >= 10 * 1024 ? `${Math.floor(free / 1024)} GiB are free` : `${free} MiB are free`
   if (free < LEAST_MIB)
-    return [wrong('disk', `only ${found}`, 'free some space, or set DATA_DIR to a folder on another disk')]
-  if (free < COMFORTABLE_MIB) return [warning('disk', `only ${found}`, 'a cluster writes about 200 bytes per message')]
+    return [
+      wrong('disk', `only ${found}`, `free some space, set DATA_DIR to a folder on another disk, or ${MAKE_ROOM}`),
+    ]
+  if (free < COMFORTABLE_MIB)
+    return [warning('disk', `only ${found}`, `a cluster writes about 200 bytes per message; ${MAKE_ROOM}`)]
   return [fine('disk', found)]
 }
 

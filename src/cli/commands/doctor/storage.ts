@@ -1,0 +1,59 @@
+/** The check of `doctor` that concerns storage: full disks, and whatever keeps lines from being removed. */
+import { commandName } from '../../../platform/base/installation.ts'
+import type { Config } from '../../../platform/config/config.ts'
+import { askStorage } from '../../../platform/net/ask-storage.ts'
+import { shellWord } from '../../../platform/text/shell.ts'
+import type { StorageReport } from '../../../protocol/storage-tools.ts'
+import { readRoster, readStatus } from '../status/read.ts'
+import { showProgress } from '../storage/receipt.ts'
+import { type Finding, MAKE_ROOM, warning, wrong } from './finding.ts'
+
+/** A cut that is younger is simply being built. */
+const PATIENCE_MS = 60_000
+const MOST_NAMED = 10
+
+export async function checkStorage(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
+  // The other checks say why the servers cannot be asked.
+  const status = present.size > 0 ? await readStatus(config).catch(() => null) : null
+  if (status === null) return []
+  const { credentials } = await readRoster(config)
+  const asked = status.rows
+    .filter((row) => row.status !== null)
+    .map(({ endpoint }) => ({ url: endpoint!.peer, port: 'peers' as const, credentials, limitMs: 2000 }))
+    .map((to) => askStorage(to, 'storage', { brief: true }).catch(() => []))
+  return storageFindings((await Promise.all(asked)).flat(), Date.now())
+}
+
+export function storageFindings(reports: readonly StorageReport[], now: number): Finding[] {
+  const [furthest] = reports.toSorted((a, b) => b.position - a.position)
+  if (furthest === undefined) return []
+  const { channels, cut, erasures } = furthest
+  const command = commandName()
+  const full = reports
+    .filter(({ diskFull }) => diskFull)
+    .map(({ rank }) => wrong('storage', `the disk of server ${rank} is full`, `free some space, or ${MAKE_ROOM}`))
+  const held = channels.flatMap(({ channel, heldBy }) => {
+    if (heldBy === null) return []
+    const next = `run a worker for it, or delete it: ${command} queue delete ${shellWord(heldBy)}`
+    return warning('storage', `queue ${heldBy} holds back channel ${channel} beyond its rule`, next)
+  })
+  const open = erasures
+    .filter(({ state }) => state !== 'complete')
+    .map((one) => {
+      const next = `start any server that is down; ${command} erase --status ${one.erasure} prints the receipt`
+      return warning('storage', `erasure ${one.erasure} is not complete: ${showProgress(one)}`, next)
+    })
+  const findings = [...full, ...firstOf(held), ...firstOf(open)]
+  if (cut === null || now - cut.time < PATIENCE_MS) return findings
+  const minutes = Math.floor((now - cut.time) / 60_000)
+  const lacking = cut.ranks.filter((rank) => !cut.built.includes(rank))
+  const why = lacking.length === 0 ? 'the results differ' : `not built on server ${lacking.join(', ')}`
+  const next = "nothing is removed until a majority agrees; check the servers' log output, disks and clocks"
+  return [...findings, warning('storage', `cut ${cut.cut} is not agreed after ${minutes} min: ${why}`, next)]
+}
+
+function firstOf(findings: readonly Finding[]): readonly Finding[] {
+  if (findings.length <= MOST_NAMED) return findings
+  const rest = warning('storage', `and ${findings.length - MOST_NAMED} more`, `${commandName()} storage lists all`)
+  return [...findings.slice(0, MOST_NAMED), rest]
+}

@@ -1,0 +1,98 @@
+/** Reads and shows ages and sizes. A rule destroys data, so whatever could mean two things is refused. */
+import { type Rule, STORAGE_LIMITS } from '../../../protocol/storage.ts'
+import type { Amount } from '../../../protocol/storage-tools.ts'
+import { EXIT, Failure } from '../../cluster/failure.ts'
+
+const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000]
+const YEAR = 365 * DAY
+const MOST_MS = 100 * YEAR
+const MOST_BYTES = 1e15
+
+const unitsOf = (table: Record<string, number>): ReadonlyMap<string, number> =>
+  new Map(Object.entries(table).flatMap(([names, size]) => names.split(' ').map((name) => [name, size])))
+
+const AGES = unitsOf({
+  's sec second seconds': 1000,
+  'min minute minutes': MINUTE,
+  'h hour hours': HOUR,
+  'd day days': DAY,
+  'w week weeks': 7 * DAY,
+  'y year years': YEAR,
+})
+const SIZES = unitsOf({
+  b: 1,
+  kb: 1e3,
+  mb: 1e6,
+  gb: 1e9,
+  tb: 1e12,
+  kib: 2 ** 10,
+  mib: 2 ** 20,
+  gib: 2 ** 30,
+  tib: 2 ** 40,
+})
+
+const AGE_FORM = 'write a number and h, d, w or y, such as 7d'
+const SIZE_FORM = 'write a number and kB, MB, GB, TB, KiB, MiB, GiB or TiB, such as 2GB'
+
+type Refuse = (why: string) => Failure
+
+function split(text: string, form: string, refuse: Refuse): [number: number, unit: string] {
+  if (/^-[\d.]/.test(text)) throw refuse('it must be more than 0')
+  if (/^\d+,\d/.test(text)) throw refuse('write decimals with a point, and no separator of thousands')
+  if (/^[1-9]\d{0,2}\.\d{3}(?!\d)/.test(text)) throw refuse('the point could separate decimals or thousands')
+  const [, digits, unit = ''] = /^(\d+(?:\.\d+)?) ?([a-z]*)$/i.exec(text) ?? []
+  if (digits === undefined) throw refuse(form)
+  if (Number(digits) === 0) throw refuse('it must be more than 0; "forever" keeps everything, and erase removes it')
+  if (unit === '') throw refuse(`it has no unit; ${form}`)
+  return [Number(digits), unit.toLowerCase()]
+}
+
+/** @returns milliseconds @throws {Failure} */
+export function readAge(text: string): number {
+  const refuse: Refuse = (why) => new Failure(`'${text}' is not an age — ${why}`, EXIT.usage)
+  const [number, unit] = split(text, AGE_FORM, refuse)
+  if (unit === 'm') throw refuse('m could be minutes or months; write hours or days, such as 2h or 90d')
+  if (/^mo(nths?)?$/.test(unit)) throw refuse('months differ in length; write days, such as 90d')
+  if (SIZES.has(unit)) throw refuse(`for a size, write --size ${text}`)
+  if (!AGES.has(unit)) throw refuse(AGE_FORM)
+  const ms = Math.round(number * AGES.get(unit)!)
+  if (ms < STORAGE_LIMITS.leastMs) throw new Failure(`'${text}' is too short — the least age is 1h`, EXIT.usage)
+  if (ms > MOST_MS) throw new Failure(`'${text}' is too long — write at most 100y, or forever`, EXIT.usage)
+  return ms
+}
+
+/** @returns bytes @throws {Failure} */
+export function readSize(text: string): number {
+  const refuse: Refuse = (why) => new Failure(`'${text}' is not a size — ${why}`, EXIT.usage)
+  const [number, unit] = split(text, SIZE_FORM, refuse)
+  if (!SIZES.has(unit)) throw refuse(SIZE_FORM)
+  const bytes = Math.round(number * SIZES.get(unit)!)
+  if (bytes < 1 || bytes > MOST_BYTES) throw refuse('it must be from 1B to 1000TB')
+  return bytes
+}
+
+export const counted = (count: number, noun: string): string =>
+  `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`
+
+/** With three digits, in units of 1,000. */
+export function showBytes(bytes: number): string {
+  const units = ['B', 'kB', 'MB', 'GB', 'TB']
+  let [size, unit] = [bytes, 0]
+  for (; size >= 999.5 && unit < units.length - 1; unit++) size /= 1000
+  return `${Number(size.toPrecision(3))} ${units[unit]}`
+}
+
+export const showAmount = ({ lines, bytes }: Amount): string => `${counted(lines, 'line')} (${showBytes(bytes)})`
+
+function showAge(ms: number): string {
+  if (ms % YEAR === 0) return counted(ms / YEAR, 'year')
+  if (ms % DAY === 0) return counted(ms / DAY, 'day')
+  return ms % HOUR === 0 ? counted(ms / HOUR, 'hour') : counted(ms / MINUTE, 'minute')
+}
+
+export function showRule(rule: Rule | null): string {
+  if (rule === null || rule.ms + rule.bytes === 0) return 'everything'
+  const size = `at most ${showBytes(rule.bytes)}`
+  if (rule.ms === 0) return size
+  return rule.bytes === 0 ? showAge(rule.ms) : `${showAge(rule.ms)}, ${size}`
+}

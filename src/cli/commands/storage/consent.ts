@@ -1,0 +1,58 @@
+/** What `keep` and `erase` do before they destroy anything: they refuse doubtful options, say what would go, and ask. */
+import { InvalidArgumentError } from 'commander'
+import { escapeControls } from '../../../platform/logger/phrases.ts'
+import type { Preview } from '../../../protocol/storage-tools.ts'
+import { EXIT, Failure } from '../../cluster/failure.ts'
+import { print, printJson } from '../../terminal/output.ts'
+import { isAffirmed } from '../../terminal/question.ts'
+import { showBytes } from './amounts.ts'
+
+export type Consent = { yes?: true; json?: true }
+
+export const YES_OPTION = ['-y, --yes', 'do not ask'] as const
+
+/** A parser for an option of which the last would otherwise count, or that an unset shell variable has left empty. */
+export const once =
+  <T>(read: (text: string) => T) =>
+  (text: string, earlier: T | undefined): T => {
+    if (earlier !== undefined) throw new InvalidArgumentError('The option may be given only once.')
+    if (text.trim() === '') throw new InvalidArgumentError('It is empty.')
+    return read(text)
+  }
+
+export const misuse = (message: string): Failure => new Failure(message, EXIT.usage)
+
+export const describeRoom = ({ roomBytes, freeBytes }: Preview): string[] =>
+  roomBytes <= freeBytes / 2
+    ? []
+    : [
+        `Rewriting the files at once needs ${showBytes(roomBytes)} of room, and ${showBytes(freeBytes)} are free, ` +
+          'so it may take several steps.',
+      ]
+
+/**
+ * Prints what would happen, and returns if the user agrees.
+ * @param preview the same for programs
+ * @throws {Failure} otherwise
+ */
+export async function requireConsent(
+  { yes, json }: Consent,
+  lines: readonly string[],
+  preview: Preview,
+  question: string,
+): Promise<void> {
+  const canAsk = process.stdin.isTTY === true
+  const text = lines.map(escapeControls).join('\n')
+  if (json !== true) print(text)
+  else if (yes !== true && canAsk) process.stderr.write(`${text}\n`)
+  if (yes === true || (canAsk && (await isAffirmed(question)))) return
+  if (json === true) printJson({ changed: false, preview })
+  if (canAsk) throw new Failure('nothing was changed')
+  throw misuse('nothing was changed, because there is no terminal to ask at — add --yes')
+}
+
+/** A reply without the fields of its envelope. */
+export function fieldsOf<T extends object>(reply: T): T {
+  const { status: _, timestamp: __, clock: ___, ...fields } = reply as Record<string, unknown>
+  return fields as T
+}

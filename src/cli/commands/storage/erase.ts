@@ -1,0 +1,142 @@
+/** `compasso erase`: removes a message, a key, a channel or a user from all files, and prints the receipt. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Command } from 'commander'
+import { commandName } from '../../../platform/base/installation.ts'
+import { loadConfig } from '../../../platform/config/config.ts'
+import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
+import type { Subject } from '../../../protocol/storage.ts'
+import type { ErasePreview, ErasureReply } from '../../../protocol/storage-tools.ts'
+import { Failure } from '../../cluster/failure.ts'
+import { secondsBetween, wholeBetween } from '../../cluster/numbers.ts'
+import { print, printJson, say } from '../../terminal/output.ts'
+import { showAmount } from './amounts.ts'
+import { ifUnknown, Refused, reachServers, type Servers } from './asking.ts'
+import { type Consent, describeRoom, fieldsOf, misuse, once, requireConsent, YES_OPTION } from './consent.ts'
+import { describeReceipt, TEXTS_WARNING } from './receipt.ts'
+
+export type EraseOptions = Consent & {
+  message?: number
+  channel?: string
+  key?: string
+  user?: string
+  status?: number
+  wait?: number
+  filesOnly?: true
+}
+
+const WAIT_SECONDS = 10
+const LOOK_MS = 200
+
+const HELP = `
+Says what would go, and asks. The lines vanish from all reads at once, and soon after from every file of every server.
+They cannot be brought back. The receipt says where each server stands, and which copies the cluster cannot reach, such
+as backups. The erasure goes on if this command ends. It needs the cluster's key.
+
+A message's position is the number after # in the output of history.
+
+Examples:
+  ./compasso erase --message 812
+  ./compasso erase --channel samba
+  ./compasso erase --channel emails --key customer-42
+  ./compasso erase --user maria --yes
+  ./compasso erase --status 90412
+`
+
+export function addErase(program: Command): void {
+  const position = once(wholeBetween(1, 1e15 - 1))
+  program
+    .command('erase')
+    .description('Remove a message, a key, a channel or a user for good.')
+    .option('--message <position>', 'a message in a channel, or a direct message', position)
+    .option('--channel <channel>', 'a channel, with its messages and its queues', once(String))
+    .option('--key <key>', 'with --channel: only the messages with this key', once(String))
+    .option('--user <name>', 'a user, with all that was sent by or to that user', once(String))
+    .option('--status <erasure>', 'erase nothing, and print the receipt of an earlier erasure', position)
+    .option(
+      '--wait <seconds>',
+      `how long to wait for the running servers (default: ${WAIT_SECONDS}; with --status, 0)`,
+      secondsBetween(0, 86_400),
+    )
+    .option('--files-only', "on RabbitMQ: erase from the servers' files, although the stream keeps everything")
+    .option(...YES_OPTION)
+    .option('--json', 'print JSON')
+    .addHelpText('after', HELP)
+    .action(async (options: EraseOptions) => {
+      const subject = readSubject(options)
+      const servers = await reachServers(loadConfig())
+      if (subject !== null) return erase(servers, subject, options)
+      const receipt = await follow(servers, await askReceipt(servers, options.status!), options.wait ?? 0)
+      show(servers, receipt, options)
+    })
+}
+
+/** @returns null for `--status` @throws {Failure} */
+export function readSubject({ message, channel, key, user, status }: EraseOptions): Subject | null {
+  if (key !== undefined && channel === undefined) throw misuse('--key needs --channel')
+  const given = [message, channel, user, status].filter((one) => one !== undefined).length
+  if (given !== 1)
+    throw misuse(
+      `give ${given === 0 ? '' : 'only '}one of --message, --channel, --user and --status — ${commandName()} erase --help`,
+    )
+  if (message !== undefined) return { kind: 'message', message }
+  if (user !== undefined) return { kind: 'user', user }
+  if (channel === undefined) return null
+  return key === undefined ? { kind: 'channel', channel } : { kind: 'key', channel, key }
+}
+
+async function erase(servers: Servers, subject: Subject, options: EraseOptions): Promise<void> {
+  const scope = options.filesOnly === true ? { files_only: true } : {}
+  let asked = servers.ask((to, asking) => askPreview(to, 'erase', { ...subject, ...scope }, asking))
+  if (subject.kind === 'user') asked = asked.catch(ifUnknown('user', subject.user))
+  else if (subject.kind !== 'message') asked = asked.catch(ifUnknown('channel', subject.channel))
+  const preview = fieldsOf(await asked.catch(nameTheFlag))
+  await requireConsent(options, describe(preview), preview, 'Erase this for good?')
+  const first = await servers.ask(
+    (to, asking) => askStorage(to, 'erase', { ...preview.subject, ...scope }, asking),
+    true,
+  )
+  show(servers, await follow(servers, first, options.wait ?? WAIT_SECONDS), options, { changed: true, preview })
+}
+
+function nameTheFlag(error: unknown): never {
+  throw error instanceof Refused ? new Failure(error.message.replace('files_only', '--files-only')) : error
+}
+
+function nameOf(subject: Subject): string {
+  if (subject.kind === 'message') return `message #${subject.message}`
+  if (subject.kind === 'key') return `the messages with the key ${subject.key} in channel ${subject.channel}`
+  if (subject.kind === 'channel') return `channel ${subject.channel}, with all its messages`
+  return `user ${subject.user}, with password, profile, playlists and all messages from or to that user`
+}
+
+const describe = (preview: ErasePreview): string[] => [
+  `This erases ${nameOf(preview.subject)}.`,
+  `${showAmount(preview)} would go, for good.`,
+  ...(preview.queues.length === 0 ? [] : [`These queues go too, with all jobs: ${preview.queues.join(', ')}.`]),
+  ...describeRoom(preview),
+]
+
+const askReceipt = (servers: Servers, erasure: number): Promise<ErasureReply> =>
+  servers.ask((to, asking) => askStorage(to, 'erasure', { erasure }, asking))
+
+const runningOf = (servers: Servers): Map<number, boolean> =>
+  new Map(servers.rows().map(({ rank, status }) => [rank, status !== null]))
+
+/** Waits until every running server is clean. The erasure is under way, so no error may hide its number. */
+async function follow(servers: Servers, first: ErasureReply, seconds: number): Promise<ErasureReply> {
+  let receipt = first
+  const isAtWork = (): boolean =>
+    receipt.state === 'hidden' || receipt.waiting.some((rank) => runningOf(servers).get(rank))
+  for (const until = performance.now() + 1000 * seconds; isAtWork() && performance.now() < until; ) {
+    await sleep(LOOK_MS)
+    receipt = await askReceipt(servers, first.erasure).catch(() => receipt)
+  }
+  return receipt
+}
+
+function show(servers: Servers, receipt: ErasureReply, { json }: Consent, more: object = {}): void {
+  if (json === true) printJson({ ...fieldsOf(receipt), ...more })
+  else print(describeReceipt(receipt, runningOf(servers)).map(escapeControls).join('\n'))
+  if (receipt.logsTexts) say(TEXTS_WARNING)
+}

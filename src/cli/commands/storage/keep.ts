@@ -1,0 +1,133 @@
+/** `compasso keep`: says how long, or how much, a channel or a file keeps. */
+import { type Command, InvalidArgumentError, Option } from 'commander'
+import { commandName } from '../../../platform/base/installation.ts'
+import { loadConfig } from '../../../platform/config/config.ts'
+import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
+import { isLimit, RULED_FILES, type Rule, type RuledFile } from '../../../protocol/storage.ts'
+import type { KeepPreview, KeepRequest, KeepTarget } from '../../../protocol/storage-tools.ts'
+import { print, printJson, printTable } from '../../terminal/output.ts'
+import { counted, readAge, readSize, showAmount, showRule } from './amounts.ts'
+import { ifUnknown, reachServers } from './asking.ts'
+import { type Consent, describeRoom, fieldsOf, misuse, once, requireConsent, YES_OPTION } from './consent.ts'
+
+export type KeepOptions = Consent & { default?: true; file?: RuledFile; size?: number; unset?: true }
+
+const HELP = `
+Everything is kept until a rule says otherwise. The command says what a rule would remove, and asks. What is removed
+cannot be brought back. Jobs that a queue has not finished always stay. A new rule replaces the old one, with both its
+age and its size. Without arguments, the command lists the rules. It needs the cluster's key.
+
+An age has the unit h, d, w or y, and is at least 1h. A size has the unit kB, MB, GB or TB, or KiB, MiB, GiB or TiB.
+
+Examples:
+  ./compasso keep sensors 7d
+  ./compasso keep emails 30d --size 2GB       whichever comes first
+  ./compasso keep sensors --size 100MB
+  ./compasso keep --default 1y                channels without a rule
+  ./compasso keep contracts forever           in spite of the default
+  ./compasso keep contracts --unset           the default again
+  ./compasso keep --file messages 90d         direct messages
+  ./compasso keep
+`
+
+export function addKeep(program: Command): void {
+  program
+    .command('keep')
+    .description('Limit how long, or how much, a channel keeps.')
+    .argument('[channel]', 'leave it out with --default or --file')
+    .argument('[age]', 'such as 12h, 7d or 1y; or forever')
+    .option('--size <size>', 'keep only so much of the newest messages, such as 100MB', once(readSize))
+    .option('--default', 'set the rule of all channels that have none of their own')
+    .addOption(new Option('--file <name>', 'set the rule of a file').choices(RULED_FILES).argParser(once(readFile)))
+    .option('--unset', 'remove the rule')
+    .option(...YES_OPTION)
+    .option('--json', 'print JSON')
+    .addHelpText('after', HELP)
+    .action(async (_channel: unknown, _age: unknown, options: KeepOptions, { args }: Command) => {
+      const request = readKeep(args, options)
+      await (request === null ? list(options) : keep(request, options))
+    })
+}
+
+function readFile(text: string): RuledFile {
+  const file = RULED_FILES.find((one) => text === one || text === `${one}.jsonl`)
+  if (file !== undefined) return file
+  throw new InvalidArgumentError(`Allowed choices are ${RULED_FILES.join(', ')}. Channels have rules of their own.`)
+}
+
+/** @returns null if the rules are to be listed @throws {Failure} */
+export function readKeep(words: readonly string[], options: KeepOptions): KeepRequest | null {
+  const { default: isDefault, file, size, unset, yes } = options
+  if (words.length === 0 && [isDefault, file, size, unset, yes].every((one) => one === undefined)) return null
+  if (isDefault && file !== undefined) throw misuse('give --default or --file, not both')
+  const other: KeepTarget | null = isDefault ? { default: true } : file === undefined ? null : { file }
+  if (other !== null && words.length > 1)
+    throw misuse(`give a channel or ${isDefault ? '--default' : '--file'}, not both`)
+  const [channel = '', age] = other === null ? words : ['', ...words]
+  if (other === null && channel.trim() === '') throw misuse('name a channel, or give --default or --file')
+  const target = other ?? { channel }
+  if (unset) {
+    if (age !== undefined || size !== undefined) throw misuse('--unset takes no age and no size')
+    return { ...target, unset }
+  }
+  if (age === undefined && size === undefined) {
+    const example = `${commandName()} keep ${other === null ? 'CHANNEL' : isDefault ? '--default' : `--file ${file}`} 7d`
+    throw misuse(`give an age, --size or --unset, as in ${example} — ${commandName()} keep lists the rules`)
+  }
+  if (age === 'forever' && size !== undefined) throw misuse('give forever or --size, not both')
+  return { ...target, ms: age === undefined || age === 'forever' ? 0 : readAge(age), bytes: size ?? 0 }
+}
+
+async function keep(request: KeepRequest, options: Consent): Promise<void> {
+  const servers = await reachServers(loadConfig())
+  const asked = servers.ask((to, asking) => askPreview(to, 'keep', request, asking))
+  const preview = fieldsOf(await ('channel' in request ? asked.catch(ifUnknown('channel', request.channel)) : asked))
+  await requireConsent(options, describe(preview), preview, 'unset' in request ? 'Remove the rule?' : 'Set this rule?')
+  const reply = await servers.ask(
+    (to, asking) => askStorage(to, 'keep', { ...request, ...preview.target }, asking),
+    true,
+  )
+  if (options.json === true) return printJson({ changed: true, ...fieldsOf(reply), preview })
+  const done = reply.rule === null ? 'The rule is removed.' : 'The rule is set.'
+  print(preview.lines === 0 ? done : `${done} The lines go in the background; see ${commandName()} storage.`)
+}
+
+function nameOf(target: KeepTarget): string {
+  if ('channel' in target) return `Channel ${target.channel}`
+  return 'file' in target ? `The file ${target.file}.jsonl` : 'Each channel without a rule of its own'
+}
+
+function describe(preview: KeepPreview): string[] {
+  const { target, rule, before, lines, heldBy } = preview
+  const what = rule === null && 'channel' in target ? 'follow the default' : `keep ${showRule(rule)}`
+  const later = isLimit(rule) ? ' yet; later, the oldest lines go for good' : ''
+  return [
+    `${nameOf(target)} will ${what}${before === null ? '' : ` (until now: ${showRule(before)})`}.`,
+    lines === 0 ? `Nothing would go${later}.` : `${showAmount(preview)} would go now, for good.`,
+    ...heldBy.map(
+      ({ channel, queue }) => `Queue ${queue} holds back more of ${channel}, until it has done those jobs.`,
+    ),
+    ...describeRoom(preview),
+  ]
+}
+
+async function list({ json }: Consent): Promise<void> {
+  const servers = await reachServers(loadConfig())
+  const report = await servers.ask((to, asking) => askStorage(to, 'storage', { brief: true }, asking))
+  const rules: (KeepTarget & Rule)[] = [
+    ...report.channels
+      .flatMap(({ channel, rule, isDefault }) => (rule === null || isDefault ? [] : { channel, ...rule }))
+      .sort((a, b) => (a.channel < b.channel ? -1 : 1)),
+    ...(report.defaultRule === null ? [] : [{ default: true as const, ...report.defaultRule }]),
+    ...report.files.flatMap(({ file, rule }) => (rule === null ? [] : { file: file as RuledFile, ...rule })),
+  ]
+  if (json === true) return printJson({ rules, more: report.moreChannels })
+  if (rules.length === 0) return print(`There are no rules, so everything is kept; see ${commandName()} keep --help.`)
+  const label = (rule: KeepTarget): string =>
+    'channel' in rule ? `channel ${rule.channel}` : 'file' in rule ? `file ${rule.file}` : 'other channels'
+  printTable(
+    ['rule for', 'keeps'],
+    rules.map((rule) => [label(rule), showRule(rule)]),
+  )
+  if (report.moreChannels > 0) print(`and ${counted(report.moreChannels, 'more channel')}`)
+}

@@ -1,0 +1,94 @@
+/** `compasso storage`: what the files and channels hold, their rules, and the erasures. */
+import type { Command } from 'commander'
+import { commandName } from '../../../platform/base/installation.ts'
+import { loadConfig } from '../../../platform/config/config.ts'
+import { askStorage } from '../../../platform/net/ask-storage.ts'
+import type { ChannelReport, FileReport, Oldest, StorageReport } from '../../../protocol/storage-tools.ts'
+import { print, printJson, tableOf } from '../../terminal/output.ts'
+import { timeOf } from '../../terminal/reply.ts'
+import { counted, showBytes, showRule } from './amounts.ts'
+import { reachServers } from './asking.ts'
+import { fieldsOf } from './consent.ts'
+import { showProgress } from './receipt.ts'
+
+const SHOWN_CHANNELS = 20
+const SHOWN_RECEIPTS = 5
+
+const HELP = `
+The size of a file is what it takes on one server's disk, with its pieces in the archive. The size of a channel is that
+of its messages which have not expired. The command needs the cluster's key.
+
+Examples:
+  ./compasso storage
+  ./compasso storage --all
+  ./compasso storage --json
+`
+
+export function addStorageReport(program: Command): void {
+  program
+    .command('storage')
+    .description('Show what the files and channels hold, their rules, and the erasures.')
+    .option('--all', `show up to 1,000 channels instead of the ${SHOWN_CHANNELS} largest, and older erasures`)
+    .option('--json', 'print JSON')
+    .addHelpText('after', HELP)
+    .action(async ({ all, json }: { all?: true; json?: true }) => {
+      const servers = await reachServers(loadConfig())
+      const report = await servers.ask((to, asking) => askStorage(to, 'storage', { fresh: true }, asking))
+      if (json === true) return printJson(fieldsOf(report))
+      const parts = [summary(report), files(report), channels(report, all === true), erasures(report, all === true)]
+      print(parts.flatMap((lines) => (lines.length === 0 ? [] : lines.join('\n'))).join('\n\n'))
+    })
+}
+
+function summary({ rank, files, freeBytes, diskFull, base, cut }: StorageReport): string[] {
+  const stored = showBytes(files.reduce((sum, { bytes }) => sum + bytes, 0))
+  const lines = [`server ${rank}: ${stored} stored, ${showBytes(freeBytes)} free`]
+  if (diskFull) lines.push(`the disk is full, so writes are refused; ${commandName()} keep makes room`)
+  if (base !== null) lines.push(`last cut: ${base.cut}, at position ${base.position}`)
+  if (cut !== null)
+    lines.push(`cut ${cut.cut} of ${timeOf(cut.time)}: built by ${cut.built.length} of ${cut.ranks.length} servers`)
+  return lines
+}
+
+const showOldest = (oldest: Oldest | null): string => (oldest === null ? '' : timeOf(oldest.time).slice(0, 16))
+
+function files(report: StorageReport): string[] {
+  const row = ({ file, bytes, lines, pieces, oldest, rule }: FileReport): (string | number)[] => [
+    file,
+    showBytes(bytes),
+    lines ?? '',
+    pieces,
+    showOldest(oldest),
+    file === 'publications' || file === 'queues' ? 'as its channels' : showRule(rule),
+  ]
+  const rows = report.files.filter(({ bytes, rule }) => bytes > 0 || rule !== null).map(row)
+  return rows.length === 0 ? [] : tableOf(['file', 'size', 'lines', 'pieces', 'oldest', 'keeps'], rows)
+}
+
+function channels({ channels: all, moreChannels, defaultRule }: StorageReport, isAll: boolean): string[] {
+  const row = ({ channel, bytes, lines, oldest, rule, isDefault, heldBy }: ChannelReport): (string | number)[] => [
+    channel,
+    showBytes(bytes),
+    lines,
+    showOldest(oldest),
+    `${showRule(rule)}${isDefault && rule !== null ? ' (default)' : ''}${heldBy === null ? '' : `; queue ${heldBy} holds it back`}`,
+  ]
+  const shown = all.filter(({ heldBy }, index) => isAll || index < SHOWN_CHANNELS || heldBy !== null)
+  const more = all.length - shown.length + moreChannels
+  return [
+    ...(shown.length === 0 ? [] : tableOf(['channel', 'size', 'messages', 'oldest', 'keeps'], shown.map(row))),
+    ...(more === 0 ? [] : [`and ${counted(more, 'more channel')}`]),
+    ...(defaultRule === null ? [] : [`the default is to keep ${showRule(defaultRule)}`]),
+  ]
+}
+
+function erasures({ erasures: all }: StorageReport, isAll: boolean): string[] {
+  const rows = all
+    .filter(({ state }, index) => isAll || index < SHOWN_RECEIPTS || state !== 'complete')
+    .map((one) => [String(one.erasure), one.kind, timeOf(one.time), one.lines ?? '', showProgress(one)])
+  if (rows.length === 0) return []
+  return [
+    ...tableOf(['erasure', 'of a', 'since', 'lines', 'state'], rows),
+    `${commandName()} erase --status NUMBER prints a receipt`,
+  ]
+}
