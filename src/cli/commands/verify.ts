@@ -1,14 +1,15 @@
 /** `compasso verify`: checks that the files of all servers are the same, and that no position is missing. */
 import { type Command, Option } from 'commander'
+import { ARCHIVE } from '../../core/archive/manifest.ts'
 import { loadConfig } from '../../platform/config/config.ts'
 import { compareServers, type FileReport, type LogReport, serversIn } from '../../platform/files/compare.ts'
 import { escapeControls } from '../../platform/logger/phrases.ts'
-import type { ChangedFile } from '../../platform/store/audit.ts'
-import { noGoodCopy, wayOut } from '../../platform/store/changes.ts'
+import { type ChangedFile, fileOf, findChangedFiles } from '../../platform/store/audit.ts'
+import { wayOut } from '../../platform/store/changes.ts'
 import { EXIT } from '../cluster/failure.ts'
 import { print, printJson, printTable } from '../terminal/output.ts'
 import { describeGap, GAP_ADVICE, isBeingWritten } from './logs/gap.ts'
-import { Damage, longestFiles } from './logs/lines.ts'
+import { Damage, longestFiles } from './logs/longest.ts'
 import { mergeLines } from './logs/merged.ts'
 
 type Options = { data?: string; json?: true }
@@ -21,7 +22,10 @@ differs. In a running cluster a prefix is correct, because the servers do not wr
 The SHA-256 begins as sha256sum prints it; --json has all of it.
 The longest copies together must have every position up to the last one; a missing position is a gap.
 Each file must also match the checksums that its server has saved, which shows the same change on all servers.
-The exit code is 1 if a file differs or is damaged, if there is a gap, or if there is nothing to compare.
+The files in archive/ are compared by name, and with the manifest. A server that has not switched to the last cut yet is
+"behind", which is correct too. Positions up to that cut may have been removed, and are no gap.
+The exit code is 1 if a file differs, is damaged or does not belong into the archive, if there is a gap, or if there is
+nothing to compare.
 
 Examples:
   ./compasso verify
@@ -46,25 +50,30 @@ async function verify(dataDir: string, json: boolean): Promise<number> {
   const differing = logs.flatMap((log) => log.servers).filter((report) => report.result === 'differs').length
   const prefixes = logs.length > 0 && differing === 0
   const flaw = await findFlaw(dataDir)
-  const { findChangedFiles } = await import('../../platform/store/audit.ts')
   const changed = await findChangedFiles(dataDir, servers)
   if (json) printJson({ dataDir, servers, prefixes, ...flaw, changed, files: logs })
   else {
     show(dataDir, servers, logs, differing, flaw, changed.length > 0)
     for (const line of advice(changed, differing > 0 || flaw?.damage !== undefined)) print(line)
   }
-  return prefixes && flaw === null && !changed.some(({ isLost }) => isLost) ? EXIT.ok : EXIT.failed
+  return prefixes && flaw === null && !changed.some(({ isLost, file }) => isLost || file !== undefined)
+    ? EXIT.ok
+    : EXIT.failed
 }
 
 /** Names the changed files, and says what to do. */
 function advice(changed: readonly ChangedFile[], isOtherwiseWrong: boolean): string[] {
-  const lost = new Set(changed.filter(({ isLost }) => isLost).map(({ log }) => log))
+  const lost = new Set(changed.filter(({ isLost }) => isLost).map(fileOf))
+  const pathOf = (one: ChangedFile): string => escapeControls(`${one.server}/${fileOf(one)}`)
   const lines = changed
-    .filter(({ log }) => !lost.has(log))
-    .map(({ server, log }) => `CHANGED: ${server}/${log}.jsonl does not hold what its server wrote`)
+    .filter((one) => !one.isStray && !lost.has(fileOf(one)))
+    .map((one) =>
+      one.isMissing ? `MISSING: ${pathOf(one)}` : `CHANGED: ${pathOf(one)} does not hold what its server wrote`,
+    )
   if (lines.length > 0 || (isOtherwiseWrong && lost.size === 0))
     lines.push('a server repairs its files within seconds, or when it starts; then verify again')
-  return [...lines, ...[...lost].map((log) => `CHANGED: ${noGoodCopy(log)}: ${wayOut()}`)]
+  for (const one of changed) if (one.isStray) lines.push(`STRAY: ${pathOf(one)} is not in the manifest; move it away`)
+  return [...lines, ...[...lost].map((file) => `CHANGED: no server has a good copy of ${file}: ${wayOut()}`)]
 }
 
 async function findFlaw(dataDir: string): Promise<Flaw | null> {
@@ -93,16 +102,37 @@ function show(
   if (logs.length === 0 && isChanged) return
   if (logs.length === 0) return print(`nothing to compare: no server in ${folder} has written a file yet`)
   const reports = logs.flatMap((log) => log.servers)
-  const behind = logs.some((log) => log.servers.some((report) => report.result === 'prefix'))
-  const same = behind ? 'every file is a prefix of the longest' : 'all files are identical'
+  const behind = servers.filter((name) => reports.some(({ server, result }) => server === name && result === 'behind'))
+  const isPrefix = reports.some(({ result }) => result === 'prefix')
+  const alike = isPrefix ? 'every file is a prefix of the longest' : 'all files are identical'
+  const same = behind.length === 0 ? alike : `no file differs; behind, at an older cut: ${behind.join(', ')}`
   const sum = differing > 0 ? `FILES DIFFER: ${differing} of ${reports.length}` : same
-  printTable(HEAD, logs.flatMap(rowsOf))
+  const archived = logs.filter(({ file }) => file.startsWith(`${ARCHIVE}/`))
+  const listed = logs.filter((log) => !archived.includes(log) || log.servers.some(({ result }) => result === 'differs'))
+  printTable(HEAD, [...listed, ...sumOf(archived, servers)].flatMap(rowsOf))
   if (differing > 0 || (flaw === null && !isChanged)) print(`${sum} (${servers.length} servers, ${logs.length} files)`)
   if (flaw?.gap !== undefined) print(`GAP: ${describeGap(flaw.gap)}${isChanged ? '' : `\n${GAP_ADVICE}`}`)
   if (flaw?.damage !== undefined) print(`DAMAGE: ${escapeControls(flaw.damage)}`)
 }
 
 const HEAD = ['file', 'server', 'bytes', 'lines', 'sha256', 'result']
+
+/** An archive may have thousands of files, so they are shown as one, with the SHA-256 of the manifest. */
+function sumOf(archived: readonly LogReport[], servers: readonly string[]): LogReport[] {
+  const sums = servers.flatMap((server): FileReport[] => {
+    const own = archived.flatMap(({ file, servers }) =>
+      servers.flatMap((one) => (one.server === server ? { file, ...one } : [])),
+    )
+    if (own.length === 0 || own.some(({ result }) => result === 'differs')) return []
+    const manifest = own.find(({ file, bytes }) => file.includes('/manifest-') && bytes !== null) ?? own[0]!
+    const bytes = own.reduce((sum, one) => sum + (one.bytes ?? 0), 0)
+    const lines = own.reduce((sum, one) => sum + (one.file.endsWith('.jsonl') ? one.lines : 0), 0)
+    return [
+      { ...manifest, bytes, lines, result: own.some(({ result }) => result === 'behind') ? 'behind' : 'identical' },
+    ]
+  })
+  return sums.length === servers.length ? [{ file: `${ARCHIVE}/`, servers: sums }] : []
+}
 
 /** One row if all copies are identical. */
 function rowsOf({ file, servers }: LogReport): (string | number)[][] {
@@ -124,6 +154,7 @@ const row = (file: string, server: string, report: FileReport): (string | number
 function describeResult({ result, bytes, linesBehind, differsAt }: FileReport): string {
   if (differsAt !== null) return `DIFFERS at byte ${differsAt.byte}, line ${differsAt.line}`
   if (result === 'identical') return 'identical'
+  if (result === 'behind') return 'behind, at an older cut'
   const lines = linesBehind === 1 ? '1 line behind' : `${linesBehind} lines behind`
   return bytes === null ? `missing, ${lines}` : `prefix, ${lines}`
 }

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, test } from 'node:test'
-import { longestFiles } from '../../../src/cli/commands/logs/lines.ts'
+import { longestFiles } from '../../../src/cli/commands/logs/longest.ts'
 import { mergeEvents } from '../../../src/cli/commands/logs/merged.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'compasso-merged-'))
@@ -22,17 +22,17 @@ function dataWith(files: Record<string, string>): string {
 const line = (n: number, more: Record<string, unknown> = {}): string => `${JSON.stringify({ n, ...more })}\n`
 
 async function merge(data: string): Promise<[number, string][]> {
-  const files = await longestFiles(data)
+  const longest = await longestFiles(data)
   let bytes = 0
   const events: [number, string][] = []
   await mergeEvents(
-    files,
+    longest,
     (more) => {
       bytes += more
     },
     ({ n, log }) => void events.push([n, log]),
   )
-  assert.ok(bytes <= files.reduce((sum, file) => sum + file.bytes, 0))
+  assert.ok(bytes <= longest.files.reduce((sum, file) => sum + file.bytes, 0))
   return events
 }
 

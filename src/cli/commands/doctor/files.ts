@@ -2,7 +2,7 @@
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { serversIn } from '../../../platform/files/compare.ts'
-import { findChangedFiles } from '../../../platform/store/audit.ts'
+import { fileOf, findChangedFiles } from '../../../platform/store/audit.ts'
 import { noGoodCopy, wayOut } from '../../../platform/store/changes.ts'
 import type { FileChange } from '../../../protocol/changes.ts'
 import { isStarting } from '../../../protocol/status.ts'
@@ -20,14 +20,21 @@ export async function checkFiles(config: Config, present: ReadonlySet<string>): 
   const answers = present.size > 0 ? await askServers(config).catch(() => []) : []
   const folders = await serversIn(config.dataDir)
   const unasked = folders.filter((name) => !answers.some(({ rank }) => name === `server-${rank}`))
-  const read = (await findChangedFiles(config.dataDir, unasked, READ_BYTES)).map(({ server, log, isLost }): Answer => {
-    const text = `${log}.jsonl does not hold what the server wrote`
-    return {
-      rank: Number(server.slice('server-'.length)),
-      changes: [{ log, state: isLost ? 'lost' : 'repairing', text }],
-    }
-  })
-  return findingsOf([...answers, ...read])
+  const changed = await findChangedFiles(config.dataDir, unasked, READ_BYTES)
+  const strays = changed
+    .filter(({ isStray }) => isStray)
+    .map((one) => warning('files', `${one.server}/${fileOf(one)} is not in the manifest`, 'move it away'))
+  const read = changed
+    .filter(({ isStray }) => !isStray)
+    .map((one): Answer => {
+      const { server, log, file, isLost, isMissing } = one
+      const text = `${fileOf(one)} ${isMissing ? 'is missing' : 'does not hold what the server wrote'}`
+      return {
+        rank: Number(server.slice('server-'.length)),
+        changes: [{ log: file ?? log, state: isLost ? 'lost' : 'repairing', text }],
+      }
+    })
+  return [...findingsOf([...answers, ...read]), ...strays]
 }
 
 async function askServers(config: Config): Promise<Answer[]> {

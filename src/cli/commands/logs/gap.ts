@@ -3,7 +3,8 @@
  * a running cluster a position may be missing for a moment although later ones are there.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Damage, linesIn, longestFiles } from './lines.ts'
+import { linesIn, maySwitchCause } from './lines.ts'
+import { longestFiles } from './longest.ts'
 import type { End } from './merged.ts'
 
 const LOOKS = 30
@@ -25,14 +26,20 @@ export async function isBeingWritten(dataDir: string, end: End): Promise<boolean
 
 /** All earlier positions have been read, so the missing one can only be the first new line of a file. */
 async function hasArrived(dataDir: string, { position, offsets }: End): Promise<boolean> {
-  for (const file of await longestFiles(dataDir)) {
+  const { manifest, files } = await longestFiles(dataDir)
+  if (position <= (manifest?.position ?? 0)) return true
+  for (const file of files) {
+    const [before, offset = 0] = offsets.find(([{ log }]) => log === file.log) ?? []
+    const start = file.start + (before?.from === file.from ? offset - before.start : 0)
     try {
-      for await (const [first] of linesIn(file, () => {}, offsets.get(file.log))) {
-        if (first!.n === position) return true
-        break
+      for await (const lines of linesIn({ ...file, pieces: [], start }, () => {})) {
+        const first = lines.find(({ n }) => n >= position)
+        if (first?.n === position) return true
+        if (first !== undefined) break
       }
     } catch (error) {
-      if (!(error instanceof Damage)) throw error
+      // A file that a switch has replaced is read at the next look.
+      if (!maySwitchCause(error)) throw error
     }
   }
   return false

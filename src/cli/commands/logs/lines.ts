@@ -1,74 +1,84 @@
-/** Finds the longest copy of every public file, and reads its lines with their positions. */
-
-import { createReadStream } from 'node:fs'
-import { readdir, stat } from 'node:fs/promises'
-import { join } from 'node:path'
-import { commandName } from '../../../platform/base/installation.ts'
-import { serversIn } from '../../../platform/files/compare.ts'
+/** Reads the lines of a log with their positions: those of its pieces, and then those of its live file. */
+import { open } from 'node:fs/promises'
+import { readRight } from '../../../platform/files/folder.ts'
+import { NEWLINE, readRange } from '../../../platform/files/lines.ts'
+import { BLOCK_BYTES, BlockSums } from '../../../platform/files/sums.ts'
 import { isMap, parseJson } from '../../../protocol/envelope.ts'
 import { Failure } from '../../cluster/failure.ts'
+import { Damage, type LogFile } from './longest.ts'
 
-/** The longest copy of a public file. `bytes` is its length when it was found; anything written later is ignored. */
-export type LogFile = { log: string; path: string; bytes: number }
-/** `n` is the position of the event, and `number` counts the lines of the file from 1. */
-export type Line = { n: number; text: string; file: LogFile; number: number }
-/** A line of a public file is not an event. */
-export class Damage extends Failure {
-  readonly place: string
+/** `n` is the position of the event, and `number` counts the lines that were read from `path`, from 1. */
+export type Line = { n: number; text: string; log: string; path: string; number: number }
 
-  constructor({ path }: LogFile, number: number) {
-    const place = `${path} is damaged at line ${number}`
-    super(`${place} — see ${commandName()} verify`)
-    this.place = place
-  }
-}
+const CHUNK_BYTES = 16 * BLOCK_BYTES
 
-/** Finds the longest copy of every public file; sorted by name. */
-export async function longestFiles(dataDir: string): Promise<LogFile[]> {
-  const longest = new Map<string, LogFile>()
-  for (const server of await serversIn(dataDir)) {
-    for (const name of (await readdir(join(dataDir, server))).sort()) {
-      if (!name.endsWith('.jsonl') || name.startsWith('journal-')) continue
-      const path = join(dataDir, server, name)
-      const { size } = await stat(path)
-      const log = name.slice(0, -'.jsonl'.length)
-      if (size > (longest.get(log)?.bytes ?? -1)) longest.set(log, { log, path, bytes: size })
-    }
-  }
-  return [...longest.values()].sort((a, b) => (a.log < b.log ? -1 : 1))
-}
+export const damageAt = (path: string, number: number): Damage => new Damage(`${path} is damaged at line ${number}`)
 
-const NEWLINE = 10
+/** Whether an error may come from a switch, which deletes, replaces and shortens files. */
+export const maySwitchCause = (error: unknown): boolean =>
+  error instanceof Failure || (error as NodeJS.ErrnoException).code === 'ENOENT'
 
 /**
- * Yields the lines of a file in pieces, none of them empty.
- * @param start the offset of the first line
- * @returns the offset after the last whole line. Only there may the file end in a line that is half written
- * @throws {Damage} if a whole line has no position
+ * Yields the lines of a log in groups, none of them empty.
+ * @returns the offset after the live file's last whole line. Only there may it end in a line that is half written
+ * @throws {Damage} if a whole line has no position, or no server has a good copy of a piece
  */
-export async function* linesIn(
-  file: LogFile,
+export async function* linesIn(file: LogFile, onBytes: (bytes: number) => void): AsyncGenerator<Line[], number> {
+  const { log, path, bytes } = file
+  for (const piece of file.pieces) yield* split(log, piece.paths[0]!, chunksOfPiece(piece), onBytes)
+  return bytes - (yield* split(log, path, chunksOfLive(file), onBytes))
+}
+
+/** Removed lines leave gaps in a piece, so only its checksums can show that a line is lost. */
+async function* chunksOfPiece(piece: LogFile['pieces'][number]): AsyncGenerator<Buffer> {
+  const sums = BlockSums.stated(piece).snapshot()
+  for (let at = 0; at < piece.bytes; at += CHUNK_BYTES) {
+    const read = await readRight(piece.paths, sums, at, Math.min(at + CHUNK_BYTES, piece.bytes))
+    if (read === null) throw new Damage(`archive/${piece.name} is missing or damaged on every server`)
+    yield read.bytes
+  }
+}
+
+async function* chunksOfLive({ path, start, bytes, inode }: LogFile): AsyncGenerator<Buffer> {
+  if (start >= bytes) return
+  const handle = await open(path)
+  try {
+    if ((await handle.stat()).ino !== inode) throw new Failure(`${path} was replaced while it was read — try again`)
+    for (let at = start; at < bytes; at += CHUNK_BYTES) {
+      const end = Math.min(at + CHUNK_BYTES, bytes)
+      const chunk = await readRange(handle.fd, at, end)
+      if (chunk.length < end - at) throw new Failure(`${path} became shorter while it was read — try again`)
+      yield chunk
+    }
+  } finally {
+    await handle.close()
+  }
+}
+
+/** @returns the length of a last line that is half written */
+async function* split(
+  log: string,
+  path: string,
+  chunks: AsyncIterable<Buffer>,
   onBytes: (bytes: number) => void,
-  start = 0,
 ): AsyncGenerator<Line[], number> {
-  if (start >= file.bytes) return start
   let number = 0
   const lineOf = (text: string): Line => {
     const n = POSITION.exec(text)?.[1] ?? parseEvent(text)?.n
-    if (n === undefined) throw new Damage(file, number + 1)
-    return { n: Number(n), text, file, number: ++number }
+    if (n === undefined) throw damageAt(path, number + 1)
+    return { n: Number(n), text, log, path, number: ++number }
   }
   let rest = Buffer.alloc(0)
-  for await (const piece of createReadStream(file.path, { start, end: file.bytes - 1, highWaterMark: 256 * 1024 })) {
-    onBytes(piece.length)
-    const bytes = Buffer.concat([rest, piece])
+  for await (const chunk of chunks) {
+    onBytes(chunk.length)
+    const bytes = Buffer.concat([rest, chunk])
     const end = bytes.lastIndexOf(NEWLINE)
     rest = bytes.subarray(end + 1)
     if (end !== -1) yield bytes.toString('utf8', 0, end).split('\n').map(lineOf)
   }
-  if (parseEvent(rest.toString()) === null) return file.bytes - rest.length
+  if (parseEvent(rest.toString()) === null) return rest.length
   yield [lineOf(rest.toString())]
-  return file.bytes
+  return 0
 }
 
 const POSITION = /^\{"n":(\d+),/

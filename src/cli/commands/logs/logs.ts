@@ -12,19 +12,20 @@ import { createProgress, type Progress } from '../../terminal/progress.ts'
 import { onLeave } from '../../terminal/signals.ts'
 import { BYTE_ORDER_MARK, csvRow } from './csv.ts'
 import { describeGap, GAP_ADVICE, isBeingWritten } from './gap.ts'
-import { type LogFile, longestFiles } from './lines.ts'
+import { bytesOf, type Longest, longestFiles } from './longest.ts'
 import { type End, type MergedEvent, mergeEvents } from './merged.ts'
 
 type Format = 'jsonl' | 'csv'
 type Options = { data?: string; format?: Format }
-type Export = { dataDir: string; files: readonly LogFile[]; format: Format }
+type Export = { longest: Longest; format: Format }
 type Write = (text: string) => Promise<void>
 
 const HELP = `
 Merges the public files (logins, channels, publications, messages and all others) in the order of their positions. The
-field "log" names the file that an event comes from. Events without effect are left out, so positions may have gaps. If the
-cluster is running, the export ends before the first position that is not written yet. If a position is in no file and
-stays missing, the export fails, and says how many lines lie beyond it. CSV has a column for every field that occurs.
+field "log" names the file that an event comes from. Events without effect are left out, as are those that have expired
+or were erased, so positions may have gaps. If the cluster is running, the export ends before the first position that is
+not written yet. If a position after the last cut is in no file and stays missing, the export fails, and says how many
+lines lie beyond it. CSV has a column for every field that occurs.
 
 Examples:
   ./compasso logs export everything.csv
@@ -54,12 +55,12 @@ export function addLogs(program: Command): void {
           EXIT.usage,
         )
       const dataDir = data ?? loadConfig().dataDir
-      const files = await longestFiles(dataDir)
-      if (files.length === 0)
+      const longest = await longestFiles(dataDir)
+      if (longest.files.length === 0)
         throw new Failure(
           `nothing to export: ${dataDir} has no server-<rank> folders with files — choose another directory with --data`,
         )
-      const what: Export = { dataDir, files, format: format ?? (/\.csv$/i.test(path ?? '') ? 'csv' : 'jsonl') }
+      const what: Export = { longest, format: format ?? (/\.csv$/i.test(path ?? '') ? 'csv' : 'jsonl') }
       if (path === undefined) await exportAll(what, writeTo(process.stdout))
       else await exportToFile(what, path)
     })
@@ -98,15 +99,16 @@ async function exportToFile(what: Export, path: string): Promise<void> {
 }
 
 async function exportAll(what: Export, write: Write): Promise<{ events: number; position: number }> {
-  const { files, format } = what
-  const total = files.reduce((sum, { bytes }) => sum + bytes, 0)
+  const { longest, format } = what
+  const total = longest.files.reduce((sum, file) => sum + bytesOf(file), 0)
   const progress = createProgress('exporting', format === 'csv' ? 2 * total : total)
   let events = 0
   let position = 0
   let end: End
   try {
-    const line = format === 'csv' ? await csvLines(files, progress, write) : jsonLine
-    end = await mergeEvents(files, progress.add, (event) => {
+    const { line, before } = format === 'csv' ? await csvLines(longest, progress, write) : JSON_LINES
+    end = await mergeEvents(longest, progress.add, (event) => {
+      if (event.n >= before) return undefined
       events++
       position = event.n
       return write(line(event))
@@ -114,39 +116,39 @@ async function exportAll(what: Export, write: Write): Promise<{ events: number; 
   } finally {
     progress.end()
   }
-  await reportRest(what, end)
+  await reportRest(longest.dataDir, end)
   return { events, position }
 }
 
 /** Says what the files have beyond the end of the export. @throws {Failure} if there is a gap that no server fills */
-async function reportRest({ dataDir, files }: Export, end: End): Promise<void> {
-  for (const { log, path, bytes } of files)
-    if (end.offsets.get(log) !== bytes) say(`the last line of ${path} is only half written, and is left out`)
+async function reportRest(dataDir: string, end: End): Promise<void> {
+  for (const [{ path, bytes }, offset] of end.offsets)
+    if (offset !== bytes) say(`the last line of ${path} is only half written, and is left out`)
   if (end.linesBeyond === 0) return
   if (!(await isBeingWritten(dataDir, end))) throw new Failure(`there is a gap: ${describeGap(end)} — ${GAP_ADVICE}`)
   say(`the cluster is still writing, so the export ends at a gap: ${describeGap(end)}`)
 }
 
-const jsonLine = (event: MergedEvent): string => `${stringify(event)}\n`
+/** Formats the events before a position. After a switch, the files have later ones, which may lack their columns. */
+type Lines = { line(event: MergedEvent): string; before: number }
+
+const JSON_LINES: Lines = { line: (event) => `${stringify(event)}\n`, before: Number.POSITIVE_INFINITY }
 
 const FIRST_COLUMNS = ['n', 'log', 'time', 'clock', 'origin', 'seq', 'id']
 
-/** Reads all events once to find the names of the columns, and writes the header. @returns formats one event */
-async function csvLines(
-  files: readonly LogFile[],
-  progress: Progress,
-  write: Write,
-): Promise<(event: MergedEvent) => string> {
+/** Reads all events once to find the names of the columns, and writes the header. */
+async function csvLines(longest: Longest, progress: Progress, write: Write): Promise<Lines> {
   const names = new Set(FIRST_COLUMNS)
-  await mergeEvents(files, progress.add, (event): undefined => {
+  const end = await mergeEvents(longest, progress.add, (event): undefined => {
     for (const name of Object.keys(event)) names.add(name)
   })
   const columns = [...names]
   await write(csvRow(columns))
-  return (event) => {
+  const line = (event: MergedEvent): string => {
     const fields = new Map(Object.entries(event)).set('time', new Date(Number(event.time)).toJSON() ?? event.time)
     return csvRow(columns.map((name) => fields.get(name)))
   }
+  return { line, before: end.position }
 }
 
 /** Writes to a stream, and waits while its buffer is full. */

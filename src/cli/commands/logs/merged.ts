@@ -1,49 +1,86 @@
 /**
  * Merges all public files of a cluster into one stream, in the order of positions. All copies of a file are prefixes of the
- * longest one, so the longest copy is enough, whichever server has it. Every position is in exactly one file. The stream ends
- * before the first position that is in none, and is complete up to there.
+ * longest one, so the longest copy is enough, whichever server has it. After the base, every position is in exactly one
+ * file (K4). The stream ends before the first such position that is in none, and is complete up to there.
  */
+import { stampOf } from '../../../platform/files/folder.ts'
 import { keepPayloads } from '../../../platform/files/item.ts'
 import { PASSWORDS_LOG } from '../../../protocol/names.ts'
-import { Damage, type Line, type LogFile, linesIn, parseEvent } from './lines.ts'
+import { damageAt, type Line, linesIn, maySwitchCause, parseEvent } from './lines.ts'
+import { type LogFile, type Longest, longestFiles } from './longest.ts'
+import { findRemoved } from './removed.ts'
 
 /** An event, with the name of the public file that it comes from. */
 export type MergedEvent = { n: number; log: string } & Record<string, unknown>
 
 /** Where the stream has ended. */
 export type End = {
-  /** The first position that is in no file. */
+  /** The first position after the base that is in no file. */
   position: number
   /** How many lines were left over. If there are any, the position is a gap. */
   linesBeyond: number
-  /** For each log, the offset after its last whole line. */
-  offsets: ReadonlyMap<string, number>
+  /** Each log, with the offset after the last whole line of its live file. */
+  offsets: readonly [file: LogFile, offset: number][]
 }
 
-type Source = { log: string; pieces: AsyncGenerator<Line[], number>; lines: Line[]; at: number }
+type Take = (line: Line) => Promise<void> | undefined
+type Source = { file: LogFile; groups: AsyncGenerator<Line[], number>; lines: Line[]; at: number }
+
+/** Reads the files. If that fails because a server has switched to another base, it reads the new ones. */
+async function throughSwitches<T>(first: Longest, read: (longest: Longest) => Promise<T>): Promise<T> {
+  for (let longest = first; ; ) {
+    try {
+      return await read(longest)
+    } catch (error) {
+      if (!maySwitchCause(error)) throw error
+      const now = await longestFiles(longest.dataDir)
+      if (stampOf(now.folders) === stampOf(longest.folders)) throw error
+      longest = now
+    }
+  }
+}
 
 /**
  * Calls a function for the lines of all files, in order.
- * @param onBytes called with the number of bytes of each piece that was read
+ * @param onBytes called with the number of bytes of each chunk that was read
  * @throws {Damage} if a file is damaged
  */
-export async function mergeLines(
-  files: readonly LogFile[],
-  onBytes: (bytes: number) => void,
-  take: (line: Line) => Promise<void> | undefined,
-): Promise<End> {
-  const sources = files.map((file): Source => ({ log: file.log, pieces: linesIn(file, onBytes), lines: [], at: 0 }))
-  const offsets = new Map<string, number>()
-  const refill = async (source: Source): Promise<void> => {
-    const piece = await source.pieces.next()
-    if (piece.done === true) offsets.set(source.log, piece.value)
-    source.lines = piece.done === true ? [] : piece.value
-    source.at = 0
+export function mergeLines(longest: Longest, onBytes: (bytes: number) => void, take: Take): Promise<End> {
+  let last = 0
+  const note: Take = (line) => {
+    const taking = take(line)
+    last = line.n
+    return taking
   }
+  return throughSwitches(longest, (current) => mergeAfter(last, current, onBytes, note))
+}
+
+async function mergeAfter(
+  after: number,
+  { files, manifest }: Longest,
+  onBytes: (bytes: number) => void,
+  take: Take,
+): Promise<End> {
+  const sources = files.map((file): Source => {
+    const pieces = file.pieces.filter(({ last }) => last > after)
+    return { file, groups: linesIn({ ...file, pieces }, onBytes), lines: [], at: 0 }
+  })
+  const offsets: [LogFile, number][] = []
+  const refill = async (source: Source): Promise<void> => {
+    source.at = 0
+    for (source.lines = []; source.lines.length === 0; ) {
+      const group = await source.groups.next()
+      if (group.done === true) return void offsets.push([source.file, group.value])
+      source.lines = after === 0 ? group.value : group.value.filter(({ n }) => n > after)
+    }
+  }
+  const afterBase = (manifest?.position ?? 0) + 1
   try {
     for (const source of sources) await refill(source)
-    let position = 1
+    let position = after + 1
     for (; ; position++) {
+      if (position < afterBase)
+        position = Math.max(position, Math.min(afterBase, ...sources.map(({ lines, at }) => lines[at]?.n ?? afterBase)))
       const source = sources.find(({ lines, at }) => lines[at]?.n === position)
       if (source === undefined) break
       const taking = take(source.lines[source.at++]!)
@@ -55,25 +92,27 @@ export async function mergeLines(
       for (; source.lines.length > 0; await refill(source)) linesBeyond += source.lines.length - source.at
     return { position, linesBeyond, offsets }
   } finally {
-    for (const { pieces } of sources) void pieces.return(0)
+    for (const { groups } of sources) void groups.return(0)
   }
 }
 
 /** The public file of events without effect, such as repeated requests and names that were taken. */
 const SKIPPED = 'skipped'
 
-/** Like `mergeLines`, for the events that had an effect, except those with the hashes of passwords. */
-export function mergeEvents(
-  files: readonly LogFile[],
+/** Like `mergeLines`, for the events that had an effect, except those with passwords' hashes and those that must go. */
+export async function mergeEvents(
+  longest: Longest,
   onBytes: (bytes: number) => void,
   take: (event: MergedEvent) => Promise<void> | undefined,
 ): Promise<End> {
-  return mergeLines(files, onBytes, ({ text, file, number }) => {
+  const [current, isRemoved] = await throughSwitches(longest, async (one) => [one, await findRemoved(one)] as const)
+  return mergeLines(current, onBytes, ({ text, log, path, number }) => {
     const event = parseEvent(text)
-    if (event === null) throw new Damage(file, number)
-    keepPayloads(event, text, file.log)
+    if (event === null) throw damageAt(path, number)
+    if (log === SKIPPED || log === PASSWORDS_LOG || isRemoved(log, event, text)) return undefined
+    keepPayloads(event, text, log)
     const { n, ...rest } = event
     // If the event has a field `log`, that one stays.
-    return file.log === SKIPPED || file.log === PASSWORDS_LOG ? undefined : take({ n, log: file.log, ...rest })
+    return take({ n, log, ...rest })
   })
 }

@@ -3,7 +3,8 @@
  * Compasso has written, and then only the names that Compasso uses are taken from it.
  */
 import { readdir, readFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
+import { ARCHIVE, isArchiveName } from '../../../core/archive/manifest.ts'
 import { serversIn } from '../../../platform/files/compare.ts'
 import { parseClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { FOLLOWER_FILE, SAVED_FILE } from '../../../platform/store/format.ts'
@@ -23,6 +24,7 @@ const JOURNAL = /^(?:private\/)?journal(?:-\d+(?:\.jsonl|\.free|\.wal)|\.free)(?
 const OF_SERVER = [
   JOURNAL,
   /^(?:private\/)?(?:(?:server|log|cluster|registry)\.json|window|suspect|marker)(?:\.new)?$/,
+  /^private\/(?:cut-\d+|unclean|snapshot(?:\.new)?)$/,
   /^private\/(?:publications|messages|plays|queues)\.index$/,
   /^(?:private\/)?damaged-\d{4}-\d\d-\d\dT[\d-]+Z(?:-\d+)?$/,
 ]
@@ -60,7 +62,10 @@ async function findServer(path: string, logs: readonly string[]): Promise<Folder
   const publics = new Set([...logs, ...listed].map((log) => `${log}.jsonl`))
   const isPublic = (name: string): boolean =>
     publics.has(name.replace(/^(?:private\/)?([a-z_]+)(?:\.jsonl)?\.mended$/, '$1.jsonl'))
-  const folder = await sort(path, ['private'], (name) => isPublic(name) || OF_SERVER.some((form) => form.test(name)))
+  const isArchived = (name: string): boolean => name.startsWith(`${ARCHIVE}/`) && isArchiveName(basename(name))
+  const isOwn = (name: string): boolean =>
+    isPublic(name) || isArchived(name) || OF_SERVER.some((form) => form.test(name))
+  const folder = await sort(path, ['private', ARCHIVE], isOwn)
   const hasCheckpoint = /"checkpoint":\s*\{[^{]*"position"/.test(texts)
   const hasMark = /^\{"cluster":"[\w-]*","name":"[\w.-]+"\}$/m.test(texts)
   const hasJournal = folder.own.some((name) => name.endsWith('.wal'))

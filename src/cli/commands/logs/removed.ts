@@ -1,0 +1,73 @@
+/**
+ * Finds the lines that are still in the files, but that no reader may get: they have expired, or an erasure names them.
+ * A cut removes them later, which never happens while the cluster is stopped.
+ */
+import { ownLogs } from '../../../core/archive/build.ts'
+import { Erasing } from '../../../core/archive/erasing.ts'
+import { ALL, PUBLICATIONS } from '../../../core/archive/expiry.ts'
+import { archivedOf, snapshotName } from '../../../core/archive/manifest.ts'
+import { QUEUES, QueueSpans } from '../../../core/archive/queue-spans.ts'
+import { readBaseSnapshot } from '../../../core/archive/snapshot.ts'
+import { WINDOW_POSITIONS } from '../../../core/writes/window.ts'
+import { readRight } from '../../../platform/files/folder.ts'
+import { BlockSums } from '../../../platform/files/sums.ts'
+import type { Data } from '../../../protocol/envelope.ts'
+import type { Application } from '../../../protocol/service.ts'
+import { CUTS_LOG, type Erasure, type Subject } from '../../../protocol/storage.ts'
+import { linesIn, parseEvent } from './lines.ts'
+import { copiesOf, Damage, type Longest } from './longest.ts'
+
+/** It must be asked about all lines, in the order of their positions. */
+export type IsRemoved = (log: string, event: Data & { n: number }, text: string) => boolean
+
+/** A later line may make a queue of any channel. */
+class AllChannels extends Set<string> {
+  override has = (): boolean => true
+}
+
+export async function findRemoved(longest: Longest): Promise<IsRemoved> {
+  const { manifest, files } = longest
+  if (manifest === null && !files.some(({ log }) => log === CUTS_LOG)) return () => false
+  const app = (await import('../../../services/index.ts')).createApplication()
+  const erasures = await openErasures(app, longest)
+  const erasing = erasures.length === 0 ? null : new Erasing(erasures, new AllChannels())
+  const floors = new Map(ownLogs(app).map((log) => [log, new Map(archivedOf(manifest, log).floors)]))
+  const spans = new QueueSpans(manifest?.queues ?? [])
+  return (log, fields, text) => {
+    const own = floors.get(log)
+    if (own === undefined) return false
+    const { n } = fields
+    const blob = Buffer.from(erasing === null ? '' : `${text}\n`)
+    const line = { n, log, fields, time: Number(fields.time), blob, start: 0, end: blob.length }
+    if (log === QUEUES && n > (manifest?.position ?? 0)) spans.note(line)
+    const owner = log === QUEUES ? spans.channelOf(line) : log === PUBLICATIONS ? String(fields.channel) : ALL
+    return erasing?.find(log, line, owner) !== undefined || n <= Math.max(own.get(owner) ?? 0, own.get(ALL) ?? 0)
+  }
+}
+
+/** The line of an erasure goes with the lines that it names. If that takes several cuts, it may go first. */
+async function openErasures(app: Application, longest: Longest): Promise<Erasure[]> {
+  const open = new Map((await unfinished(app, longest)).map((erasure) => [erasure.n, erasure]))
+  const file = longest.files.find(({ log }) => log === CUTS_LOG)
+  for await (const lines of file === undefined ? [] : linesIn(file, () => {}))
+    for (const { n, text } of lines) {
+      const event = parseEvent(text)
+      if (event?.op === 'erase' && !open.has(n)) {
+        const subject = event as unknown as Subject
+        open.set(n, { n, time: Number(event.time), kind: subject.kind, subject, upTo: 0 })
+      }
+      for (const erasure of event?.op === 'cut' ? open.values() : [])
+        if (erasure.upTo === 0 && erasure.n <= Number(event!.known)) erasure.upTo = n
+    }
+  return [...open.values()]
+}
+
+/** The erasures on which the base's cut has worked without finishing them. */
+async function unfinished(app: Application, { manifest, folders }: Longest): Promise<Erasure[]> {
+  if (manifest === null || manifest.isErased || manifest.erasures.length === 0) return []
+  const { snapshot, cut } = manifest
+  const name = snapshotName(cut)
+  const read = await readRight(copiesOf(folders, name), BlockSums.stated(snapshot).snapshot(), 0, snapshot.bytes)
+  if (read === null) throw new Damage(`archive/${name} is missing or damaged on every server`)
+  return app.forgetting!.storage(readBaseSnapshot(app, read.bytes, WINDOW_POSITIONS).state).open
+}
