@@ -45,7 +45,7 @@ const FLOORS = [
   ['disk'],
   ['keys', 'journal'],
   ['config', 'files'],
-  ['logger'],
+  ['logger', 'archive'],
   ['process', 'net', 'store', 'lab'],
 ]
 /** Things that make code depend on when and where it runs; the core gets all of them as arguments. */

@@ -6,6 +6,7 @@
 import { closeSync, fdatasync, fstatSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import type { Manifest, Piece } from '../../core/archive/manifest.ts'
 import { quote } from '../../protocol/errors.ts'
 import { isLogName } from '../../protocol/names.ts'
 import type { Query } from '../../protocol/service.ts'
@@ -13,11 +14,18 @@ import { isFull } from '../disk/full.ts'
 import type { WriterOptions } from '../journal/writer.ts'
 import { type FileIndex, type IndexOptions, openIndex } from './index/file-index.ts'
 import type { Readable } from './lines.ts'
+import { MovedError } from './moved.ts'
 import { type Page, queryLines } from './query.ts'
 import { BlockSums, type FileState, type Sums } from './sums.ts'
 
 /** The lines that were written after the part which `after` covers. `room` is how many more bytes are kept. */
 export type Recent = { after: Sums; lines: Uint8Array[]; room: number }
+
+/** A piece of the archive. Its `log` is that of its lines. */
+export type ReadablePiece = Readable & { piece: Piece }
+
+/** The lines before those of the live files: what readers need of archive/archive.ts. */
+export type Older = { readonly manifest: Manifest | null; pieces(log: string): readonly ReadablePiece[] }
 
 type PublicFile = {
   descriptor: number
@@ -35,6 +43,13 @@ type PublicFile = {
   sums: BlockSums
   dirty: boolean
   index: FileIndex | undefined
+  /** Aborted when a switch replaces this file. */
+  leaving: AbortController
+  /** Whether a switch has begun this file, and has not given it its name yet. */
+  isMoving: boolean
+  /** The number of reads under way, and whether the descriptor is closed after the last of them. */
+  reads: number
+  isGone: boolean
 }
 
 /** The path of a public file. @throws if `log` is not a valid name, since it could lead to another file */
@@ -53,20 +68,29 @@ const RETIRED_MS = 60_000
 export type PublicFilesOptions = WriterOptions & IndexOptions
 
 export class PublicFiles {
+  readonly archive: Older
   readonly #options: PublicFilesOptions
   readonly #files = new Map<string, PublicFile>()
   /** The descriptors of files that a repair has replaced. */
   readonly #retired = new Set<number>()
+  /** The files that a switch has replaced, until it has ended. */
+  readonly #left: PublicFile[] = []
+  readonly #followers = new Map<string, (lines: Uint8Array) => void>()
   #retry: NodeJS.Timeout | null = null
   #whenWritten: (() => void)[] = []
 
-  constructor(options: PublicFilesOptions) {
+  constructor(options: PublicFilesOptions, archive: Older = { manifest: null, pieces: () => [] }) {
+    this.archive = archive
     this.#options = options
   }
 
   /** Opens a file, or creates it. @param sums the checksums of its current content, if it has any */
   open(log: string, sums?: BlockSums): void {
     const descriptor = openSync(publicPath(this.#options.directory, log), 'a+')
+    this.#begin(log, descriptor, sums)
+  }
+
+  #begin(log: string, descriptor: number, sums: BlockSums | undefined): void {
     this.#files.set(log, {
       descriptor,
       appender: descriptor,
@@ -77,13 +101,17 @@ export class PublicFiles {
       sums: sums ?? new BlockSums(),
       dirty: true,
       index: undefined,
+      leaving: new AbortController(),
+      isMoving: false,
+      reads: 0,
+      isGone: false,
     })
     this.#files.get(log)!.index = openIndex(this.#options, log, () => this.find(log)!)
     if (sums === undefined) this.forgetLines(log)
   }
 
   /** The part of an open file that the guard works with. */
-  file(log: string): Pick<PublicFile, 'appender' | 'isSuspect'> & Readonly<Pick<PublicFile, 'descriptor' | 'end'>> {
+  file(log: string): Pick<PublicFile, 'appender' | 'isSuspect'> & Readonly<Pick<PublicFile, 'descriptor' | 'end' | 'leaving' | 'isMoving'>> {
     return this.#files.get(log)!
   }
 
@@ -118,6 +146,52 @@ export class PublicFiles {
     this.forgetLines(log)
   }
 
+  /** For a switch: passes on the lines that `find` does not have yet, and all later ones. Null ends that. */
+  follow(log: string, follower: ((lines: Uint8Array) => void) | null): void {
+    if (follower === null) return void this.#followers.delete(log)
+    this.#followers.set(log, follower)
+    for (const { lines } of this.#files.get(log)?.pending ?? []) follower(lines)
+  }
+
+  /**
+   * For a switch: goes on in a file that begins with a later line, and is not in its place yet.
+   * @param pending the lines after those that `sums` covers
+   */
+  move(log: string, descriptor: number, sums: BlockSums, pending: PublicFile['pending']): void {
+    const old = this.#files.get(log)
+    if (old !== undefined) {
+      old.leaving.abort()
+      old.index?.discard()
+      this.#left.push(old)
+    }
+    this.#begin(log, descriptor, sums)
+    this.forgetLines(log)
+    this.#write(Object.assign(this.#files.get(log)!, { pending, isMoving: true }))
+    this.#tellWritten()
+  }
+
+  /** The moved files are in their places. The old ones are closed, and further reads of them throw a `MovedError`. */
+  settle(): void {
+    for (const file of this.#files.values()) file.isMoving = false
+    for (const file of this.#left.splice(0)) {
+      if (file.appender !== file.descriptor) closeSync(file.appender)
+      file.isGone = true
+      if (file.reads === 0) closeSync(file.descriptor)
+    }
+  }
+
+  /** Takes lines of an earlier run that the file has already, unless a switch has replaced it since. */
+  confirm(log: string, lines: Uint8Array): void {
+    if (!this.#files.has(log) || !this.hasUnconfirmed(log)) return this.append(log, lines)
+    this.#followers.get(log)?.(lines)
+    this.#files.get(log)!.sums.update(lines)
+  }
+
+  /** The length and checksums of what `find` has of each file. */
+  stated(): Record<string, { bytes: number; sums: string }> {
+    return Object.fromEntries([...this.#files].map(([log, { sums }]) => [log, { bytes: sums.length, sums: sums.show() }]))
+  }
+
   /** Reports that the content of the disk is uncertain. */
   fail(error: Error): void {
     this.#options.onFailure(error)
@@ -128,6 +202,7 @@ export class PublicFiles {
     if (!this.#files.has(log)) this.open(log)
     const file = this.#files.get(log)!
     file.dirty = true
+    if (this.#followers.size > 0) this.#followers.get(log)?.(lines)
     const next = { lines, written: 0 }
     if (file.pending.push(next) === 1) this.#write(file)
     if (file.pending.length > 0) next.lines = Buffer.from(lines)
@@ -161,14 +236,19 @@ export class PublicFiles {
     return { ...page, position: stale ? null : upTo, stale }
   }
 
-  /** A public file at its current length; null if it does not exist. */
+  /** A live file at its current length; null if it does not exist. Its reads may throw a `MovedError`. */
   find(log: string): Readable | null {
     const file = this.#files.get(log)
     if (file === undefined) return null
     const readable = file.sums.readable(log, file.descriptor, () => {
       file.isSuspect = true
     })
-    return { ...readable, index: file.index }
+    return {
+      ...readable,
+      read: (start, end, room) => counted(log, file, () => readable.read(start, end, room)),
+      checksum: (end) => counted(log, file, () => readable.checksum!(end)),
+      index: file.index,
+    }
   }
 
   /** Resolves when the indexes have all lines, and have stored what they can. */
@@ -194,6 +274,7 @@ export class PublicFiles {
 
   close(): void {
     if (this.#retry !== null) clearTimeout(this.#retry)
+    this.settle()
     for (const { index } of this.#files.values()) index?.close()
     const open = [...this.#files.values()].flatMap(({ descriptor, appender }) => [descriptor, appender])
     for (const descriptor of new Set([...open, ...this.#retired])) closeSync(descriptor)
@@ -238,6 +319,20 @@ export class PublicFiles {
     this.#retry = null
     for (const file of this.#files.values()) if (file.pending.length > 0) this.#write(file)
     this.#tellWritten()
+  }
+}
+
+/** Keeps a file's descriptor open during a read. */
+async function counted<T>(log: string, file: PublicFile, read: () => Promise<T>): Promise<T> {
+  if (file.isGone) throw new MovedError(`${log}.jsonl was replaced by a cut`)
+  file.reads++
+  try {
+    return await read()
+  } catch (error) {
+    // The old file may be a piece now, and shorter.
+    throw file.isGone ? new MovedError(`${log}.jsonl was replaced by a cut`) : error
+  } finally {
+    if (--file.reads === 0 && file.isGone) closeSync(file.descriptor)
   }
 }
 

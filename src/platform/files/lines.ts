@@ -103,6 +103,9 @@ async function firstLine(file: Readable, offset: number): Promise<{ start: numbe
   return { start, n: positionAt(await file.read(start, start + HEAD_BYTES), 0) }
 }
 
+/** The file that a message names: that of a log, or a path such as `archive/snapshot-3`. */
+export const fileName = (log: string): string => (log.includes('/') ? log : `${log}.jsonl`)
+
 /** A public file up to `length`, where a line ends. */
 export type Readable = {
   log: string

@@ -6,7 +6,7 @@
 import { createHash, type Hash } from 'node:crypto'
 import { crc32 } from 'node:zlib'
 import { DamageError, reading } from '../disk/damage.ts'
-import { fillFrom, type Readable, readRange } from './lines.ts'
+import { fileName, fillFrom, type Readable, readRange } from './lines.ts'
 
 export const BLOCK_BYTES = 16 * 1024
 
@@ -185,16 +185,16 @@ async function readChecked(
   const first = Math.floor(start / BLOCK_BYTES)
   const from = first * BLOCK_BYTES
   const upTo = Math.min(Math.ceil(stop / BLOCK_BYTES) * BLOCK_BYTES, length)
-  const bytes = await reading(`${log}.jsonl, bytes ${from} to ${upTo}`, () =>
+  const bytes = await reading(`${fileName(log)}, bytes ${from} to ${upTo}`, () =>
     room === undefined ? readRange(descriptor, from, upTo) : fillFrom(descriptor, from, room.subarray(0, upTo - from)),
   )
   if (from + bytes.length < upTo)
-    throw new DamageError(`${log}.jsonl ends at byte ${from + bytes.length}; ${length} were written`)
+    throw new DamageError(`${fileName(log)} ends at byte ${from + bytes.length}; ${length} were written`)
   for (let at = 0, block = first; at < bytes.length; at += BLOCK_BYTES, block++) {
     const part = bytes.subarray(at, at + BLOCK_BYTES)
     if (crc32(part) === sumOf(block)) continue
     throw new DamageError(
-      `${log}.jsonl, bytes ${from + at} to ${from + at + part.length} differ from what was written (CRC-32)`,
+      `${fileName(log)}, bytes ${from + at} to ${from + at + part.length} differ from what was written (CRC-32)`,
     )
   }
   return bytes.subarray(start - from, stop - from)

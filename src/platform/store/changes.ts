@@ -1,13 +1,14 @@
 /** Remembers which public files of a server are damaged or were repaired, and says once that a repair cannot go on. */
 import type { FileChange } from '../../protocol/changes.ts'
 import { resetCommand } from '../base/installation.ts'
+import { fileName } from '../files/lines.ts'
 import type { Logger } from '../logger/logger.ts'
 
 /** How long the other servers get to start and answer before a file counts as lost. */
 const PATIENCE_MS = 4000
 const REPORTED_MS = 5 * 60_000
 
-export const noGoodCopy = (log: string): string => `no server has a good copy of ${log}.jsonl`
+export const noGoodCopy = (log: string): string => `no server has a good copy of ${fileName(log)}`
 
 /** What a person can do about a file of which no server has a good copy. */
 export const wayOut = (): string =>

@@ -20,6 +20,7 @@ import { privateFolder } from '../disk/private-folder.ts'
 import type { DamagedFile } from '../files/check.ts'
 import { publicPath } from '../files/files.ts'
 import { readRange } from '../files/lines.ts'
+import type { RepairSource } from '../files/source.ts'
 import { BLOCK_BYTES, BlockSums, FileCheck, takeBlocks, wrongBlocks } from '../files/sums.ts'
 import { segmentPath } from '../journal/segments.ts'
 import type { Logger } from '../logger/logger.ts'
@@ -32,18 +33,7 @@ import type { Loaded } from './load.ts'
 export const CHUNK_BYTES = 512 * 1024
 const AGAIN_MS = 500
 
-/** Supplies bytes of other servers' public files. */
-export type RepairSource = {
-  /**
-   * Gets bytes [from, to) of a public file.
-   * @returns fewer bytes if the other server has no more; null if no server can supply any now
-   */
-  give(log: string, from: number, to: number): Promise<Uint8Array | null>
-  /** The name of the server that answered last. */
-  readonly name: string
-  /** Reports that the bytes received for a file were wrong, so another server must be asked for it. */
-  next(log: string): void
-}
+export type { RepairSource }
 
 export type MendOptions = { directory: string; logger: Logger; changes: Changes; onFull(): void }
 

@@ -8,9 +8,10 @@ import { join } from 'node:path'
 import { syncPathSync } from '../disk/atomic.ts'
 import { type PublicFiles, publicPath, type Recent } from '../files/files.ts'
 import { readAt, readRange } from '../files/lines.ts'
+import { type RepairSource, unlessAborted, writeChunk } from '../files/source.ts'
 import { BLOCK_BYTES, type Sums, takeBlocks, wrongBlocks } from '../files/sums.ts'
 import { asideName, makeAside } from './aside.ts'
-import { CHUNK_BYTES, type MendOptions, mendedPath, type RepairSource } from './mend.ts'
+import { CHUNK_BYTES, type MendOptions, mendedPath } from './mend.ts'
 
 export class Rebuild {
   readonly #options: MendOptions
@@ -138,20 +139,6 @@ export class Rebuild {
     this.#end += bytes.length
     this.#recent.lines = []
   }
-}
-
-/** A stop cannot wait until every other server has had its turn. */
-function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | null> {
-  return new Promise((resolve, reject) => {
-    const giveUp = (): void => resolve(null)
-    signal.addEventListener('abort', giveUp)
-    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', giveUp))
-  })
-}
-
-async function writeChunk(file: FileHandle, bytes: Buffer, at: number): Promise<void> {
-  for (let done = 0; done < bytes.length; )
-    done += (await file.write(bytes, done, bytes.length - done, at + done)).bytesWritten
 }
 
 /** A link leaves no moment without a file in the place, but some shared folders have no links. */

@@ -97,6 +97,12 @@ export class FileIndex implements Index {
     this.#tree = null
   }
 
+  /** Closes and deletes the index, because its file is replaced. */
+  discard(): void {
+    this.close()
+    this.#newTree().records.discard()
+  }
+
   #newTree(): Tree {
     const { directory, indexShape = SHAPE } = this.#options
     return new Tree(indexPath(directory, this.#log), this.#keys, indexShape)
