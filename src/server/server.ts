@@ -178,8 +178,8 @@ export async function startServer({
     onFailure: (error) => fatal(`${directory}: ${error.message}; the content of the disk is uncertain`),
     onFull: () => space.full(),
     changes,
-    guard(opened) {
-      guard = guardFiles(disk, opened, createRepairSource(context, otherServers))
+    guard(opened, archive) {
+      guard = guardFiles(disk, opened, createRepairSource(context, otherServers), archive)
       return guard
     },
   }

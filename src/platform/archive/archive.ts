@@ -54,6 +54,8 @@ export class Archive implements Older {
   readonly directory: string
   /** The names of the files in which a read has found damage. The guard takes them out, and repairs them. */
   readonly suspects: Set<string> = new Set()
+  /** Whether a switch is under way. Meanwhile a piece may be longer than the manifest says. */
+  isSwitching = false
   #listing: Listing | null = null
   #stated = new Map<string, Stated>()
   #pieces = new Map<string, ReadablePiece[]>()

@@ -73,10 +73,12 @@ export async function fetchBase(
 
 async function stage(directory: string, folder: string, name: string, stated: Stated, supply: Supply): Promise<boolean> {
   const path = join(folder, name)
-  if (await isWhole(path, stated, supply.signal)) return true
+  // A switch that was prepared and given up has moved the file already. A build that was ended has not fsynced it.
+  const place = existsSync(path) ? path : archivePath(directory, name)
+  if (await isWhole(place, stated, supply.signal)) return syncPath(place).then(() => true)
   // A file that a build has staged may be a link to a live file, so it is never written to.
   const log = /^([a-z_]+)\./.exec(name)?.[1]
-  const nearby = [path, archivePath(directory, name), ...(log === undefined ? [] : [publicPath(directory, log)])]
+  const nearby = [place, ...(log === undefined ? [] : [publicPath(directory, log)])]
   const there = nearby.filter((other) => existsSync(other))
   if (!(await assemble(`${path}.part`, { name, stated, nearby: there }, supply))) return false
   await rename(`${path}.part`, path)

@@ -153,8 +153,7 @@ export class LiveCopy {
 async function offsetFromEnd(file: Readable, n: number): Promise<number> {
   let found = file.length
   for (let end = file.length, size = BLOCK_BYTES; end > 0; size = Math.min(2 * size, CHUNK_BYTES)) {
-    let start = Math.max(0, Math.ceil((end - size) / BLOCK_BYTES) * BLOCK_BYTES)
-    if (start >= end) start = Math.max(0, start - BLOCK_BYTES)
+    const start = Math.max(0, Math.ceil((end - size) / BLOCK_BYTES) * BLOCK_BYTES)
     // A line's position is in its first bytes, which may reach beyond `end`.
     const bytes = await file.read(start, end + 32)
     for (let at = end - start; at > 0; ) {

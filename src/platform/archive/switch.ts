@@ -65,6 +65,7 @@ export class Switch {
   enter(): void {
     for (const copy of this.#copies) copy.enter()
     this.#archive.adopt(this.listing)
+    this.#archive.isSwitching = true
   }
 
   /** @param write writes the checkpoint that names the base, durably. The live files must be durable up to it. */
@@ -75,6 +76,7 @@ export class Switch {
     await retryWhenFull(() => placeLiveFiles(directory, this.listing), onFull)
     this.#files.settle()
     await tidyArchive(this.#archive)
+    this.#archive.isSwitching = false
   }
 
   /** Gives up a switch that was not entered. */

@@ -134,6 +134,11 @@ export class PublicFiles {
     return Object.assign(file.recent!, { room: Number.POSITIVE_INFINITY })
   }
 
+  /** Whether a repair of a file is under way. */
+  isMending(log: string): boolean {
+    return this.#files.get(log)?.recent?.room === Number.POSITIVE_INFINITY
+  }
+
   /** Goes on in another file, which holds all written lines durably. */
   continueIn(log: string, descriptor: number): void {
     const file = this.#files.get(log)!

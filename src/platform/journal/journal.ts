@@ -13,7 +13,7 @@ import { closeSync, fdatasyncSync, writeSync } from 'node:fs'
 import { bytesOf, groupPieces, idleNote, makeGroup, nextNote, type Pieces } from '../../core/records/journal.ts'
 import { isFull } from '../disk/full.ts'
 import type { Claim } from './segments.ts'
-import { makeFree, makeSegment, releaseSegment, SEGMENT_BYTES, type Segment } from './segments.ts'
+import { deleteFree, makeFree, makeSegment, releaseSegment, SEGMENT_BYTES, type Segment } from './segments.ts'
 import { createWriter, type Writer, type WriterOptions } from './writer.ts'
 
 /** The maximum number of free files, made from old segments or prepared in advance. */
@@ -67,6 +67,7 @@ export class Journal {
   #touched = false
   #marked = true
   #closed = false
+  #keepsFree = true
   /** Whether a small group may be fsynced in the event loop. */
   mayBlock = true
 
@@ -118,6 +119,14 @@ export class Journal {
     })
   }
 
+  /** Without free files, every new segment begins empty, and every old one is deleted. */
+  keepFree(keeps: boolean): void {
+    const kept = this.#keepsFree
+    this.#keepsFree = keeps
+    if (keeps && !kept) this.#prepare()
+    if (!keeps) for (const number of this.#free.splice(0)) deleteFree(this.#options.directory, number)
+  }
+
   /** Releases all segments before a number. Nothing in them may be needed any more. */
   async forget(before: number): Promise<void> {
     const forgotten = this.#older.filter((number) => number < before)
@@ -126,7 +135,7 @@ export class Journal {
       const segment = this.#open.get(number)
       this.#open.delete(number)
       if (segment !== undefined) closeSync(segment.descriptor)
-      const free = this.#free.length < MAX_FREE ? ++this.#lastFree : null
+      const free = this.#keepsFree && this.#free.length < MAX_FREE ? ++this.#lastFree : null
       if (await releaseSegment(this.#options.directory, number, free, this.#newBytes)) this.#free.push(free!)
     }
     this.#prepare()
@@ -177,6 +186,7 @@ export class Journal {
 
   /** Prepares a free file for the next segment, if there is none or a longer one is due. */
   #prepare(): void {
+    if (!this.#keepsFree) return
     const bytes = this.#newBytes
     if (this.#preparing !== null || this.#closed || (this.#free.length > 0 && bytes <= this.#preparedBytes)) return
     const number = ++this.#lastFree

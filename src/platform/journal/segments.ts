@@ -6,7 +6,7 @@
  * a file that was filled beforehand, or from an old segment. Every commit line contains its segment's number, so groups
  * left over from an earlier use are never mistaken for new ones.
  */
-import { fstatSync, openSync, renameSync } from 'node:fs'
+import { fstatSync, openSync, renameSync, rmSync } from 'node:fs'
 import { type FileHandle, open, readdir, rename, stat, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { syncPathSync } from '../disk/atomic.ts'
@@ -89,6 +89,8 @@ export async function makeFree(directory: string, number: number, bytes: number)
     await file?.close()
   }
 }
+
+export const deleteFree = (directory: string, number: number): void => rmSync(freePath(directory, number), { force: true })
 
 /**
  * Releases a segment that is no longer needed.

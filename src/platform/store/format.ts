@@ -7,6 +7,7 @@ import { EMPTY_CHECKPOINT } from '../../core/restart/recovery.ts'
 import type { Checkpoint } from '../../core/types.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, NO_CLUSTER } from '../../protocol/replica.ts'
+import type { BaseId } from '../archive/archive.ts'
 import { StartError } from '../base/start-error.ts'
 import { readChecked } from '../disk/checked-json.ts'
 import { privateFolder } from '../disk/private-folder.ts'
@@ -15,14 +16,18 @@ import type { Claim } from '../journal/segments.ts'
 
 /**
  * Format 2 added the cluster's identity. Format 3 has checksums of the public files' blocks instead of a digest of each
- * file. Format 4 has the folder `private` (layout.ts).
+ * file. Format 4 has the folder `private` (layout.ts). Format 5 has `base`, and is written only with one.
  */
-export const FORMAT = 4
+export const FORMAT = 5
+/** The format of a checkpoint without a base, and of the marker. */
+export const PLAIN_FORMAT = 4
 
 export type Saved = {
   format: number
   rank: number
   checkpoint: Checkpoint
+  /** The cut whose manifest says what is in `archive/`, and where the live files begin. */
+  base?: BaseId
   /** The state of each public file at the checkpoint. */
   files: Record<string, FileState>
   /** The segments that existed when this was written, oldest first. Older segments are not needed. */
@@ -33,6 +38,7 @@ export type Saved = {
 
 const count = z.number().int().min(0)
 const sha256 = z.string().regex(/^[0-9a-f]{64}$/)
+export const BASE: z.ZodType<BaseId> = z.strictObject({ cut: z.int().min(1), sha256 })
 const SAVED = z.strictObject({
   format: z.int().min(1).max(FORMAT),
   rank: count,
@@ -43,6 +49,7 @@ const SAVED = z.strictObject({
     digest: z.string().regex(/^[0-9a-f]{16}$/),
     clock: count,
   }),
+  base: BASE.optional(),
   files: z.record(
     z.string().refine(isLogName, 'not the name of a public file'),
     z.union([
@@ -74,7 +81,7 @@ export const suspectPath = (directory: string): string => join(privateFolder(dir
 
 /** The content of `server.json` for a new directory. */
 export const firstSaved = (rank: number): Saved => ({
-  format: FORMAT,
+  format: PLAIN_FORMAT,
   rank,
   checkpoint: EMPTY_CHECKPOINT,
   files: {},
@@ -91,7 +98,7 @@ export function readSaved(text: string, path: string): Saved {
   const { registry: _, ...value } = readChecked(text) as Partial<Saved> & { registry?: unknown }
   refuseNewer(value.format, path)
   const result = SAVED.safeParse(value)
-  if (result.success) return { ...(result.data as Saved), format: FORMAT }
+  if (result.success) return { ...(result.data as Saved), format: result.data.base === undefined ? PLAIN_FORMAT : FORMAT }
   const issue = result.error.issues[0]!
   throw new Error(`${issue.path.join('.') || 'it'}: ${issue.message}`)
 }

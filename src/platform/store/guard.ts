@@ -7,16 +7,19 @@
  * - G3: A repair loses no line and doubles none, and a crash during it leaves the old file or the whole new one.
  * - G4: The changed copy is kept aside. A change that leaves the bytes alone is not reported.
  * - G5: An append makes no further system call, and a large file is read again only after a sign of a change.
+ * - G6: A switch to a new base ends the check or repair of a file that it replaces. The new file is looked at afresh
+ *   once it has its name. archive-guard.ts looks after the pieces.
  */
-import { setMaxListeners } from 'node:events'
 import { type BigIntStats, type FSWatcher, fstatSync, rmSync, statSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Archive } from '../archive/archive.ts'
 import { everySecond } from '../base/every-second.ts'
 import { DamageError } from '../disk/damage.ts'
 import { type PublicFiles, publicPath } from '../files/files.ts'
 import { watchForeignWrites } from '../files/foreign-writes.ts'
 import { readAt } from '../files/lines.ts'
 import { BLOCK_BYTES } from '../files/sums.ts'
+import { guardArchive } from './archive-guard.ts'
 import { type MendOptions, mendedPath, type RepairSource } from './mend.ts'
 import { Rebuild } from './rebuild.ts'
 
@@ -44,6 +47,10 @@ type Seen = { changedAt: bigint; end: number }
 type Watch = {
   log: string
   path: string
+  /** Aborted when a switch replaces the file. */
+  replaced: AbortSignal
+  /** Aborted then, or when the guard stops. */
+  leaving: AbortController
   /** Null if the file has not been looked at yet. */
   seen: Seen | null
   /** The latest looks at which the file had grown, oldest first. */
@@ -58,13 +65,10 @@ type Watch = {
 }
 
 /** @param source is closed whenever no repair needs it */
-export function guardFiles(options: MendOptions, files: PublicFiles, source: RepairSource & { close(): void }): Guard {
+export function guardFiles(options: MendOptions, files: PublicFiles, source: RepairSource & { close(): void }, archive?: Archive): Guard {
   const { directory, logger, changes } = options
   const watches = new Map<string, Watch>()
   const stopping = new AbortController()
-  const { signal } = stopping
-  // Each file's repair listens.
-  setMaxListeners(0, signal)
   let room: Buffer | undefined
   let repairs = 0
   const folder = statSync(directory, { bigint: true }).ino
@@ -76,10 +80,28 @@ export function guardFiles(options: MendOptions, files: PublicFiles, source: Rep
     said.add(text)
   }
 
+  const withSource = async <T>(work: (source: RepairSource) => Promise<T>): Promise<T> => {
+    repairs++
+    try {
+      return await work(source)
+    } finally {
+      if (--repairs === 0) source.close()
+    }
+  }
+  const isSettled = (): boolean => !archive?.isSwitching && isOwnFolder()
+  const pieces = archive && guardArchive(options, archive, { signal: stopping.signal, isSettled, withSource })
+
   const watchOf = (log: string): Watch => {
-    if (!watches.has(log))
+    const old = watches.get(log)
+    if (old !== undefined && (!old.replaced.aborted || old.work !== null)) return old
+    old?.watcher?.close()
+    const replaced = files.file(log).leaving.signal
+    const leaving = new AbortController()
+    replaced.addEventListener('abort', () => leaving.abort())
       watches.set(log, {
         log,
+        replaced,
+        leaving,
         path: publicPath(directory, log),
         seen: null,
         growth: [],
@@ -108,6 +130,7 @@ export function guardFiles(options: MendOptions, files: PublicFiles, source: Rep
   const examine = async (watch: Watch): Promise<void> => {
     const { log, path } = watch
     const file = files.file(log)
+    if (file.isMoving) return
     if (!isOwnFolder()) {
       changes.found(log, `${log}.jsonl is gone with the server's folder`)
       return sayOnce(
@@ -152,6 +175,7 @@ export function guardFiles(options: MendOptions, files: PublicFiles, source: Rep
   const read = async (watch: Watch, from: number, to: number): Promise<string | null> => {
     if (from === to) return null
     const file = files.find(watch.log)!
+    const { signal } = watch.leaving
     const began = performance.now()
     // The files are read at the same time, so whoever finds the buffer taken makes another one.
     const buffer = room ?? Buffer.allocUnsafeSlow(CHUNK_BYTES + 2 * BLOCK_BYTES)
@@ -159,6 +183,7 @@ export function guardFiles(options: MendOptions, files: PublicFiles, source: Rep
     try {
       for (let at = from; at < to && !signal.aborted; at += CHUNK_BYTES) await file.read(at, at + CHUNK_BYTES, buffer)
     } catch (error) {
+      if (signal.aborted) return null
       if (error instanceof DamageError) return error.message
       throw error
     } finally {
@@ -171,6 +196,7 @@ export function guardFiles(options: MendOptions, files: PublicFiles, source: Rep
   /** A copy with the same bytes is harmless. It may lack the lines that were appended while it was made. */
   const replaced = async (watch: Watch, own: BigIntStats, named: BigIntStats): Promise<void> => {
     const { log, path } = watch
+    const { signal } = watch.leaving
     const good = files.find(log)!
     const size = Number(named.size)
     const begun = named.birthtimeNs
@@ -188,31 +214,31 @@ export function guardFiles(options: MendOptions, files: PublicFiles, source: Rep
   /** @param text what is wrong; null if only the name has to be taken back */
   const repair = async (watch: Watch, text: string | null): Promise<void> => {
     const { log } = watch
+    const { signal } = watch.leaving
     if (signal.aborted) return
     if (text !== null) {
       changes.found(log, text)
       logger.warn(`${text}. Repairing it`)
     }
     const rebuild = new Rebuild(options, files, log)
-    repairs++
-    try {
+    const attempts = async (): Promise<void> => {
       for (let failure = ''; !signal.aborted; await sleep(AGAIN_MS, null, { signal }).catch(() => {})) {
         try {
           if (!isOwnFolder()) continue
           if ((await rebuild.fill(source, signal)) && isOwnFolder())
-            return finished(watch, text, rebuild, await rebuild.finish(text !== null))
+            return finished(watch, text, rebuild, await rebuild.finish(text !== null, signal))
           if (!signal.aborted) changes.stuck(log)
         } catch (error) {
+          if (signal.aborted) return
           const { code = 'error', message } = error as NodeJS.ErrnoException
           changes.found(log, `${log}.jsonl was replaced`)
           if (code !== failure) logger.error(`${log}.jsonl cannot be repaired yet: ${message}`)
           failure = code
         }
       }
-    } finally {
-      if (--repairs === 0) source.close()
-      await rebuild.close()
     }
+    await withSource(attempts).finally(() => rebuild.close())
+    if (watch.replaced.aborted) rmSync(mendedPath(directory, log), { force: true })
   }
 
   const finished = (watch: Watch, text: string | null, { donor }: Rebuild, aside: string | null): void => {
@@ -227,7 +253,8 @@ export function guardFiles(options: MendOptions, files: PublicFiles, source: Rep
   }
 
   const lookAtAll = (): void => {
-    if (signal.aborted) return
+    if (stopping.signal.aborted) return
+    void pieces?.look()
     for (const watch of files.logs.map(watchOf))
       watch.work ??= examine(watch)
         .catch(({ message }: Error) => sayOnce(`${watch.log}.jsonl cannot be checked: ${message}`))
@@ -242,9 +269,9 @@ export function guardFiles(options: MendOptions, files: PublicFiles, source: Rep
       // A check that is running has begun before the caller's question.
       await watch.work
       lookAtAll()
-      await watch.work
+      await watches.get(watch.log)!.work
     }
-    await Promise.race([Promise.all(files.logs.map(watchOf).map(lookAnew)), sleep(limitMs, null, ended)])
+    await Promise.race([Promise.all([...files.logs.map(watchOf).map(lookAnew), pieces?.look(true)]), sleep(limitMs, null, ended)])
     ended.abort()
   }
 
@@ -258,7 +285,8 @@ export function guardFiles(options: MendOptions, files: PublicFiles, source: Rep
       stopLooking()
       await look(limitMs)
       stopping.abort()
-      await allDone()
+      for (const { leaving } of watches.values()) leaving.abort()
+      await Promise.all([allDone(), pieces?.ended()])
       for (const { watcher } of watches.values()) watcher?.close()
     },
   }

@@ -1,6 +1,6 @@
 /**
- * Gives a server's directory its layout, with either engine. At the top are the public files and the marker, which has
- * the same bytes on all servers. Everything else is in `private/`. Formats 1 to 3 are flat: all files are at the top.
+ * Gives a server's directory its layout, with either engine. At the top are the public files, `archive/` and the
+ * marker, which are the same on all servers. The rest is in `private/`. Formats 1 to 3 are flat: all is at the top.
  *
  * The marker has the name of the engine's checkpoint (`server.json` or `log.json`), and states only the format. So a
  * version that knows only flat directories refuses this one as newer.
@@ -24,9 +24,9 @@ import { privateFolder } from '../disk/private-folder.ts'
 import { segmentPath } from '../journal/segments.ts'
 import type { Logger } from '../logger/logger.ts'
 import { asideName, isAside, movablePaths, moveAside } from './aside.ts'
-import { type CheckpointFile, FOLLOWER_FILE, FORMAT, refuseNewer, SAVED_FILE } from './format.ts'
+import { type CheckpointFile, FOLLOWER_FILE, PLAIN_FORMAT, refuseNewer, SAVED_FILE } from './format.ts'
 
-const MARKER = showChecked({ format: FORMAT, note: 'The *.jsonl files are public. All other data is in private/.' })
+const MARKER = showChecked({ format: PLAIN_FORMAT, note: 'The *.jsonl files are public. All other data is in private/.' })
 
 const FLAT_SEGMENT = /^journal-(\d+)\.jsonl$/
 const FLAT_OTHERS: ReadonlySet<string> = new Set(['window', 'cluster.json', 'suspect'])
@@ -58,7 +58,7 @@ export function hasCheckpoint(directory: string, file: CheckpointFile): boolean 
  */
 export async function isFlat(directory: string, file: CheckpointFile): Promise<boolean> {
   const top = await readStated(directory, file)
-  if (top !== null) return top.format < FORMAT
+  if (top !== null) return top.format < PLAIN_FORMAT
   // The file that is missing or damaged was a checkpoint or a marker. The other files show which.
   if ((await readdir(directory)).some((name) => FLAT_SEGMENT.test(name))) return true
   return (await privateData(directory)).length === 0
@@ -74,7 +74,7 @@ export function arrange(options: LayoutOptions, file: CheckpointFile): Promise<v
   const inside = privateFolder(directory)
   return retryWhenFull(async () => {
     const wasFlat = await isFlat(directory, file)
-    const isMoved = !wasFlat && (await readStated(inside, file))?.format === FORMAT
+    const isMoved = !wasFlat && ((await readStated(inside, file))?.format ?? 0) >= PLAIN_FORMAT
     await mkdir(inside, { recursive: true })
     await syncPath(directory)
     const other = file === SAVED_FILE ? FOLLOWER_FILE : SAVED_FILE

@@ -8,13 +8,20 @@
  *   view, this server counts for no quorum until it has copied the rest.
  * - A public file is damaged: it is rebuilt from its own undamaged blocks and other servers' bytes, and must then match
  *   the checkpoint. The journal stays, so what this server acknowledged still counts.
+ * - The base's manifest or snapshot is damaged: it is fetched by name. Pieces are repaired while the server runs.
+ * - Damaged bytes cannot be had, because the other servers have a newer base: as for `server.json`.
  */
 import { constants, existsSync } from 'node:fs'
-import { type FileHandle, open, rename } from 'node:fs/promises'
+import { type FileHandle, mkdir, open, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { snapshotName, manifestName } from '../../core/archive/manifest.ts'
+import { Archive, type BaseId, shownName } from '../archive/archive.ts'
+import { assemble, fetchListing } from '../archive/assemble.ts'
+import { archiveFolder, archivePath } from '../archive/places.ts'
 import { replaceFile, retryWhenFull, syncPath } from '../disk/atomic.ts'
 import { showChecked } from '../disk/checked-json.ts'
+import { DamageError } from '../disk/damage.ts'
 import { ifMissing } from '../disk/missing.ts'
 import { privateFolder } from '../disk/private-folder.ts'
 import type { DamagedFile } from '../files/check.ts'
@@ -32,6 +39,8 @@ import type { Loaded } from './load.ts'
 /** The number of bytes per request to another server. */
 export const CHUNK_BYTES = 512 * 1024
 const AGAIN_MS = 500
+/** After so many attempts at a repair, a server that has the same base would have answered. */
+const FAIR_ATTEMPTS = 4
 
 export type { RepairSource }
 
@@ -45,11 +54,17 @@ export const mendedPath = (directory: string, log: string): string => join(priva
  * means that there was no such damage.
  */
 export async function setAside(options: MendOptions, loaded: Loaded): Promise<boolean> {
-  const { directory, logger } = options
   const damaged = (of: string): string | undefined => loaded.damages.find((damage) => damage.of === of)?.text
   const all = damaged('all')
   const journal = damaged('journal')
-  if (all !== undefined) {
+  if (all !== undefined) await setAllAside(options, all)
+  else if (journal !== undefined) await setJournalAside(options, loaded, journal)
+  return all !== undefined || journal !== undefined
+}
+
+/** Leaves an empty directory. @param all what is damaged */
+export async function setAllAside({ directory, logger, changes }: MendOptions, all: string): Promise<void> {
+  for (const { log } of changes.list()) changes.repaired(log)
     const stays = [privateFolder(directory), join(directory, SAVED_FILE)]
     const paths = [...(await movablePaths(directory)), ...(await movablePaths(privateFolder(directory)))]
     const goes = paths.filter((path) => !stays.includes(path))
@@ -58,19 +73,75 @@ export async function setAside(options: MendOptions, loaded: Loaded): Promise<bo
       { aside },
       `${directory} is damaged: ${all}. Its content was moved to ${aside}; everything is copied from the other servers`,
     )
-  } else if (journal !== undefined) await setJournalAside(options, loaded, journal)
-  return all !== undefined || journal !== undefined
+}
+
+/** Whether a server should stop waiting for bytes of its base: all that answer have left that base behind. */
+async function isOutdated(source: RepairSource, base: BaseId | undefined, attempts: number): Promise<boolean> {
+  if (attempts < FAIR_ATTEMPTS) return false
+  const cuts = (await source.cuts?.()) ?? []
+  const own = base?.cut ?? 0
+  return cuts.some((cut) => cut > own) && !cuts.includes(own)
+}
+
+/**
+ * Repairs the manifest and the snapshot of a checkpoint's base, as soon as another server can supply them.
+ * @param text what is damaged
+ * @returns false if the other servers have a newer base. Then only `setAllAside` helps.
+ */
+export async function repairBase(options: MendOptions, base: BaseId, text: string, source: RepairSource): Promise<boolean> {
+  const { directory, logger, changes } = options
+  const shown = shownName(text.includes(manifestName(base.cut)) ? manifestName(base.cut) : snapshotName(base.cut))
+  changes.found(shown, text)
+  logger.error(`${directory} is damaged: ${text}. Repairing it with bytes from the other servers`)
+  for (let attempts = 1; !(await retryWhenFull(() => mendBase(options, base, source), options.onFull)); attempts++) {
+    if (await isOutdated(source, base, attempts)) return false
+    changes.stuck(shown)
+    await sleep(AGAIN_MS)
+  }
+  changes.repaired(shown)
+  return true
+}
+
+async function mendBase({ directory, logger }: MendOptions, base: BaseId, source: RepairSource): Promise<boolean> {
+  const unlessDamaged = (error: Error): null => {
+    if (error instanceof DamageError) return null
+    throw error
+  }
+  const replace = async (name: string): Promise<void> => {
+    const path = archivePath(directory, name)
+    const aside = existsSync(path) ? await moveAside(directory, [path]) : undefined
+    await mkdir(archiveFolder(directory), { recursive: true })
+    await rename(mendedPath(directory, name), path)
+    for (const folder of [archiveFolder(directory), directory]) await syncPath(folder)
+    logger.warn({ aside }, `${shownName(name)} was repaired with bytes from ${source.name || 'this server'}`)
+  }
+  if ((await Archive.open(directory, base).catch(unlessDamaged)) === null) {
+    const listing = await fetchListing(base, { source })
+    if (listing === null) return false
+    await writeFile(mendedPath(directory, manifestName(base.cut)), listing.bytes, { flush: true })
+    await replace(manifestName(base.cut))
+  }
+  const archive = await Archive.open(directory, base)
+  if ((await archive.snapshot().catch(unlessDamaged)) !== null) return true
+  const name = snapshotName(base.cut)
+  const wanted = { name, stated: archive.manifest!.snapshot, nearby: [archivePath(directory, name)] }
+  if (!(await assemble(mendedPath(directory, name), wanted, { source }))) return false
+  await replace(name)
+  return true
 }
 
 /**
  * Repairs at least one public file, as soon as another server can supply its bytes. Then the directory must be loaded
  * again.
+ * @param base that of the checkpoint
+ * @returns false if the other servers have a newer base. Then only `setAllAside` helps.
  */
 export async function repairFiles(
   options: MendOptions,
   loaded: Pick<Loaded, 'damages'>,
   source: RepairSource,
-): Promise<void> {
+  base?: BaseId,
+): Promise<boolean> {
   const { directory, logger, changes } = options
   const files = loaded.damages.filter((damage) => damage.of === 'file')
   for (const { log, text } of files) {
@@ -78,11 +149,16 @@ export async function repairFiles(
     logger.error(`${directory} is damaged: ${text}. Repairing it with bytes from the other servers`)
   }
   const repairs = files.map((damaged): Repair => ({ damaged, ...begin(damaged) }))
-  for (; ; await sleep(AGAIN_MS))
+  for (let attempts = 1; ; attempts++, await sleep(AGAIN_MS)) {
     for (const one of repairs) {
-      if (await repair(options, one, source)) return changes.repaired(one.damaged.log)
+      if (await repair(options, one, source)) {
+        changes.repaired(one.damaged.log)
+        return true
+      }
       changes.stuck(one.damaged.log)
     }
+    if (await isOutdated(source, base, attempts)) return false
+  }
 }
 
 /**

@@ -12,11 +12,12 @@ import { PublicFiles, publicPath } from '../files/files.ts'
 import { Journal } from '../journal/journal.ts'
 import { FLAT_PLACES } from '../journal/load.ts'
 import { segmentPath } from '../journal/segments.ts'
+import { Bases } from './bases.ts'
 import { wayOut } from './changes.ts'
 import { SAVED_FILE, type Saved, savedPath, suspectPath } from './format.ts'
 import { arrange, isFlat } from './layout.ts'
-import { type Damage, type Loaded, loadDirectory, type Recovered } from './load.ts'
-import { type RepairSource, repairFiles, resumeRepair, setAside } from './mend.ts'
+import { type Damage, finishSwitch, type Loaded, loadDirectory, type Recovered } from './load.ts'
+import { type RepairSource, repairBase, repairFiles, resumeRepair, setAllAside, setAside } from './mend.ts'
 import { startSnapshots } from './snapshots.ts'
 import { type Standing, Store, type StoreOptions } from './store.ts'
 
@@ -36,6 +37,7 @@ export async function openStore(options: StoreOptions): Promise<{ store: Store; 
   try {
     await checkFlat(options)
     await arrange(options, SAVED_FILE)
+    await finishSwitch(options.directory, options.rank)
     return await open(options, await loadWhole(options))
   } catch (error) {
     const { syscall, path = options.directory } = error as NodeJS.ErrnoException
@@ -65,7 +67,13 @@ async function loadWhole(options: StoreOptions): Promise<Loaded & Recovered> {
       await closeFiles(loaded.files)
       continue
     }
-    const repairing = (source: RepairSource): Promise<void> => repairFiles(options, loaded, source)
+    const { base } = loaded.saved
+    const ofBase = damages.find(({ of }) => of === 'base')
+    const repairing = async (source: RepairSource): Promise<void> => {
+      const repair = ofBase ? repairBase(options, base!, ofBase.text, source) : repairFiles(options, loaded, source, base)
+      if (!(await repair))
+        await setAllAside(options, `${(ofBase ?? damages[0]!).text}, and the other servers have removed those bytes`)
+    }
     try {
       if (await resumeRepair(options, loaded)) continue
       if (!(await others.areThere())) throw await refusal(directory, damages)
@@ -87,7 +95,7 @@ async function refusal(directory: string, damages: readonly Damage[]): Promise<S
   return new StartError(`${directory} is damaged: ${texts.join('; ')}: ${why}. To go on, ${wayOut()}`)
 }
 
-function standingOf({ saved, journal, files }: Loaded): Standing {
+function standingOf({ saved, journal, archive, files }: Loaded): Standing {
   const { cluster, position, digest } = saved.checkpoint
   let known: ViewId | null = null
   let recorded = 0
@@ -107,19 +115,20 @@ function standingOf({ saved, journal, files }: Loaded): Standing {
     recorded,
     quorum,
     fresh: recorded === 0,
+    base: saved.base ?? null,
     readable: (log) => {
       const file = files.get(log)
-      return file === undefined ? null : file.sums.readable(log, file.handle.fd)
+      return file === undefined ? archive.readable(log) : file.sums.readable(log, file.handle.fd)
     },
   }
 }
 
 async function open(options: StoreOptions, loaded: Loaded & Recovered): Promise<{ store: Store; restored: Restored }> {
-  const { saved, recovery } = loaded
+  const { saved, archive, recovery } = loaded
   await closeFiles(loaded.files)
   // `server.json` is written first, so a directory that has content but lacks this file is known to be damaged.
   if (loaded.journal.used.length === 0) await save(options, saved)
-  const files = new PublicFiles(options)
+  const files = new PublicFiles(options, archive)
   for (const [log, { sums }] of loaded.files) {
     await cut(options, log, sums.length)
     files.open(log, sums)
@@ -135,7 +144,8 @@ async function open(options: StoreOptions, loaded: Loaded & Recovered): Promise<
   await rm(suspectPath(options.directory), { force: true })
   const { restored } = recovery
   const snapshots = await startSnapshots(options, files, loaded.folded)
-  const store = new Store(options, files, journal, opened, restored.window, snapshots)
+  const bases = await Bases.start(options, archive, files, snapshots)
+  const store = new Store(options, { files, journal, saved: opened, window: restored.window, snapshots, bases })
   store.readRest([...loaded.files].map(([log, { unread }]) => [log, unread]))
   return { store, restored }
 }

@@ -59,14 +59,16 @@ export class Rebuild {
    * Puts the complete copy in the file's place.
    * @param keep whether what is in that place is kept aside
    * @returns the folder in which it is kept, if any
+   * @throws if the signal is aborted, because a switch may have replaced the file
    */
-  async finish(keep: boolean): Promise<string | null> {
+  async finish(keep: boolean, signal: AbortSignal): Promise<string | null> {
     const { directory } = this.#options
     const [path, mended] = [publicPath(directory, this.#log), mendedPath(directory, this.#log)]
     await this.#copy!.datasync()
     const isThere = lstatSync(path, { throwIfNoEntry: false }) !== undefined
     const aside = keep && isThere ? await makeAside(directory) : null
     // Nothing is awaited from here on, so no line is appended in between (G3).
+    signal.throwIfAborted()
     this.#addRecent()
     fdatasyncSync(this.#copy!.fd)
     const descriptor = openSync(mended, 'a+')

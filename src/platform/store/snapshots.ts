@@ -1,6 +1,6 @@
 /**
  * Snapshots of the built-in services' state, so that a start folds only the lines after the last one. Both engines use
- * them. Each server writes its own, and needs none: the public files always have everything.
+ * them. Each server writes its own, and needs none: the base's snapshot and the live files always have everything.
  *
  * - S1: A snapshot and the lines after it give the same state as a fold of all lines.
  * - S2: A snapshot counts only if it is whole, has this version's format and rules, is not ahead of the checkpoint, and
@@ -9,6 +9,8 @@
  * - S3: Making one causes no long step, and no second state in memory. Only the queues' jobs are copied at once, 80
  *   bytes for each, so a step is long if hundreds of thousands are delayed or dead.
  */
+import { archivedOf, type Manifest } from '../../core/archive/manifest.ts'
+import type { Snapshot } from '../../core/archive/snapshot.ts'
 import type { FoldFrom } from '../../core/restart/fold.ts'
 import { isWatched } from '../../core/writes/applying.ts'
 import { type Application, firstLine } from '../../protocol/service.ts'
@@ -25,6 +27,7 @@ const SNAPSHOT_BYTES = 16 << 20
 const GROWTH = 3
 /** How long a stop waits for a snapshot. The whole process has 5 s. */
 const STOP_MS = 1000
+const DROPPED = new Error('the snapshot is no longer wanted')
 
 /** The state at a checkpoint, and how a start came by it. */
 export type Folded = {
@@ -41,7 +44,8 @@ export type Folded = {
 
 /**
  * Finds the state at a checkpoint. Changes nothing in the directory.
- * @param files all public files, up to the checkpoint
+ * @param files all live files, up to the checkpoint
+ * @param base the snapshot of the base, if there is one. Its state is changed.
  * @throws {DamageError} if a line cannot be read
  */
 export async function loadState(
@@ -49,14 +53,15 @@ export async function loadState(
   app: Application,
   files: readonly Readable[],
   position: number,
+  base: Snapshot | null = null,
 ): Promise<Folded> {
   const lengths = new Map(files.map(({ log, length }) => [log, length]))
   const folded: Folded = { state: null, snapshot: null, ignored: null, read: 0, lengths }
-  let from: FoldFrom | undefined
+  let from: FoldFrom | undefined = base === null ? undefined : { state: base.state, position: base.checkpoint.position }
   let covered: Head['files'] = {}
   try {
     const found = await readSnapshot(directory, app, files, position)
-    if (found !== null) {
+    if (found !== null && found.head.position >= (from?.position ?? 0)) {
       const { head, body } = found
       const state = app.create()
       app.snapshots.restore(body, state)
@@ -101,6 +106,10 @@ export type Snapshotter = {
    * @returns what to call when the checkpoint is durable
    */
   begin(position: number, lengths: Readonly<Record<string, { bytes: number }>>): () => void
+  /** Deletes the snapshot, and gives up one that is being written. */
+  drop(): Promise<void>
+  /** Counts only the lines after a new base, which has a snapshot of its own. */
+  countFrom(manifest: Manifest): void
   /** Lets a snapshot that is being written end, or gives it up. The public files must still be open. */
   close(): Promise<void>
 }
@@ -112,9 +121,10 @@ export async function startSnapshots(
   { state, snapshot, ignored, read, lengths }: Folded,
 ): Promise<Snapshotter> {
   const { directory, app, logger, snapshotBytes = SNAPSHOT_BYTES } = options
+  const isBased = files.archive.manifest !== null
   if (snapshot !== null) logger.info(snapshot, 'the state is loaded from the snapshot and the lines after it')
-  else if (ignored !== null) logger.warn(`the snapshot is ignored, and all lines were folded: ${ignored}`)
-  else if (read >= snapshotBytes) logger.info('there is no snapshot, so all lines were folded')
+  else if (ignored !== null) logger.warn(`the snapshot is ignored, and all lines ${isBased ? 'after the base ' : ''}were folded: ${ignored}`)
+  else if (read >= snapshotBytes && !isBased) logger.info('there is no snapshot, so all lines were folded')
   await tidySnapshots(directory, ignored !== null)
 
   /** The bytes of lines that have been folded since the last snapshot, or the last attempt at one. */
@@ -122,7 +132,8 @@ export async function startSnapshots(
   let size = snapshot?.bytes ?? 0
   let capture: Capture | null = null
   let writing = Promise.resolve()
-  const closing = new AbortController()
+  let drops = 0
+  let closing = new AbortController()
 
   const complain = (error: unknown): void =>
     logger.warn(`no snapshot was written, so the next start folds more lines: ${firstLine(error)}`)
@@ -130,9 +141,9 @@ export async function startSnapshots(
     capture?.release()
     capture = null
   }
-  const write = async (position: number, { pieces }: Capture): Promise<void> => {
+  const write = async (position: number, { pieces }: Capture, signal: AbortSignal): Promise<void> => {
     const head = await headOf(app, files.readable(), position)
-    size = await writeSnapshot(directory, head, pieces, closing.signal)
+    size = await writeSnapshot(directory, head, pieces, signal)
     logger.info({ position, bytes: size }, 'wrote a snapshot')
   }
   return {
@@ -143,7 +154,9 @@ export async function startSnapshots(
         if (grown > 0 && (app.folds.has(log) || isWatched({ app, state }, log))) since += grown
         lengths.set(log, bytes)
       }
-      if (capture !== null || since < Math.max(snapshotBytes, GROWTH * size)) return () => {}
+      if (capture !== null || drops > 0 || since < Math.max(snapshotBytes, GROWTH * size)) return () => {}
+      // A snapshot has no place for them, and a start from it would show their lines again.
+      if (app.forgetting?.storage(state).lingering.length) return () => {}
       since = 0
       try {
         capture = app.snapshots.capture(state)
@@ -151,9 +164,25 @@ export async function startSnapshots(
         complain(error)
         return () => {}
       }
+      const { signal } = closing
+      const failed = (error: unknown): void => (signal.reason === DROPPED ? undefined : complain(error))
       return () => {
-        if (capture !== null) writing = write(position, capture).catch(complain).finally(release)
+        if (capture !== null && signal.reason !== DROPPED) writing = write(position, capture, signal).catch(failed).finally(release)
       }
+    },
+    drop() {
+      closing.abort(DROPPED)
+      closing = new AbortController()
+      drops++
+      writing = writing
+        .then(release)
+        .then(() => tidySnapshots(directory, true))
+        .finally(() => drops--)
+      return writing
+    },
+    countFrom(manifest) {
+      since = 0
+      for (const log of snapshotLogs(app)) lengths.set(log, archivedOf(manifest, log).head.bytes)
     },
     async close() {
       const timer = setTimeout(() => closing.abort(new Error('the server stops')), STOP_MS)

@@ -1,11 +1,14 @@
 /**
  * A server's directory: journal, public files and checkpoints. The methods carry out effects of the core; core/types.ts
- * has their contract.
+ * has their contract. The keeper's tasks begin at `bases`; `checkpoint` and `rebase` end a switch or a purge.
  */
+import type { Snapshot } from '../../core/archive/snapshot.ts'
+import type { Checkpoint } from '../../core/types.ts'
 import { CHECKPOINT_STEPS, type CheckpointEffect, type CheckpointStep } from '../../core/writes/checkpoint.ts'
 import type { Window } from '../../core/writes/window.ts'
 import type { Cluster, Position, ViewId } from '../../protocol/replica.ts'
 import type { Application, Query } from '../../protocol/service.ts'
+import type { Archive, BaseId } from '../archive/archive.ts'
 import { replaceFile, retryWhenFull, syncPath } from '../disk/atomic.ts'
 import { showChecked } from '../disk/checked-json.ts'
 import { DamageError } from '../disk/damage.ts'
@@ -14,11 +17,13 @@ import { readRest } from '../files/check.ts'
 import { type CopiedLines, copyLines, type Hint } from '../files/copy.ts'
 import type { PublicFiles } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
+import { MovedError, readAgainIfMoved } from '../files/moved.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { WriterOptions } from '../journal/writer.ts'
 import type { Logger } from '../logger/logger.ts'
+import type { Bases, Entered } from './bases.ts'
 import type { Changes } from './changes.ts'
-import { FORMAT, type Saved, savedPath } from './format.ts'
+import { FORMAT, PLAIN_FORMAT, type Saved, savedPath } from './format.ts'
 import type { Guard } from './guard.ts'
 import type { RepairSource } from './mend.ts'
 import type { Snapshotter } from './snapshots.ts'
@@ -27,7 +32,11 @@ import { keepWindow } from './window.ts'
 /** How many places in the files are remembered, so that several servers can go on copying without a search. */
 const MAX_HINTS = 4
 
+/** What a start has opened. */
+type Opened = { files: PublicFiles; journal: Journal; saved: Saved; window: Window; snapshots: Snapshotter; bases: Bases }
+
 export class Store {
+  readonly bases: Bases
   readonly #options: StoreOptions
   readonly #files: PublicFiles
   readonly #guard: Guard | undefined
@@ -41,18 +50,15 @@ export class Store {
   readonly #closing = new AbortController()
   #reading: Promise<void> = Promise.resolve()
 
-  constructor(
-    options: StoreOptions,
-    files: PublicFiles,
-    journal: Journal,
-    saved: Saved,
-    window: Window,
-    snapshots: Snapshotter,
-  ) {
+  #savesRoom = false
+  #isPurging = false
+
+  constructor(options: StoreOptions, { files, journal, saved, window, snapshots, bases }: Opened) {
+    this.bases = bases
     this.#saved = saved
     this.#options = options
     this.#files = files
-    this.#guard = options.guard?.(files)
+    this.#guard = options.guard?.(files, bases.archive)
     this.#journal = journal
     this.#window = window
     this.#snapshots = snapshots
@@ -74,24 +80,30 @@ export class Store {
 
   /**
    * Makes a checkpoint of the current state. Records that are written in the meantime go into the next journal segment.
+   * One that `switches` needs `bases.prepare` first. Before one that `purges`, the caller must have removed the erased
+   * lines from `registry.json` and from memory, because the server counts as clean afterwards.
    * @param position where the services' state is now, at the end of the step that has asked for the checkpoint
    */
-  checkpoint({ checkpoint, carry }: CheckpointEffect, position: Position, done: () => void): void {
-    const { directory, rank, onFailure, onFull } = this.#options
+  checkpoint({ checkpoint, carry, switches, purges }: CheckpointEffect, position: Position, done: () => void): void {
+    const { directory, onFailure } = this.#options
+    const entered = switches ? this.#enter() : null
     const { files, sync } = this.#files.mark()
-    const writeSnapshot = position === checkpoint.position ? this.#snapshots.begin(position, files) : null
+    const maySnapshot = position === checkpoint.position && !switches && !purges
+    const writeSnapshot = maySnapshot ? this.#snapshots.begin(position, files) : null
+    // A free file still has the records of the segment that it once was.
+    if (purges) {
+      this.#isPurging = true
+      this.#journal.keepFree(false)
+    }
     const rotated = this.#journal.rotate(carry)
     const { number, bytes } = this.#journal.segment
     const claim = { segment: number, groups: carry.length > 0 ? 1 : 0, bytes }
-    const saved: Saved = { format: FORMAT, rank, checkpoint, files, journal: [claim] }
+    const saved = this.#savedOf(checkpoint, files, [claim])
     const steps: Record<CheckpointStep, () => Promise<void>> = {
       journal: () => rotated,
       // The name of a new public file must be durable before a checkpoint lists it.
       files: () => sync().then(() => syncPath(directory)),
-      server: async () => {
-        await retryWhenFull(() => replaceFile(savedPath(directory), showChecked(saved)), onFull)
-        this.#saved = saved
-      },
+      server: () => (entered === null ? this.#save(saved) : entered.commit(() => this.#save(saved))),
       forget: () => this.#journal.forget(number),
     }
     const run = async (): Promise<void> => {
@@ -101,19 +113,60 @@ export class Store {
       for (const step of CHECKPOINT_STEPS) await steps[step]()
       this.#journal.mayBlock = true
       writeSnapshot?.()
+      if (!purges) return
+      await this.bases.purge()
+      this.#isPurging = false
+      this.#journal.keepFree(!this.#savesRoom)
     }
     this.#checkpoint = run().then(done, onFailure)
   }
 
   /**
-   * Reads consecutive public lines after position `from`. If there are none, the result's `to` equals `from`.
+   * Replaces the checkpoint and the public files by the prepared base, and keeps the journal.
+   * @param done gets what the input `rebased` needs, when the base is durable
+   */
+  rebase(cluster: Cluster, done: (base: Snapshot) => void): void {
+    const { directory, onFailure } = this.#options
+    const entered = this.#enter()
+    const { files, sync } = this.#files.mark()
+    const run = async (): Promise<Snapshot> => {
+      const base = await this.bases.load()
+      const { checkpoint: old, journal } = this.#saved
+      // The clock must not go back, and events that were ordered here may have had a later one than the cut.
+      const checkpoint = { ...base.checkpoint, cluster, clock: Math.max(old.clock, base.checkpoint.clock) }
+      await sync()
+      await syncPath(directory)
+      await entered.commit(() => this.#save(this.#savedOf(checkpoint, files, journal)))
+      return { ...base, checkpoint }
+    }
+    this.#checkpoint = run().then(done, onFailure)
+  }
+
+  /**
+   * While this is on, the journal keeps no free files, which gives a cut on a full disk up to 48 MiB. Writes are slower
+   * meanwhile. Switch it on only while the disk counts as full and there is something to remove.
+   */
+  saveRoom(isOn: boolean): void {
+    this.#savesRoom = isOn
+    this.#journal.keepFree(!isOn && !this.#isPurging)
+  }
+
+  /**
+   * Reads consecutive public lines after position `from`. If there are none, the result's `to` equals `from`. If
+   * `from` is before the base, there are none, and the result has that position as `base`.
    * @throws {DamageError} if they are damaged
    */
-  async copy(from: number, upTo: number, maxBytes: number): Promise<CopiedLines> {
+  copy(from: number, upTo: number, maxBytes: number): Promise<CopiedLines & { base?: Position }> {
+    return readAgainIfMoved(() => this.#copy(from, upTo, maxBytes))
+  }
+
+  async #copy(from: number, upTo: number, maxBytes: number): Promise<CopiedLines & { base?: Position }> {
+    const { position } = this.bases.archive
+    if (from < position) return { to: from, files: [], base: position }
     const hint = this.#hints.find((one) => one.position === from) ?? null
     const copied = await copyLines(this.#files.readable(), from, upTo, maxBytes, hint)
     // If no line was found, these files may end before `from`, so there is no place to continue from.
-    if (copied.to > from) this.#hints = [copied.hint, ...this.#hints.filter((one) => one !== hint)].slice(0, MAX_HINTS)
+    if (copied.to > from && position === this.bases.archive.position) this.#hints = [copied.hint, ...this.#hints.filter((one) => one !== hint)].slice(0, MAX_HINTS)
     return { to: copied.to, files: copied.files }
   }
 
@@ -121,8 +174,9 @@ export class Store {
     return this.#files.query(query, upTo)
   }
 
+  /** A live file by its log, or a file of `archive/` by its name. */
   readable(log: string): Readable | null {
-    return this.#files.find(log)
+    return this.bases.readable(log)
   }
 
   /**
@@ -133,7 +187,7 @@ export class Store {
     const run = async (): Promise<void> => {
       for (const [log, bytes] of unread)
         await readRest(() => this.readable(log)!, bytes, this.#closing.signal).catch((error: Error) => {
-          if (!(error instanceof DamageError)) throw error
+          if (!(error instanceof DamageError || error instanceof MovedError)) throw error
         })
     }
     this.#reading = run().catch(this.#options.onFailure)
@@ -154,7 +208,26 @@ export class Store {
     await this.#files.mark().sync()
     await this.#claim(last !== null)
     await this.#snapshots.close()
+    this.bases.close()
     this.#files.close()
+  }
+
+  #enter(): Entered {
+    // They are offsets in files that may be replaced.
+    this.#hints = []
+    return this.bases.enter()
+  }
+
+  #savedOf(checkpoint: Checkpoint, files: Saved['files'], journal: Saved['journal']): Saved {
+    const { base } = this.bases.archive
+    const format = base === null ? PLAIN_FORMAT : FORMAT
+    return { format, rank: this.#options.rank, checkpoint, ...(base && { base }), files, journal }
+  }
+
+  async #save(saved: Saved): Promise<void> {
+    const { directory, onFull } = this.#options
+    await retryWhenFull(() => replaceFile(savedPath(directory), showChecked(saved)), onFull)
+    this.#saved = saved
   }
 
   /**
@@ -184,7 +257,7 @@ export type StoreOptions = WriterOptions & {
   others: Others
   changes: Changes
   /** Starts to guard the public files once they are open. */
-  guard?(files: PublicFiles): Guard
+  guard?(files: PublicFiles, archive?: Archive): Guard
   /** See `JournalOptions`. */
   segmentBytes?: number
   /** `CHECKED_AT_ONCE` by default. */
@@ -214,5 +287,6 @@ export type Standing = {
   recorded: number
   quorum: number
   fresh: boolean
+  base?: BaseId | null
   readable(log: string): Readable | null
 }

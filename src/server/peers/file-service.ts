@@ -4,6 +4,7 @@
  */
 import { DamageError } from '../../platform/disk/damage.ts'
 import type { Readable } from '../../platform/files/lines.ts'
+import { MovedError } from '../../platform/files/moved.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
@@ -39,5 +40,5 @@ export function createFileService(readable: (log: string) => Readable | null, co
 
 /** Warns that a public file could not be read. Damage is left out, because its repair reports it once. */
 export function complainOfDamage(complain: Complain, error: Error): void {
-  if (!(error instanceof DamageError)) complain('a public file cannot be read', { why: error.message })
+  if (!(error instanceof DamageError || error instanceof MovedError)) complain('a public file cannot be read', { why: error.message })
 }
