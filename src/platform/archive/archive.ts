@@ -133,7 +133,7 @@ export class Archive implements Older {
   /** The bytes of the base's snapshot; null without a base. @throws {DamageError} */
   async snapshot(): Promise<Buffer | null> {
     const file = this.#listing && this.readable(snapshotName(this.#listing.cut))
-    return file && file.read(0, file.length)
+    return file === null ? null : file.read(0, file.length)
   }
 
   /** Goes over to a base whose files are in the folder. Only a switch calls this. */

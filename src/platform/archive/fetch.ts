@@ -65,13 +65,20 @@ export async function fetchBase(
     const head = { name: log, stated: archivedOf(manifest, log).head, nearby: [publicPath(directory, log)] }
     if (!(await assemble(stagedLivePath(directory, base.cut, log), head, supply))) return null
   }
-  for (const [name, stated] of wanted.reverse()) if (!(await stage(directory, folder, name, stated, supply))) return null
+  for (const [name, stated] of wanted.reverse())
+    if (!(await stage(directory, folder, name, stated, supply))) return null
   await replaceFile(join(folder, manifestName(base.cut)), listing.bytes)
   await syncPath(folder)
   return manifest
 }
 
-async function stage(directory: string, folder: string, name: string, stated: Stated, supply: Supply): Promise<boolean> {
+async function stage(
+  directory: string,
+  folder: string,
+  name: string,
+  stated: Stated,
+  supply: Supply,
+): Promise<boolean> {
   const path = join(folder, name)
   // A switch that was prepared and given up has moved the file already. A build that was ended has not fsynced it.
   const place = existsSync(path) ? path : archivePath(directory, name)

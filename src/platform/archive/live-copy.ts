@@ -22,7 +22,8 @@ export async function isWhole(path: string, stated: Stated, signal?: AbortSignal
   try {
     const file = BlockSums.stated(stated).readable('staged', handle.fd)
     const room = Buffer.allocUnsafeSlow(Math.min(stated.bytes, CHUNK_BYTES) + 2 * BLOCK_BYTES)
-    for (let at = 0; at < stated.bytes && !signal?.aborted; at += CHUNK_BYTES) await file.read(at, at + CHUNK_BYTES, room)
+    for (let at = 0; at < stated.bytes && !signal?.aborted; at += CHUNK_BYTES)
+      await file.read(at, at + CHUNK_BYTES, room)
     return !signal?.aborted
   } catch (error) {
     if (error instanceof DamageError) return false

@@ -6,7 +6,7 @@
  */
 import { closeSync, fdatasyncSync, linkSync, mkdirSync, openSync, readSync, rmSync, statSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import { isArchiveName, type Manifest, type Stated, filesOf } from '../../core/archive/manifest.ts'
+import { filesOf, isArchiveName, type Manifest, type Stated } from '../../core/archive/manifest.ts'
 import type { Shelf } from '../../core/archive/shelf.ts'
 import { syncPathSync } from '../disk/atomic.ts'
 import { DamageError } from '../disk/damage.ts'
@@ -88,7 +88,8 @@ class DiskShelf implements Shelf {
         done += count
       }
       const [wrong] = wrongBlocks(sums, bytes, start)
-      if (wrong !== undefined) throw new ShelfDamage(path, ` differs from what was written after byte ${wrong} (CRC-32)`)
+      if (wrong !== undefined)
+        throw new ShelfDamage(path, ` differs from what was written after byte ${wrong} (CRC-32)`)
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
       throw code === 'ENOENT' || code === 'EIO' ? new ShelfDamage(path, ` cannot be read (${code})`) : error
@@ -119,7 +120,8 @@ class DiskShelf implements Shelf {
       linkSync(join(this.#plan.directory, path), staged)
     } catch {
       // Some shared folders have no links. Any other cause makes the copy fail too.
-      for (let at = 0; at < bytes; at += COPY_BYTES) this.write(name, this.read(path, at, Math.min(at + COPY_BYTES, bytes)))
+      for (let at = 0; at < bytes; at += COPY_BYTES)
+        this.write(name, this.read(path, at, Math.min(at + COPY_BYTES, bytes)))
       return
     }
     this.#staged.set(name, true)

@@ -111,7 +111,10 @@ export class PublicFiles {
   }
 
   /** The part of an open file that the guard works with. */
-  file(log: string): Pick<PublicFile, 'appender' | 'isSuspect'> & Readonly<Pick<PublicFile, 'descriptor' | 'end' | 'leaving' | 'isMoving'>> {
+  file(
+    log: string,
+  ): Pick<PublicFile, 'appender' | 'isSuspect'> &
+    Readonly<Pick<PublicFile, 'descriptor' | 'end' | 'leaving' | 'isMoving'>> {
     return this.#files.get(log)!
   }
 
@@ -194,7 +197,9 @@ export class PublicFiles {
 
   /** The length and checksums of what `find` has of each file. */
   stated(): Record<string, { bytes: number; sums: string }> {
-    return Object.fromEntries([...this.#files].map(([log, { sums }]) => [log, { bytes: sums.length, sums: sums.show() }]))
+    return Object.fromEntries(
+      [...this.#files].map(([log, { sums }]) => [log, { bytes: sums.length, sums: sums.show() }]),
+    )
   }
 
   /** Reports that the content of the disk is uncertain. */

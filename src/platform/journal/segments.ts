@@ -90,7 +90,8 @@ export async function makeFree(directory: string, number: number, bytes: number)
   }
 }
 
-export const deleteFree = (directory: string, number: number): void => rmSync(freePath(directory, number), { force: true })
+export const deleteFree = (directory: string, number: number): void =>
+  rmSync(freePath(directory, number), { force: true })
 
 /**
  * Releases a segment that is no longer needed.

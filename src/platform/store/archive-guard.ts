@@ -48,8 +48,7 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
   let reading: Promise<void> | null = null
   let failure = ''
   const isKept = (name: string): boolean => archive.readable(name) !== null
-  const statOf = (name: string): Stats | undefined =>
-    lstatSync(archivePath(directory, name), { throwIfNoEntry: false })
+  const statOf = (name: string): Stats | undefined => lstatSync(archivePath(directory, name), { throwIfNoEntry: false })
   const complain = ({ message }: Error): void => {
     if (message !== failure) logger.error(`${archiveFolder(directory)} cannot be checked or repaired yet: ${message}`)
     failure = message

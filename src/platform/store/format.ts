@@ -98,7 +98,8 @@ export function readSaved(text: string, path: string): Saved {
   const { registry: _, ...value } = readChecked(text) as Partial<Saved> & { registry?: unknown }
   refuseNewer(value.format, path)
   const result = SAVED.safeParse(value)
-  if (result.success) return { ...(result.data as Saved), format: result.data.base === undefined ? PLAIN_FORMAT : FORMAT }
+  if (result.success)
+    return { ...(result.data as Saved), format: result.data.base === undefined ? PLAIN_FORMAT : FORMAT }
   const issue = result.error.issues[0]!
   throw new Error(`${issue.path.join('.') || 'it'}: ${issue.message}`)
 }

@@ -65,7 +65,12 @@ type Watch = {
 }
 
 /** @param source is closed whenever no repair needs it */
-export function guardFiles(options: MendOptions, files: PublicFiles, source: RepairSource & { close(): void }, archive?: Archive): Guard {
+export function guardFiles(
+  options: MendOptions,
+  files: PublicFiles,
+  source: RepairSource & { close(): void },
+  archive?: Archive,
+): Guard {
   const { directory, logger, changes } = options
   const watches = new Map<string, Watch>()
   const stopping = new AbortController()
@@ -98,17 +103,17 @@ export function guardFiles(options: MendOptions, files: PublicFiles, source: Rep
     const replaced = files.file(log).leaving.signal
     const leaving = new AbortController()
     replaced.addEventListener('abort', () => leaving.abort())
-      watches.set(log, {
-        log,
-        replaced,
-        leaving,
-        path: publicPath(directory, log),
-        seen: null,
-        growth: [],
-        turn: 0,
-        restsUntil: 0,
-        work: null,
-      })
+    watches.set(log, {
+      log,
+      replaced,
+      leaving,
+      path: publicPath(directory, log),
+      seen: null,
+      growth: [],
+      turn: 0,
+      restsUntil: 0,
+      work: null,
+    })
     return watches.get(log)!
   }
 
@@ -271,7 +276,10 @@ export function guardFiles(options: MendOptions, files: PublicFiles, source: Rep
       lookAtAll()
       await watches.get(watch.log)!.work
     }
-    await Promise.race([Promise.all([...files.logs.map(watchOf).map(lookAnew), pieces?.look(true)]), sleep(limitMs, null, ended)])
+    await Promise.race([
+      Promise.all([...files.logs.map(watchOf).map(lookAnew), pieces?.look(true)]),
+      sleep(limitMs, null, ended),
+    ])
     ended.abort()
   }
 

@@ -26,7 +26,10 @@ import type { Logger } from '../logger/logger.ts'
 import { asideName, isAside, movablePaths, moveAside } from './aside.ts'
 import { type CheckpointFile, FOLLOWER_FILE, PLAIN_FORMAT, refuseNewer, SAVED_FILE } from './format.ts'
 
-const MARKER = showChecked({ format: PLAIN_FORMAT, note: 'The *.jsonl files are public. All other data is in private/.' })
+const MARKER = showChecked({
+  format: PLAIN_FORMAT,
+  note: 'The *.jsonl files are public. All other data is in private/.',
+})
 
 const FLAT_SEGMENT = /^journal-(\d+)\.jsonl$/
 const FLAT_OTHERS: ReadonlySet<string> = new Set(['window', 'cluster.json', 'suspect'])

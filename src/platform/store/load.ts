@@ -24,7 +24,10 @@ import { loadWindow } from './window.ts'
 const CHUNK_BYTES = 4 << 20
 
 /** Damage, with file and place. It affects the whole directory, the journal, the base, or one live file. */
-export type Damage = { of: 'all' | 'journal'; text: string } | { of: 'base'; text: string } | ({ of: 'file' } & DamagedFile)
+export type Damage =
+  | { of: 'all' | 'journal'; text: string }
+  | { of: 'base'; text: string }
+  | ({ of: 'file' } & DamagedFile)
 
 export type Recovered = { recovery: Recovery; folded: Folded }
 
@@ -114,7 +117,12 @@ async function isEmpty(directory: string, { folder, ending }: Places): Promise<b
   return used.length + whole.size === 0 && !existsSync(archiveFolder(directory))
 }
 
-async function recoverFrom(directory: string, { saved, journal, files }: Loaded, app: Application, base: Snapshot | null): Promise<Recovered> {
+async function recoverFrom(
+  directory: string,
+  { saved, journal, files }: Loaded,
+  app: Application,
+  base: Snapshot | null,
+): Promise<Recovered> {
   const { checkpoint } = saved
   const kept = saved.window === undefined ? null : await loadWindow(directory, saved.window, WINDOW_POSITIONS)
   const readable = [...files].map(([log, { handle, sums }]) => sums.readable(log, handle.fd))

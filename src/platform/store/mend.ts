@@ -15,7 +15,7 @@ import { constants, existsSync } from 'node:fs'
 import { type FileHandle, mkdir, open, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { snapshotName, manifestName } from '../../core/archive/manifest.ts'
+import { manifestName, snapshotName } from '../../core/archive/manifest.ts'
 import { Archive, type BaseId, shownName } from '../archive/archive.ts'
 import { assemble, fetchListing } from '../archive/assemble.ts'
 import { archiveFolder, archivePath } from '../archive/places.ts'
@@ -65,14 +65,14 @@ export async function setAside(options: MendOptions, loaded: Loaded): Promise<bo
 /** Leaves an empty directory. @param all what is damaged */
 export async function setAllAside({ directory, logger, changes }: MendOptions, all: string): Promise<void> {
   for (const { log } of changes.list()) changes.repaired(log)
-    const stays = [privateFolder(directory), join(directory, SAVED_FILE)]
-    const paths = [...(await movablePaths(directory)), ...(await movablePaths(privateFolder(directory)))]
-    const goes = paths.filter((path) => !stays.includes(path))
-    const aside = await moveAside(directory, goes)
-    logger.error(
-      { aside },
-      `${directory} is damaged: ${all}. Its content was moved to ${aside}; everything is copied from the other servers`,
-    )
+  const stays = [privateFolder(directory), join(directory, SAVED_FILE)]
+  const paths = [...(await movablePaths(directory)), ...(await movablePaths(privateFolder(directory)))]
+  const goes = paths.filter((path) => !stays.includes(path))
+  const aside = await moveAside(directory, goes)
+  logger.error(
+    { aside },
+    `${directory} is damaged: ${all}. Its content was moved to ${aside}; everything is copied from the other servers`,
+  )
 }
 
 /** Whether a server should stop waiting for bytes of its base: all that answer have left that base behind. */
@@ -88,7 +88,12 @@ async function isOutdated(source: RepairSource, base: BaseId | undefined, attemp
  * @param text what is damaged
  * @returns false if the other servers have a newer base. Then only `setAllAside` helps.
  */
-export async function repairBase(options: MendOptions, base: BaseId, text: string, source: RepairSource): Promise<boolean> {
+export async function repairBase(
+  options: MendOptions,
+  base: BaseId,
+  text: string,
+  source: RepairSource,
+): Promise<boolean> {
   const { directory, logger, changes } = options
   const shown = shownName(text.includes(manifestName(base.cut)) ? manifestName(base.cut) : snapshotName(base.cut))
   changes.found(shown, text)

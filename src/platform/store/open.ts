@@ -70,7 +70,9 @@ async function loadWhole(options: StoreOptions): Promise<Loaded & Recovered> {
     const { base } = loaded.saved
     const ofBase = damages.find(({ of }) => of === 'base')
     const repairing = async (source: RepairSource): Promise<void> => {
-      const repair = ofBase ? repairBase(options, base!, ofBase.text, source) : repairFiles(options, loaded, source, base)
+      const repair = ofBase
+        ? repairBase(options, base!, ofBase.text, source)
+        : repairFiles(options, loaded, source, base)
       if (!(await repair))
         await setAllAside(options, `${(ofBase ?? damages[0]!).text}, and the other servers have removed those bytes`)
     }

@@ -123,7 +123,8 @@ export async function startSnapshots(
   const { directory, app, logger, snapshotBytes = SNAPSHOT_BYTES } = options
   const isBased = files.archive.manifest !== null
   if (snapshot !== null) logger.info(snapshot, 'the state is loaded from the snapshot and the lines after it')
-  else if (ignored !== null) logger.warn(`the snapshot is ignored, and all lines ${isBased ? 'after the base ' : ''}were folded: ${ignored}`)
+  else if (ignored !== null)
+    logger.warn(`the snapshot is ignored, and all lines ${isBased ? 'after the base ' : ''}were folded: ${ignored}`)
   else if (read >= snapshotBytes && !isBased) logger.info('there is no snapshot, so all lines were folded')
   await tidySnapshots(directory, ignored !== null)
 
@@ -167,7 +168,8 @@ export async function startSnapshots(
       const { signal } = closing
       const failed = (error: unknown): void => (signal.reason === DROPPED ? undefined : complain(error))
       return () => {
-        if (capture !== null && signal.reason !== DROPPED) writing = write(position, capture, signal).catch(failed).finally(release)
+        if (capture !== null && signal.reason !== DROPPED)
+          writing = write(position, capture, signal).catch(failed).finally(release)
       }
     },
     drop() {

@@ -33,7 +33,14 @@ import { keepWindow } from './window.ts'
 const MAX_HINTS = 4
 
 /** What a start has opened. */
-type Opened = { files: PublicFiles; journal: Journal; saved: Saved; window: Window; snapshots: Snapshotter; bases: Bases }
+type Opened = {
+  files: PublicFiles
+  journal: Journal
+  saved: Saved
+  window: Window
+  snapshots: Snapshotter
+  bases: Bases
+}
 
 export class Store {
   readonly bases: Bases
@@ -166,7 +173,8 @@ export class Store {
     const hint = this.#hints.find((one) => one.position === from) ?? null
     const copied = await copyLines(this.#files.readable(), from, upTo, maxBytes, hint)
     // If no line was found, these files may end before `from`, so there is no place to continue from.
-    if (copied.to > from && position === this.bases.archive.position) this.#hints = [copied.hint, ...this.#hints.filter((one) => one !== hint)].slice(0, MAX_HINTS)
+    if (copied.to > from && position === this.bases.archive.position)
+      this.#hints = [copied.hint, ...this.#hints.filter((one) => one !== hint)].slice(0, MAX_HINTS)
     return { to: copied.to, files: copied.files }
   }
 

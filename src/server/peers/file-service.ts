@@ -40,5 +40,6 @@ export function createFileService(readable: (log: string) => Readable | null, co
 
 /** Warns that a public file could not be read. Damage is left out, because its repair reports it once. */
 export function complainOfDamage(complain: Complain, error: Error): void {
-  if (!(error instanceof DamageError || error instanceof MovedError)) complain('a public file cannot be read', { why: error.message })
+  if (!(error instanceof DamageError || error instanceof MovedError))
+    complain('a public file cannot be read', { why: error.message })
 }
