@@ -113,6 +113,9 @@ export async function chunkAfter(file: Readable, { start, end }: Range, size: nu
   }
 }
 
+/** The file that a message names: that of a log, or a path such as `archive/snapshot-3`. */
+export const fileName = (log: string): string => (log.includes('/') ? log : `${log}.jsonl`)
+
 /** A public file up to `length`, where a line ends. */
 export type Readable = {
   log: string

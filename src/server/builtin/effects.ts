@@ -40,7 +40,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
   const topic = replicaTopic(replica.rank)
   const give = createCopySender(context, options)
   const state = replica.state as State
-  const kept = createKept(store, state, replica.app)
+  const kept = createKept(store.files, state, replica.app)
   const desk = createDesk(context, {
     app: replica.app,
     state,

@@ -89,7 +89,7 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
     }),
     roster: () => membership.roster(),
     readable: (log) => store.readable(log),
-    kept: () => createKept(store, replica.state as State, app),
+    kept: () => createKept(store.files, replica.state as State, app),
     state: () => replica.state as ChatState,
     isCurrent: () => replica.own !== null,
     trackReplication() {

@@ -2,6 +2,7 @@
 import { DamageError } from '../../platform/disk/damage.ts'
 import { keptLines } from '../../platform/files/kept-lines.ts'
 import type { Readable } from '../../platform/files/lines.ts'
+import { readAgainIfMoved } from '../../platform/files/moved.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
@@ -65,7 +66,7 @@ export function createInspection(readable: (log: string) => Readable | null, kep
     async (data) => {
       if (reading >= MAX_READS) return refuse('unavailable', 'too many reads are in progress; try again')
       reading++
-      return service(data)
+      return readAgainIfMoved(() => service(data))
         .catch(() => refuse('unavailable', 'this server cannot read that part of the file'))
         .finally(() => reading--)
     }
