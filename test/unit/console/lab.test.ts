@@ -1,6 +1,6 @@
 /** The Lab's graders, orders and switches, in cases that a healthy cluster never shows them. */
 import assert from 'node:assert/strict'
-import { appendFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
@@ -37,6 +37,18 @@ test('lost, doubled and reordered lines are found', async (t) => {
   })
   assert.equal(whoIsFirst(await copies()), 'differs')
   assert.deepEqual(await diskFiles(folder).differences([1, 2]), ['server-2/publications.jsonl:1'])
+})
+
+test('lines are neither lost nor doubled when a cut replaces the file', async (t) => {
+  const { folder, append, copies } = await twoServers(t)
+  const at = (n: number, user: string): string => line(user).replace('"n":1', `"n":${n}`)
+  append(1, at(1, 'ana') + at(2, 'bento') + at(3, 'clara'))
+  await copies()
+  writeFileSync(join(folder, 'server-1/publications.jsonl'), at(3, 'clara') + at(4, 'dora'))
+  assert.deepEqual(
+    (await copies())[0]!.lines.map(({ n }) => n),
+    [1, 2, 3, 4],
+  )
 })
 
 test('a line counts when it is complete, and only if it belongs to the experiment', async (t) => {
