@@ -1,0 +1,33 @@
+/** The built-in engine's part in cuts: the replica decides when a switch or a purge begins, and the store does it. */
+import { lacksBase } from '../../core/archive/switch.ts'
+import type { Replica } from '../../core/replica.ts'
+import type { Input } from '../../core/types.ts'
+import type { Store } from '../../platform/store/store.ts'
+import type { State } from '../../services/index.ts'
+import type { Storing } from '../storage/storing.ts'
+
+/** `onDone` is for the end of a rebase, and of a checkpoint that switches or purges. */
+export function createStoring(replica: Replica, store: Store, post: (input: Input) => void) {
+  let onDone = (): void => {}
+  const ask = (input: Input): Promise<void> =>
+    new Promise((resolve) => {
+      onDone = resolve
+      post(input)
+    })
+  const storing: Storing = {
+    bases: store.bases,
+    state: replica.state as State,
+    window: replica.window,
+    position: () => replica.position,
+    canWrite: () => replica.active && !replica.requests.draining,
+    isBehind: () => lacksBase(replica),
+    ranks() {
+      const live = replica.known?.members.map(({ rank }) => rank) ?? []
+      return { ranks: replica.known?.ranks ?? live, live }
+    },
+    switchTo: (position) => ask({ type: 'switch', position }),
+    purge: () => ask({ type: 'purge' }),
+    saveRoom: (isOn) => store.saveRoom(isOn),
+  }
+  return { storing, onDone: () => onDone() }
+}

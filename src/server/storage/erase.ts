@@ -1,0 +1,136 @@
+/** The tools `erase` and `erasure`: they find the subject, open its erasure or say what would go, and give receipts. */
+import { isDeepStrictEqual } from 'node:util'
+import { findId, NO_OUTCOME } from '../../core/writes/window.ts'
+import { offsetAfter, type Readable } from '../../platform/files/lines.ts'
+import { readAgainIfMoved } from '../../platform/files/moved.ts'
+import { sumOf } from '../../platform/metrics/histogram.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { MESSAGE_LOGS } from '../../protocol/erasure.ts'
+import { quote, refuse } from '../../protocol/errors.ts'
+import { isCount } from '../../protocol/replica.ts'
+import { STORAGE_LIMITS, type Subject } from '../../protocol/storage.ts'
+import type { Coverage, EngineName, ErasePreview, ErasureReply } from '../../protocol/storage-tools.ts'
+import { findUser } from '../../services/actors.ts'
+import type { State } from '../../services/index.ts'
+import { erase } from '../../services/storage/erase.ts'
+import { Refused } from '../accounts/ask.ts'
+import { engineOf, reportErasure } from './report.ts'
+import { type Asked, checkFields, readSubject, wrong } from './requests.ts'
+import { catchUp, request, type Site } from './site.ts'
+import type { Storing } from './storing.ts'
+import type { Summary } from './summary.ts'
+import { storingOf, surveyFiles } from './surveys.ts'
+
+const STREAM_KEEPS =
+  "this cluster's log is a stream of RabbitMQ, which keeps every event, so an erasure would be incomplete; " +
+  "with files_only (--files-only), the lines are removed from the servers' files"
+
+const OF_ENGINE: Readonly<Record<EngineName, string[]>> = {
+  builtin: [],
+  etcd: ["etcd's own files, until it is defragmented and has replaced its write-ahead log"],
+  rabbitmq: ["RabbitMQ's stream, which keeps every event"],
+}
+
+function coverageOf({ app, config }: Site): Coverage {
+  const ofPlugins = app.pluginLogs?.length ? ['files of plug-ins'] : []
+  const always = ['backups', 'exports', 'log output', 'copies that subscribers have made']
+  return { notCovered: [...OF_ENGINE[engineOf(config)], ...always, ...ofPlugins], logsTexts: config.logTexts }
+}
+
+function receiptOf(site: Site, n: number): ErasureReply | null {
+  const { open, receipts } = storingOf(site).state.storage
+  const found = [...receipts, ...open].find((one) => one.n === n)
+  return found === undefined ? null : { ...reportErasure(found), ...coverageOf(site) }
+}
+
+/** @throws {Refused} */
+export async function answerErasure(site: Site, data: Data): Promise<ErasureReply> {
+  checkFields('erasure', data, ['erasure'], [])
+  const n = data.erasure
+  if (!isCount(n)) throw wrong(`erasure must be the number of an erasure, got ${quote(n)}`)
+  if (receiptOf(site, n) === null) await catchUp(site)
+  const receipt = receiptOf(site, n)
+  if (receipt !== null) return receipt
+  throw new Refused(refuse('not_found', `there is no erasure ${n}; the last ${STORAGE_LIMITS.receipts} are kept`))
+}
+
+/** @throws {Refused} */
+export async function answerErase(site: Site, data: Data, { id, signal }: Asked): Promise<ErasureReply | ErasePreview> {
+  const sent = readSubject(data)
+  if (engineOf(site.config) === 'rabbitmq' && data.files_only !== true) throw wrong(STREAM_KEEPS)
+  await catchUp(site)
+  if (data.preview === true) return preview(site, sent, signal)
+  // A repeated request gets the first one's answer, although its subject may be gone by now.
+  const isRepeated = findId(storingOf(site).window, id) !== NO_OUTCOME
+  const subject = isRepeated || (await isKnown(site, sent)) ? sent : (await search(site, sent, signal)).subject
+  signal.throwIfAborted()
+  const { open } = storingOf(site).state.storage
+  const same = isRepeated ? undefined : open.find((one) => one.upTo === 0 && isDeepStrictEqual(one.subject, subject))
+  if (same !== undefined) return answerErasure(site, { erasure: same.n })
+  const erasure = (await request(site, erase.name, subject, id)).erasure as number
+  if (!isRepeated) site.context.logger.tell('info', 'began an erasure', { erasure, kind: subject.kind })
+  return answerErasure(site, { erasure })
+}
+
+async function preview(site: Site, sent: Subject, signal: AbortSignal): Promise<ErasePreview> {
+  const { state, bases } = storingOf(site)
+  const parts = Object.values(bases.archive.manifest?.files ?? {}).flatMap(({ pieces, head }) => [...pieces, head])
+  const expired = sumOf(parts.map(({ dead }) => dead))
+  const { subject, lines, summary } = await search(site, sent, signal)
+  const queues = subject.kind === 'channel' ? state.queues.channels.get(subject.channel)?.queues : undefined
+  return {
+    subject,
+    lines,
+    bytes: Math.max(0, summary.freed - expired),
+    roomBytes: summary.room,
+    freeBytes: await bases.free(),
+    queues: (queues ?? []).map(({ name }) => name).sort(),
+    ...coverageOf(site),
+  }
+}
+
+/** Whether the subject exists as it is spelt, as far as that is known without a survey. */
+async function isKnown(site: Site, subject: Subject): Promise<boolean> {
+  const { users, channels } = storingOf(site).state
+  if (subject.kind === 'message') return readAgainIfMoved(() => hasMessage(storingOf(site), subject.message))
+  return subject.kind === 'user' ? users.has(subject.user) : subject.kind === 'channel' && channels.has(subject.channel)
+}
+
+async function hasMessage({ bases }: Storing, n: number): Promise<boolean> {
+  const files = MESSAGE_LOGS.flatMap((log): (Readable | null)[] => [
+    ...bases.archive.pieces(log).filter(({ piece }) => piece.first <= n && n <= piece.last),
+    bases.readable(log),
+  ])
+  for (const file of files)
+    if (file !== null && (await offsetAfter(file, n - 1)) < (await offsetAfter(file, n))) return true
+  return false
+}
+
+type Found = { subject: Subject; lines: number; summary: Summary }
+
+/** Counts the lines of a subject. Another spelling is tried only if nothing has the one that was sent. */
+async function search(site: Site, sent: Subject, signal: AbortSignal): Promise<Found> {
+  const other = respelt(storingOf(site).state, sent)
+  for (const subject of isDeepStrictEqual(sent, other) ? [sent] : [sent, other]) {
+    const exists = await isKnown(site, subject)
+    if (subject.kind === 'message' && !exists) break
+    const erasures = [{ n: 0, time: 0, kind: subject.kind, subject, upTo: 0 }]
+    const summary = await surveyFiles(site, { erasures }, signal)
+    const lines = summary.erasures[0]?.[1] ?? 0
+    if (exists || lines > 0) return { subject, lines, summary }
+  }
+  throw new Refused(refuse('not_found', describeMissing(storingOf(site).state, other)))
+}
+
+function respelt(state: State, subject: Subject): Subject {
+  if (subject.kind === 'message') return subject
+  if (subject.kind === 'user') return { ...subject, user: state.users.find(subject.user) ?? findUser(subject.user, state) }
+  return { ...subject, channel: state.channels.find(subject.channel) ?? subject.channel }
+}
+
+function describeMissing({ channels }: State, subject: Subject): string {
+  if (subject.kind === 'message') return `there is no message at position ${subject.message}`
+  if (subject.kind === 'user') return `there is no user ${quote(subject.user)}, and no line has that name`
+  if (subject.kind === 'channel' || !channels.has(subject.channel)) return `there is no channel ${quote(subject.channel)}`
+  return `no message of the channel ${quote(subject.channel)} has the key ${quote(subject.key)}`
+}

@@ -1,0 +1,166 @@
+/** Says what a server stores, and where its erasures stand: to the tool `storage`, and as metrics. */
+import { ALL, PUBLICATIONS } from '../../core/archive/expiry.ts'
+import { archivedOf } from '../../core/archive/manifest.ts'
+import { SKIPPED } from '../../core/records/lines.ts'
+import type { Config } from '../../platform/config/config.ts'
+import { sumOf } from '../../platform/metrics/histogram.ts'
+import type { Readings } from '../../platform/metrics/measure.ts'
+import type { Bases } from '../../platform/store/bases.ts'
+import { type Erasure, type Receipt, type RuledFile, ruleOf, type Storage } from '../../protocol/storage.ts'
+import {
+  type BaseReport,
+  type ChannelReport,
+  type EngineName,
+  type ErasureReport,
+  type FileReport,
+  REPORT_CHANNELS,
+  type StorageReport,
+} from '../../protocol/storage-tools.ts'
+import { findHeld, type Held, keptAtBase } from './held.ts'
+import type { Site } from './site.ts'
+import type { Storing } from './storing.ts'
+import type { Summary } from './summary.ts'
+
+/** How many complete erasures a report has. */
+const COMPLETE = 20
+
+export const engineOf = ({ logAddress }: Config): EngineName =>
+  logAddress === null ? 'builtin' : logAddress.kind === 'etcd' ? 'etcd' : 'rabbitmq'
+
+export function baseOf({ archive }: Bases): BaseReport | null {
+  const { base, position } = archive
+  return base && { cut: base.cut, position, sha256: base.sha256 }
+}
+
+export function reportErasure(found: Erasure | Receipt): ErasureReport {
+  const { cut = null, lines = null, clean = [], waiting = [], forgotten = [] } = found as Partial<Receipt>
+  return {
+    erasure: found.n,
+    kind: found.kind,
+    time: found.time,
+    state: cut === null ? 'hidden' : waiting.length > 0 ? 'cleaning' : 'complete',
+    cut,
+    lines,
+    clean: clean.map(([rank, time]) => ({ rank, time })),
+    waiting: [...waiting],
+    forgotten: [...forgotten],
+  }
+}
+
+const unfinished = ({ open, receipts }: Storage): (Erasure | Receipt)[] => [
+  ...open,
+  ...receipts.filter(({ waiting }) => waiting.length > 0),
+]
+
+const heldOf = ({ context }: Site, { state, bases }: Storing): Held[] =>
+  findHeld(state.queues, state.storage.rules, keptAtBase(bases.archive.manifest, state.queues), context.time.agreed())
+
+function reportFiles({ app }: Site, { bases, state }: Storing, summary: Summary | null): FileReport[] {
+  const { manifest } = bases.archive
+  const logs = [...new Set([...app.logs, SKIPPED, ...Object.keys(manifest?.files ?? {})])].sort()
+  return logs.flatMap((file) => {
+    const { pieces, floors } = archivedOf(manifest, file)
+    const live = bases.readable(file)
+    if (live === null && pieces.length === 0) return []
+    const isCounted = summary !== null && !app.pluginLogs?.includes(file)
+    const { lines = 0, oldest = null } = summary?.files.get(file) ?? {}
+    const { files } = state.storage.rules
+    return {
+      file,
+      bytes: sumOf(pieces.map(({ bytes }) => bytes)) + (live?.length ?? 0),
+      pieces: pieces.length,
+      lines: isCounted ? lines : null,
+      oldest,
+      rule: Object.hasOwn(files, file) ? files[file as RuledFile]! : null,
+      floor: floors.find(([name]) => name === ALL)?.[1] ?? 0,
+    }
+  })
+}
+
+function reportChannels(site: Site, storing: Storing, summary: Summary | null) {
+  const { rules, open, lingering } = storing.state.storage
+  const held = new Map(
+    heldOf(site, storing)
+      .reverse()
+      .map(({ channel, queue }) => [channel, queue]),
+  )
+  const names = new Set([...held.keys(), ...rules.channels.keys(), ...(summary?.channels.keys() ?? [])])
+  for (const { subject } of [...open, ...lingering]) if (subject?.kind === 'channel') names.delete(subject.channel)
+  const { floors } = archivedOf(storing.bases.archive.manifest, PUBLICATIONS)
+  const floorOf = new Map(floors.filter(([name]) => names.has(name)))
+  const all = [...names].map((channel): ChannelReport => {
+    const [, bytes = 0, lines = 0, n = 0, time = 0] = summary?.channels.get(channel) ?? []
+    return {
+      channel,
+      bytes,
+      lines,
+      oldest: lines === 0 ? null : { n, time },
+      rule: ruleOf(rules, channel),
+      isDefault: rules.default !== null && !rules.channels.has(channel),
+      floor: floorOf.get(channel) ?? 0,
+      heldBy: held.get(channel) ?? null,
+    }
+  })
+  const weight = ({ channel }: ChannelReport): number => (held.has(channel) ? 2 : Number(rules.channels.has(channel)))
+  const bySize = (a: ChannelReport, b: ChannelReport): number => b.bytes - a.bytes || (a.channel < b.channel ? -1 : 1)
+  const channels = all.sort((a, b) => weight(b) - weight(a) || bySize(a, b)).slice(0, REPORT_CHANNELS)
+  return { channels: channels.sort(bySize), moreChannels: all.length - channels.length + (summary?.more ?? 0) }
+}
+
+/** A survey without rules and erasures, and when it began. */
+export type Surveyed = { summary: Summary; time: number }
+
+export function reportStorage(site: Site, storing: Storing, surveyed: Surveyed | null, free: number): StorageReport {
+  const { rank, config, space } = site
+  const { storage } = storing.state
+  const { pending, receipts, rules } = storage
+  const complete = receipts.filter(({ waiting }) => waiting.length === 0).slice(-COMPLETE)
+  return {
+    rank,
+    engine: engineOf(config),
+    position: storing.position(),
+    surveyed: surveyed?.time ?? null,
+    freeBytes: free,
+    diskFull: space.isFull,
+    logsTexts: config.logTexts,
+    files: reportFiles(site, storing, surveyed?.summary ?? null),
+    ...reportChannels(site, storing, surveyed?.summary ?? null),
+    defaultRule: rules.default,
+    base: baseOf(storing.bases),
+    cut: pending && {
+      cut: pending.cut,
+      position: pending.n,
+      time: pending.now,
+      ranks: pending.ranks,
+      built: pending.built.map((one) => one.rank).sort((a, b) => a - b),
+    },
+    erasures: [...unfinished(storage), ...complete].sort((a, b) => b.n - a.n).map(reportErasure),
+  }
+}
+
+/** @returns the function that reads the metrics */
+export function createReadings(site: Site): (isScrape: boolean) => Readings {
+  /** A cut that is not agreed in time is replaced by another one. The age is that of the first. */
+  let waiting: { after: number; since: number } | null = null
+  return (isScrape) => {
+    const storing = site.engine.storing()
+    if (storing === null) return {}
+    const { storage } = storing.state
+    const { pending } = storage
+    if (pending === null || pending.after !== waiting?.after)
+      waiting = pending && { after: pending.after, since: pending.now }
+    const now = site.context.time.agreed()
+    const ageOf = (time = now): number => Math.max(0, now - time) / 1000
+    const stored = reportFiles(site, storing, null).map(({ file, bytes }): [string, number] => [file, bytes])
+    const erasures = unfinished(storage)
+    return {
+      files_bytes: sumOf(stored.map(([, bytes]) => bytes)),
+      stored_bytes: Object.fromEntries(stored),
+      base_position: storing.bases.archive.position,
+      cut_age_seconds: ageOf(waiting?.since),
+      erasures_open: erasures.length,
+      erasure_age_seconds: ageOf(Math.min(now, ...erasures.map(({ time }) => time))),
+      ...(isScrape && { holding_queues: heldOf(site, storing).length }),
+    }
+  }
+}

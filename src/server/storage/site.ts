@@ -1,0 +1,28 @@
+/** What the keeper's tasks and the tools have in common. */
+import { isDoneWithin } from '../../platform/base/done-within.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { refuse } from '../../protocol/errors.ts'
+import { ask, Refused } from '../accounts/ask.ts'
+import type { ServerContext } from '../context.ts'
+import type { Engine, ServerParts } from '../engine.ts'
+import type { Registry } from '../registry.ts'
+import type { Server } from '../ref/mending.ts'
+import type { Turns } from './turns.ts'
+
+export type Site = Pick<ServerParts, 'config' | 'app' | 'rank' | 'space'> & {
+  context: ServerContext
+  engine: Engine
+  registry: Pick<Registry, 'purge'>
+  others(): Server[]
+  turns: Turns
+}
+
+/** An engine answers within its own time limit, unless a rebase has passed over the request. */
+const MARGIN_MS = 2000
+
+/** Makes a request to this server's engine. @throws {Refused} */
+export async function request({ engine, config }: Site, service: string, data: Data, id?: string): Promise<Data> {
+  const answer = ask(engine, { clock: 0, stamp: 0 }, service, data, id)
+  if (await isDoneWithin(answer, config.requestTimeoutMs + MARGIN_MS)) return answer
+  throw new Refused(refuse('timeout', 'the request was not ordered in time; try again'))
+}

@@ -1,0 +1,29 @@
+/** What an engine gives to the parts of this folder, and what they share. */
+import type { Window } from '../../core/writes/window.ts'
+import type { Bases } from '../../platform/store/bases.ts'
+import type { Position, Rank } from '../../protocol/replica.ts'
+import type { State } from '../../services/index.ts'
+
+/** An open directory with its core. An engine that opens its directory again makes a new one. */
+export type Storing = {
+  readonly bases: Bases
+  readonly state: State
+  readonly window: Window
+  /** The files must have all lines up to it, whenever no step is running. */
+  position(): Position
+  /** Whether the server is a member that makes and orders events. A full disk must not hinder that. */
+  canWrite(): boolean
+  /** Whether it lacks lines that the others no longer give, so that it needs their base. */
+  isBehind(): boolean
+  /** The ranks that count for a majority, and those that take requests now. */
+  ranks(): { ranks: readonly Rank[]; live: readonly Rank[] }
+  /**
+   * Goes over to the base that `bases` has prepared, and resolves when that is durable. If the base is ahead of the
+   * server, this is a rebase.
+   */
+  switchTo(position: Position): Promise<void>
+  /** Removes erased lines from the engine's own files, and ends with `bases.purge()`. */
+  purge(): Promise<void>
+  /** Is told whether the disk counts as full while there is something to remove. */
+  saveRoom?(isOn: boolean): void
+}

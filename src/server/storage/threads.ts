@@ -1,0 +1,44 @@
+/** Runs a build or a survey in a thread of its own. The thread ends with its job, so all its memory is returned. */
+import { Worker } from 'node:worker_threads'
+import type { BuildOptions } from '../../core/archive/build.ts'
+import type { Local } from '../../core/archive/keeper.ts'
+import type { SurveyOptions } from '../../core/archive/survey.ts'
+import type { ShelfPlan } from '../../platform/archive/shelf.ts'
+import type { Bases } from '../../platform/store/bases.ts'
+import type { Summary } from './summary.ts'
+
+/** Unless a job is urgent, it gets only the time that the server's own thread leaves. */
+type Planned = { plan: ShelfPlan; isUrgent: boolean }
+export type BuildJob = Planned & { type: 'build'; options: Omit<BuildOptions, 'previous' | 'windowPositions'> }
+export type SurveyJob = Planned & { type: 'survey'; options: Omit<SurveyOptions, 'previous'>; named: Set<string> }
+export type Job = BuildJob | SurveyJob
+
+export type Ended = { result: Local | Summary } | { error: string; damaged: string | null }
+
+/**
+ * The thread has ended when this settles. A damaged file is reported to `bases`, which has it repaired.
+ * @throws if the job fails, or the signal is aborted
+ */
+export async function runInThread(bases: Bases, job: BuildJob, signal: AbortSignal): Promise<Local>
+export async function runInThread(bases: Bases, job: SurveyJob, signal: AbortSignal): Promise<Summary>
+export async function runInThread(bases: Bases, job: Job, signal: AbortSignal): Promise<Local | Summary> {
+  signal.throwIfAborted()
+  // The process's own flags may load modules that are meant for its main thread.
+  const worker = new Worker(new URL('./worker.js', import.meta.url), { workerData: job, execArgv: [] })
+  const end = (): void => void worker.terminate()
+  signal.addEventListener('abort', end)
+  let ended = { error: 'its thread has ended early', damaged: null } as Ended
+  worker.once('message', (message: Ended) => {
+    ended = message
+    end()
+  })
+  worker.on('error', ({ message }: Error) => {
+    ended = { error: message, damaged: null }
+  })
+  await new Promise((resolve) => worker.once('exit', resolve))
+  signal.removeEventListener('abort', end)
+  signal.throwIfAborted()
+  if ('result' in ended) return ended.result
+  if (ended.damaged !== null && bases.archive.manifest === job.plan.previous) bases.suspect(ended.damaged)
+  throw new Error(ended.error)
+}

@@ -1,0 +1,107 @@
+/** Answers the requests about storage on the peer port. protocol/storage-tools.ts describes them. */
+import { randomUUID } from 'node:crypto'
+import { sha256Of } from '../../platform/disk/checked-json.ts'
+import type { Data, Request } from '../../protocol/envelope.ts'
+import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { checkId } from '../../protocol/names.ts'
+import { firstLine } from '../../protocol/service.ts'
+import type { BaseReply, StorageReport, StorageTools } from '../../protocol/storage-tools.ts'
+import { Refused } from '../accounts/ask.ts'
+import { answerErase, answerErasure } from './erase.ts'
+import { answerKeep } from './keep.ts'
+import { createPending } from './pending.ts'
+import { baseOf, reportStorage, type Surveyed } from './report.ts'
+import { type Asked, checkFields } from './requests.ts'
+import { catchUp, type Site } from './site.ts'
+import { storingOf, surveyFiles } from './surveys.ts'
+
+/** A survey for `storage` is repeated after this time, or after so many times as long as it took. */
+const SURVEY_AGAIN_MS = 3000
+const SURVEY_AGAIN_TIMES = 20
+const ID_LENGTH = 32
+
+const SWITCHED_OFF = refuse('bad_request', 'rules and erasures are switched off by a plug-in; the log says which name it has')
+
+export type StorageService = keyof StorageTools
+
+/** The function never rejects. */
+export function createTools(site: Site, stopped: AbortSignal): (request: Request) => Promise<Data | Refusal> {
+  const pending = createPending()
+  const answerStorage = createReporter(site, stopped)
+  const answer = async (service: StorageService, data: Data, asked: Asked): Promise<Data | Refusal> => {
+    try {
+      if (service === 'base') return answerBase(site)
+      if (service === 'storage') return await answerStorage(data)
+      if (site.app.forgetting === undefined) return SWITCHED_OFF
+      return await { keep: answerKeep, erase: answerErase, erasure: answerErasure }[service](site, data, asked)
+    } catch (error) {
+      if (error instanceof Refused) return error.refusal
+      return refuse('unavailable', `this server cannot read its files now: ${firstLine(error)}`)
+    }
+  }
+  return async (request) => {
+    const service = request.service as StorageService
+    const { id = request.id, timestamp: _, clock: __, ...data } = request.data
+    if (id !== null && checkId(id) !== null) return refuse('bad_request', `id is not valid: ${quote(id)}`)
+    const key = JSON.stringify([service, id, data], (_, value) => (typeof value === 'bigint' ? `${value}` : value))
+    // No client can guess the id of the event, and another request with the same id gets another one.
+    const ofEvent = id === null ? randomUUID() : sha256Of(Buffer.from(key)).slice(0, ID_LENGTH)
+    // Servers that repair or fetch their files must not wait for tools.
+    if (service === 'base' || data.brief === true) return answer(service, data, { id: ofEvent, signal: stopped })
+    return pending(key, (signal) => answer(service, data, { id: ofEvent, signal: AbortSignal.any([signal, stopped]) }))
+  }
+}
+
+function answerBase(site: Site): BaseReply | Refusal {
+  const base = baseOf(storingOf(site).bases)
+  if (base === null) return refuse('not_found', 'this server has no base, because no cut has been agreed')
+  return { ...base, cluster: site.engine.status().cluster! }
+}
+
+function createReporter(site: Site, stopped: AbortSignal): (data: Data) => Promise<StorageReport> {
+  let last: (Surveyed & { marks: Marks; againAt: number }) | null = null
+  let surveying: Promise<Surveyed> | null = null
+
+  type Marks = { position: number; cut: number; erasedAt: number }
+  const marksOf = (): Marks => {
+    const storing = storingOf(site)
+    const { cut = 0, erasedAt = 0 } = storing.bases.archive.manifest ?? {}
+    return { position: storing.position(), cut, erasedAt }
+  }
+  const survey = async (): Promise<Surveyed> => {
+    const [marks, time, from] = [marksOf(), site.context.time.agreed(), performance.now()]
+    const summary = await surveyFiles(site, {}, stopped)
+    const now = performance.now()
+    last = { summary, time, marks, againAt: now + Math.max(SURVEY_AGAIN_MS, SURVEY_AGAIN_TIMES * (now - from)) }
+    return last
+  }
+  const shared = (): Promise<Surveyed> => {
+    surveying ??= survey().finally(() => {
+      surveying = null
+    })
+    return surveying
+  }
+  const find = async (isFresh: boolean): Promise<Surveyed> => {
+    if (isFresh) {
+      // Without a quorum, the server says what it has.
+      await catchUp(site).catch(() => {})
+      await surveying?.catch(() => {})
+    }
+    const { position, cut, erasedAt } = marksOf()
+    // A survey from before an erasure may name its subject.
+    if (last?.marks.erasedAt !== erasedAt) {
+      await shared()
+      return find(false)
+    }
+    if (last.marks.position === position && last.marks.cut === cut) return last
+    if (isFresh) return shared()
+    if (performance.now() >= last.againAt) shared().catch(() => {})
+    return last
+  }
+  return async (data) => {
+    checkFields('storage', data, [], ['fresh', 'brief'])
+    const surveyed = data.brief === true ? null : await find(data.fresh === true)
+    const storing = storingOf(site)
+    return reportStorage(site, storing, surveyed, await storing.bases.free())
+  }
+}
