@@ -45,6 +45,8 @@ import { serve } from './served/serve.ts'
 import { listServed } from './served/services.ts'
 import { createServed, type ServedState } from './served/state.ts'
 import { captureState, restoreState, SNAPSHOT_FORMAT } from './snapshot.ts'
+import { eraseAccount } from './storage/account.ts'
+import { erasure } from './storage/erase.ts'
 import { STORAGE } from './storage/index.ts'
 
 export const SERVICES = [
@@ -74,6 +76,9 @@ export const SERVICES = [
   plays,
   top,
 ] as const
+
+/** The public ones of `STORAGE`. With their types here, the package needs no further files of declarations. */
+export const STORAGE_SERVICES = [erasure, eraseAccount] as const
 
 /** Other names of services, which clients of the course's protocol (◆) and of the older RabbitMQ project use. */
 export const ALIASES = {
@@ -178,7 +183,7 @@ const logsOf = (services: readonly Service<State>[]): string[] =>
  * changes its meaning. Servers with different versions are never in the same view, so the cluster can then not be
  * upgraded one server at a time.
  */
-export const RULES = 5
+export const RULES = 6
 
 const describeWriter = ({ name, log }: { name: string; log: string }): string => `${name} (${log}.jsonl)`
 

@@ -3,10 +3,9 @@
  * it costs nothing at run time.
  */
 import type { InputOf, Schema, Typed } from '../protocol/service.ts'
-import type { ALIASES, SERVICES } from './index.ts'
+import type { ALIASES, SERVICES, STORAGE_SERVICES } from './index.ts'
 import type { QUEUE_SERVICES } from './queues/index.ts'
 import type { listServed } from './served/services.ts'
-import type { STORAGE_SERVICES } from './storage/index.ts'
 
 type Flat<T> = { [K in keyof T]: T[K] }
 type TypesOf<S> =

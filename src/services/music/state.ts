@@ -68,7 +68,7 @@ export function findOwner(state: OwnedMusic, user: string): string {
 export class Playlists extends Map<string, Map<string, Playlist>> {
   readonly #old = new OldValues((user: string) => JSON.stringify(showLists(this.get(user) ?? new Map())))
 
-  /** For snapshots. It must be told before a user's playlists change. */
+  /** @internal For snapshots. It must be told before a user's playlists change. */
   get old(): OldValues<string> {
     return this.#old
   }
@@ -88,7 +88,7 @@ export class Profiles {
   readonly #profiles = new Texts()
   readonly #old = new OldValues((at: number) => `[${JSON.stringify(this.#users.at(at))},${this.#profiles.at(at)}]`)
 
-  /** For snapshots: the user and the fields at an index, as JSON. */
+  /** @internal For snapshots: the user and the fields at an index, as JSON. */
   get old(): OldValues<number> {
     return this.#old
   }

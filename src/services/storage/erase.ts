@@ -86,6 +86,6 @@ export const erasure = timedRead({
   read({ erasure: n }, { storage }: StorageState) {
     const data = statusOfErasure(storage, n)
     const why = `there is no erasure ${n}; the last ${STORAGE_LIMITS.receipts} receipts are kept`
-    return data === null ? { refusal: refuse('not_found', why) } : { data }
+    return data === null ? { refusal: refuse('not_found', why) } : { data: { ...data } }
   },
 })

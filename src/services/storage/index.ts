@@ -9,10 +9,8 @@ import { applyBuilt, applyClean, applyCut, cut } from './cuts.ts'
 import { applyErase, erase, erasure } from './erase.ts'
 import { applyKeep, keep } from './keep.ts'
 
-export const STORAGE_SERVICES = [erasure, eraseAccount] as const
-
 /** @internal */
-export const STORAGE = { name: 'rules and erasures', services: [...STORAGE_SERVICES, keep, erase, { ...cut, apply }] }
+export const STORAGE = { name: 'rules and erasures', services: [erasure, eraseAccount, keep, erase, { ...cut, apply }] }
 
 function apply(event: AppliedEvent, state: Forgetful): ErrorCode | null {
   const { n, origin, body, time } = event as PlacedEvent

@@ -73,6 +73,19 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
   'queue.retry': someJobs,
   'queue.drop': someJobs,
   'queue.delete': (random) => ({ queue: random.chance(0.1) ? queue(random) : 'none' }),
+  '(keep)': (random) => ({ channel: random.pick(NAMES), ms: random.between(1, 9) * 3_600_000 }),
+  '(erase)': (random, state) =>
+    random.pick([
+      { kind: 'message', message: openJob(random, state).n },
+      { kind: 'key', channel: random.pick(NAMES.slice(0, 2)), key: 'k' },
+      { kind: 'channel', channel: random.chance(0.1) ? name(random) : 'none' },
+      { kind: 'user', user: random.chance(0.3) ? name(random) : 'nobody' },
+    ]),
+  'account.erase': (random) => ({ user: random.pick(NAMES), token: 'checked' }),
+  '(cut)': (_, { storage: { cuts, open } }) => {
+    const terms = { after: 0, now: 1_700_000_000_000, ranks: [1], room: 1, piece: 1, eager: false }
+    return { op: 'cut', cut: cuts + 1, known: open.at(-1)?.n ?? 0, ...terms }
+  },
   '(load jobs)'(random, { queues }) {
     const name = queue(random)
     const { since = 0, loaded = 0 } = queues.byName.get(name) ?? {}

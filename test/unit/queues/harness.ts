@@ -17,7 +17,7 @@ export const START = 1_800_000_000_000
 export function createBench(sizes: Partial<Sizes> = {}) {
   const state = { ...(app.create() as State), queues: createQueues({ ...SIZES, ...sizes }) }
   const r = { app, state, window: createWindow(16), position: 0 }
-  const bench = { state, now: START, apply, call, lines: [] as string[] }
+  const bench = { state, now: START, apply, call, propose, cut, lines: [] as string[] }
 
   function apply(log: string, body: Data) {
     const n = r.position + 1
@@ -47,6 +47,22 @@ export function createBench(sizes: Partial<Sizes> = {}) {
     const reply = replyMaker(service)?.(r.position, checked.request, state) ?? service.success
     for (const { log, body } of made.followUps ?? []) apply(log, body)
     return reply
+  }
+
+  /** Proposes a cut that takes up all erasures. */
+  function propose() {
+    const { cuts, bases } = state.storage
+    const terms = { ranks: [1], known: r.position, room: 1, piece: 1, eager: true }
+    apply('cuts', { op: 'cut', now: bench.now, cut: cuts + 1, after: bases.at(-1)?.cut ?? 0, ...terms })
+    return { cut: cuts + 1, position: r.position }
+  }
+
+  /** Also agrees on it. */
+  function cut() {
+    const base = propose()
+    const erasures = state.storage.open.map(({ n }) => [n, 1])
+    apply('cuts', { op: 'built', now: bench.now, cut: base.cut, sha256: '', erasures })
+    return base
   }
   return bench
 }

@@ -6,11 +6,13 @@ import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
 import { createTokens } from '../../../src/platform/keys/tokens.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { STORE_HASH } from '../../../src/protocol/names.ts'
+import { createAuthoriser } from '../../../src/server/accounts/authorise.ts'
 import { createHashing } from '../../../src/server/accounts/hashing.ts'
 import { createLogin } from '../../../src/server/accounts/login.ts'
 import { createOutcomes } from '../../../src/server/clients/outcomes.ts'
 import { type Answer, answer, type ReplyTo } from '../../../src/server/clients/replies.ts'
 import { createChat } from '../../../src/services/chat/state.ts'
+import { createApplication } from '../../../src/services/index.ts'
 
 const clusterKey = new ClusterKey()
 const password = 'hush-hush one'
@@ -58,4 +60,32 @@ test('a full queue of hashes has room for the operator', async () => {
     for (let i = 0; i < 100; i++) hashing.matches('no hash', password, false).catch(() => {})
   }, /too many passwords/)
   assert.match(await hashing.hash(password, true), /argon2id/)
+})
+
+/** @returns the token with which the engine gets the request, or why it was refused */
+function eraseAna(hash: string | null, token: string, isLogKept = false): Promise<unknown> {
+  const app = createApplication()
+  const state = app.create()
+  state.users.add('ana')
+  if (hash !== null) state.passwords.set('ana', hash)
+  return new Promise((resolve) => {
+    const onRequests = (requests: ClientRequest[]): void => {
+      for (const { service, data, replyTo } of requests)
+        service === 'users' ? answer(replyTo as ReplyTo, { data: {} }) : resolve(data.token)
+    }
+    const engine = { state: () => state, isCurrent: () => true, onRequests }
+    const request = { service: 'account.erase', data: { user: 'ana', token } }
+    const complete = () => resolve(JSON.stringify(batch.answers[0]))
+    const batch = { requests: [request], answers: [null], missing: 1, complete }
+    const authoriser = createAuthoriser({ clusterKey, audit() {} } as never, app as never, engine as never, isLogKept)
+    authoriser.onRequests([{ ...request, replyTo: { batch, index: 0 } } as never])
+  })
+}
+
+test('account.erase reaches the engine with a token only if that was checked, and never on RabbitMQ', async () => {
+  const valid = createTokens(clusterKey).make('ana', 'hash', Date.now() + 3_600_000)
+  assert.equal(await eraseAna('hash', valid), valid)
+  assert.equal(await eraseAna(null, valid), null)
+  assert.match(String(await eraseAna('later hash', valid)), /unauthorised/)
+  assert.match(String(await eraseAna('hash', valid, true)), /bad_request.*RabbitMQ, which keeps everything/)
 })

@@ -11,6 +11,7 @@ import { LIMITS } from '../../../src/protocol/limits.ts'
 import { createMethods } from '../../../src/rpc/methods.ts'
 import { createApplication, RULES } from '../../../src/services/index.ts'
 import { SIZES } from '../../../src/services/queues/snapshot.ts'
+import { stateBytes } from '../../../src/services/snapshot.ts'
 import { createBench } from '../queues/harness.ts'
 
 const app = createApplication()
@@ -24,14 +25,16 @@ test('the decisions of the services match the digests recorded for RULES', () =>
     window: WINDOW_POSITIONS,
     requests: digest(requests()),
     effects: digest(effects()),
+    erasures: digest(erasures()),
   }
   const known = {
-    version: 5,
+    version: 6,
     idLength: 64,
     pluginEventBytes: 131_072,
     window: 1_000_000,
-    requests: 'd0775f62654ab5ad',
+    requests: '6d2e38b2d0576b52',
     effects: '51dd030515c06833',
+    erasures: '96b3f802e1e0b8f9',
   }
   assert.deepEqual(rules, known, 'the rules have changed: raise RULES in src/services/index.ts, and note them here')
 })
@@ -83,7 +86,7 @@ function effects(): unknown {
   apply('profiles', { user: 'ana', about: 'x', city: 'y', genre: 'samba' })
   apply('profiles', { user: 'ana', about: null, city: 'z' })
   for (const name of ['resize', 'resize', 'Resize']) apply('services', { name, summary: '', schema: null })
-  logs.add('queues')
+  logs.add('queues').add('cuts')
   outcomes.push(queues())
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
@@ -113,4 +116,19 @@ function queues(): unknown {
     bench.now += 1100 * (i % 9)
   }
   return [SIZES, LIMITS.leaseBytes, taken, bench.call('queues', {})]
+}
+
+/** The state after rules, erasures and a cut. All servers must make the same snapshot of it. */
+function erasures(): unknown {
+  const { call, cut, state } = createBench({ ready: 4, tail: 3 })
+  for (const user of ['ana', 'Zoé']) call('login', { user })
+  for (const queue of ['a', 'b']) call('queue.set', { queue, keep_ms: 3_600_000 })
+  const add = (i: number) =>
+    call('enqueue', { channel: i % 5 ? 'a' : 'b', payload: i, key: `k${i % 7}`, dedupe: `${i}` })
+  const jobs = Array.from({ length: 20 }, (_, i) => add(i).n)
+  call('(keep)', { default: true, bytes: 1000 })
+  for (const subject of [{ message: jobs[2] }, { key: 'k4', channel: 'a' }, { channel: 'b' }, { user: 'Zoé' }])
+    call('(erase)', { kind: Object.keys(subject)[0], ...subject })
+  cut()
+  return stateBytes(state).toString('hex')
 }

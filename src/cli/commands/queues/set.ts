@@ -5,6 +5,7 @@ import { LIMITS } from '../../../protocol/limits.ts'
 import { secondsBetween, wholeBetween } from '../../cluster/numbers.ts'
 import { request } from '../../cluster/session.ts'
 import { JSON_OPTION, print, printJson } from '../../terminal/output.ts'
+import { readAge } from '../storage/amounts.ts'
 
 type Options = {
   channel?: string
@@ -15,6 +16,7 @@ type Options = {
   serial?: boolean
   limit?: number
   paused?: boolean
+  keep?: string
   json?: true
 }
 
@@ -25,6 +27,7 @@ Examples:
   ./compasso queue set emails
   ./compasso queue set emails --attempts 5 --lease 120
   ./compasso queue set emails --paused
+  ./compasso queue set thumbnails --keep 7d
   ./compasso queue set archive --channel sensors --serial
 `
 
@@ -54,14 +57,16 @@ export function addSet(queue: Command): void {
     .option('--no-serial', 'run jobs with different keys at the same time')
     .option('--paused', 'give workers no jobs')
     .option('--no-paused', 'give them jobs again')
+    .option('--keep <age>', 'how long a channel that this command makes keeps its messages, such as 7d')
     .option(...JSON_OPTION)
     .addHelpText('after', HELP)
-    .action(async (name: string, { lease, backoff, json, ...settings }: Options) => {
+    .action(async (name: string, { lease, backoff, keep, json, ...settings }: Options) => {
       const reply = await request('queue.set', {
         queue: name,
         ...settings,
         lease_ms: asMs(lease),
         backoff_ms: asMs(backoff),
+        keep_ms: keep === undefined ? undefined : readAge(keep),
       })
       if (json === true) printJson(reply)
       else print(`queue ${escapeControls(name)} is set`)

@@ -1,0 +1,66 @@
+/** A user erases that user, on a cluster that logs no texts. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, before, test } from 'node:test'
+import { type Client, connect } from '../../../src/client/client.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+
+const password = 'hush-hush one'
+const patient = { deadlineMs: 60_000 }
+let cluster: Cluster
+let client: Client
+
+before(async () => {
+  cluster = await startCluster({ servers: 3, bots: 0, env: { LOG_TEXTS: '0' } })
+  client = connect({ broker: cluster.config.brokerUrls })
+})
+after(async () => {
+  await client.close(0)
+  await cluster.stop()
+})
+
+const logIn = async (user: string) => (await client.call('login', { user, password }, patient)).token!
+const registry = (): string => readFileSync(join(cluster.dataDir, 'server-1', 'registry.json'), 'utf8')
+
+test("only the user's own token erases, and a name without a password cannot be erased", async () => {
+  await client.call('login', { user: 'open' }, patient)
+  const [token] = [await logIn('ana'), await logIn('rui')]
+  const requests = [{ user: 'rui' }, { user: 'rui', token }, { user: 'open', token }, { user: 'nobody', token }]
+  for (const request of requests)
+    await assert.rejects(client.call('account.erase', request, patient), { code: 'unauthorised' })
+  assert.deepEqual((await client.call('users', {}, patient)).users, ['ana', 'open', 'rui'])
+})
+
+test('an erased user is gone with all jobs, a retry gets the same answer, and the token has ended', async () => {
+  const [user, queue] = ['quokka', 'mail']
+  const token = await logIn(user)
+  await client.call('queue.set', { queue }, patient)
+  const add = async (more: object) =>
+    (await client.call('enqueue', { channel: queue, payload: 'secret', user, token, ...more }, patient)).n
+  const leased = await add({})
+  const { lease } = await client.call('queue.take', { queue, wait_ms: 20_000 }, patient)
+  await add({ delay_ms: 3_600_000 })
+  await client.call('publish', { user, token, channel: queue, message: 'secret' }, patient)
+  const kept = await add({ user: 'open', payload: 'kept' })
+  await waitFor(() => registry().includes(user), 'the user to be in the registry')
+
+  const erase = () => client.call('account.erase', { user, token }, { ...patient, id: 'erase-once' })
+  const { erasure } = await erase()
+  assert.equal((await erase()).erasure, erasure)
+  assert.equal((await client.call('erasure', { erasure }, patient)).kind, 'user')
+  const finish = client.call('queue.finish', { queue, lease: lease!, done: [{ n: leased, result: 'secret' }] }, patient)
+  await assert.rejects(finish, { code: 'lease_lost' })
+  const taken = await waitFor(async () => {
+    const { jobs } = await client.call('queue.take', { queue, max: 9, wait_ms: 1000 }, patient)
+    return jobs.length > 0 && jobs.map(({ n }) => n)
+  }, 'the job of the other user')
+  assert.deepEqual(taken, [kept])
+  await waitFor(async () => (await client.call('queues', {}, patient)).queues[0]!.dropped === 3, 'the sweep')
+  await waitFor(() => !registry().includes(user), 'the user to leave the registry')
+  assert.ok(cluster.records().some(({ msg, channel }) => msg === 'said' && channel === queue))
+  assert.doesNotMatch(JSON.stringify(cluster.records()), /secret/)
+
+  await waitFor(() => logIn(user).catch(() => false), 'the name to be free')
+  await assert.rejects(client.call('account.erase', { user, token }, patient), { code: 'unauthorised' })
+})

@@ -1,0 +1,96 @@
+/** Which jobs a server drops because of their lines, and which it must not. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Manifest } from '../../../src/core/archive/manifest.ts'
+import type { Data } from '../../../src/protocol/envelope.ts'
+import { createCompletion, type Files, MissingLines } from '../../../src/server/queues/completion.ts'
+import { createSweeper } from '../../../src/server/queues/sweeper.ts'
+import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { waitFor } from '../../support/wait.ts'
+import { createBench } from './harness.ts'
+
+function setUp() {
+  const bench = createBench()
+  const { call, state, lines } = bench
+  call('queue.set', { queue: 'q' })
+  const disk = { has: new Set<number>(), base: { cut: 0, position: 0 } }
+  const files: Files = {
+    manifest: () => ({ ...disk.base, files: {} }) as Manifest,
+    readable(log) {
+      const bytes = Buffer.from([...disk.has].map((n) => `{"n":${n},${lines[n - 1]!.slice(1)}`).join(''))
+      return { log, length: bytes.length, read: async (start, end) => bytes.subarray(start, end) }
+    },
+    query: () => assert.fail(),
+  }
+  const completion = createCompletion(files, state)
+  const errors: Error[] = []
+  const sweeper = createSweeper({
+    state,
+    position: () => lines.length,
+    canWrite: () => true,
+    erasedAmong: (jobs) => completion.erasedAmong(jobs, lines.length),
+    ask: async (service, data) => assert.equal(call(service, data).status, 'OK'),
+    onError: (error) => errors.push(error),
+  })
+  const add = (user: string, more: Data = {}): number => {
+    const { n } = call('enqueue', { channel: 'q', user, payload: user, ...more })
+    disk.has.add(n)
+    return n
+  }
+  const open = (): number[] => [...state.queues.byName.get('q')!.jobs.keys()]
+  const until = (isDone: () => boolean) =>
+    waitFor(() => {
+      sweeper.look()
+      return isDone()
+    }, 'the sweep')
+  const take = (max: number) => call('queue.take', { queue: 'q', max })
+  return { ...bench, disk, completion, sweeper, errors, add, open, until, take }
+}
+
+test("an erased user's jobs are dropped wherever they are, and no result is written before that", async () => {
+  const { call, add, take, open, until, state } = setUp()
+  const [dead, leased, other] = [add('eva'), add('eva'), add('ana')]
+  call('queue.finish', { queue: 'q', lease: take(1).lease, failed: [{ n: dead, error: 'no', final: true }] })
+  const leases = new Map([leased, other].map((n) => [n, take(1).lease]))
+  const finish = (n: number) => call('queue.finish', { queue: 'q', lease: leases.get(n), done: [{ n, result: 1 }] })
+  add('eva', { delay_ms: 60_000 })
+  call('(erase)', { kind: 'user', user: 'eva' })
+  assert.deepEqual([finish(leased).code, finish(other).code], ['unavailable', 'unavailable'])
+  await until(() => open().length === 1)
+  state.queues = readQueues(Buffer.concat(showQueues(state.queues)))
+  assert.equal(finish(other).code, 'unavailable', 'a rebase may have brought other jobs')
+  await until(() => state.queues.swept > 0)
+  assert.deepEqual([finish(leased).code, finish(other).status], ['lease_lost', 'OK'])
+})
+
+test('a take leaves out erased jobs, and has no lease if none is left', async () => {
+  const { call, add, take, completion, lines } = setUp()
+  const [first, second, third] = [add('eva'), add('ana'), add('eva')]
+  call('(erase)', { kind: 'user', user: 'eva' })
+  const erased: number[] = []
+  const next = (max: number) => completion.take(take(max), lines.length, (jobs) => erased.push(...jobs))
+  assert.deepEqual(
+    ((await next(2)).jobs as Data[]).map(({ n }) => n),
+    [second],
+  )
+  const { lease, jobs } = await next(1)
+  assert.deepEqual([lease, jobs, erased], [null, [], [first, third]])
+})
+
+test('a missing line counts as erased only before the own base of a cluster that has erased', async () => {
+  const { call, add, disk, cut, completion, state, lines, until, errors, open } = setUp()
+  const [gone, kept] = [add('eva'), add('ana')]
+  disk.has.delete(gone)
+  disk.base = cut()
+  await assert.rejects(completion.erasedAmong([gone], lines.length), MissingLines)
+  call('(erase)', { kind: 'user', user: 'eva' })
+  disk.base = cut()
+  state.storage.lingering = []
+  const unwritten = add('ana')
+  disk.has.delete(unwritten)
+  await until(() => open().length === 2)
+  call('(erase)', { kind: 'user', user: 'rui' })
+  await until(() => errors.length > 0)
+  assert.ok(errors[0] instanceof MissingLines)
+  assert.deepEqual(open(), [kept, unwritten])
+})
