@@ -133,7 +133,7 @@ export async function startServer({
   let guard: Guard | null = null
   const files = {
     file: createFileService(readable, complain),
-    ...createInspection(readable),
+    ...createInspection(readable, () => tools.kept?.() ?? null),
     changes: changes.list,
     look: (limitMs: number) => guard?.look(limitMs),
   }
@@ -178,8 +178,8 @@ export async function startServer({
     onFailure: (error) => fatal(`${directory}: ${error.message}; the content of the disk is uncertain`),
     onFull: () => space.full(),
     changes,
-    guard(opened) {
-      guard = guardFiles(disk, opened, createRepairSource(context, otherServers))
+    guard(opened, archive) {
+      guard = guardFiles(disk, opened, createRepairSource(context, otherServers), archive)
       return guard
     },
   }

@@ -2,7 +2,9 @@
  * What a server does for queues beside its core: it completes answers from its files, loads backlogs, parks long polls
  * in the brokers and wakes them. The rules are in services/queues.
  */
+
 import type { ClientRequest, Outcome } from '../../core/types.ts'
+import { readAgainIfMoved } from '../../platform/files/moved.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { Park } from '../../protocol/park.ts'
@@ -63,7 +65,7 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
   const lookups = createLookups<(upTo: number) => Promise<Data>>(async (complete, upTo) => {
     // The lines of the current step are written first.
     await Promise.resolve()
-    return complete(upTo)
+    return readAgainIfMoved(() => complete(upTo))
   })
   const onError = (error: Error): void => {
     if (!(error instanceof MissingLines)) complainOfDamage(complain, error)
