@@ -152,7 +152,7 @@ test('a position that is missing after the base is still a gap', async (t) => {
 test('the export leaves out lines at or below a floor that are still in a piece', async (t) => {
   const [data, history] = [temporaryFolder(t), started()]
   history.event('keep', { channel: 'sensors', bytes: 5000 })
-  const [[, floor] = ['', 0]] = history.cut({ eager: false }).files.publications!.floors
+  const [[, floor] = ['', 0]] = history.cut({ eager: false, piece: 1 << 20 }).files.publications!.floors
   save(history, data)
   const stored = history.stored('publications')
   const kept = stored.filter((n) => n > floor || history.all[n - 1]!.body.channel === 'chat')
