@@ -6,7 +6,7 @@
 import { closeSync, fdatasync, fstatSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import type { Manifest, Piece } from '../../core/archive/manifest.ts'
+import { archivedOf, type Manifest, type Piece } from '../../core/archive/manifest.ts'
 import { quote } from '../../protocol/errors.ts'
 import { isLogName } from '../../protocol/names.ts'
 import type { Query } from '../../protocol/service.ts'
@@ -14,9 +14,10 @@ import { isFull } from '../disk/full.ts'
 import type { WriterOptions } from '../journal/writer.ts'
 import { type FileIndex, type IndexOptions, openIndex } from './index/file-index.ts'
 import type { Readable } from './lines.ts'
-import { MovedError } from './moved.ts'
+import { MovedError, readAgainIfMoved } from './moved.ts'
 import { type Page, queryLines } from './query.ts'
 import { BlockSums, type FileState, type Sums } from './sums.ts'
+import { joinFiles, type Whole } from './whole.ts'
 
 /** The lines that were written after the part which `after` covers. `room` is how many more bytes are kept. */
 export type Recent = { after: Sums; lines: Uint8Array[]; room: number }
@@ -234,16 +235,29 @@ export class PublicFiles {
   }
 
   /**
-   * Reads a page of a public file.
+   * Reads a page of a log.
    * @param upTo the last position that the page may contain
+   * @param open gives the log's lines, again after each switch
    * @returns the page and the position up to which it is complete. While the disk is full, the file may lack lines;
    * then `stale` is true and the position is null.
    * @throws {DamageError} if the file is damaged there
    */
-  async query(query: Query, upTo: number): Promise<Page & { position: number | null; stale: boolean }> {
+  async query(
+    query: Query,
+    upTo: number,
+    open = (log: string) => this.whole(log),
+  ): Promise<Page & { position: number | null; stale: boolean }> {
     const stale = this.isBehind(query.log)
-    const page = await queryLines(this.find(query.log), query, upTo)
+    const page = await readAgainIfMoved(() => queryLines(open(query.log), query, upTo))
     return { ...page, position: stale ? null : upTo, stale }
+  }
+
+  /** A log's pieces and its live file; null if it has never had a line. Its reads may throw a `MovedError`. */
+  whole(log: string): Whole | null {
+    const { manifest } = this.archive
+    const live = this.find(log)
+    if (manifest === null || !Object.hasOwn(manifest.files, log)) return live
+    return joinFiles(log, archivedOf(manifest, log), this.archive.pieces(log), live)
   }
 
   /** A live file at its current length; null if it does not exist. Its reads may throw a `MovedError`. */

@@ -178,6 +178,11 @@ export class Store {
     return { to: copied.to, files: copied.files }
   }
 
+  /** For readers. */
+  get files(): Pick<PublicFiles, 'archive' | 'whole' | 'query'> {
+    return this.#files
+  }
+
   query(query: Query, upTo: number): ReturnType<PublicFiles['query']> {
     return this.#files.query(query, upTo)
   }

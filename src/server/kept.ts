@@ -1,0 +1,39 @@
+/** What readers may see of a server's files: nothing that has expired (K7), and nothing that is erased (K8). */
+import type { Manifest } from '../core/archive/manifest.ts'
+import type { PublicFiles } from '../platform/files/files.ts'
+import type { Whole } from '../platform/files/whole.ts'
+import { hiddenBy } from '../protocol/erasure.ts'
+import type { Application, Query } from '../protocol/service.ts'
+import type { Storage, StorageState } from '../protocol/storage.ts'
+
+export type Kept = {
+  /** That of this server's own base. */
+  manifest(): Manifest | null
+  /** Its reads may throw a `MovedError`. */
+  readable(log: string): Whole | null
+  query(query: Query, upTo: number): ReturnType<PublicFiles['query']>
+  /** The position of the newest erasure; 0 if there is none. What was read before it may be gone. */
+  erasedAt(): number
+}
+
+export function createKept(
+  files: Pick<PublicFiles, 'archive' | 'whole' | 'query'>,
+  state: StorageState,
+  { pluginLogs = [] }: Application,
+): Kept {
+  // Files and erasures are taken in the same tick, because a switch changes both.
+  const readable = (log: string): Whole | null => {
+    const file = files.whole(log)
+    const hidden = pluginLogs.includes(log) ? null : hiddenBy(state.storage)
+    if (file === null || hidden === null) return file
+    return { ...file, isErased: (n, fields) => hidden(log, n, fields) !== undefined }
+  }
+  return {
+    readable,
+    manifest: () => files.archive.manifest,
+    query: (query, upTo) => files.query(query, upTo, readable),
+    erasedAt: () => newestErasure(state.storage),
+  }
+}
+
+const newestErasure = ({ open, receipts }: Storage): number => Math.max(0, ...[...open, ...receipts].map(({ n }) => n))
