@@ -15,6 +15,8 @@ type View = { view: number; members: Rank[]; quorum: number }
 type Change = Record<'left_out' | 'stopped' | 'joined', Rank[]> & { back: Numbers<'rank' | 'away_ms' | 'copied'>[] }
 /** The server that writes the record, and another one. */
 type Pair = { rank: Rank; other: Rank }
+/** `bytes` are those that the files keep of the lines up to the cut. */
+type Switched = Numbers<'rank' | 'cut' | 'position' | 'bytes' | 'ms'>
 export type Chat = { user: unknown; channel?: unknown; to?: unknown; text?: unknown }
 export type BrokerCounts = Numbers<'requests' | 'replies' | 'redispatched' | 'refused'>
 /** Why the cluster does not answer the console. */
@@ -58,6 +60,12 @@ export type LogFields = {
   said: Chat & { id: unknown; event_clock: number }
   'said more': { messages: number }
   'the disk has room again': { directory: string; freeBytes: number }
+  'began an erasure': { erasure: number; kind: string }
+  'built a cut': Numbers<'cut' | 'position' | 'ms'>
+  'fetched a cut': Numbers<'cut' | 'position' | 'bytes' | 'ms'>
+  'switched to a cut': Switched
+  'rebased on a cut': Switched & { from: number }
+  'clean after an erasure': { rank: Rank; cut: number }
   'new coordinator': { coordinator: Rank; term: number }
   round: Round
   'round: clocks that are more than 10 s away are thrown out': Round

@@ -2,7 +2,7 @@
  * The requests about storage that a server answers on its peer port, and their replies. They need the cluster's key.
  * Times are in ms since 1970. `askStorage` in platform/net/ask-storage.ts gives each request an id and waits for it.
  */
-import type { Rank } from './replica.ts'
+import type { Cluster, Rank } from './replica.ts'
 import type { Rule, RuledFile, Subject } from './storage.ts'
 
 export type EngineName = 'builtin' | 'etcd' | 'rabbitmq'
@@ -101,8 +101,8 @@ export type StorageReport = {
 export type KeepTarget = { channel: string } | { default: true } | { file: RuledFile }
 
 /**
- * `ms` and `bytes` are 0 for no limit, and one of them may be left out. With `unset`, the rule is removed, and a channel
- * follows the default again. With `preview`, nothing changes. Refused with `not_found` if there is no such channel.
+ * `ms` and `bytes` are 0 for no limit, and one of them may be left out. With `unset`, the rule is removed, and a
+ * channel follows the default again. With `preview`, nothing changes. An unknown channel is refused with `not_found`.
  */
 export type KeepRequest = KeepTarget & (Partial<Rule> | { unset: true }) & { preview?: boolean }
 
@@ -134,8 +134,8 @@ export type ErasureRequest = { erasure: number }
 
 export type ErasureReply = ErasureReport & Coverage
 
-/** Refused with `not_found` if the server has no base. `file` gives the files of `archive/` for `{name, from, to}`. */
-export type BaseReply = BaseReport
+/** Refused with `not_found` if the server has no base. `file` gives a file of `archive/` if `log` is its name. */
+export type BaseReply = BaseReport & { cluster: Cluster }
 
 /** Requests and replies by service. With `preview`, the replies are those of `StoragePreviews`. */
 export type StorageTools = {

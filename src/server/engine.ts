@@ -13,6 +13,7 @@ import type { Peers } from './peers/peers.ts'
 import type { Receivers } from './peers/receive.ts'
 import type { Tools } from './peers/tools.ts'
 import type { PeerLink } from './ref/asking.ts'
+import type { Storing } from './storage/storing.ts'
 
 /** The parts that every server has before its engine starts. */
 export type ServerParts = Pick<RoleContext, 'config' | 'setHealth' | 'fatal'> & {
@@ -28,6 +29,8 @@ export type ServerParts = Pick<RoleContext, 'config' | 'setHealth' | 'fatal'> & 
   intake: Intake
   /** Moves the Lamport clock into an engine's state, so that the process and its core count together. */
   keepClockIn(holder: { clock: number }): void
+  /** Call this after each step of the core. It lets storage/ look whether a cut needs anything. */
+  wakeStorage(): void
 }
 
 /** A running engine. The optional methods are for engines whose servers exchange messages. */
@@ -35,6 +38,8 @@ export type Engine = Required<Tools> &
   Partial<Receivers> & {
     /** Null while the directory is being loaded. */
     state(): ChatState | null
+    /** The same object for as long as the directory is open; null while it is being loaded. */
+    storing(): Storing | null
     /** Whether a request that arrives now may be checked against `state`, without a read before. */
     isCurrent(): boolean
     /** @returns a function that says whether every current server that can write has the state that this one has now */

@@ -10,6 +10,7 @@ export function serverReadings(tools: Tools, logs: readonly string[]): Readings 
   return {
     state: { [state]: 1 },
     position: state === 'loading' ? undefined : position,
+    // Once the engine runs, storage/report.ts adds the archive.
     files_bytes: sumOf([...logs, SKIPPED].map((log) => tools.readable(log)?.length ?? 0)),
     fsync_seconds: fsyncTimes,
     coordinator: clock?.coordinator ?? undefined,

@@ -44,6 +44,7 @@ import { connectLink } from './ref/asking.ts'
 import { createMending, createRepairSource, readServers, type Server } from './ref/mending.ts'
 import { findPlace } from './ref/rank.ts'
 import { keepRegistry } from './registry.ts'
+import { type ServerStorage, startStorage } from './storage/storage.ts'
 import { createTime } from './time.ts'
 
 const TO_LOG = 'to move the cluster to this log, stop it and run compasso new-log'
@@ -87,6 +88,7 @@ export async function startServer({
   // Messages may arrive before the engine runs. Until then, they are ignored.
   let engine: Engine | null = null
   let authorise: Authoriser | null = null
+  let storage: ServerStorage | null = null
 
   // ref decides this server's rank, and with it the directory.
   const ref = connectLink(context, {
@@ -136,6 +138,7 @@ export async function startServer({
     ...createInspection(readable, () => tools.kept?.() ?? null),
     changes: changes.list,
     look: (limitMs: number) => guard?.look(limitMs),
+    storage: () => storage,
   }
   const peers = await createPeers(context, {
     url: listenUrl(config.peerPort),
@@ -198,6 +201,7 @@ export async function startServer({
     publisher,
     intake,
     keepClockIn,
+    wakeStorage: () => storage?.wake(),
   }
   const running = await startEngine(context, parts).catch(async (error) => {
     await lock.release()
@@ -207,7 +211,9 @@ export async function startServer({
   authorise = createAuthoriser(context, app, running, config.logAddress?.kind === 'amqp')
   tools = running
   const registry = keepRegistry({ directory, state: () => running.state(), isFull: () => space.isFull, complain })
+  storage = startStorage({ context, config, app, rank, space, engine: running, registry, others: otherServers })
   onStop(async () => {
+    await storage?.stop()
     await running.stop()
     await registry.close()
     space.stop()

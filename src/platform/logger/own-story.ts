@@ -2,7 +2,7 @@
  * The sentences about the routine work of one process. They are shown if the process has a log of its own, as in a
  * container. The common log of `npm start` leaves them out.
  */
-import { byMessage, count, cut, listed, more, saying, servers, type Told } from './phrases.ts'
+import { byMessage, count, cut, listed, megabytes, more, saying, seconds, servers, type Told } from './phrases.ts'
 
 /** Counts are summed up for this long, ms. */
 const SUM_MS = 15_000
@@ -45,6 +45,8 @@ export class OwnStory {
     'waiting for ref': ({ ref }) => `waiting for an answer from ref at ${ref}`,
     'installed view': ({ view, members, origin }) => `view ${view} has ${servers(members)}${as(origin)}`,
     'view without this server': ({ view }) => `view ${view} does not have this server, which catches up to join`,
+    'built a cut': ({ cut, position, ms }) => `built cut ${cut} at position ${position} in ${seconds(ms)}`,
+    'fetched a cut': ({ cut, bytes, ms }) => `fetched ${megabytes(bytes)} of cut ${cut} in ${seconds(ms)}`,
     'new coordinator': ({ coordinator }) => {
       if (coordinator === this.#coordinator) return []
       this.#coordinator = coordinator

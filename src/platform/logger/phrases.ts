@@ -36,6 +36,7 @@ export function escapeControls(text: string): string {
 export const isList = (value: unknown): value is number[] => Array.isArray(value) && value.length > 0
 export const are = (ranks: readonly number[]): string => (ranks.length === 1 ? 'is' : 'are')
 export const seconds = (ms: number): string => `${(Math.abs(ms) / 1000).toFixed(1)} s`
+export const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`
 
 export const count = (number: unknown, what: string, plural = `${what}s`): string =>
   `${Number(number).toLocaleString('en')} ${number === 1 ? what : plural}`

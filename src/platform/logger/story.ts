@@ -17,6 +17,7 @@ import {
   escapeControls,
   isList,
   listed,
+  megabytes,
   more,
   saying,
   seconds,
@@ -72,6 +73,8 @@ export class Story {
   #isUnanswered = false
   /** What the first server has said about a missing ref. The others would say the same. */
   #aboutRef: string | null = null
+  /** The last cut that was told. Each server switches to it. */
+  #cut = 0
   #events = 0
   #toldAt = Number.NEGATIVE_INFINITY
 
@@ -152,6 +155,16 @@ export class Story {
     said: (record, columns) => (this.#isNew(record.id) ? tellMessage(record, columns) : []),
     'said more': ({ messages }) => `… and ${more(messages)}`,
     replicated: (record, _, who) => this.#tellReplicated(record, String(who)),
+    'began an erasure': ({ erasure, kind }) =>
+      `erasure ${erasure} has begun: no read returns the lines of that ${kind}`,
+    'switched to a cut': ({ cut, position, bytes }) => {
+      if (cut <= this.#cut) return []
+      this.#cut = cut
+      return `cut ${cut} is agreed: the files keep ${megabytes(bytes)} up to position ${position}`
+    },
+    'rebased on a cut': ({ rank, cut, position }) =>
+      `server ${rank} was too far behind, and goes on from cut ${cut} at position ${position}`,
+    'clean after an erasure': ({ rank, cut }) => `server ${rank} has no trace left of what cut ${cut} has erased`,
     heartbeats: tellHeartbeats,
     round: tellClocks,
     'round: clocks that are more than 10 s away are thrown out': tellClocks,

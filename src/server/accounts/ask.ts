@@ -25,7 +25,7 @@ export async function ask(
   service: string,
   data: Data,
   id: string = randomUUID(),
-): Promise<void> {
+): Promise<Data> {
   const answered = await new Promise<Answer>((resolve) => {
     const batch: Batch = {
       requests: [{ service, id, data, clock: cause.clock, wrong: null }],
@@ -42,8 +42,9 @@ export async function ask(
   })
   if ('refusal' in answered) throw new Refused(answered.refusal)
   if (answered.stale === true) throw new Refused(UNCERTAIN)
+  return 'data' in answered ? answered.data : {}
 }
 
 /** Waits until the state has everything that came before a request. Any read does that. @throws {Refused} */
-export const catchUp = (engine: Engine, cause: ClientRequest): Promise<void> =>
+export const catchUp = (engine: Engine, cause: ClientRequest): Promise<unknown> =>
   ask(engine, cause, 'users', { limit: 1 })

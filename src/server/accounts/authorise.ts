@@ -78,7 +78,7 @@ export function createAuthoriser(
   }
 
   /** Decides again when the state is up to date, because a refusal is final (A5). */
-  const decideLater = async (request: ClientRequest, caughtUp: Promise<void>): Promise<void> => {
+  const decideLater = async (request: ClientRequest, caughtUp: Promise<unknown>): Promise<void> => {
     const replyTo = request.replyTo as ReplyTo
     // The engine cannot give back a message of which it has only a part.
     replyTo.batch.handBack = null
@@ -108,7 +108,7 @@ export function createAuthoriser(
   const onRequests = (requests: readonly ClientRequest[]): void => {
     const state = engine.isCurrent() ? engine.state() : null
     const passed: ClientRequest[] = []
-    let caughtUp: Promise<void> | undefined
+    let caughtUp: Promise<unknown> | undefined
     for (const request of requests) {
       // If the state is too old, all requests from the first that needs it wait, and so keep their order.
       const isBehindWaiting = state === null && caughtUp !== undefined

@@ -30,6 +30,8 @@ export type EffectsOptions = {
   stop(why: string): void
   /** Sends a heartbeat to ref soon. */
   report(): void
+  /** Called when a switch, a rebase or a purge is durable. */
+  onSwitched(): void
   /** Called after each step, when the replica's state may have changed. */
   stepDone(): void
 }
@@ -83,10 +85,17 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
         trace.ordered(replica.clock, effect)
         return null
       case 'checkpoint':
-        store.checkpoint(effect, replica.position, () => post({ type: 'checkpointed', commitId: effect.commitId }))
+        store.checkpoint(effect, replica.position, () => {
+          post({ type: 'checkpointed', commitId: effect.commitId })
+          if (effect.switches || effect.purges) options.onSwitched()
+        })
         return null
       case 'rebase':
-        return { type: 'rebased', base: null }
+        store.rebase(replica.cluster, (base) => {
+          post({ type: 'rebased', base })
+          options.onSwitched()
+        })
+        return null
       case 'reply':
         outcomes.reply(effect, replica.position)
         return null

@@ -1,5 +1,6 @@
 /** Starts the built-in engine, whose servers replicate among themselves. */
 
+import { trackReplication } from '../../core/archive/switch.ts'
 import { createReplica, hear, step } from '../../core/replica.ts'
 import type { ClientRequest, Effect, Input, RawRequest } from '../../core/types.ts'
 import { pauseOf } from '../../core/writes/acks.ts'
@@ -19,6 +20,7 @@ import { createEffects } from './effects.ts'
 import { createMembership } from './membership.ts'
 import { conditionOf, readingsOf, statusOf } from './status.ts'
 import { stopServer } from './stop.ts'
+import { createStoring } from './storing.ts'
 import { createTimekeeping } from './timekeeping.ts'
 
 /** The interval of ticks while the other servers' clocks are being read. */
@@ -53,6 +55,7 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
     },
   )
   const mark = createMark(directory, name)
+  const { storing, onDone } = createStoring(replica, store, post)
   const effects = createEffects(context, {
     replica,
     store,
@@ -63,11 +66,13 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
     onRequests: (requests) => steps.request(requests),
     report: () => membership.report(),
     stop: fatal,
+    onSwitched: onDone,
     stepDone() {
       mark(replica.cluster)
       clocks.update()
       readiness.update(replica.now)
       ticker.update()
+      parts.wakeStorage()
     },
   })
   const steps = createSteps<Input, Effect, ClientRequest | RawRequest>(
@@ -91,11 +96,9 @@ export async function startBuiltinEngine(context: ServerContext, parts: ServerPa
     readable: (log) => store.readable(log),
     kept: () => createKept(store.files, replica.state as State, app),
     state: () => replica.state as ChatState,
+    storing: () => storing,
     isCurrent: () => replica.own !== null,
-    trackReplication() {
-      const { position } = replica
-      return () => replica.active && [...replica.peers.values()].every(({ ordered }) => ordered >= position)
-    },
+    trackReplication: () => trackReplication(replica),
     onRequests: steps.request,
     onRaw: (request) => steps.request([request]),
     onRef: membership.take,

@@ -83,6 +83,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
       else logger.warn('this server has lost the log, and takes no requests until it follows it again')
     }
     readiness.update(performance.now())
+    parts.wakeStorage()
   }
   // No rounds correct this server's clock, so it has to notice by itself that the machine has slept.
   everySecond(() => followWall(context.time.clock, performance.now(), Date.now()))
@@ -163,6 +164,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
       return file?.sums.readable(fileName, file.handle.fd) ?? session?.readable(fileName) ?? null
     },
     kept: () => session?.kept() ?? null,
+    storing: () => null,
     state: () => (session?.follower.state ?? null) as ChatState | null,
     isCurrent: () => session !== null && performance.now() - session.follower.currentAt < LEASE_MS,
     trackReplication() {

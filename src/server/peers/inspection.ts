@@ -7,12 +7,10 @@ import { type Data, isMap } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Kept } from '../kept.ts'
-import type { FileService } from './tools.ts'
+import { type FileService, LOADING } from './tools.ts'
 
 /** The maximum number of reads at the same time. `file` has its own limit, so the console cannot hold up a repair. */
 const MAX_READS = 8
-
-const LOADING = refuse('unavailable', 'this server is still loading its files; ask another one')
 
 /**
  * @param readable finds the readable part of a live file; null if there is none

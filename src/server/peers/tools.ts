@@ -8,6 +8,7 @@ import { decodeRequest, encode } from '../../protocol/codec.ts'
 import { type Data, errorReply, type Request, readBody, replyEnvelope } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { RefStatus, ServerStatus } from '../../protocol/status.ts'
+import type { BaseReport } from '../../protocol/storage-tools.ts'
 import type { ServerContext } from '../context.ts'
 import type { Kept } from '../kept.ts'
 import type { ClusterTime } from '../time.ts'
@@ -28,7 +29,20 @@ type FileServices = Record<'file' | 'line' | 'lines' | 'checksums', FileService>
   changes(): FileChange[]
   /** Checks the public files now; see `Guard`. */
   look(limitMs: number): Promise<void> | undefined
+  /** Null until the engine runs. */
+  storage(): StorageTools | null
 }
+
+export type StorageTools = {
+  /** Answers one of the requests of protocol/storage-tools.ts. Never rejects. */
+  answer(request: Request): Promise<Data | Refusal>
+  base(): BaseReport | null
+}
+
+const ABOUT_STORAGE = ['base', 'erase', 'erasure', 'keep', 'storage']
+const OTHERS = ['checksums', 'clock', 'election', 'file', 'line', 'lines', 'list', 'roster', 'status']
+
+export const LOADING = refuse('unavailable', 'this server is still loading its files; ask another one')
 
 /** How long `status` with `look` waits for the check of the files. */
 const LOOK_MS = 500
@@ -69,28 +83,32 @@ function stamped(answered: Data | Refusal, context: ServerContext): Data {
 
 /** Finds the answer to one request. The reply to a batch must fit into one frame, so it has no bytes of files. */
 async function answer(
-  { service, data }: Request,
+  request: Request,
   tools: Tools,
   files: FileServices,
   batch: boolean,
   time: ClusterTime,
 ): Promise<Data | Refusal> {
+  const { service, data } = request
   if (service === 'status') {
     if (data.look === true && !batch) await files.look(LOOK_MS)
-    return { ...tools.status(), changes: files.changes() }
+    const base = files.storage()?.base()
+    return { ...tools.status(), ...(base && { base }), changes: files.changes() }
   }
   if (service === 'roster' || service === 'list') {
     const roster = tools.roster?.()
-    if (roster === undefined) return refuse('unavailable', 'this server is still loading its files; ask another one')
+    if (roster === undefined) return LOADING
     return service === 'list' ? { list: roster.servers } : roster
   }
   if (service === 'file' || service === 'line' || service === 'lines' || service === 'checksums')
     return batch ? refuse('bad_request', `${service} must not be in a batch`) : files[service](data)
+  if (ABOUT_STORAGE.includes(service))
+    return batch
+      ? refuse('bad_request', `${service} must not be in a batch`)
+      : (files.storage()?.answer(request) ?? LOADING)
   // The services `clock` and `election` of the course's protocol, for servers in other languages.
   if (service === 'clock') return { time: time.now() }
   if (service === 'election') return { election: 'OK' }
-  return refuse(
-    'unknown_service',
-    `unknown service ${quote(service)}; there are checksums, clock, election, file, line, lines, list, roster, status`,
-  )
+  const known = [...ABOUT_STORAGE, ...OTHERS].sort().join(', ')
+  return refuse('unknown_service', `unknown service ${quote(service)}; there are ${known}`)
 }

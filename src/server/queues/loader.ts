@@ -16,7 +16,7 @@ export type LoaderOptions = {
   position(): number
   canWrite(): boolean
   /** Makes a request to this server's engine. @throws {Refused} */
-  ask(service: string, data: Record<string, unknown>): Promise<void>
+  ask(service: string, data: Record<string, unknown>): Promise<unknown>
   onError(error: Error): void
 }
 

@@ -19,7 +19,7 @@ export type SweeperOptions = {
   /** Those of the jobs whose lines are erased. @throws if a line is missing for another reason */
   erasedAmong(jobs: readonly number[]): Promise<number[]>
   /** Makes a request to this server's engine. @throws {Refused} */
-  ask(service: string, data: Record<string, unknown>): Promise<void>
+  ask(service: string, data: Record<string, unknown>): Promise<unknown>
   onError(error: Error): void
 }
 

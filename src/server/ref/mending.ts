@@ -5,8 +5,9 @@
 import type { RepairSource } from '../../platform/store/mend.ts'
 import type { Others, Standing } from '../../platform/store/store.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
-import { type Endpoint, type Instance, isEndpoint, type Rank, type Report } from '../../protocol/replica.ts'
+import { type Endpoint, type Instance, isCount, isEndpoint, type Rank, type Report } from '../../protocol/replica.ts'
 import type { ServerStatus } from '../../protocol/status.ts'
+import type { BaseReply } from '../../protocol/storage-tools.ts'
 import type { ServerContext } from '../context.ts'
 import type { Tools } from '../peers/tools.ts'
 import { connectLink, type PeerLink } from './asking.ts'
@@ -118,25 +119,41 @@ export function readServers(listed: readonly unknown[], own: Instance): Server[]
 
 export type Server = { instance: Instance; name: string; endpoint: Endpoint }
 
-export const connectForFiles = (context: ServerContext, { peer }: Endpoint): PeerLink =>
-  connectLink(context, { url: peer, identity: `${context.instance}-files`, peer: 'server' })
+/** @param purpose of two connections with the same purpose, the other server closes the older one */
+export const connectForFiles = (context: ServerContext, { peer }: Endpoint, purpose = 'files'): PeerLink =>
+  connectLink(context, { url: peer, identity: `${context.instance}-${purpose}`, peer: 'server' })
+
+export type FileSource = Required<RepairSource> & {
+  /** The bases of the servers that answer now; null for each that has none. */
+  bases(): Promise<(BaseReply | null)[]>
+  close(): void
+}
+
+const isBase = ({ cut, position, sha256 }: Data): boolean =>
+  isCount(cut) && isCount(position) && typeof sha256 === 'string'
 
 /**
  * Gets bytes of public files from the other servers. It asks one after the other, and stays with the one that answers.
  */
-export function createRepairSource(context: ServerContext, servers: () => Server[]): RepairSource & { close(): void } {
+export function createRepairSource(context: ServerContext, servers: () => Server[], purpose?: string): FileSource {
   const links = new Map<Instance, PeerLink>()
   const turns = new Map<string, number>()
   let name = ''
   const linkTo = ({ instance, endpoint }: Server): PeerLink => {
     let link = links.get(instance)
     if (link === undefined) {
-      link = connectForFiles(context, endpoint)
+      link = connectForFiles(context, endpoint, purpose)
       links.set(instance, link)
     }
     return link
   }
+  const bases = async (): Promise<(BaseReply | null)[]> => {
+    const answers = await Promise.all(servers().map((server) => linkTo(server).ask('base', {}, ANSWER_MS)))
+    return answers.filter((answer) => answer !== null).map((answer) => (isBase(answer) ? (answer as BaseReply) : null))
+  }
   return {
+    bases,
+    cuts: async () => (await bases()).map((base) => base?.cut ?? 0),
     get name() {
       return name
     },

@@ -124,13 +124,15 @@ async function search(site: Site, sent: Subject, signal: AbortSignal): Promise<F
 
 function respelt(state: State, subject: Subject): Subject {
   if (subject.kind === 'message') return subject
-  if (subject.kind === 'user') return { ...subject, user: state.users.find(subject.user) ?? findUser(subject.user, state) }
+  if (subject.kind === 'user')
+    return { ...subject, user: state.users.find(subject.user) ?? findUser(subject.user, state) }
   return { ...subject, channel: state.channels.find(subject.channel) ?? subject.channel }
 }
 
 function describeMissing({ channels }: State, subject: Subject): string {
   if (subject.kind === 'message') return `there is no message at position ${subject.message}`
   if (subject.kind === 'user') return `there is no user ${quote(subject.user)}, and no line has that name`
-  if (subject.kind === 'channel' || !channels.has(subject.channel)) return `there is no channel ${quote(subject.channel)}`
+  if (subject.kind === 'channel' || !channels.has(subject.channel))
+    return `there is no channel ${quote(subject.channel)}`
   return `no message of the channel ${quote(subject.channel)} has the key ${quote(subject.key)}`
 }

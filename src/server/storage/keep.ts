@@ -22,8 +22,11 @@ export async function answerKeep(site: Site, data: Data, { id, signal }: Asked):
   const target = respelt(state, sent)
   const { rules } = state.storage
   const before =
-    ('channel' in target ? rules.channels.get(target.channel) : 'file' in target ? rules.files[target.file] : rules.default) ??
-    null
+    ('channel' in target
+      ? rules.channels.get(target.channel)
+      : 'file' in target
+        ? rules.files[target.file]
+        : rules.default) ?? null
   if (data.preview !== true) {
     signal.throwIfAborted()
     await request(site, keep.name, { ...target, ...(rule ?? { unset: true }) }, id)

@@ -10,6 +10,7 @@ import {
   type Sight,
   type Task,
 } from '../../core/archive/keeper.ts'
+import { isRetriable } from '../../protocol/errors.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { hasLimits } from '../../protocol/storage.ts'
 import { Refused } from '../accounts/ask.ts'
@@ -63,7 +64,7 @@ export function startKeeping(site: Site): Keeping {
       result = await runTask(site, storing, task, signal)
     } catch (error) {
       // An event is refused during a view change, or while no quorum is there. Other lines tell of that.
-      const isExpected = signal.aborted || error instanceof Refused
+      const isExpected = signal.aborted || (error instanceof Refused && isRetriable(error.refusal.code))
       if (!isExpected) context.complain(`${FAILED[task.type]}; trying again`, { why: firstLine(error) })
     }
     endTask(keeper, performance.now(), result)
@@ -73,7 +74,10 @@ export function startKeeping(site: Site): Keeping {
 
   const look = async (): Promise<void> => {
     // If the directory is gone, the watch on the disk's space ends the server.
-    const free = await engine.storing()?.bases.free().catch(() => undefined)
+    const free = await engine
+      .storing()
+      ?.bases.free()
+      .catch(() => undefined)
     isLooking = false
     const storing = engine.storing()
     if (running !== null && (storing !== kept!.storing || isObsolete(kept!.keeper, storing.state.storage)))

@@ -6,6 +6,7 @@ import type { Config } from '../../platform/config/config.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import type { Readings } from '../../platform/metrics/measure.ts'
 import type { Bases } from '../../platform/store/bases.ts'
+import type { Rank } from '../../protocol/replica.ts'
 import { type Erasure, type Receipt, type RuledFile, ruleOf, type Storage } from '../../protocol/storage.ts'
 import {
   type BaseReport,
@@ -41,9 +42,9 @@ export function reportErasure(found: Erasure | Receipt): ErasureReport {
     state: cut === null ? 'hidden' : waiting.length > 0 ? 'cleaning' : 'complete',
     cut,
     lines,
-    clean: clean.map(([rank, time]) => ({ rank, time })),
-    waiting: [...waiting],
-    forgotten: [...forgotten],
+    clean: clean.map(([rank, time]) => ({ rank: rank as Rank, time })),
+    waiting: [...waiting] as Rank[],
+    forgotten: [...forgotten] as Rank[],
   }
 }
 
@@ -131,8 +132,8 @@ export function reportStorage(site: Site, storing: Storing, surveyed: Surveyed |
       cut: pending.cut,
       position: pending.n,
       time: pending.now,
-      ranks: pending.ranks,
-      built: pending.built.map((one) => one.rank).sort((a, b) => a - b),
+      ranks: pending.ranks as Rank[],
+      built: pending.built.map((one) => one.rank as Rank).sort((a, b) => a - b),
     },
     erasures: [...unfinished(storage), ...complete].sort((a, b) => b.n - a.n).map(reportErasure),
   }

@@ -11,6 +11,9 @@ import { erase } from '../../services/storage/erase.ts'
 import { keep } from '../../services/storage/keep.ts'
 import { Refused } from '../accounts/ask.ts'
 
+/** The id for the request's event, and a signal that nobody waits for the answer any more. */
+export type Asked = { id: string; signal: AbortSignal }
+
 export const wrong = (description: string): Refused => new Refused(refuse('bad_request', description))
 
 /** @throws {Refused} if there is another field, or if a flag is neither true nor false */

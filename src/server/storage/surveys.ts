@@ -1,15 +1,13 @@
 /** Reads the files for the tools, in a thread: what is there, or what a rule or an erasure would remove. */
 import { ownLogs } from '../../core/archive/build.ts'
-import { refuse } from '../../protocol/errors.ts'
 import { createStorage, type Erasure, hasLimits, type Rules } from '../../protocol/storage.ts'
 import { holdsOf } from '../../services/queues/holds.ts'
 import { Refused } from '../accounts/ask.ts'
+import { LOADING } from '../peers/tools.ts'
 import type { Site } from './site.ts'
 import type { Storing } from './storing.ts'
 import type { Summary } from './summary.ts'
 import { runInThread } from './threads.ts'
-
-export const LOADING = refuse('unavailable', 'this server is still loading its files; ask another one')
 
 /** @throws {Refused} */
 export function storingOf({ engine }: Site): Storing {
@@ -21,7 +19,7 @@ export function storingOf({ engine }: Site): Storing {
 export type Question = { rules?: Rules; erasures?: Erasure[] }
 
 /** @throws if the files cannot be read, or the signal is aborted */
-export function surveyFiles(site: Site, question: Question, signal: AbortSignal): Promise<Summary> {
+export function surveyFiles(site: Site, question: Question, signal?: AbortSignal): Promise<Summary> {
   const { rules = createStorage().rules, erasures = [] } = question
   return site.turns.survey(async (interrupted) => {
     const storing = storingOf(site)
@@ -38,6 +36,6 @@ export function surveyFiles(site: Site, question: Question, signal: AbortSignal)
     }
     const named = new Set([...storage.rules.channels.keys(), ...queues.channels.keys()])
     const job = { type: 'survey', plan: bases.planSurvey(), options, named, isUrgent: false } as const
-    return runInThread(bases, job, AbortSignal.any([signal, interrupted]))
+    return runInThread(bases, job, signal === undefined ? interrupted : AbortSignal.any([signal, interrupted]))
   })
 }

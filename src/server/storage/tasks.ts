@@ -36,14 +36,23 @@ export async function runTask(site: Site, storing: Storing, task: Task, signal: 
   }
 }
 
-async function build(site: Site, storing: Storing, { cut, position }: Of<'build'>, signal: AbortSignal): Promise<Local> {
+async function build(
+  site: Site,
+  storing: Storing,
+  { cut, position }: Of<'build'>,
+  signal: AbortSignal,
+): Promise<Local> {
   const { bases, state } = storing
   const from = performance.now()
   const { base, grown } = bases.sight
   const isUrgent = site.space.isFull || state.storage.misses > 0 || (base !== null && grown > BACKLOG_BYTES)
   try {
     const options = { cut, position, own: ownLogs(site.app) }
-    const built = await runInThread(bases, { type: 'build', plan: await bases.planBuild(cut), options, isUrgent }, signal)
+    const built = await runInThread(
+      bases,
+      { type: 'build', plan: await bases.planBuild(cut), options, isUrgent },
+      signal,
+    )
     site.context.logger.tell('info', 'built a cut', { cut, position, ms: Math.round(performance.now() - from) })
     return built
   } catch (error) {

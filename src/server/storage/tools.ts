@@ -2,14 +2,14 @@
 import { randomUUID } from 'node:crypto'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import type { Data, Request } from '../../protocol/envelope.ts'
-import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { checkId } from '../../protocol/names.ts'
 import { firstLine } from '../../protocol/service.ts'
 import type { BaseReply, StorageReport, StorageTools } from '../../protocol/storage-tools.ts'
 import { Refused } from '../accounts/ask.ts'
 import { answerErase, answerErasure } from './erase.ts'
 import { answerKeep } from './keep.ts'
-import { createPending } from './pending.ts'
+import { createPending, type Work } from './pending.ts'
 import { baseOf, reportStorage, type Surveyed } from './report.ts'
 import { type Asked, checkFields } from './requests.ts'
 import { catchUp, type Site } from './site.ts'
@@ -20,14 +20,17 @@ const SURVEY_AGAIN_MS = 3000
 const SURVEY_AGAIN_TIMES = 20
 const ID_LENGTH = 32
 
-const SWITCHED_OFF = refuse('bad_request', 'rules and erasures are switched off by a plug-in; the log says which name it has')
+const SWITCHED_OFF = refuse(
+  'bad_request',
+  'rules and erasures are switched off, because a plug-in has one of their names',
+)
 
-export type StorageService = keyof StorageTools
+type StorageService = keyof StorageTools
 
 /** The function never rejects. */
-export function createTools(site: Site, stopped: AbortSignal): (request: Request) => Promise<Data | Refusal> {
+export function createTools(site: Site): (request: Request) => Promise<Data | Refusal> {
   const pending = createPending()
-  const answerStorage = createReporter(site, stopped)
+  const answerStorage = createReporter(site)
   const answer = async (service: StorageService, data: Data, asked: Asked): Promise<Data | Refusal> => {
     try {
       if (service === 'base') return answerBase(site)
@@ -42,13 +45,14 @@ export function createTools(site: Site, stopped: AbortSignal): (request: Request
   return async (request) => {
     const service = request.service as StorageService
     const { id = request.id, timestamp: _, clock: __, ...data } = request.data
-    if (id !== null && checkId(id) !== null) return refuse('bad_request', `id is not valid: ${quote(id)}`)
+    const refusal = id === null ? null : checkId(id)
+    if (refusal !== null) return refusal
     const key = JSON.stringify([service, id, data], (_, value) => (typeof value === 'bigint' ? `${value}` : value))
     // No client can guess the id of the event, and another request with the same id gets another one.
-    const ofEvent = id === null ? randomUUID() : sha256Of(Buffer.from(key)).slice(0, ID_LENGTH)
-    // Servers that repair or fetch their files must not wait for tools.
-    if (service === 'base' || data.brief === true) return answer(service, data, { id: ofEvent, signal: stopped })
-    return pending(key, (signal) => answer(service, data, { id: ofEvent, signal: AbortSignal.any([signal, stopped]) }))
+    const ofEvent = id === null ? randomUUID() : sha256Of(key).slice(0, ID_LENGTH)
+    const work: Work = (signal) => answer(service, data, { id: ofEvent, signal })
+    // These read no file. Servers that repair or fetch their files must not wait for tools.
+    return service === 'base' || data.brief === true ? work(new AbortController().signal) : pending(key, work)
   }
 }
 
@@ -58,7 +62,7 @@ function answerBase(site: Site): BaseReply | Refusal {
   return { ...base, cluster: site.engine.status().cluster! }
 }
 
-function createReporter(site: Site, stopped: AbortSignal): (data: Data) => Promise<StorageReport> {
+function createReporter(site: Site): (data: Data) => Promise<StorageReport> {
   let last: (Surveyed & { marks: Marks; againAt: number }) | null = null
   let surveying: Promise<Surveyed> | null = null
 
@@ -70,7 +74,7 @@ function createReporter(site: Site, stopped: AbortSignal): (data: Data) => Promi
   }
   const survey = async (): Promise<Surveyed> => {
     const [marks, time, from] = [marksOf(), site.context.time.agreed(), performance.now()]
-    const summary = await surveyFiles(site, {}, stopped)
+    const summary = await surveyFiles(site, {})
     const now = performance.now()
     last = { summary, time, marks, againAt: now + Math.max(SURVEY_AGAIN_MS, SURVEY_AGAIN_TIMES * (now - from)) }
     return last
