@@ -1,6 +1,7 @@
 /**
  * `npm run sim -- --seeds 1000` runs seeds on all cores. `--from S` begins at seed S, `--hours H` stops after that time,
- * `--profile P` sets the weather, `--queues` gives every seed queues, and `--first` stops at the first failure.
+ * `--profile P` sets the weather, `--queues` gives every seed queues, `--cuts` gives it rules and erasures, and
+ * `--first` stops at the first failure.
  *
  * `--seed S` replays one seed and prints what led to its failure, if it fails. `--trace FILE` writes all of its events: for
  * the console's Lab if the name ends in `.json`, otherwise for ShiViz.
@@ -8,6 +9,7 @@
 import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { type RunOptions, runSeed } from './cluster/cluster.ts'
+import { CUT_CASES } from './cuts/plan.ts'
 import { QUEUE_CASES } from './queues/plan.ts'
 import { createRandom } from './random.ts'
 import { type Result, runOne, runSeeds } from './run.ts'
@@ -16,7 +18,7 @@ import { FAULT_KINDS } from './weather/faults.ts'
 import { drawWeather, isProfile, PROFILE_NAMES } from './weather/weather.ts'
 
 const USAGE =
-  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--profile P] [--queues] [--first] | --seed S [--profile P] [--queues] [--trace FILE]'
+  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--profile P] [--queues] [--cuts] [--first] | --seed S [--profile P] [--queues] [--cuts] [--trace FILE]'
 /** After this many seeds, every kind of fault must have happened. */
 const ENOUGH_SEEDS = 1000
 const TRACE_LINES = 80
@@ -34,15 +36,16 @@ async function main(): Promise<number> {
       profile: text,
       trace: text,
       queues: { type: 'boolean' },
+      cuts: { type: 'boolean' },
       first: { type: 'boolean' },
     },
   })
-  const { profile, queues } = values
+  const { profile, queues, cuts } = values
   if (profile !== undefined && !isProfile(profile))
     throw new Error(
-      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches" and ", queues" appended`,
+      `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches", ", queues" and ", cuts" appended`,
     )
-  if (values.seed !== undefined) return replay(whole(values.seed, 0), { profile, queues }, values.trace)
+  if (values.seed !== undefined) return replay(whole(values.seed, 0), { profile, queues, cuts }, values.trace)
   if (values.trace !== undefined) throw new Error('--trace needs --seed: it writes the events of one seed')
   const hours = values.hours === undefined ? Number.POSITIVE_INFINITY : positive(values.hours)
   const seeds = whole(values.seeds, hours === Number.POSITIVE_INFINITY ? 100 : Number.MAX_SAFE_INTEGER)
@@ -53,6 +56,7 @@ async function main(): Promise<number> {
     seeds,
     profile,
     queues,
+    cuts,
     limitMs: hours * HOUR_MS,
     stopAtFailure,
     ...jobs,
@@ -94,13 +98,14 @@ function writeTrace(seed: number, options: RunOptions, file: string): void {
 }
 
 /** The seed's weather, as JSON. */
-function describeWeather(seed: number, { profile, queues }: RunOptions): string {
-  const { slowLinks, ...weather } = drawWeather(seed, createRandom(seed), profile, queues)
+function describeWeather(seed: number, options: RunOptions): string {
+  const { slowLinks, ...weather } = drawWeather(seed, createRandom(seed), options.profile, options)
   return `weather ${JSON.stringify({ ...weather, slowLinks: [...slowLinks] })}`
 }
 
 async function many(plan: Parameters<typeof runSeeds>[0]): Promise<number> {
-  const faults = new Map<string, number>([...FAULT_KINDS, ...QUEUE_CASES].map((kind) => [kind, 0]))
+  const kinds = [...FAULT_KINDS, ...QUEUE_CASES, ...(plan.cuts ? CUT_CASES : [])]
+  const faults = new Map<string, number>(kinds.map((kind) => [kind, 0]))
   const sum = { seeds: 0, failed: 0, virtualMs: 0, positions: 0, acknowledged: 0, slowest: 0 }
   const begun = performance.now()
   await runSeeds(plan, (result) => {

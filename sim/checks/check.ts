@@ -11,7 +11,8 @@
  */
 import { type ParsedLine, parseLine, spans, textOf } from '../../src/core/records/lines.ts'
 import { type Origin, readOrigin } from '../../src/protocol/replica.ts'
-import { append, contents, createFile, durable, type SimFile } from '../cluster/file.ts'
+import { liveFiles } from '../cluster/disk.ts'
+import { append, contents, createFile, durable, linesBetween, type SimFile } from '../cluster/file.ts'
 import type { Check } from '../cluster/types.ts'
 import { notDurable } from './durable.ts'
 import { addedTooMuch, type Kept, keptOf, overgrown } from './memory.ts'
@@ -25,6 +26,9 @@ const LOOK_EVERY = 32
 export function createCheck(note: (text: string) => void): Check {
   const truth = new Map<string, SimFile>()
   const lines = new Map<number, ParsedLine>()
+  /** Where each line is in its file of `truth`. */
+  const places = new Map<number, [log: string, start: number, end: number]>()
+  const offsets = new Map<string, number>()
   /** The positions of each origin's events, by seq − 1. */
   const positions = new Map<Origin, number[]>()
   const asked = new Set<string>()
@@ -58,6 +62,7 @@ export function createCheck(note: (text: string) => void): Check {
       }
       if (lines.has(line.n)) fail(`position ${line.n} is in two lines (${lines.get(line.n)!.id}, ${line.id})`)
       lines.set(line.n, line)
+      places.set(line.n, [log, truthOf(log).length + start, truthOf(log).length + end])
       if (!positions.has(line.origin)) positions.set(line.origin, [])
       positions.get(line.origin)![line.seq - 1] = line.n
       if (!asked.has(line.id)) fail(`${log} ${line.n}: no client requested ${line.id}`)
@@ -65,7 +70,15 @@ export function createCheck(note: (text: string) => void): Check {
     if (whole !== bytes.length) fail(`${log}: a write does not end with a line`)
   }
 
-  const written: Check['written'] = (rank, log, at, bytes) => {
+  /** How many bytes of a log's history come before a live file. */
+  const offsetOf = (log: string, { from }: SimFile): number => {
+    if (from === 0) return 0
+    const key = `${log} ${from}`
+    if (!offsets.has(key)) offsets.set(key, linesBetween(contents(truthOf(log)), 0, from).length)
+    return offsets.get(key)!
+  }
+  const copied: Check['copied'] = (rank, log, file) => compare(rank, log, offsetOf(log, file), contents(file))
+  const compare = (rank: number, log: string, at: number, bytes: Uint8Array): void => {
     const file = truthOf(log)
     const known = contents(file)
     const overlap = Math.min(known.length - at, bytes.length)
@@ -87,14 +100,14 @@ export function createCheck(note: (text: string) => void): Check {
     failures,
     lines,
     fail,
-    bytesOf({ n, log }) {
-      const bytes = contents(truthOf(log))
-      const start = bytes.lastIndexOf(`{"n":${n},"clock":`)
-      return bytes.subarray(start, bytes.indexOf(10, start) + 1)
+    bytesOf({ n }) {
+      const [log, start, end] = places.get(n)!
+      return truthOf(log).buffer.subarray(start, end)
     },
     asked: (id) => asked.add(id),
     complained: (rank, text) => fail(`server ${rank} logs an error: ${text}`),
-    written,
+    written: (rank, log, file, bytes) => compare(rank, log, offsetOf(log, file) + file.length, bytes),
+    copied,
     stepped(rank, replica, effects) {
       const { instance, clock } = replica
       if (clock < (clocks.get(instance) ?? 0)) fail(`server ${rank}: its Lamport clock went back to ${clock}`)
@@ -111,7 +124,7 @@ export function createCheck(note: (text: string) => void): Check {
     stopped(rank, disk, power) {
       for (const [log, file] of disk.files) {
         if (power) lengths.delete(`${rank} ${log}`)
-        else lengths.set(`${rank} ${log}`, file.length)
+        else lengths.set(`${rank} ${log}`, offsetOf(log, file) + file.length)
       }
     },
     /** A kill never makes a file shorter. A power cut may, but whole lines without a gap remain. */
@@ -119,10 +132,10 @@ export function createCheck(note: (text: string) => void): Check {
       if (suspect) views.spoiled(rank)
       for (const [log, file] of disk.files) {
         // Recovery may have added lines that the process was killed before writing.
-        written(rank, log, 0, contents(file))
+        copied(rank, log, file)
         const before = lengths.get(`${rank} ${log}`) ?? 0
-        if (!suspect && file.length < before)
-          fail(`server ${rank}: a kill made ${log} shorter (${before} → ${file.length})`)
+        const length = offsetOf(log, file) + file.length
+        if (!suspect && length < before) fail(`server ${rank}: a kill made ${log} shorter (${before} → ${length})`)
       }
     },
     /** Damage to durable bytes must never be mistaken for a write that a power cut tore. */
@@ -132,7 +145,9 @@ export function createCheck(note: (text: string) => void): Check {
           fail(`server ${rank} starts from a damaged ${part} as if it were whole (${spoiled})`)
     },
     /** The bytes that server.json lists must be durable: repair relies on them, and the older journal files are deleted next. */
-    stated(rank, { saved, files }) {
+    stated(rank, disk) {
+      const { saved } = disk
+      const files = liveFiles(disk)
       for (const [log, { length }] of saved?.files ?? []) {
         const there = durable(files.get(log)!)
         if (there < length)

@@ -42,9 +42,15 @@ export function checkWhole(cluster: Cluster): void {
   }
 }
 
-/** A state of the services as text: equal states give equal text. */
+/**
+ * A state of the services as text: equal states give equal text. What a server still knows of an erasure that a cut has
+ * taken up depends on its own base, and is left out.
+ */
 export const showState = (state: unknown): string =>
-  JSON.stringify(state, (_, value) => (value instanceof Map || value instanceof Set ? [...value] : value))
+  JSON.stringify(state, function (this: { upTo?: number }, key, value) {
+    if (key === 'lingering' || (key === 'subject' && this.upTo)) return undefined
+    return value instanceof Map || value instanceof Set ? [...value] : value
+  })
 
 function partsOf({ replica, disk }: SimServer): Record<string, string> {
   const { state, digest, window } = replica!
@@ -54,6 +60,8 @@ function partsOf({ replica, disk }: SimServer): Record<string, string> {
   parts.window = known.map((slot) => `${slot} ${window.hi[slot]} ${window.lo[slot]} ${window.outcome[slot]}`).join('\n')
   for (const [log, file] of [...disk.files].sort(([a], [b]) => (a < b ? -1 : 1)))
     if (file.length > 0) parts[`${log}.jsonl`] = hash(contents(file))
+  for (const [name, file] of disk.archive) parts[name] = hash(contents(file))
+  parts.archive = [...disk.archive.keys()].sort().join()
   return parts
 }
 

@@ -6,6 +6,7 @@ import { countCopies } from '../checks/copies.ts'
 import { checkNoDuel, newestView } from '../checks/duels.ts'
 import { checkOperations } from '../checks/operations.ts'
 import { checkWhole, describe, isWhole } from '../checks/whole.ts'
+import { startCuts } from '../cuts/cuts.ts'
 import { type QueueRun, startQueues } from '../queues/queues.ts'
 import { createRandom } from '../random.ts'
 import { createRecorder } from '../recorder.ts'
@@ -59,6 +60,8 @@ export type RunOptions = {
   profile?: string | undefined
   /** Gives the seed queues, whatever its profile. */
   queues?: boolean | undefined
+  /** Gives the seed rules and erasures, whatever its profile. */
+  cuts?: boolean | undefined
   /** How long the faults last, virtual ms, instead of the profile's own value. */
   rage?: number
   /** Keep the whole trace. */
@@ -69,7 +72,7 @@ export type RunOptions = {
 
 export function runSeed(seed: number, options: RunOptions = {}): Outcome {
   const random = createRandom(seed)
-  const weather = drawWeather(seed, random, options.profile, options.queues)
+  const weather = drawWeather(seed, random, options.profile, options)
   if (options.rage !== undefined) weather.rage = options.rage
   const world = createWorld(createSchedule(), random, weather, options.trace ?? false)
   const cluster = createCluster(world, seed)
@@ -112,6 +115,7 @@ function createCluster(world: World, seed: number): Whole {
     world,
     clients,
     queues: null,
+    cuts: null,
     servers: Array.from({ length: count }, (_, i) => createServer(world, (i + 1) as Rank, i < weather.servers)),
     check: createCheck((text) => note(world, 'check', text)),
     ref: createRef(world, weather.servers, get),
@@ -119,7 +123,8 @@ function createCluster(world: World, seed: number): Whole {
       const recordArrival = world.recorder?.sent('broker', identity, undefined)
       world.schedule.after(world.random.between(1, world.weather.delay), () => {
         recordArrival?.()
-        if (!cluster.queues?.receive(identity, body)) clients.receive(identity, body)
+        if (!cluster.queues?.receive(identity, body) && !cluster.cuts?.receive(identity, body))
+          clients.receive(identity, body)
       })
     }),
     proxy: createProxy(world),
@@ -148,6 +153,7 @@ function createServer({ random, weather }: World, rank: Rank, wanted: boolean): 
     inbox: [],
     readRaw: null,
     desk: null,
+    keeper: null,
     unanswered: 0,
     late: null,
     fuse: null,
@@ -168,6 +174,8 @@ function play(cluster: Whole): number {
   clients.start(weather.clients)
   const queues = weather.queues === null ? null : startQueues(cluster)
   cluster.queues = queues
+  const cuts = weather.cuts === null ? null : startCuts(cluster)
+  cluster.cuts = cuts
   const scaled =
     weather.scaling > 0
       ? scale(
@@ -187,7 +195,7 @@ function play(cluster: Whole): number {
     schedule.runUntil(now)
     // A late copy of a request still causes work, even if the request was answered long ago.
     const isBusy = clients.busy > 0 || world.underway > 0 || cluster.broker.unanswered > 0
-    if (isBusy || !scaled() || !isWhole(cluster) || queues?.isOver() === false) continue
+    if (isBusy || !scaled() || !isWhole(cluster) || queues?.isOver() === false || cuts?.isOver() === false) continue
     schedule.runUntil(now + REST_MS)
     checkWhole(cluster)
     // Servers that are added and taken away need views of their own.
@@ -199,6 +207,7 @@ function play(cluster: Whole): number {
     cluster.times.checkEvents(check.lines)
     check.finish()
     queues?.finish()
+    cuts?.finish()
     checkOperations(
       clients.operations,
       check.lines,
@@ -210,7 +219,8 @@ function play(cluster: Whole): number {
     countCopies(world, check.lines)
     return now - weather.rage
   }
-  if (check.failures.length === 0)
-    check.fail(`not whole ${CALM_MS} ms after the faults stopped: ${describe(cluster)}${queues?.describe() ?? ''}`)
+  if (check.failures.length > 0) return -1
+  const open = (queues?.describe() ?? '') + (cuts?.describe() ?? '')
+  check.fail(`not whole ${CALM_MS} ms after the faults stopped: ${describe(cluster)}${open}`)
   return -1
 }

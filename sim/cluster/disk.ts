@@ -2,31 +2,85 @@
 import { makeGroup, readSegment } from '../../src/core/records/journal.ts'
 import type { Checkpoint } from '../../src/core/types.ts'
 import type { Random } from '../random.ts'
-import { append, checksum, cloneFile, createFile, damage, losePower, type SimFile, sync } from './file.ts'
+import { append, checksum, cloneFile, contents, createFile, damage, losePower, type SimFile, sync } from './file.ts'
 
-export type Segment = SimFile & { commits: number }
+/** `under` is what a recycled file held before. Only a search of all bytes finds it. */
+export type Segment = SimFile & { commits: number; under: Buffer }
+
+/** The folder in which a base is built or fetched. `files` are for the archive, and `live` replace public files. */
+export type Staging = { cut: number; files: Map<string, SimFile>; live: Map<string, SimFile> }
+
+const FREE_FILES = 2
+const NOTHING = Buffer.alloc(0)
 
 export type Disk = {
   segments: Map<number, Segment>
   current: number
   files: Map<string, SimFile>
   /** server.json, which is always replaced as a whole; `damaged` if its content has changed since it was written. */
-  saved: { checkpoint: Checkpoint; files: Map<string, { length: number; checksum: number }>; damaged: boolean } | null
+  saved: {
+    checkpoint: Checkpoint
+    files: Map<string, { length: number; checksum: number }>
+    base: { cut: number; sha256: string } | null
+    damaged: boolean
+  } | null
   /** The services' state at an earlier checkpoint, or at the last one. */
   snapshot: { position: number; bytes: Uint8Array } | null
+  /** Two names for the same file are a hard link. */
+  archive: Map<string, SimFile>
+  staging: Staging | null
+  /** The staged live files that the process uses instead of those in `files`, during a switch. */
+  open: Map<string, SimFile>
+  /** Journal files that wait to be recycled, and the contents of the `damaged-*` folders. */
+  free: Buffer[]
+  aside: Buffer[]
+  isUnclean: boolean
+  /** For the checks: the cut with which its server has last reported this disk as clean. */
+  cleanAt: number
 }
 
 export function createDisk(): Disk {
-  const disk: Disk = { segments: new Map(), current: 0, files: new Map(), saved: null, snapshot: null }
+  const disk: Disk = {
+    ...{ segments: new Map(), current: 0, files: new Map(), saved: null, snapshot: null },
+    ...{ archive: new Map(), staging: null, open: new Map(), free: [], aside: [], isUnclean: false, cleanAt: 0 },
+  }
   rotate(disk, [])
   return disk
 }
 
 /** Begins a new journal segment with the records of the older ones that are still needed. */
-export function rotate(disk: Disk, carry: readonly Uint8Array[]): void {
+export function rotate(disk: Disk, carry: readonly Uint8Array[], recycles = true): void {
   disk.current++
-  disk.segments.set(disk.current, { ...createFile(), commits: 0 })
+  disk.segments.set(disk.current, { ...createFile(), commits: 0, under: (recycles && disk.free.shift()) || NOTHING })
   if (carry.length > 0) writeGroup(disk, carry)
+}
+
+const bytesOf = (segment: Segment): Buffer => Buffer.concat([contents(segment), segment.under.subarray(segment.length)])
+
+/** Releases the segments before one. Some of their files are kept for later segments. */
+export function release(disk: Disk, current: number): void {
+  for (const [number, segment] of disk.segments) {
+    if (number >= current) continue
+    disk.segments.delete(number)
+    if (disk.free.length < FREE_FILES) disk.free.push(bytesOf(segment))
+  }
+}
+
+export const journalBytes = (disk: Disk): Buffer[] => [...[...disk.segments.values()].map(bytesOf), ...disk.free]
+
+/** The bytes of all files but the journal's and those that were set aside, with their paths. */
+export function storedBytes({ files, archive, staging, snapshot }: Disk): [path: string, bytes: Buffer][] {
+  const folders = { '.': files, archive, staging: [...(staging?.files ?? []), ...(staging?.live ?? [])] }
+  const all = Object.entries(folders).flatMap(([folder, its]) =>
+    [...its].map(([name, file]): [string, Buffer] => [`${folder}/${name}`, contents(file)]),
+  )
+  return snapshot === null ? all : [...all, ['private/snapshot', Buffer.from(snapshot.bytes)]]
+}
+
+/** Moves everything into a `damaged-*` folder. */
+export function setAside(disk: Disk): void {
+  const aside = [...disk.aside, ...journalBytes(disk), ...storedBytes(disk).map(([, bytes]) => bytes)]
+  Object.assign(disk, createDisk(), { aside })
 }
 
 export type Written = { segment: number; end: number }
@@ -44,7 +98,7 @@ export function syncGroup(disk: Disk, { segment, end }: Written): void {
 }
 
 export function publicFile(disk: Disk, log: string): SimFile {
-  let file = disk.files.get(log)
+  let file = disk.open.get(log) ?? disk.files.get(log)
   if (file === undefined) {
     file = createFile()
     disk.files.set(log, file)
@@ -52,15 +106,23 @@ export function publicFile(disk: Disk, log: string): SimFile {
   return file
 }
 
+/** The public files as the process sees them. */
+export const liveFiles = ({ files, open }: Disk): ReadonlyMap<string, SimFile> =>
+  open.size === 0 ? files : new Map([...files, ...open])
+
 /** Length and checksum of every public file, as server.json lists them. */
 export const markFiles = (disk: Disk): Map<string, { length: number; checksum: number }> =>
-  new Map([...disk.files].map(([log, file]) => [log, { length: file.length, checksum: checksum(file, file.length) }]))
+  new Map(
+    [...liveFiles(disk)].map(([log, file]) => [log, { length: file.length, checksum: checksum(file, file.length) }]),
+  )
 
 /** A power cut. @returns the kinds of loss, for counting */
 export function cutPower(disk: Disk, random: Random): string[] {
   return [
     ...[...disk.segments.values()].flatMap((segment) => losePower(segment, random, 'journal')),
-    ...[...disk.files.values()].flatMap((file) => losePower(file, random, 'public file')),
+    ...[...disk.files.values(), ...(disk.staging?.live.values() ?? [])].flatMap((file) =>
+      losePower(file, random, 'public file'),
+    ),
   ]
 }
 
@@ -76,6 +138,10 @@ export function damageDisk(disk: Disk, random: Random): string | null {
   if (part === 'journal') {
     const [number, segment] = random.pick([...disk.segments])
     return damage(segment, random, 0, lastGroup(segment, number), kind) ? `${kind} in ${part}` : null
+  }
+  if (part === 'public file' && disk.archive.size > 0 && random.chance(0.5)) {
+    const file = random.pick([...disk.archive.values()])
+    return damage(file, random, 0, file.length, kind) ? `${kind} in archive` : null
   }
   if (part === 'public file') {
     if (disk.files.size === 0) return null
@@ -99,12 +165,20 @@ function lastGroup(segment: Segment, number: number): number {
   return before === -1 ? 0 : bytes.indexOf(10, before) + 1
 }
 
+const cloneFolder = (files: Map<string, SimFile>): Map<string, SimFile> =>
+  new Map([...files].map(([name, file]) => [name, cloneFile(file)]))
+
 export function cloneDisk(disk: Disk): Disk {
+  const { staging } = disk
   return {
-    segments: new Map([...disk.segments].map(([n, file]) => [n, { ...cloneFile(file), commits: file.commits }])),
-    current: disk.current,
-    files: new Map([...disk.files].map(([log, file]) => [log, cloneFile(file)])),
+    ...disk,
+    segments: new Map([...disk.segments].map(([n, file]) => [n, { ...file, ...cloneFile(file) }])),
+    files: cloneFolder(disk.files),
     saved: disk.saved === null ? null : { ...disk.saved },
-    snapshot: disk.snapshot,
+    archive: cloneFolder(disk.archive),
+    staging: staging && { cut: staging.cut, files: cloneFolder(staging.files), live: cloneFolder(staging.live) },
+    open: new Map(),
+    free: [...disk.free],
+    aside: [...disk.aside],
   }
 }

@@ -23,7 +23,7 @@ import { checkpointStall } from '../weather/half-installed.ts'
 import { carry } from '../weather/network.ts'
 import { countFault, note } from '../world.ts'
 import { feedDeputy } from './deputy.ts'
-import { markFiles, publicFile, rotate, syncGroup, type Written, writeGroup } from './disk.ts'
+import { liveFiles, markFiles, publicFile, release, rotate, syncGroup, type Written, writeGroup } from './disk.ts'
 import { append, contents, linesBetween, sync } from './file.ts'
 import { crashServer, feed, restartLater } from './server.ts'
 import type { Cluster, SimServer } from './types.ts'
@@ -56,13 +56,13 @@ export function carryOut(cluster: Cluster, server: SimServer, effect: Effect): v
     case 'write': {
       const file = publicFile(server.disk, effect.log)
       cluster.world.recorder?.ordered(server.name, effect.log, effect.lines)
-      cluster.check.written(server.rank, effect.log, file.length, effect.lines)
+      cluster.check.written(server.rank, effect.log, file, effect.lines)
       return append(file, effect.lines)
     }
     case 'checkpoint':
-      return checkpoint(cluster, server, effect)
+      return effect.switches || effect.purges ? server.keeper!.carryOut(effect) : checkpoint(cluster, server, effect)
     case 'rebase':
-      return cluster.check.fail(`${server.name} rebases without a cut`)
+      return server.keeper!.carryOut(effect)
     case 'reply':
       return (effect.replyTo as Answer)(effect.outcome, server.replica!.clock)
     case 'stop':
@@ -137,7 +137,7 @@ function strangeAck(ack: AckMessage): AckMessage {
 }
 
 /** Runs `action` after the time of an fsync, unless the process dies first. The disk may be full, or the fsync may fail. */
-function afterFsync(cluster: Cluster, server: SimServer, action: () => void): void {
+export function afterFsync(cluster: Cluster, server: SimServer, action: () => void): void {
   const { world } = cluster
   const { life } = server
   world.schedule.after(world.random.between(0, world.weather.fsync), () => {
@@ -177,14 +177,16 @@ function sealLater(cluster: Cluster, server: SimServer, { segment, end }: Writte
 }
 
 /** The action of each step of a checkpoint. The new journal segment begins at once. */
-function beginCheckpoint(
+export function beginCheckpoint(
   cluster: Cluster,
   server: SimServer,
   effect: CheckpointEffect,
 ): Record<CheckpointStep, () => void> {
   const { disk } = server
   const marks = markFiles(disk)
-  rotate(disk, effect.carry)
+  const own = server.keeper?.base ?? null
+  const base = own && { cut: own.manifest.cut, sha256: own.sha256 }
+  rotate(disk, effect.carry, !effect.purges)
   const { current } = disk
   const { app, state, position } = server.replica!
   const isDue = current % SNAPSHOT_EVERY === 0 && position === effect.checkpoint.position
@@ -196,11 +198,11 @@ function beginCheckpoint(
       for (const [log, { length }] of marks) sync(publicFile(disk, log), length)
     },
     server: () => {
-      disk.saved = { checkpoint: effect.checkpoint, files: marks, damaged: false }
+      disk.saved = { checkpoint: effect.checkpoint, files: marks, base, damaged: false }
       cluster.check.stated(server.rank, disk)
     },
     forget: () => {
-      for (const number of disk.segments.keys()) if (number < current) disk.segments.delete(number)
+      release(disk, current)
       if (capture === null) return
       // As in a server, the pieces are taken when the checkpoint is durable, and the state has moved on.
       disk.snapshot = { position, bytes: Buffer.concat([...capture.pieces]) }
@@ -244,9 +246,14 @@ function checkpoint(cluster: Cluster, server: SimServer, effect: CheckpointEffec
 function giveCopy(cluster: Cluster, server: SimServer, effect: Extract<Effect, { type: 'copy' }>): void {
   const to = cluster.servers.find((other) => other.replica?.instance === effect.to)
   if (to === undefined) return
+  const base = server.keeper?.base?.manifest.position ?? 0
+  if (effect.from < base) {
+    const refusal = makeCopied(server.replica!, effect.from, { to: effect.from, files: [], base }, effect.view)
+    return deliver(cluster, server, to, refusal, 'direct')
+  }
   const upTo = Math.min(effect.upTo, effect.from + COPY_POSITIONS)
   const files: [string, Uint8Array][] = []
-  for (const [log, file] of [...server.disk.files].sort(([a], [b]) => (a < b ? -1 : 1))) {
+  for (const [log, file] of [...liveFiles(server.disk)].sort(([a], [b]) => (a < b ? -1 : 1))) {
     const lines = linesBetween(contents(file), effect.from, upTo)
     if (lines.length > 0) files.push([log, Buffer.from(lines)])
   }

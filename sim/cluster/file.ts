@@ -10,9 +10,19 @@ export type SimFile = {
   length: number
   /** Where each write that is not fsynced yet begins, in order. Each ends where the next one begins. */
   unsynced: number[]
+  /** A live public file has the lines after this position. */
+  from: number
 }
 
-export const createFile = (): SimFile => ({ buffer: Buffer.alloc(0), length: 0, unsynced: [] })
+export const createFile = (): SimFile => ({ buffer: Buffer.alloc(0), length: 0, unsynced: [], from: 0 })
+
+/** A file that was written and fsynced. */
+export const fileOf = (bytes: Uint8Array, from = 0): SimFile => ({
+  buffer: Buffer.from(bytes),
+  length: bytes.length,
+  unsynced: [],
+  from,
+})
 
 export const contents = (file: SimFile): Buffer => file.buffer.subarray(0, file.length)
 
@@ -95,6 +105,7 @@ export const cloneFile = (file: SimFile): SimFile => ({
   buffer: Buffer.from(file.buffer),
   length: file.length,
   unsynced: [...file.unsynced],
+  from: file.from,
 })
 
 /** The lines of a public file with positions in (from, to]. The search begins at the end of the file. */

@@ -2,8 +2,9 @@
  * Loads a server's disk when it starts, with the real recovery and the decisions of platform/store/load.ts about damage:
  * - damaged server.json: everything is discarded;
  * - damaged journal: it is discarded, and the server is fresh;
- * - damaged public file: it is repaired from another server before anything else.
+ * - damaged public file, or file of the archive: it is repaired from another server before anything else.
  */
+import { moveWindow } from '../../src/core/archive/snapshot.ts'
 import { type JournalRecord, readSegment } from '../../src/core/records/journal.ts'
 import { spans, textOf } from '../../src/core/records/lines.ts'
 import { type FoldFrom, foldedLogs, foldFiles } from '../../src/core/restart/fold.ts'
@@ -12,30 +13,20 @@ import { rememberLines } from '../../src/core/restart/remember.ts'
 import { createWindow } from '../../src/core/writes/window.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { showState } from '../checks/whole.ts'
-import { createDisk, type Disk, publicFile, rotate } from './disk.ts'
-import { append, checksum, contents, sync, truncate } from './file.ts'
+import { readBase, snapshotOf } from './archive.ts'
+import { type Disk, journalBytes, publicFile, rotate, setAside } from './disk.ts'
+import { append, contents, sync, truncate } from './file.ts'
 
 /** No simulated line is longer. */
 const PIECE_BYTES = 4096
 
 export type Loaded = { recovery: Recovery; damaged: string | null }
 
-/** The first public file that does not match its checkpoint, with the length and checksum that it should have. */
-export function findDamagedFile(disk: Disk): { log: string; length: number; checksum: number } | null {
-  if (disk.saved === null || disk.saved.damaged) return null
-  for (const [log, { length, checksum: sum }] of disk.saved.files) {
-    const file = disk.files.get(log)
-    if (file === undefined || file.length < length || checksum(file, length) !== sum)
-      return { log, length, checksum: sum }
-  }
-  return null
-}
-
 /** Recovers the server's data. The public files must match their checkpoint. */
 export function loadDisk(app: Application, disk: Disk, windowPositions: number): Loaded {
   let damaged: string | null = null
   if (disk.saved?.damaged) {
-    Object.assign(disk, createDisk())
+    setAside(disk)
     damaged = 'server.json'
   }
   const checkpoint = disk.saved?.checkpoint ?? EMPTY_CHECKPOINT
@@ -43,18 +34,24 @@ export function loadDisk(app: Application, disk: Disk, windowPositions: number):
   const journal = readJournal(disk)
   if (journal === null) {
     damaged = 'journal'
+    disk.aside.push(...journalBytes(disk))
     disk.segments.clear()
     for (const [log, file] of disk.files) truncate(file, lengthOf(log))
   }
-  const window = createWindow(windowPositions)
+  const base = readBase(disk)
+  const snapshot = base && snapshotOf(app, disk.archive, base.manifest, windowPositions)
+  const from = { state: snapshot?.state ?? app.create(), position: base?.manifest.position ?? 0 }
+  const window = snapshot?.window ?? createWindow(windowPositions)
+  moveWindow(window, from.position, checkpoint.position)
   const heads = new Map<string, Uint8Array>()
   const tails = new Map<string, Uint8Array>()
   for (const [log, file] of disk.files) {
     heads.set(log, contents(file).subarray(0, lengthOf(log)))
     tails.set(log, contents(file).subarray(lengthOf(log)))
-    rememberLines(window, log, heads.get(log)!, checkpoint.position)
+    const head = heads.get(log)!
+    rememberLines(window, log, head.subarray(offsetAfter(head, from.position)), checkpoint.position)
   }
-  const state = loadState(app, disk, heads)
+  const state = loadState(app, disk, heads, from)
   const recovery = recover(app, { checkpoint, state, window, tails, journal: journal ?? [] })
   for (const [log, file] of disk.files) truncate(file, lengthOf(log) + (recovery.keep.get(log) ?? 0))
   for (const [log, lines] of recovery.append) append(publicFile(disk, log), lines)
@@ -77,9 +74,14 @@ function readJournal(disk: Disk): JournalRecord[] | null {
 }
 
 /** S1: the snapshot and the lines after it must give the state of all lines. The server goes on with the former. */
-function loadState(app: Application, { snapshot }: Disk, files: ReadonlyMap<string, Uint8Array>): unknown {
-  const ofAll = readState(app, files)
-  if (snapshot === null) return ofAll
+function loadState(
+  app: Application,
+  { snapshot }: Disk,
+  files: ReadonlyMap<string, Uint8Array>,
+  base: FoldFrom,
+): unknown {
+  const ofAll = readState(app, files, base)
+  if (snapshot === null || snapshot.position <= base.position) return ofAll
   const { position, bytes } = snapshot
   const state = app.create()
   app.snapshots.restore(bytes, state)
@@ -90,7 +92,7 @@ function loadState(app: Application, { snapshot }: Disk, files: ReadonlyMap<stri
 }
 
 /** The services' state at the checkpoint, from the public lines up to there: a few at a time, as a server reads long files. */
-function readState(app: Application, files: ReadonlyMap<string, Uint8Array>, from?: FoldFrom): unknown {
+function readState(app: Application, files: ReadonlyMap<string, Uint8Array>, from: FoldFrom): unknown {
   const folding = foldFiles(
     app,
     foldedLogs(app).filter((log) => files.has(log)),

@@ -4,14 +4,16 @@ import { createReplica, step } from '../../src/core/replica.ts'
 import type { Effect, Input } from '../../src/core/types.ts'
 import { countOf, type Instance, NO_CLUSTER } from '../../src/protocol/replica.ts'
 import { createApplication } from '../../src/services/index.ts'
+import { withOperator } from '../cuts/plan.ts'
 import { createDesk } from '../queues/desk.ts'
 import { withSizes } from '../queues/plan.ts'
 import { withMoods } from '../weather/moods.ts'
 import { countFault, note, type World } from '../world.ts'
+import { completeSwitch } from './archive.ts'
 import { closeConnections, feedDeputy, startDeputy } from './deputy.ts'
 import { cutPower } from './disk.ts'
-import { findDamagedFile, loadDisk } from './load.ts'
-import { repairFile } from './repair.ts'
+import { loadDisk } from './load.ts'
+import { findDamagedFile, repairFile } from './repair.ts'
 import { type Cluster, monotonic, type SimServer } from './types.ts'
 
 const TICK_MS = 50
@@ -26,21 +28,23 @@ export function startServer(cluster: Cluster, server: SimServer): void {
   const { world } = cluster
   if (server.replica !== null || server.repairing || !server.wanted) return
   const life = ++server.life
+  if (completeSwitch(server.disk)) countFault(world, 'switch completed by a start')
   const damaged = findDamagedFile(server.disk)
   if (damaged === null) return run(cluster, server)
+  if (!server.suspect) cluster.check.fail(`K9: ${damaged.path} of ${server.name} is incomplete, but was not damaged`)
   server.repairing = true
-  note(world, server.name, `${damaged.log}.jsonl is damaged: asks the other servers for it`)
-  repairFile(cluster, server, damaged, () => {
+  note(world, server.name, `${damaged.path} is damaged: asks the other servers for it`)
+  repairFile(cluster, server, damaged, (outcome) => {
     if (server.life !== life) return
     server.repairing = false
-    countFault(world, 'public file repaired')
+    countFault(world, outcome)
     startServer(cluster, server)
   })
 }
 
 function run(cluster: Cluster, server: SimServer): void {
   const { world } = cluster
-  const app = withMoods(withSizes(createApplication(), world.weather.queues), world)
+  const app = withMoods(withOperator(withSizes(createApplication(), world.weather.queues), world.weather), world)
   const { recovery, damaged } = loadDisk(app, server.disk, world.weather.options.windowPositions)
   const { restored } = recovery
   if (damaged !== null) note(world, server.name, `${damaged} is damaged: data that cannot be trusted is set aside`)
@@ -51,6 +55,7 @@ function run(cluster: Cluster, server: SimServer): void {
   server.replica = createReplica(server.rank, instance, app, restored, world.weather.options)
   server.readRaw = world.weather.batches ? createRawReader(app) : null
   server.desk = world.weather.queues === null ? null : createDesk(cluster, server)
+  server.keeper = cluster.cuts?.attach(server) ?? null
   server.unanswered = 0
   server.late = null
   startDeputy(world, server)
@@ -86,6 +91,8 @@ export function crashServer(cluster: Cluster, server: SimServer, power: boolean)
   server.life++
   server.replica = null
   server.deputy = null
+  server.keeper = null
+  server.disk.open.clear()
   cluster.times.stop(server)
   server.repairing = false
   server.inbox = []
@@ -117,6 +124,7 @@ export function feed(cluster: Cluster, server: SimServer, input: Input): void {
     if (server.life !== life) return
     cluster.carryOut(server, effect)
   }
+  server.keeper?.stepDone()
   server.desk?.stepDone(effects)
   work(world, server, inputs)
   if (replica.active) server.suspect = false

@@ -1,4 +1,5 @@
 /** The parts of a simulated cluster and their interfaces. */
+import type { Local } from '../../src/core/archive/keeper.ts'
 import type { RawBatch } from '../../src/core/raw/batch.ts'
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import type { Deputy } from '../../src/core/ref/deputy.ts'
@@ -10,6 +11,7 @@ import type { Park } from '../../src/protocol/park.ts'
 import type { Beat, Instance, Rank, ReplicaMessage, View } from '../../src/protocol/replica.ts'
 import type { World } from '../world.ts'
 import type { Disk } from './disk.ts'
+import type { SimFile } from './file.ts'
 
 export type SimServer = {
   name: string
@@ -34,6 +36,8 @@ export type SimServer = {
   readRaw: ((body: Buffer) => RawBatch | null) | null
   /** Null unless the weather has queues. */
   desk: Desk | null
+  /** Null unless the weather has cuts. */
+  keeper: SimKeeper | null
   /** The clients' messages that this process has taken and not answered. */
   unanswered: number
   /** Broadcasts that are held back, because their receivers do not need them at once. */
@@ -58,6 +62,31 @@ export type Desk = {
   stepDone(effects: readonly Effect[]): void
 }
 
+/** What a server does for cuts beside its core. */
+export type SimKeeper = {
+  /** The base that its readers see. */
+  readonly base: Local | null
+  /** Whether it has neither a task nor a cut to propose. */
+  readonly isIdle: boolean
+  /** A `rebase`, or a checkpoint that switches or purges. */
+  carryOut(effect: Extract<Effect, { type: 'checkpoint' | 'rebase' }>): void
+  stepDone(): void
+}
+
+/** The cuts of a run. */
+export type CutRun = {
+  /** A server has started. */
+  attach(server: SimServer): SimKeeper
+  receive(identity: string, body: Uint8Array): boolean
+  /** Whether a message had expired or was erased when a position was ordered. */
+  isGone(n: number, position: number): boolean
+  /** Call this after the faults, whenever the cluster is whole and nothing is under way. */
+  isOver(): boolean
+  /** The last checks. */
+  finish(): void
+  describe(): string
+}
+
 export type Cluster = {
   world: World
   servers: SimServer[]
@@ -66,6 +95,7 @@ export type Cluster = {
   proxy: SimProxy
   check: Check
   times: SimTimes
+  cuts: CutRun | null
   /** Gives an input to a server's replica. */
   feed(server: SimServer, input: Input): void
   /** Carries out an effect of a server's replica. */
@@ -77,7 +107,10 @@ export const isUp = (server: SimServer): boolean => server.replica !== null
 export const monotonic = (server: SimServer, world: World): number => world.schedule.now * server.rate
 
 export type Check = {
-  written(rank: number, log: string, at: number, bytes: Uint8Array): void
+  /** The bytes are about to be appended to the file. */
+  written(rank: number, log: string, file: SimFile, bytes: Uint8Array): void
+  /** A server has made a file from another one, or has fetched it. */
+  copied(rank: number, log: string, file: SimFile): void
   stepped(rank: number, replica: Replica, effects: readonly Effect[]): void
   stopped(rank: number, disk: Disk, power: boolean): void
   /** @param suspect the disk was lost, damaged or replaced, so its files may be shorter than before */

@@ -5,6 +5,7 @@
 import { DEFAULT_OPTIONS, type Options } from '../../src/core/state.ts'
 import type { Sizes } from '../../src/services/queues/types.ts'
 import type { Random } from '../random.ts'
+import { type CutWeather, withCuts } from './cuts.ts'
 import { SERVERS, withQueues } from './queues.ts'
 
 /** The kinds of fault that are planned repeatedly. */
@@ -24,6 +25,8 @@ export type Weather = {
   batches: boolean
   /** How much queues keep in memory; null if there are no queues (queues.ts). */
   queues: Sizes | null
+  /** Null if nobody asks for deletion (cuts.ts). */
+  cuts: CutWeather | null
   servers: number
   clients: number
   /** How many of them only publish. Other clients also wait for the order, and make no events while it stands still. */
@@ -82,6 +85,7 @@ export type Weather = {
 
 const CALM: Omit<Weather, 'profile' | 'moods' | 'batches' | 'servers' | 'slowLinks'> = {
   queues: null,
+  cuts: null,
   clients: 3,
   publishers: 0,
   rage: 30_000,
@@ -324,29 +328,35 @@ const MOODS = { moods: 0.4, doubledRequests: 0.3 }
 /** Appended after that: the same weather, with clients that publish in batches. */
 const BATCHES = ', batches'
 const BATCH_SEEDS = 3
-/** Appended last: a shorter time of the same weather, with queues and their workers. */
+/** Appended after that: a shorter time of the same weather, with queues and their workers. */
 const QUEUES = ', queues'
 const QUEUE_SEEDS = 5
+/** Appended last: a shorter time of the same weather, with rules and erasures. No seed has this by itself. */
+const CUTS = ', cuts'
 
-const profileOf = (name: string): string => name.replace(MOODY, '').replace(BATCHES, '').replace(QUEUES, '')
+const profileOf = (name: string): string =>
+  [MOODY, BATCHES, QUEUES, CUTS].reduce((rest, one) => rest.replace(one, ''), name)
 export const isProfile = (name: string): boolean => PROFILE_NAMES.includes(profileOf(name))
-export const nameOf = ({ profile, moods, batches, queues }: Weather): string =>
-  profile + (moods > 0 ? MOODY : '') + (batches ? BATCHES : '') + (queues === null ? '' : QUEUES)
+export const nameOf = ({ profile, moods, batches, queues, cuts }: Weather): string =>
+  profile + (moods > 0 ? MOODY : '') + (batches ? BATCHES : '') + (queues ? QUEUES : '') + (cuts ? CUTS : '')
+
+type Extras = { queues?: boolean | undefined; cuts?: boolean | undefined }
 
 /**
  * @param forced a name as `nameOf` gives it: a kept seed then has the same weather even after profiles are added
- * @param queues true if the seed has queues in any case
+ * @param extras what the seed has in any case
  */
-export function drawWeather(seed: number, random: Random, forced?: string, queues = false): Weather {
+export function drawWeather(seed: number, random: Random, forced?: string, { queues, cuts }: Extras = {}): Weather {
   const drawn = random.pick(PROFILE_NAMES)
   const isMoody = forced === undefined ? seed % MOODY_SEEDS === 0 : forced.includes(MOODY)
   const batches = forced === undefined ? seed % BATCH_SEEDS === 0 : forced.includes(BATCHES)
   const hasQueues = queues || (forced === undefined ? seed % QUEUE_SEEDS === 0 : forced.includes(QUEUES))
+  const hasCuts = cuts || forced?.includes(CUTS)
   const profile = profileOf(forced ?? drawn)
   const make = PROFILES[profile]
   if (make === undefined)
     throw new Error(`there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}`)
-  const servers = random.pick(hasQueues ? SERVERS : [3, 3, 3, 3, 4, 5, 5, 7])
+  const servers = random.pick(hasQueues || hasCuts ? SERVERS : [3, 3, 3, 3, 4, 5, 5, 7])
   const think = random.pick([10, 60, 200])
   const { slow = 0, ...rest } = make(random)
   const weather = { ...CALM, profile, moods: 0, batches, servers, think, ...rest, ...(isMoody ? MOODS : {}) }
@@ -354,5 +364,6 @@ export function drawWeather(seed: number, random: Random, forced?: string, queue
   const name = (): string =>
     random.pick(['ref', 'broker', ...Array.from({ length: weather.servers }, (_, i) => `s${i + 1}`)])
   const slowLinks = new Set(Array.from({ length: slow }, () => `${name()}>${name()}`))
-  return hasQueues ? withQueues({ ...weather, slowLinks }, random) : { ...weather, slowLinks }
+  const whole = hasQueues ? withQueues({ ...weather, slowLinks }, random) : { ...weather, slowLinks }
+  return hasCuts ? withCuts(whole, random) : whole
 }

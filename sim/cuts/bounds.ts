@@ -1,0 +1,30 @@
+/** K11: after the faults, and when all jobs are done, the files must shrink to what the rules keep. */
+import type { Rule } from '../../src/protocol/storage.ts'
+import { type History, ruleOfChannel } from './history.ts'
+import { ownerOf, type Removals } from './removals.ts'
+
+/** A cut is due when a limit by size is exceeded by a quarter. */
+const SLACK = 1.25
+
+/** @returns what is still too much, or null */
+export function excessOf({ entries, rules }: History, { expired, missing }: Removals): string | null {
+  const sizes = new Map<string, number>()
+  const grow = (what: string, bytes: number): number => sizes.set(what, (sizes.get(what) ?? 0) + bytes).get(what)!
+  const exceeds = (what: string, rule: Rule | undefined, bytes: number): boolean =>
+    rule !== undefined && (rule.ms > 0 || (rule.bytes > 0 && grow(what, bytes) > SLACK * rule.bytes))
+  const surplus = new Map<string, number>()
+  for (const entry of entries) {
+    const { line, file, bytes } = entry
+    if (missing.has(line.n)) continue
+    const isDead = expired.has(line.n)
+    surplus.set(file, (surplus.get(file) ?? 0) + (isDead ? bytes.length : -bytes.length))
+    if (isDead) continue
+    const owner = ownerOf(entry)
+    const rule = owner === null ? undefined : ruleOfChannel(rules, owner)
+    if (exceeds(`file ${file}`, rules.get(`file ${file}`), bytes.length)) return `${file} keeps line ${line.n}`
+    if (exceeds(`channel ${owner}`, rule, file === 'publications' ? bytes.length : 0))
+      return `channel ${owner} keeps line ${line.n} of ${file}`
+  }
+  const [file] = [...surplus].find(([, bytes]) => bytes > 0) ?? []
+  return file === undefined ? null : `more than half of ${file} has expired`
+}

@@ -1,0 +1,93 @@
+/**
+ * The cuts of one run. After the faults, every erasure must be completed, the files must shrink to what the rules keep
+ * (K11), and all servers must reach the same base.
+ */
+import { checkOperations } from '../checks/operations.ts'
+import { EPOCH_MS } from '../cluster/machine.ts'
+import type { Cluster, CutRun, SimServer } from '../cluster/types.ts'
+import { createCallers } from '../queues/callers.ts'
+import { countFault } from '../world.ts'
+import { excessOf } from './bounds.ts'
+import { type Guest, startGuest } from './guests.ts'
+import { Judge } from './judge.ts'
+import { startKeeper } from './keeper.ts'
+import { startOperator } from './operator.ts'
+import { SKEW_MS } from './plan.ts'
+
+const GUESTS = 2
+/** How far the time of a liar is off, and for how long, ms. */
+const LIES_MS = [-3_600_000, -2000, 700, 2000, 3_600_000]
+const LIE_LASTS_MS = 2500
+
+export function startCuts(cluster: Cluster): CutRun {
+  const { world, check, servers } = cluster
+  const { schedule, random, weather } = world
+  const { paces, liars } = weather.cuts!
+  const judge = new Judge(cluster)
+  const { history, removals } = judge
+  const callers = createCallers(cluster)
+  const guests: Guest[] = []
+  for (let i = 0; i < GUESTS; i++) guests.push(startGuest(world, callers.open('guest'), guests))
+  const operator = startOperator(cluster, judge, guests)
+  const wanted = (): SimServer[] => servers.filter((server) => server.wanted)
+
+  // K10: the keepers' times do not come from the timekeepers, which would correct a liar.
+  const errors = servers.map(() => random.between(-SKEW_MS, SKEW_MS))
+  const firstLiar = random.between(0, weather.servers - 1)
+  const lies = new Map<number, number>()
+  const lie = (): void => {
+    if (!world.raging) return
+    for (let i = 0; i < liars; i++) lies.set((firstLiar + i) % weather.servers, random.pick(LIES_MS))
+    schedule.after(LIE_LASTS_MS, lie)
+  }
+  lie()
+  const timeOf = (index: number): number =>
+    Math.floor(EPOCH_MS + schedule.now + errors[index]! + (world.raging ? (lies.get(index) ?? 0) : 0))
+
+  const whyOpen = (): string | null => {
+    history.catchUp()
+    const { pending, open, receipts, bases } = history.state.storage
+    if (operator.isBusy || callers.busy > 0) return 'a request has no answer'
+    if (pending !== null) return `cut ${pending.cut} is not agreed`
+    if (open.length > 0) return `erasure ${open[0]!.n} is open`
+    const late = wanted().find(({ rank, keeper }) => {
+      const isWaitedFor = receipts.some(({ waiting }) => waiting.includes(rank))
+      return isWaitedFor || !keeper?.isIdle || keeper.base?.sha256 !== bases.at(-1)?.sha256
+    })
+    if (late !== undefined) return `${late.name} is busy, unclean or at an old base`
+    const excess = excessOf(history, removals)
+    return excess && `K11: ${excess}`
+  }
+  let quiet: { at: number; position: number } | null = null
+  const { calendar } = paces
+
+  return {
+    attach: (server) => startKeeper(cluster, server, judge, () => timeOf(servers.indexOf(server))),
+    receive: callers.receive,
+    isGone(n, position) {
+      history.catchUp()
+      return (removals.expired.get(n) ?? position) < position
+    },
+    isOver() {
+      const isOpen = whyOpen() !== null
+      // Ages alone cause cuts for as long as any expired line is left, and the cluster would never rest.
+      paces.calendar = isOpen ? calendar : Number.POSITIVE_INFINITY
+      if (isOpen) quiet = null
+      else if (quiet?.position !== history.entries.length)
+        quiet = { at: schedule.now, position: history.entries.length }
+      return quiet !== null && schedule.now - quiet.at > paces.stuckPause
+    },
+    finish() {
+      const open = whyOpen()
+      if (open !== null) check.fail(`the cuts are not over: ${open}`)
+      const calls = [...callers.calls.values()]
+      checkOperations(calls, check.lines, new Set(), check.fail, [...new Set(calls.map(({ service }) => service))])
+      for (const { now, n } of history.cuts.values())
+        if (now > EPOCH_MS + history.entries[n - 1]!.at + SKEW_MS) countFault(world, 'cut by a wrong clock')
+      const server = wanted()[0]!
+      judge.checkState(server)
+      for (const one of wanted()) judge.checkClean(one, one.keeper!.base?.manifest.cut ?? 0)
+    },
+    describe: () => `\n    ${whyOpen() ?? 'the cuts are over'}`,
+  }
+}

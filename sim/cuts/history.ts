@@ -1,0 +1,156 @@
+/**
+ * The full history, which forgets nothing. It follows the ordered lines, and notes the rules, the erasures and the votes
+ * without the code of services/storage. Only whether a cut counts is taken from the fold, and is then checked.
+ */
+import { type ParsedLine, SKIPPED } from '../../src/core/records/lines.ts'
+import type { Ordering } from '../../src/core/writes/ordering.ts'
+import { type Origin, readOrigin } from '../../src/protocol/replica.ts'
+import type { Application } from '../../src/protocol/service.ts'
+import type { Proposal, Rule, Subject } from '../../src/protocol/storage.ts'
+import type { State } from '../../src/services/index.ts'
+import type { Cluster, SimServer } from '../cluster/types.ts'
+import { countFault } from '../world.ts'
+import { createFold, foldLine, type Summary, summarise } from './fold.ts'
+
+/** `channel` is also that of a queue's line. `at` is the true time at which the line was first in a file. */
+export type Entry = { line: ParsedLine; file: string; channel: string | null; bytes: Buffer; at: number }
+
+/** `upTo` is the position of the cut that took it up, and `removedBy` the agreed cut that removed its last line. */
+export type Erased = { n: number; subject: Subject; upTo: number; removedBy: number }
+
+/** By `channel NAME`, `file NAME` or `default`. */
+export type RuleBook = ReadonlyMap<string, Rule>
+
+/** A cut, with all that held at its position. */
+export type Proposed = Proposal & {
+  n: number
+  rules: RuleBook
+  /** The position of the first cut that was agreed since there are rules; Infinity if there is none. */
+  dated: number
+  erasures: Erased[]
+  /** For each channel with queues, how far all of them have loaded it; and the lines that open jobs need. */
+  loaded: Map<string, number>
+  needed: Set<number>
+  summary: Summary
+  votes: Map<number, string>
+  agreed: { n: number; at: number; sha256: string } | null
+}
+
+export const isRuled = (rules: RuleBook): boolean => [...rules.values()].some(({ ms, bytes }) => ms + bytes > 0)
+
+export const ruleOfChannel = (rules: RuleBook, channel: string): Rule | undefined =>
+  rules.get(`channel ${channel}`) ?? rules.get('default')
+
+export class History {
+  /** By position − 1. */
+  readonly entries: Entry[] = []
+  readonly rules = new Map<string, Rule>()
+  readonly erasures: Erased[] = []
+  readonly cuts = new Map<number, Proposed>()
+  readonly fold: Ordering
+  readonly #cluster: Cluster
+  readonly #onAgreed: (cut: Proposed) => void
+  readonly #channels = new Map<unknown, string>()
+  /** For each event, by origin and seq, how far its server had ordered when it made it. */
+  readonly #madeAt = new Map<Origin, number[]>()
+  #dated = Number.POSITIVE_INFINITY
+  #ruledAt = 0
+  /** The last erasure that a cut has taken up. */
+  #takenUp = 0
+
+  constructor(cluster: Cluster, app: Application, onAgreed: (cut: Proposed) => void) {
+    this.#cluster = cluster
+    this.#onAgreed = onAgreed
+    this.fold = createFold(app, cluster.world.weather.options.windowPositions)
+  }
+
+  get state(): State {
+    return this.fold.state as State
+  }
+
+  stepped({ replica }: SimServer): void {
+    const { own, position } = replica!
+    if (own !== null) {
+      const made = this.#madeAt.get(own.origin) ?? this.#madeAt.set(own.origin, []).get(own.origin)!
+      while (made.length < own.held) made.push(position)
+    }
+    this.catchUp()
+  }
+
+  catchUp(): void {
+    const { check, world } = this.#cluster
+    while (check.lines.has(this.entries.length + 1)) {
+      const line = check.lines.get(this.entries.length + 1)!
+      const bytes = check.bytesOf(line)
+      const file = line.skipped === null ? line.log : SKIPPED
+      this.entries.push({ line, file, channel: this.#channelOf(line), bytes, at: world.schedule.now })
+      if ((this.#madeAt.get(line.origin)?.[line.seq - 1] ?? this.#takenUp) < this.#takenUp)
+        check.fail(`K8: ${line.id} follows the cut of erasure ${this.#takenUp}, but was made without knowing of it`)
+      const { pending } = this.state.storage
+      foldLine(this.fold, line, bytes)
+      if (file === 'cuts') this.#note(line)
+      const hasEnded = pending !== null && pending !== this.state.storage.pending
+      if (hasEnded && this.cuts.get(pending.cut)!.agreed === null)
+        countFault(world, line.body.op === 'cut' ? 'cut replaced' : 'cut given up')
+    }
+  }
+
+  #channelOf({ log, skipped, body: { op, queue, channel } }: ParsedLine): string | null {
+    if (log !== 'queues') return typeof channel === 'string' ? channel : null
+    if (op !== 'set' || this.state.queues.byName.has(queue as string)) return this.#channels.get(queue) ?? null
+    if (skipped === null) this.#channels.set(queue, String(channel ?? queue))
+    return String(channel ?? queue)
+  }
+
+  #note({ n, origin, body }: ParsedLine): void {
+    if (body.op === 'keep') {
+      const target = body.default ? 'default' : body.file ? `file ${body.file}` : `channel ${body.channel}`
+      if (!isRuled(this.rules)) this.#dated = Number.POSITIVE_INFINITY
+      if (body.unset) this.rules.delete(target)
+      else this.rules.set(target, { ms: Number(body.ms ?? 0), bytes: Number(body.bytes ?? 0) })
+      this.#ruledAt = n
+    } else if (body.op === 'erase') {
+      const { op: _, now: __, ...subject } = body
+      this.erasures.push({ n, subject: subject as Subject, upTo: 0, removedBy: 0 })
+      if (subject.kind === 'channel') this.rules.delete(`channel ${subject.channel}`)
+    } else if (body.op === 'cut' && this.state.storage.pending?.n === n) this.#propose(n, body as Proposal)
+    else if (body.op === 'built') this.#vote(n, readOrigin(origin)!.rank, body.cut as number, body.sha256 as string)
+  }
+
+  #propose(n: number, proposal: Proposal): void {
+    for (const erasure of this.erasures) {
+      if (erasure.upTo > 0 || erasure.n > proposal.known) continue
+      erasure.upTo = n
+      this.#takenUp = erasure.n
+      if (erasure.subject.kind === 'channel') this.rules.delete(`channel ${erasure.subject.channel}`)
+    }
+    const [loaded, needed] = [new Map<string, number>(), new Set<number>()]
+    for (const { channel, jobs, loaded: upTo } of this.state.queues.byName.values()) {
+      loaded.set(channel.name, Math.min(upTo, loaded.get(channel.name) ?? upTo))
+      for (const job of jobs.values()) needed.add(job.n).add(job.failedAt)
+    }
+    const erasures = this.erasures.filter(({ upTo, removedBy }) => upTo > 0 && removedBy === 0)
+    const facts = { n, rules: new Map(this.rules), dated: this.#dated, erasures, loaded, needed }
+    this.cuts.set(proposal.cut, {
+      ...proposal,
+      ...facts,
+      summary: summarise(this.fold),
+      votes: new Map(),
+      agreed: null,
+    })
+  }
+
+  #vote(n: number, rank: number, number: number, sha256: string): void {
+    const { check, world } = this.#cluster
+    const cut = this.cuts.get(number)!
+    cut.votes.set(rank, sha256)
+    const base = this.state.storage.bases.at(-1)
+    if (cut.agreed !== null || base?.cut !== number) return
+    const same = cut.ranks.filter((one) => cut.votes.get(one) === base.sha256)
+    if (2 * same.length <= cut.ranks.length) check.fail(`K3: cut ${number} is agreed by ${same} of ${cut.ranks}`)
+    if (this.#ruledAt > cut.n) check.fail(`K2: cut ${number} is agreed although a rule has changed since`)
+    cut.agreed = { n, at: world.schedule.now, sha256: base.sha256 }
+    this.#onAgreed(cut)
+    if (isRuled(this.rules)) this.#dated = Math.min(this.#dated, cut.n)
+  }
+}

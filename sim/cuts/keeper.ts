@@ -1,0 +1,190 @@
+/** Carries out the tasks of the real keeper on a simulated server, as server/storage does on a real one. */
+import { build, ownLogs } from '../../src/core/archive/build.ts'
+import {
+  createKeeper,
+  endTask,
+  isKeeping,
+  isObsolete,
+  type Local,
+  nextTask,
+  type Sight,
+  type Task,
+} from '../../src/core/archive/keeper.ts'
+import { archivedOf, manifestName } from '../../src/core/archive/manifest.ts'
+import { lacksBase, trackReplication } from '../../src/core/archive/switch.ts'
+import type { Data } from '../../src/protocol/envelope.ts'
+import type { State } from '../../src/services/index.ts'
+import { cut as cutService } from '../../src/services/storage/cuts.ts'
+import { createShelf, emptyStaging, readBase, sha256Of } from '../cluster/archive.ts'
+import { liveFiles } from '../cluster/disk.ts'
+import type { Answer } from '../cluster/effects.ts'
+import { contents } from '../cluster/file.ts'
+import { type Cluster, monotonic, type SimKeeper, type SimServer } from '../cluster/types.ts'
+import { countFault, note } from '../world.ts'
+import { fetchBase } from './fetch.ts'
+import type { Judge } from './judge.ts'
+import { purge, rebase, switchBase } from './switch.ts'
+
+const LOOK_MS = 50
+/** A build takes up to this long. Some are slower than the servers' patience. */
+const BUILD_MS = [30, 30, 30, 30, 30, 150, 150, 900]
+const AMPLE = 1 << 20
+
+/** @param timeOf the time of a server, as its keeper sees it */
+export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, timeOf: () => number): SimKeeper {
+  const { world, check, times } = cluster
+  const { schedule, random, weather } = world
+  const { life, disk } = server
+  const replica = server.replica!
+  const state = replica.state as State
+  const keeper = createKeeper(weather.cuts!.paces)
+  let base = readBase(disk)
+  let events = 0
+
+  const later = (ms: number, action: () => void): void =>
+    schedule.after(ms, () => {
+      if (server.life !== life) return
+      if (server.pausedUntil <= schedule.now) action()
+      else later(Math.min(LOOK_MS, server.pausedUntil - schedule.now), action)
+    })
+  const isFull = (): boolean => server.fullUntil > schedule.now
+  const end = (result: Local | boolean): void => {
+    endTask(keeper, monotonic(server, world), result)
+    later(0, look)
+  }
+
+  const see = (): Sight => {
+    const view = replica.installed?.view
+    const live = view?.members.map(({ rank }) => rank) ?? []
+    let grown = 0
+    for (const [log, { length }] of liveFiles(disk))
+      if (log !== 'cuts') grown += length - archivedOf(base?.manifest ?? null, log).head.bytes
+    const room = world.raging ? weather.cuts!.room : AMPLE
+    return {
+      now: monotonic(server, world),
+      time: timeOf(),
+      rank: server.rank,
+      ranks: view?.ranks ?? live,
+      live,
+      storage: state.storage,
+      position: replica.position,
+      canWrite: replica.active && !replica.requests.draining,
+      isBehind: lacksBase(replica),
+      base,
+      isUnclean: disk.isUnclean,
+      grown,
+      free: 3 * (isFull() ? Math.min(room, 300) : room),
+      isFull: isFull(),
+      track: () => trackReplication(replica),
+    }
+  }
+
+  const buildBase = ({ cut, position }: Extract<Task, { type: 'build' }>): void => {
+    const staging = emptyStaging(disk, cut)
+    if (isObsolete(keeper, state.storage)) return end(false)
+    if (world.raging && random.chance(isFull() ? 0.3 : 0.02)) {
+      countFault(world, 'build failed')
+      return end(false)
+    }
+    const { windowPositions } = weather.options
+    const options = { previous: base?.manifest ?? null, cut, position, own: ownLogs(replica.app), windowPositions }
+    const shelf = createShelf(disk, staging)
+    const share: typeof shelf.share = (path, name, bytes) => {
+      const isWhole = !path.startsWith('archive/') && !shelf.read(path, bytes, bytes + 1).length
+      countFault(world, isWhole ? 'live file linked' : 'part split')
+      shelf.share(path, name, bytes)
+    }
+    const manifest = build(replica.app, { ...shelf, share }, options)
+    const local = { manifest, sha256: sha256Of(contents(staging.files.get(manifestName(cut))!)) }
+    judge.built(server, local)
+    end(local)
+  }
+
+  const request = (data: Data): void => {
+    if (data.op === 'clean') judge.checkClean(server, data.cut as number)
+    if (data.op === 'cut' && isFull()) countFault(world, 'cut on a full disk')
+    const id = `cut-${replica.instance}-${++events}`
+    check.asked(id)
+    const replyTo: Answer = (outcome) => later(0, () => end(!('refusal' in outcome)))
+    const requests = [{ replyTo, service: cutService.name, id, data, clock: 0, stamp: 0 }]
+    cluster.feed(server, { type: 'requests', requests, time: times.now(server), agreed: timeOf() })
+  }
+
+  const begin = (task: Task): void => {
+    switch (task.type) {
+      case 'build':
+        return later(random.between(1, world.raging ? random.pick(BUILD_MS) : 10), () => buildBase(task))
+      case 'fetch':
+        if (task.differs !== undefined) check.fail(`K1: ${server.name} has built another cut ${task.differs.cut}`)
+        disk.staging = null
+        return fetchBase(cluster, server, (result) => {
+          if (result === false) countFault(world, 'fetch failed')
+          end(result)
+        })
+      case 'switch':
+        return cluster.feed(server, { type: 'switch', position: task.to.manifest.position })
+      case 'purge':
+        return cluster.feed(server, task)
+      case 'event':
+        return request(task.body)
+    }
+  }
+
+  const look = (): void => {
+    if (!isKeeping(state.storage) && !lacksBase(replica) && keeper.staged === null) return
+    const task = nextTask(keeper, see())
+    judge.checkHidden(server, base?.manifest.cut ?? 0)
+    if (task === null) return
+    note(
+      world,
+      server.name,
+      `keeper: ${JSON.stringify(task.type === 'switch' ? `switch to ${task.to.manifest.cut}` : task)}`,
+    )
+    begin(task)
+  }
+  const again = (): void => {
+    later(LOOK_MS, again)
+    look()
+  }
+  later(random.between(0, LOOK_MS), again)
+
+  judge.checkFiles(server, base?.manifest ?? null)
+  if (base !== null) judge.checkState(server)
+  judge.checkClean(server)
+  return {
+    get base() {
+      return base
+    },
+    get isIdle() {
+      return keeper.task === null && keeper.dueAt === null && !disk.isUnclean
+    },
+    stepDone: () => judge.history.stepped(server),
+    carryOut(effect) {
+      if (effect.type === 'checkpoint' && effect.purges) {
+        countFault(world, 'purge')
+        return purge(cluster, server, effect, () => end(true))
+      }
+      const { to } = keeper.task as Extract<Task, { type: 'switch' }>
+      const done = (): void => {
+        judge.checkFiles(server, to.manifest)
+        if (effect.type === 'rebase') {
+          judge.checkState(server)
+          judge.checkClean(server)
+        }
+        end(true)
+      }
+      const change = { from: base, to, done }
+      const adopt = (): void => {
+        base = to
+      }
+      judge.switching(server, to)
+      if (effect.type === 'rebase') {
+        countFault(world, replica.change === null ? 'rebase' : 'rebase in a view change')
+        return rebase(cluster, server, change, adopt)
+      }
+      countFault(world, keeper.staged!.isFetched ? 'switch to a fetched base' : 'switch')
+      adopt()
+      switchBase(cluster, server, effect, change)
+    },
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * Compares each agreed base with the full history. A line may be missing, or below a floor, only if a rule or an erasure
+ * allows it (K2), by true times (K10) and sizes; never if a queue needs it (K6), and never without a reader being told (K7).
+ */
+import { archivedOf, type Manifest } from '../../src/core/archive/manifest.ts'
+import { SKIPPED, spans } from '../../src/core/records/lines.ts'
+import type { Rule } from '../../src/protocol/storage.ts'
+import { EPOCH_MS } from '../cluster/machine.ts'
+import type { Cluster } from '../cluster/types.ts'
+import { countFault } from '../world.ts'
+import { type Entry, isRuled, type Proposed, ruleOfChannel } from './history.ts'
+import { SKEW_MS } from './plan.ts'
+import { linesOf } from './subjects.ts'
+
+/** The files whose lines expire with their channel. */
+const WITH_CHANNELS: readonly string[] = ['publications', 'queues', SKIPPED]
+
+export const ownerOf = ({ file, channel }: Entry): string | null => (WITH_CHANNELS.includes(file) ? channel : null)
+
+export class Removals {
+  /** The lines that are below a floor, each with the position at which its cut was agreed. */
+  readonly expired = new Map<number, number>()
+  /** The lines that are in no file. */
+  readonly missing = new Set<number>()
+  /** For each channel, its newest message that has expired. */
+  readonly #floors = new Map<string, number>()
+  readonly #cluster: Cluster
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster
+  }
+
+  /**
+   * @param entries the history up to the cut
+   * @param pieces the bytes of the archive's files, by name
+   */
+  check(cut: Proposed, entries: readonly Entry[], manifest: Manifest, pieces: ReadonlyMap<string, Buffer>): void {
+    const { check, world } = this.#cluster
+    const fail = (invariant: string, { file, line }: Entry, what: string): void =>
+      check.fail(`${invariant}: after cut ${cut.cut}, line ${line.n} of ${file} ${what}`)
+    const erasures = cut.erasures.map((erasure) => ({ erasure, ...linesOf(erasure, entries) }))
+    const erased = new Set(erasures.flatMap(({ named, related }) => [...named, ...related]))
+    const mustGo = new Set(erasures.flatMap(({ named }) => named))
+    const byFile = new Map<string, Entry[]>([['publications', []]])
+    for (const entry of entries) byFile.get(entry.file)?.push(entry) ?? byFile.set(entry.file, [entry])
+    const wereMissing = new Set(this.missing)
+
+    for (const [file, its] of byFile) {
+      const { from, floors: stated } = archivedOf(manifest, file)
+      const floors = new Map(stated)
+      const archived = this.#archived(file, entries, manifest, pieces)
+      const counts = (entry: Entry): boolean =>
+        !this.expired.has(entry.line.n) && !this.missing.has(entry.line.n) && !mustGo.has(entry)
+      const sizes = new Map<string | null, number>()
+      const resize = (entry: Entry, sign: number): void => {
+        for (const key of new Set([null, ownerOf(entry)]))
+          sizes.set(key, (sizes.get(key) ?? 0) + sign * entry.bytes.length)
+      }
+      for (const entry of its) if (counts(entry)) resize(entry, 1)
+      for (const entry of its) {
+        const { n } = entry.line
+        const owner = ownerOf(entry)
+        const isThere = n > from || archived.has(n)
+        if (this.missing.has(n)) {
+          if (isThere) fail('K8', entry, 'is back')
+          continue
+        }
+        const isBelow = n <= Math.max(floors.get('') ?? 0, floors.get(owner ?? '') ?? 0)
+        if (!erased.has(entry)) {
+          if (isBelow && !this.expired.has(n)) {
+            const reason = this.#reason(cut, entry, sizes)
+            if (reason === null) fail('K2', entry, 'has expired, although no rule allows it')
+            else if (reason !== 'follows') countFault(world, `line expired by ${reason}`)
+            if (file === 'publications' && n > (cut.loaded.get(owner!) ?? n))
+              fail('K6', entry, 'has expired, although a queue has not loaded it')
+            if (file === 'publications') this.#floors.set(owner!, n)
+            resize(entry, -1)
+            this.expired.set(n, cut.agreed!.n)
+          }
+          if (!isBelow && (!isThere || this.expired.has(n))) fail('K7', entry, 'is gone, but above the floor')
+          if (isBelow && cut.needed.has(n)) {
+            if (isThere) countFault(world, 'line held by a job')
+            else fail('K6', entry, 'is gone, although an open job needs it')
+          }
+        }
+        if (!isThere) this.missing.add(n)
+      }
+      // A reader of a quiet channel has missed nothing.
+      for (const [owner, n] of file === 'publications' ? floors : [])
+        if (entries[n - 1]?.file !== file || entries[n - 1]!.channel !== owner)
+          check.fail(`K7: the floor ${n} of ${owner} in cut ${cut.cut} is none of its messages`)
+    }
+
+    if (erasures.length > 0 && !manifest.isErased) countFault(world, 'erasure in several cuts')
+    for (const { erasure, named, related } of manifest.isErased ? erasures : []) {
+      erasure.removedBy = cut.cut
+      countFault(world, `${erasure.subject.kind} erased`)
+      if (named.some(({ line }) => line.n > erasure.n)) countFault(world, 'line written after its erasure')
+      if (related.some(({ file, line }) => file === SKIPPED && !wereMissing.has(line.n)))
+        countFault(world, 'repeat erased')
+      for (const entry of named) if (!this.missing.has(entry.line.n)) fail('K8', entry, 'is left of an erasure')
+    }
+  }
+
+  /** K1: the positions of the lines in a file's pieces, which must be those of the history, in their order. */
+  #archived(file: string, entries: readonly Entry[], manifest: Manifest, pieces: ReadonlyMap<string, Buffer>) {
+    const { check } = this.#cluster
+    const { from, pieces: named } = archivedOf(manifest, file)
+    const found = new Set<number>()
+    let last = 0
+    for (const piece of named) {
+      const bytes = pieces.get(piece.name)!
+      for (const [start, end] of spans(bytes)) {
+        const n = Number.parseInt(bytes.toString('latin1', start + 5, start + 20), 10)
+        const entry = entries[n - 1]
+        const isPlaced = n > last && n <= from && (start > 0 || n === piece.first)
+        if (!isPlaced || entry?.file !== file || entry.bytes.compare(bytes, start, end) !== 0)
+          check.fail(`K1: ${piece.name} has a wrong line at byte ${start}`)
+        found.add(n)
+        last = n
+      }
+      if (last !== piece.last || bytes.at(-1) !== 10) check.fail(`K1: ${piece.name} does not end with its last line`)
+    }
+    return found
+  }
+
+  /** @param sizes the bytes of the lines that are left in the file, by channel; `null` for all */
+  #reason(cut: Proposed, entry: Entry, sizes: ReadonlyMap<string | null, number>): string | null {
+    const { file, line, at } = entry
+    const owner = ownerOf(entry)
+    // The time of an honest server dates the cut, and another one has seen the time from which the age counts.
+    const now = cut.agreed!.at + 2 * SKEW_MS
+    const byAge = (rule: Rule | undefined): string | null => {
+      if (!rule?.ms) return null
+      if (now - at >= rule.ms) return 'age'
+      return line.n <= cut.dated && EPOCH_MS + now - line.time >= rule.ms ? 'its own time' : null
+    }
+    const bySize = (rule: Rule | undefined, key: string | null): string | null =>
+      rule?.bytes && sizes.get(key)! > rule.bytes ? 'size' : null
+    if (file === 'cuts') return isRuled(cut.rules) ? 'follows' : null
+    const ofFile = cut.rules.get(`file ${file}`)
+    const found = bySize(ofFile, null) ?? byAge(ofFile)
+    if (found !== null || owner === null) return found
+    const rule = ruleOfChannel(cut.rules, owner)
+    if (file === 'publications') return bySize(rule, owner) ?? byAge(rule)
+    return line.n <= (this.#floors.get(owner) ?? 0) ? 'follows' : byAge(rule)
+  }
+}

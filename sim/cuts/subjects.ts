@@ -1,0 +1,29 @@
+/** Which lines belong to the subject of an erasure, written down a second time. */
+import { SKIPPED } from '../../src/core/records/lines.ts'
+import type { Subject } from '../../src/protocol/storage.ts'
+import type { Entry, Erased } from './history.ts'
+
+export function names(subject: Subject, { line: { n, body }, channel }: Entry): boolean {
+  if (subject.kind === 'message') return n === subject.message
+  if (subject.kind === 'user') return [body.user, body.src, body.dst].includes(subject.user)
+  return channel === subject.channel && (subject.kind === 'channel' || body.key === subject.key)
+}
+
+function jobsIn({ line: { log, body } }: Entry): number[] {
+  if (log !== 'queues') return []
+  const named = [body.done, body.failed, body.released, body.jobs].flat() as (number | { n: number } | undefined)[]
+  return named.flatMap((one) => (typeof one === 'object' ? one.n : (one ?? [])))
+}
+
+/**
+ * The lines of an erasure: those that name its subject, and its own; and those that repeat such a line, or tell of its job.
+ * @param entries the history up to a cut
+ */
+export function linesOf({ n, subject, upTo }: Erased, entries: readonly Entry[]): { named: Entry[]; related: Entry[] } {
+  const named = entries.filter((entry) => entry.line.n <= upTo && (entry.line.n === n || names(subject, entry)))
+  const ids = new Set(named.map(({ line }) => line.id))
+  const positions = new Set(named.map(({ line }) => line.n))
+  const isRelated = (entry: Entry): boolean =>
+    (entry.file === SKIPPED && ids.has(entry.line.id)) || jobsIn(entry).some((job) => positions.has(job))
+  return { named, related: entries.filter((entry) => !positions.has(entry.line.n) && isRelated(entry)) }
+}

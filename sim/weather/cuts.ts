@@ -1,0 +1,53 @@
+/** How the weather differs when it has cuts. */
+import type { Paces } from '../../src/core/archive/keeper.ts'
+import type { Options } from '../../src/core/state.ts'
+import type { Random } from '../random.ts'
+
+export type CutWeather = {
+  paces: Paces
+  /** The bytes that a cut may write while the faults last. */
+  room: number
+  /** The share of the operator's orders that are erasures. The others are rules. */
+  erasing: number
+  /** How many servers have a wrong time while the faults last. They are a minority. */
+  liars: number
+  /** The probability that a process dies before a step of a switch, a rebase or a purge. */
+  strikes: number
+}
+
+type Changed = Record<'rage' | 'servers' | 'clients' | 'publishers' | 'think', number> & {
+  queues: unknown
+  options: Options
+  every: Record<string, number>
+}
+
+/** The faults last a quarter as long, and the chat has half of its clients. */
+const SHARE = 4
+const SHORTEST_RAGE_MS = 7500
+const LEAST_THINK_MS = 60
+const KILLING = ['power cut', 'crash point', 'several down', 'lost disk', 'full disk']
+
+/** Pieces have a few lines, and there are about two cuts a second. */
+export function withCuts<Weather extends Changed>(weather: Weather, random: Random): Weather {
+  const { rage, servers, clients, publishers, think, queues, options, every } = weather
+  const piece = random.pick([500, 1500, 6000])
+  const times = { pause: 200, quietPause: 500, stuckPause: 700, calendar: 1500, patience: 600, turn: 300, retry: 50 }
+  const cuts: CutWeather = {
+    paces: { piece, much: 4000, ...times },
+    room: random.pick([400, 2000, 1 << 20, 1 << 20]),
+    erasing: random.pick([0, 0.5, 0.5, 0.7, 1]),
+    liars: random.chance(0.3) ? Math.floor((servers - 1) / 2) : 0,
+    // Some of the other profiles check that no server fails without a cause.
+    strikes: KILLING.some((kind) => kind in every) ? random.pick([0, 0.005, 0.02]) : 0,
+  }
+  if (queues !== null) return { ...weather, cuts }
+  return {
+    ...weather,
+    cuts,
+    rage: Math.max(SHORTEST_RAGE_MS, Math.ceil(rage / SHARE)),
+    clients: Math.ceil(clients / 2),
+    publishers: Math.ceil(publishers / 2),
+    think: Math.max(LEAST_THINK_MS, think),
+    options: { ...options, checkpointBytes: Math.ceil(options.checkpointBytes / SHARE) },
+  }
+}
