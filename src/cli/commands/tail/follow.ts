@@ -119,7 +119,7 @@ async function namesOrNone(client: Client, last: string | null): ReturnType<type
   } catch (error) {
     if (error instanceof CallError && error.retriable) return { names: [], last, stale: true }
     // That channel was erased.
-    if (error instanceof CallError && last !== null) return namesOrNone(client, null)
+    if (error instanceof CallError && error.code === 'unknown_channel') return namesOrNone(client, null)
     throw error
   }
 }

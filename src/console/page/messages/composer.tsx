@@ -17,7 +17,7 @@ export type Message = {
   /** As JSON. */
   payload?: string
 }
-export type MessagePage = { items: Message[]; next: number | null; stale?: boolean }
+export type MessagePage = { items: Message[]; next: number | null; stale?: boolean; floor?: number }
 
 /** The position of a message that was just sent; null if it cannot be read now. */
 export async function findPosition(place: Place, id: string): Promise<number | null> {

@@ -153,7 +153,7 @@ export function Conversation({ place }: { place: Place }) {
           ))}
         </ol>
         {page === null && problem === '' && <p class="empty">{t('Reading…', 'Lendo…')}</p>}
-        {page?.items.length === 0 && <p class="empty">{describeNothing(search, older)}</p>}
+        {page?.items.length === 0 && <p class="empty">{describeNothing(search, older, page.floor)}</p>}
       </section>
       <Composer place={place} onSent={showNewest} />
     </div>
@@ -169,9 +169,10 @@ function describeTime(time: Date): string {
   })
 }
 
-function describeNothing(search: string, older: number | null): string {
+function describeNothing(search: string, older: number | null, floor = 0): string {
   if (older !== null)
     return t('Nothing so far. “Older” looks further back.', 'Nada até aqui. “Anteriores” procura mais atrás.')
   if (search !== '') return t(`No message contains “${search}”.`, `Nenhuma mensagem contém “${search}”.`)
+  if (floor > 0) return t('Older messages have expired.', 'As mensagens mais antigas expiraram.')
   return t('Nobody has said anything here yet.', 'Ninguém disse nada aqui ainda.')
 }

@@ -7,7 +7,8 @@ export type Names = { names: readonly string[]; isCut: boolean; stale: boolean }
 export const MAX_NAMES = 100_000
 
 /**
- * Names are never removed, so full pages are read once, and each further call asks only for the last page.
+ * Full pages are read once, and each further call asks only for the last page. So a name that is erased from a full
+ * page stays here until the page is loaded again.
  * @param ask reads the page after a name; it resolves with null if the cluster does not know that name
  * @returns a function that reads what is new; if it rejects, the next call goes on from there
  */
@@ -18,7 +19,7 @@ export function followNames(ask: (after: string | null) => Promise<NamesPage | n
       const { names: known, after } = full
       const page = await ask(after)
       if (page === null) {
-        // The cluster was started again with empty disks.
+        // That name was erased, or the cluster was started again with empty disks.
         full = { names: [], after: null }
         continue
       }
