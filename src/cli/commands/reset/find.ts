@@ -62,7 +62,7 @@ async function findServer(path: string, logs: readonly string[]): Promise<Folder
   const publics = new Set([...logs, ...listed].map((log) => `${log}.jsonl`))
   const isPublic = (name: string): boolean =>
     publics.has(name.replace(/^(?:private\/)?([a-z_]+)(?:\.jsonl)?\.mended$/, '$1.jsonl'))
-  const isArchived = (name: string): boolean => name.startsWith(`${ARCHIVE}/`) && isArchiveName(basename(name))
+  const isArchived = (name: string): boolean => name.includes('/') && isArchiveName(basename(name, '.mended'))
   const isOwn = (name: string): boolean =>
     isPublic(name) || isArchived(name) || OF_SERVER.some((form) => form.test(name))
   const folder = await sort(path, ['private', ARCHIVE], isOwn)

@@ -27,14 +27,7 @@ export type Servers = {
 }
 
 /** A server's final answer is no. */
-export class Refused extends Failure {
-  readonly code: string
-
-  constructor(code: string, description: string) {
-    super(description)
-    this.code = code
-  }
-}
+export class Refused extends Failure {}
 
 const isServing = (row: Row): boolean => ['installed', 'following'].includes(stateOf(row))
 const byFitness = (a: Row, b: Row): number =>
@@ -62,7 +55,7 @@ export async function reachServers(config: Config): Promise<Servers> {
             return await question({ url: endpoint!.peer, port: 'peers', credentials }, asking)
           } catch (error) {
             if (!(error instanceof AskError)) throw error
-            if (!MAY_PASS.includes(error.code)) throw new Refused(error.code, descriptionOf(error))
+            if (!MAY_PASS.includes(error.code)) throw new Refused(descriptionOf(error))
             why = descriptionOf(error)
           }
         }
@@ -78,13 +71,13 @@ export async function reachServers(config: Config): Promise<Servers> {
 export const ifUnknown =
   (kind: 'channel' | 'user', name: string) =>
   async (error: unknown): Promise<never> => {
-    if (!(error instanceof Refused && error.code === 'not_found')) throw error
+    if (!(error instanceof Refused && error.message.startsWith(`there is no ${kind} `))) throw error
     const { withClient } = await import('../../cluster/session.ts')
     const { namesToOffer } = await import('../../names.ts')
-    const names = await withClient((client) => namesToOffer(client, `${kind}s`, ''), { quiet: true }).catch(() => null)
-    // The name is right, and something else was not found.
-    if (names?.includes(name)) throw error
-    const meant = names?.find((one) => one.toLowerCase() === name.toLowerCase()) ?? closest(name, names ?? [])
+    const names = await withClient((client) => namesToOffer(client, `${kind}s`, ''), { quiet: true }).catch(
+      (): string[] => [],
+    )
+    const meant = names.find((one) => one.toLowerCase() === name.toLowerCase()) ?? closest(name, names)
     const hint = meant === undefined ? '' : ` (Did you mean ${meant}?)`
     throw new Failure(`there is no ${kind} '${name}'${hint} — nothing was changed; ${commandName()} ${kind}s lists all`)
   }

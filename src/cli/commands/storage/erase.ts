@@ -100,7 +100,9 @@ async function erase(servers: Servers, subject: Subject, options: EraseOptions):
 }
 
 function nameTheFlag(error: unknown): never {
-  throw error instanceof Refused ? new Failure(error.message.replace('files_only', '--files-only')) : error
+  throw error instanceof Refused
+    ? new Failure(error.message.replace('files_only (--files-only)', '--files-only'))
+    : error
 }
 
 function nameOf(subject: Subject): string {
