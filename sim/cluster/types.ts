@@ -78,8 +78,8 @@ export type CutRun = {
   /** A server has started. */
   attach(server: SimServer): SimKeeper
   receive(identity: string, body: Uint8Array): boolean
-  /** Whether a message had expired or was erased when a position was ordered. */
-  isGone(n: number, position: number): boolean
+  /** Whether a message had expired when a position was ordered. */
+  hasExpired(n: number, position: number): boolean
   /** Call this after the faults, whenever the cluster is whole and nothing is under way. */
   isOver(): boolean
   /** The last checks. */

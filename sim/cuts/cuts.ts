@@ -5,6 +5,7 @@
 import { checkOperations } from '../checks/operations.ts'
 import { EPOCH_MS } from '../cluster/machine.ts'
 import type { Cluster, CutRun, SimServer } from '../cluster/types.ts'
+import { isOrdered } from '../queues/answers.ts'
 import { createCallers } from '../queues/callers.ts'
 import { countFault } from '../world.ts'
 import { excessOf } from './bounds.ts'
@@ -27,7 +28,7 @@ export function startCuts(cluster: Cluster): CutRun {
   const { history, removals } = judge
   const callers = createCallers(cluster)
   const guests: Guest[] = []
-  for (let i = 0; i < GUESTS; i++) guests.push(startGuest(world, callers.open('guest'), guests))
+  for (let i = 0; i < GUESTS; i++) guests.push(startGuest(world, callers, guests))
   const operator = startOperator(cluster, judge, guests)
   const wanted = (): SimServer[] => servers.filter((server) => server.wanted)
 
@@ -47,7 +48,7 @@ export function startCuts(cluster: Cluster): CutRun {
   const whyOpen = (): string | null => {
     history.catchUp()
     const { pending, open, receipts, bases } = history.state.storage
-    if (operator.isBusy || callers.busy > 0) return 'a request has no answer'
+    if (operator.isBusy || callers.busy > 0 || guests.some(({ isDone }) => !isDone)) return 'a request has no answer'
     if (pending !== null) return `cut ${pending.cut} is not agreed`
     if (open.length > 0) return `erasure ${open[0]!.n} is open`
     const late = wanted().find(({ rank, keeper }) => {
@@ -64,7 +65,7 @@ export function startCuts(cluster: Cluster): CutRun {
   return {
     attach: (server) => startKeeper(cluster, server, judge, () => timeOf(servers.indexOf(server))),
     receive: callers.receive,
-    isGone(n, position) {
+    hasExpired(n, position) {
       history.catchUp()
       return (removals.expired.get(n) ?? position) < position
     },
@@ -80,7 +81,7 @@ export function startCuts(cluster: Cluster): CutRun {
     finish() {
       const open = whyOpen()
       if (open !== null) check.fail(`the cuts are not over: ${open}`)
-      const calls = [...callers.calls.values()]
+      const calls = [...callers.calls.values()].filter(isOrdered)
       checkOperations(calls, check.lines, new Set(), check.fail, [...new Set(calls.map(({ service }) => service))])
       for (const { now, n } of history.cuts.values())
         if (now > EPOCH_MS + history.entries[n - 1]!.at + SKEW_MS) countFault(world, 'cut by a wrong clock')

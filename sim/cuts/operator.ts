@@ -46,9 +46,10 @@ export function startOperator(cluster: Cluster, { history, removals }: Judge, gu
       return choice.length === 0 ? drawSubject() : { kind, message: random.pick(choice).line.n }
     }
     const guest = random.pick(guests)
-    const subject = { kind, ...(kind === 'key' && { channel: LOBBY }), [kind]: guest.names[kind] }
+    const channel = random.pick([LOBBY, guest.names.channel])
+    const subject = { kind, ...(kind === 'key' && { channel }), [kind]: guest.names[kind] }
     // Some guests go on under the name for a while.
-    schedule.after(random.pick([0, 0, 100, 500]), () => guest.rename(kind))
+    schedule.after(random.pick([0, 0, 100, 500, 2500]), () => guest.rename(kind))
     return subject
   }
 

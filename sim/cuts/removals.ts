@@ -98,7 +98,17 @@ export class Removals {
       if (named.some(({ line }) => line.n > erasure.n)) countFault(world, 'line written after its erasure')
       if (related.some(({ file, line }) => file === SKIPPED && !wereMissing.has(line.n)))
         countFault(world, 'repeat erased')
-      for (const entry of named) if (!this.missing.has(entry.line.n)) fail('K8', entry, 'is left of an erasure')
+      // A line that tells of an erased one is found only through that line.
+      const isFindable = !named.some(({ line }) => this.expired.has(line.n))
+      const telling = related.filter(
+        ({ line }) =>
+          isFindable &&
+          line.n <= erasure.upTo &&
+          (line.log === 'queues' || (erasure.subject.kind === 'message' && line.log !== 'cuts')),
+      )
+      if (telling.some(({ line }) => line.log === 'queues')) countFault(world, 'story of a job erased')
+      for (const entry of [...named, ...telling])
+        if (!this.missing.has(entry.line.n)) fail('K8', entry, 'is left of an erasure')
     }
   }
 

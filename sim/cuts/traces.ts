@@ -2,7 +2,7 @@
 import { type Disk, journalBytes, storedBytes } from '../cluster/disk.ts'
 import { countFault, type World } from '../world.ts'
 import type { Entry, Erased } from './history.ts'
-import { linesOf } from './subjects.ts'
+import { linesOf, names } from './subjects.ts'
 
 const TEXT = /"(?:message|payload|note|about)":"([\w.-]+)/g
 
@@ -20,8 +20,8 @@ export function findTrace(world: World, { entries, erasures }: Past, disk: Disk,
   const removed = erasures.filter(({ removedBy }) => removedBy > 0 && removedBy <= cut)
   if (removed.length === 0) return null
   const texts = new Map<string, Erased>()
+  // Erasing a repeat leaves the message.
   for (const erasure of removed)
-    // Erasing a repeat leaves the message.
     for (const { bytes, line } of linesOf(erasure, entries).named)
       if (line.skipped === null) for (const text of textsIn(bytes)) texts.set(text, erasure)
   const stored = storedBytes(disk)
@@ -34,6 +34,12 @@ export function findTrace(world: World, { entries, erasures }: Past, disk: Disk,
   for (const erasure of removed) {
     const name = nameOf(erasure)
     if (name === null) continue
+    if (
+      entries.some(
+        (entry) => erasure.subject.kind === 'key' && entry.line.body.key === name && !names(erasure.subject, entry),
+      )
+    )
+      continue
     const uses = ({ line, bytes }: Entry): boolean =>
       (line.n > erasure.upTo || (line.body.op === 'erase' && line.n !== erasure.n)) && bytes.includes(name)
     if (entries.some(uses)) continue

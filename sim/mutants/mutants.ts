@@ -2,6 +2,7 @@
  * Mutants: deliberate errors in the core, each a rule that is removed or bent. If the simulator did not find a mutant, it would
  * not find a similar mistake either. `find` must occur exactly once in the compiled file.
  */
+import { CUT_MUTANTS } from './cuts.ts'
 import { DISK_MUTANTS } from './disk.ts'
 import { ISSUER_MUTANTS } from './issuers.ts'
 import type { Mutant } from './mutant.ts'
@@ -310,6 +311,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REFUSAL_MUTANTS,
   ...RAW_MUTANTS,
   ...DISK_MUTANTS,
+  ...CUT_MUTANTS,
   ...TIME_MUTANTS,
   ...QUEUE_MUTANTS,
 ]

@@ -7,7 +7,7 @@ import type { Oracle } from './oracle.ts'
 import { SERVED } from './plan.ts'
 
 /** Reads, empty answers and served calls are not in the order. */
-const isOrdered = ({ service, reply }: Call): boolean =>
+export const isOrdered = ({ service, reply }: Call): boolean =>
   service === 'queue.take' ? reply?.lease !== null : !['queue.job', 'serve', SERVED].includes(service)
 
 export function checkAnswers(calls: readonly Call[], oracle: Oracle, { lines, fail }: Check): void {
@@ -40,8 +40,9 @@ export function checkAnswers(calls: readonly Call[], oracle: Oracle, { lines, fa
 }
 
 /** The result of each job is the number of the lease that did it. */
-function whyWrongStory({ queue, n }: Data, { code, state, result }: Data, { ledgers }: Oracle): string | null {
-  const lease = ledgers.get(queue as string)!.closed.get(n as number)
+function whyWrongStory({ queue, n }: Data, { code, state, result }: Data, oracle: Oracle): string | null {
+  if (code === 'expired' && oracle.hasExpired(n as number, Number.POSITIVE_INFINITY)) return null
+  const lease = oracle.ledgers.get(queue as string)!.closed.get(n as number)
   if (code !== undefined) return `${code} for job ${n}`
   if (state === 'done' && result !== lease) return `the result of lease ${result}, but ${lease} did job ${n}`
   return state === 'dropped' && lease !== null ? `"dropped" for job ${n}, which was done` : null

@@ -13,7 +13,7 @@ import { createWaking } from '../../src/services/queues/waking.ts'
 import type { Cluster, Desk, ParkingAnswer, SimServer } from '../cluster/types.ts'
 import { carry } from '../weather/network.ts'
 import { checkChains } from './chains.ts'
-import { itemAt, itemsOf } from './files.ts'
+import { floorOf, itemAt, itemsOf } from './files.ts'
 import { createLoader } from './loader.ts'
 
 const LOADING_MS = 300
@@ -26,7 +26,7 @@ type Reply = (outcome: Outcome, park?: Park) => void
 export function createDesk(cluster: Cluster, server: SimServer): Desk {
   const { world, check, times } = cluster
   const { schedule } = world
-  const { life, disk } = server
+  const { life } = server
   const replica = server.replica!
   const state = replica.state as QueueState
   const waking = createWaking(server.rank)
@@ -37,13 +37,13 @@ export function createDesk(cluster: Cluster, server: SimServer): Desk {
       if (server.pausedUntil <= schedule.now) action()
       else later(action, Math.min(PAUSED_MS, server.pausedUntil - schedule.now))
     })
-  const loader = createLoader(cluster, server, state.queues, later)
+  const loader = createLoader(cluster, server, state, later)
 
   const withLines = (taken: Taken): Data => {
     const jobs = taken.jobs.map(({ n, attempt }, index) => {
       // server/queues/lines.ts reads forwards only.
       if (n < (taken.jobs[index - 1]?.n ?? 0)) check.fail(`the jobs of lease ${taken.lease} are not in their order`)
-      const item = itemAt(disk, PUBLICATIONS, n)
+      const item = itemAt(server, PUBLICATIONS, n)
       if (item === null) check.fail(`Q8: ${server.name} hands out job ${n}, but its files lack the line`)
       return { ...item, attempt }
     })
@@ -71,8 +71,9 @@ export function createDesk(cluster: Cluster, server: SimServer): Desk {
     const park = isOver || waitOf(request) === 0 ? undefined : waking.parkJob(queue, n, waitOf(request), agreed())
     const { position } = replica
     later(() => {
+      if (n <= floorOf(server, queue) && !queue.jobs.has(n)) return reply({ refusal: refuse('expired', `job ${n}`) })
       const story: JobStory = { ...seen, history: [] }
-      for (const line of itemsOf(disk, QUEUES_LOG, Math.max(n, queue.since), position, String(n)))
+      for (const line of itemsOf(server, QUEUES_LOG, Math.max(n, queue.since), position, String(n)))
         if (line.queue === queue.name && names(line, n)) tell(story, line)
       const exists = endStory(story, !isClosed) && n <= position
       if (exists) reply({ data: story, stale }, park)

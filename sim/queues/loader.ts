@@ -1,9 +1,10 @@
 /** Loads the backlogs of queues, as server/queues/loader.ts does. */
+import { mayLoad } from '../../src/services/queues/erased.ts'
 import { PUBLICATIONS } from '../../src/services/queues/feed.ts'
 import { load, loadOf, queryOf, wantsLoad } from '../../src/services/queues/load.ts'
-import type { Queue, Queues } from '../../src/services/queues/types.ts'
+import type { Queue, QueueState } from '../../src/services/queues/types.ts'
 import type { Cluster, ParkingAnswer, SimServer } from '../cluster/types.ts'
-import { itemsOf } from './files.ts'
+import { baseOf, floorOf, itemsOf } from './files.ts'
 
 const AGAIN_MS = 500
 
@@ -16,7 +17,12 @@ export type Loader = {
 }
 
 /** @param later runs an action when the files have been read */
-export function createLoader(cluster: Cluster, server: SimServer, all: Queues, later: (action: () => void) => void) {
+export function createLoader(
+  cluster: Cluster,
+  server: SimServer,
+  state: QueueState,
+  later: (action: () => void) => void,
+) {
   const { world, check, times } = cluster
   const replica = server.replica!
   const running = new Map<Queue, Then[]>()
@@ -24,9 +30,10 @@ export function createLoader(cluster: Cluster, server: SimServer, all: Queues, l
   let loads = 0
 
   const run = (queue: Queue): void => {
-    const [query, upTo] = [queryOf(all, queue), replica.position]
+    const [query, upTo] = [queryOf(state.queues, queue), replica.position]
     const channel = `"channel":"${queue.channel.name}"`
-    const found = itemsOf(server.disk, PUBLICATIONS, query.after!, upTo, channel, query.limit + 1)
+    const after = Math.max(query.after!, floorOf(server, queue))
+    const found = itemsOf(server, PUBLICATIONS, after, upTo, channel, query.limit + 1)
     const items = found.slice(0, query.limit)
     const data = loadOf(queue, query, items, found.length > items.length ? (items.at(-1)!.n as number) : upTo)
     const replyTo: ParkingAnswer = (outcome) =>
@@ -47,13 +54,15 @@ export function createLoader(cluster: Cluster, server: SimServer, all: Queues, l
   }
   const canWrite = (): boolean => replica.active && !replica.requests.draining
   const start = (queue: Queue): void => {
+    const all = state.queues
     if (running.has(queue) || !wantsLoad(all, queue, server.rank)) return
+    if (!mayLoad(state.storage, queue, baseOf(server))) return
     if (!canWrite() || all.byName.get(queue.name) !== queue || world.schedule.now - failedAt < AGAIN_MS) return
     running.set(queue, [])
     later(() => run(queue))
   }
   const look = (): void => {
-    for (const queue of all.byName.values()) start(queue)
+    for (const queue of state.queues.byName.values()) start(queue)
   }
   const awaited: Loader['awaited'] = (queue, then) => {
     start(queue)

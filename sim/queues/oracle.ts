@@ -24,8 +24,12 @@ export class Oracle {
   readonly #judge: Judge
   readonly #lines: ReadonlyMap<number, ParsedLine>
   readonly #calls: ReadonlyMap<string, Call>
+  /** Whether a message had expired when a position was ordered. */
+  readonly hasExpired: (n: number, position: number) => boolean
 
-  constructor({ world, check }: Cluster, calls: ReadonlyMap<string, Call>) {
+  constructor(cluster: Cluster, calls: ReadonlyMap<string, Call>) {
+    const { world, check } = cluster
+    this.hasExpired = (n, position) => cluster.cuts?.hasExpired(n, position) ?? false
     this.#witness = createWitness(world.weather.queues!, (line) => check.bytesOf(line))
     this.#judge = {
       fail: (what) => check.fail(`${what} (at ${this.position})`),
@@ -134,7 +138,8 @@ export class Oracle {
   #create({ n, body: { queue, channel = queue, from = 0 } }: ParsedLine): Ledger {
     const ledger = new Ledger(queue as string, channel as string, this.#judge)
     const after = from === 'last' ? n : (from as number)
-    for (const line of this.messages) if (line.body.channel === channel && line.n > after) ledger.add(line)
+    for (const line of this.messages)
+      if (line.body.channel === channel && line.n > after && !this.hasExpired(line.n, n)) ledger.add(line)
     this.ledgers.set(ledger.name, ledger)
     return ledger
   }

@@ -23,8 +23,8 @@ type Changed = Record<'rage' | 'servers' | 'clients' | 'publishers' | 'think', n
 
 /** The faults last a quarter as long, and the chat has half of its clients. */
 const SHARE = 4
-const SHORTEST_RAGE_MS = 7500
-const LEAST_THINK_MS = 60
+const SHORTEST_RAGE_MS = 10_000
+const LEAST_THINK_MS = 30
 const KILLING = ['power cut', 'crash point', 'several down', 'lost disk', 'full disk']
 
 /** Pieces have a few lines, and there are about two cuts a second. */
