@@ -1,12 +1,10 @@
 /**
  * The keeper's tasks on a server's directory, with either engine. Run one at a time.
  *
- * | task     | calls                                                                                                   |
- * |----------|---------------------------------------------------------------------------------------------------------|
- * | `build`  | `planBuild(cut)`, then `withShelf` in a thread (archive/shelf.ts); `discard()` if the thread was ended  |
- * | `fetch`  | `fetch(base, supply)`                                                                                   |
- * | `switch` | `prepare(base)`, then a checkpoint that calls `enter()` in its first tick, and commits through that     |
- * | `purge`  | `purge()`, after the engine has removed the erased lines from its own files and from memory             |
+ * - `build`: `planBuild(cut)`, then `withShelf` in a thread (archive/shelf.ts); `discard()` if the thread was ended.
+ * - `fetch`: `fetch(base, supply)`.
+ * - `switch`: `prepare(base)`, then a checkpoint that calls `enter()` in its first tick, and commits through that.
+ * - `purge`: `purge()`, after the engine has removed the erased lines from its own files and from memory.
  *
  * With the built-in engine, `Store` has this as `bases`. It calls `enter` for a checkpoint that `switches` and for a
  * rebase, and `purge` at the end of a checkpoint that `purges`. Another engine opens its directory like this:

@@ -3,11 +3,13 @@ import assert from 'node:assert/strict'
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { isArchiveName } from '../../../src/core/archive/manifest.ts'
 import { createReplica, type Replica, step } from '../../../src/core/replica.ts'
 import type { Effect, Input } from '../../../src/core/types.ts'
 import { makeCopied } from '../../../src/core/views/copy.ts'
 import { reportOf } from '../../../src/core/views/report.ts'
 import { lastCheckpoint } from '../../../src/core/writes/checkpoint.ts'
+import type { Archive } from '../../../src/platform/archive/archive.ts'
 import type { PublicFiles } from '../../../src/platform/files/files.ts'
 import { createLogger } from '../../../src/platform/logger/logger.ts'
 import { createChanges } from '../../../src/platform/store/changes.ts'
@@ -58,6 +60,9 @@ const RANK = 1 as Rank
 /** A server that is its only member. */
 export const ALONE: Others = { areThere: () => Promise.resolve(false), lend: () => assert.fail('nobody is there') }
 
+/** The path of what a server asks another for. */
+export const pathOf = (log: string): string => (isArchiveName(log) ? `archive/${log}` : `${log}.jsonl`)
+
 /** Others whose public files are those of some directories, asked in turn. */
 export function othersWith(...donors: string[]): Others & { standing: Standing | null } {
   const turns = new Map<string, number>()
@@ -75,7 +80,7 @@ export function othersWith(...donors: string[]): Others & { standing: Standing |
         give: async (log, from, to) => {
           const turn = (turns.get(log) ?? 0) % donors.length
           name = `donor ${turn}`
-          return readFileSync(join(donors[turn]!, `${log}.jsonl`)).subarray(from, to)
+          return readFileSync(join(donors[turn]!, pathOf(log))).subarray(from, to)
         },
       })
     },
@@ -104,7 +109,8 @@ export type ServerOptions = {
   segmentBytes?: number
   checkedAtOnce?: number
   snapshotBytes?: number
-  guard?: (options: MendOptions, files: PublicFiles) => Guard
+  guard?: (options: MendOptions, files: PublicFiles, archive?: Archive) => Guard
+  onFailure?: (error: Error) => void
 }
 
 let lives = 0
@@ -113,7 +119,7 @@ let lives = 0
 export async function open(directory: string, options: ServerOptions = {}): Promise<Server> {
   const { app = createApplication() as Application } = options
   const { checkpointBytes = 20_000, others = ALONE, segmentBytes = 256 << 10 } = options
-  const onFailure = (error: Error): never => assert.fail(error)
+  const { onFailure = (error: Error): never => assert.fail(error) } = options
   const onFull = (): never => assert.fail('full')
   const { checkedAtOnce = 1 << 20, snapshotBytes, guard } = options
   const opening = {
@@ -129,7 +135,10 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
     checkedAtOnce,
     ...(snapshotBytes && { snapshotBytes }),
   }
-  const { store, restored } = await openStore({ ...opening, ...(guard && { guard: (files) => guard(opening, files) }) })
+  const { store, restored } = await openStore({
+    ...opening,
+    ...(guard && { guard: (files, archive) => guard(opening, files, archive) }),
+  })
   const instance = `life-${++lives}` as Instance
   const replica = createReplica(RANK, instance, app, restored, { checkpointBytes })
   const replies: unknown[] = []
@@ -194,6 +203,8 @@ function createHands(
         return new Promise((resolve) => {
           store.checkpoint(effect, replica.position, () => resolve({ type: 'checkpointed', commitId: effect.commitId }))
         })
+      case 'rebase':
+        return new Promise((resolve) => store.rebase(replica.cluster, (base) => resolve({ type: 'rebased', base })))
       case 'write':
         store.write(effect.log, effect.lines)
         return null

@@ -1,0 +1,141 @@
+/** K9: a switch or a rebase that is interrupted at any step leaves the old base or the new one, with all its lines. */
+import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { after, test } from 'node:test'
+import {
+  agree,
+  assertTidy,
+  type Built,
+  begin,
+  buildCut,
+  call,
+  cut,
+  essenceOf,
+  frozen,
+  publicFiles,
+  publish,
+  sourceOf,
+  switchTo,
+} from './archive-harness.ts'
+import { Disk } from './interrupt.ts'
+import { keepInMemory, newDirectory, open, removeDirectories, type Server, start } from './store-harness.ts'
+
+keepInMemory()
+after(removeDirectories)
+
+const KILLED = new Error('killed')
+const QUIET = { checkpointBytes: 1 << 30 }
+
+type Outcome = { files: Record<string, string>; essence: unknown; isUnclean: boolean; known: unknown }
+
+async function outcomeOf(directory: string): Promise<Outcome & { cut: number }> {
+  const server = await open(directory, QUIET)
+  try {
+    const { archive, sight } = server.store.bases
+    assertTidy(directory, server)
+    const { isUnclean } = sight
+    const { known } = server.replica
+    return { cut: archive.base?.cut ?? 0, files: publicFiles(directory), essence: essenceOf(server), isUnclean, known }
+  } finally {
+    await server.close()
+  }
+}
+
+/** Runs `work` on copies of a directory, and ends it at each of its steps by a kill and by a power cut. */
+async function interrupt(
+  template: string,
+  ready: (server: Server) => Promise<unknown>,
+  work: (server: Server) => Promise<void>,
+): Promise<{ before: Outcome; done: Outcome }> {
+  const attempt = async (step: number): Promise<{ wasHit: boolean; left: string[] }> => {
+    const directory = frozen(template)
+    let fail = (_: Error): void => {}
+    const failed = new Promise<void>((_, reject) => {
+      fail = reject
+    })
+    failed.catch(() => {})
+    const server = await open(directory, { ...QUIET, onFailure: (error) => fail(error) })
+    await ready(server)
+    const disk = new Disk()
+    const running = work.bind(null, server)
+    const wasHit = await disk.run(() => Promise.race([running(), failed]), step, KILLED)
+    const left = [frozen(directory)]
+    disk.cutPower(() => true)
+    left.push(frozen(directory))
+    await server.close().catch(() => {})
+    return { wasHit, left }
+  }
+  const before = await outcomeOf((await attempt(0)).left[0]!)
+  const done = await outcomeOf((await attempt(Number.POSITIVE_INFINITY)).left[1]!)
+  assert.ok(done.cut > before.cut)
+  const seen = new Set<number>()
+  for (let step = 1, wasHit = true; wasHit; step++) {
+    const result = await attempt(step)
+    wasHit = result.wasHit
+    for (const directory of result.left) {
+      const found = await outcomeOf(directory)
+      seen.add(found.cut)
+      // A purge too many does no harm.
+      const expected = found.cut === done.cut ? done : { ...before, isUnclean: found.isUnclean }
+      assert.deepEqual(found, expected, `step ${step}`)
+    }
+  }
+  assert.equal(seen.size, 2)
+  return { before, done }
+}
+
+/** Its last cut erases a message, and is agreed. The server has not switched to it. */
+async function history(directory: string, midway?: (server: Server) => Promise<void>): Promise<[Server, Built]> {
+  const server = await start(directory, QUIET)
+  await begin(server)
+  await publish(server, 'short', 50)
+  await publish(server, 'kept', 20)
+  await midway?.(server)
+  await cut(server)
+  await publish(server, 'kept', 50)
+  await publish(server, 'short', 40)
+  await call(server, '(erase)', { kind: 'message', message: server.replica.position })
+  const built = await agree(server)
+  await publish(server, 'short', 5)
+  return [server, built]
+}
+
+test('an interrupted switch leaves the old base or the new one', async () => {
+  const template = newDirectory()
+  const [server, built] = await history(template)
+  await server.close()
+  const { before, done } = await interrupt(
+    template,
+    (one) => buildCut(one, built.cut, built.manifest.position),
+    (one) => switchTo(one, built),
+  )
+  assert.deepEqual(done.essence, before.essence)
+  assert.deepEqual(done.essence, essenceOf(server))
+  assert.deepEqual([before.isUnclean, done.isUnclean], [false, true])
+})
+
+test('an interrupted rebase leaves the old files or the new base, and the journal', async () => {
+  const [template, own] = [newDirectory(), newDirectory()]
+  const [giver, built] = await history(own, async (server) => {
+    const behind = await open(template, QUIET)
+    await behind.copyFrom(server)
+    await behind.close()
+  })
+  await switchTo(giver, built)
+  const { before, done } = await interrupt(
+    template,
+    async (one) => {
+      await one.copyFrom(giver)
+      assert.ok(await one.store.bases.fetch(built, { source: sourceOf(() => giver) }))
+    },
+    (one) => switchTo(one, built),
+  )
+  assert.deepEqual(done.known, before.known)
+  assert.notEqual(done.known, null)
+  assert.equal((done.essence as { position: number }).position, built.manifest.position)
+  assert.ok(existsSync(join(own, 'archive')))
+  for (const [path, sum] of Object.entries(publicFiles(own)))
+    if (path.startsWith('archive/')) assert.equal(done.files[path], sum, path)
+  await giver.close()
+})
