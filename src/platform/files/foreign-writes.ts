@@ -34,8 +34,11 @@ export function watchForeignWrites(
   }
 }
 
+/** A kill may leave this folder, with a link that keeps a public file after it was replaced. */
+export const openingFolder = (directory: string): string => join(directory, '.opening')
+
 function openElsewhere(path: string, descriptor: number): number {
-  const folder = join(dirname(path), '.opening')
+  const folder = openingFolder(dirname(path))
   const link = join(folder, 'link')
   rmSync(folder, { recursive: true, force: true })
   mkdirSync(folder)

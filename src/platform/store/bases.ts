@@ -18,7 +18,7 @@
  *     const bases = await Bases.start(options, archive, files, await startSnapshots(options, files, folded))
  *     const guard = options.guard(files, archive)
  */
-import { existsSync } from 'node:fs'
+import { existsSync, rmSync } from 'node:fs'
 import { readdir, rm, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Local } from '../../core/archive/keeper.ts'
@@ -38,6 +38,7 @@ import { syncPath } from '../disk/atomic.ts'
 import { isFull } from '../disk/full.ts'
 import { privateFolder } from '../disk/private-folder.ts'
 import type { PublicFiles } from '../files/files.ts'
+import { openingFolder } from '../files/foreign-writes.ts'
 import type { Readable } from '../files/lines.ts'
 import { isAside } from './aside.ts'
 import { readState } from './fold.ts'
@@ -222,7 +223,8 @@ export class Bases {
     const isStale = (name: string): boolean => name.endsWith('.mended') && !isInUse(name.slice(0, -'.mended'.length))
     for (const name of await readdir(inside))
       if (isAside(name) || isStale(name)) await rm(join(inside, name), { recursive: true, force: true })
-    await syncPath(inside)
+    rmSync(openingFolder(directory), { recursive: true, force: true })
+    for (const folder of [directory, inside]) await syncPath(folder)
     await rm(uncleanPath(directory), { force: true })
     await syncPath(inside)
     this.#isUnclean = false

@@ -39,7 +39,7 @@ import type { Loaded } from './load.ts'
 /** The number of bytes per request to another server. */
 export const CHUNK_BYTES = 512 * 1024
 const AGAIN_MS = 500
-/** After so many attempts at a repair, a server that has the same base would have answered. */
+/** After so many attempts without progress, a server that has the same base would have answered. */
 const FAIR_ATTEMPTS = 4
 
 export type { RepairSource }
@@ -154,7 +154,7 @@ export async function repairFiles(
     logger.error(`${directory} is damaged: ${text}. Repairing it with bytes from the other servers`)
   }
   const repairs = files.map((damaged): Repair => ({ damaged, ...begin(damaged) }))
-  for (let attempts = 1; ; attempts++, await sleep(AGAIN_MS)) {
+  for (let attempts = 1, furthest = 0; ; attempts++, await sleep(AGAIN_MS)) {
     for (const one of repairs) {
       if (await repair(options, one, source)) {
         changes.repaired(one.damaged.log)
@@ -162,6 +162,8 @@ export async function repairFiles(
       }
       changes.stuck(one.damaged.log)
     }
+    const done = repairs.reduce((sum, { at }) => sum + at, 0)
+    if (done > furthest) [attempts, furthest] = [1, done]
     if (await isOutdated(source, base, attempts)) return false
   }
 }

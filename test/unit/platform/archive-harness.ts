@@ -29,10 +29,11 @@ export async function publish(server: Server, channel: string, count: number, te
   await server.feed({ type: 'requests', requests: all, time: 1_700_000_000_000 })
 }
 
-/** Makes the channels `kept` and `short`. The second keeps 30 KB. */
+/** Makes the channels `kept` and `short`. The first keeps 1 GB, and the second 30 KB. */
 export async function begin(server: Server): Promise<void> {
   await call(server, 'login', { user: 'ana' })
   for (const channel of ['kept', 'short']) await call(server, 'channel', { channel })
+  await call(server, '(keep)', { channel: 'kept', bytes: 1e9 })
   await call(server, '(keep)', { channel: 'short', bytes: 30_000 })
 }
 

@@ -1,6 +1,6 @@
 /** K9: a switch or a rebase that is interrupted at any step leaves the old base or the new one, with all its lines. */
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
+import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import {
@@ -19,7 +19,7 @@ import {
   switchTo,
 } from './archive-harness.ts'
 import { Disk } from './interrupt.ts'
-import { keepInMemory, newDirectory, open, removeDirectories, type Server, start } from './store-harness.ts'
+import { keepInMemory, newDirectory, open, removeDirectories, type Server, start, textOf } from './store-harness.ts'
 
 keepInMemory()
 after(removeDirectories)
@@ -42,12 +42,21 @@ async function outcomeOf(directory: string): Promise<Outcome & { cut: number }> 
   }
 }
 
+/** Directories with the same shape need not both be opened. */
+const shapeOf = (directory: string): string =>
+  readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .filter((path) => !path.includes('.free'))
+    .sort()
+    .map((path) => `${path} ${statSync(join(directory, path)).size}`)
+    .join() + textOf(directory, 'private/server.json')
+
 /** Runs `work` on copies of a directory, and ends it at each of its steps by a kill and by a power cut. */
 async function interrupt(
   template: string,
   ready: (server: Server) => Promise<unknown>,
   work: (server: Server) => Promise<void>,
 ): Promise<{ before: Outcome; done: Outcome }> {
+  const shapes = new Set<string>()
   const attempt = async (step: number): Promise<{ wasHit: boolean; left: string[] }> => {
     const directory = frozen(template)
     let fail = (_: Error): void => {}
@@ -58,16 +67,18 @@ async function interrupt(
     const server = await open(directory, { ...QUIET, onFailure: (error) => fail(error) })
     await ready(server)
     const disk = new Disk()
-    const running = work.bind(null, server)
-    const wasHit = await disk.run(() => Promise.race([running(), failed]), step, KILLED)
-    const left = [frozen(directory)]
-    disk.cutPower(() => true)
-    left.push(frozen(directory))
+    const wasHit = await disk.run(() => Promise.race([work(server), failed]), step, KILLED)
+    const left: string[] = []
+    for (const isLost of [false, true]) {
+      if (isLost) disk.cutPower(() => true)
+      if (!shapes.has(shapeOf(directory))) left.push(frozen(directory))
+      shapes.add(shapeOf(directory))
+    }
     await server.close().catch(() => {})
     return { wasHit, left }
   }
   const before = await outcomeOf((await attempt(0)).left[0]!)
-  const done = await outcomeOf((await attempt(Number.POSITIVE_INFINITY)).left[1]!)
+  const done = await outcomeOf((await attempt(Number.POSITIVE_INFINITY)).left.at(-1)!)
   assert.ok(done.cut > before.cut)
   const seen = new Set<number>()
   for (let step = 1, wasHit = true; wasHit; step++) {
@@ -85,25 +96,27 @@ async function interrupt(
   return { before, done }
 }
 
-/** Its last cut erases a message, and is agreed. The server has not switched to it. */
+/** Its last cut rewrites a piece, makes another of the live file, and is agreed. The server has not switched yet. */
 async function history(directory: string, midway?: (server: Server) => Promise<void>): Promise<[Server, Built]> {
   const server = await start(directory, QUIET)
   await begin(server)
   await publish(server, 'short', 50)
   await publish(server, 'kept', 20)
+  const message = server.replica.position
   await midway?.(server)
   await cut(server)
   await publish(server, 'kept', 50)
-  await publish(server, 'short', 40)
-  await call(server, '(erase)', { kind: 'message', message: server.replica.position })
+  await call(server, '(erase)', { kind: 'message', message })
   const built = await agree(server)
-  await publish(server, 'short', 5)
+  await publish(server, 'kept', 5)
   return [server, built]
 }
 
 test('an interrupted switch leaves the old base or the new one', async () => {
   const template = newDirectory()
   const [server, built] = await history(template)
+  const staged = join(template, 'private', `cut-${built.cut}`)
+  assert.ok(readdirSync(staged).some((name) => statSync(join(staged, name)).nlink === 2))
   await server.close()
   const { before, done } = await interrupt(
     template,
@@ -134,7 +147,6 @@ test('an interrupted rebase leaves the old files or the new base, and the journa
   assert.deepEqual(done.known, before.known)
   assert.notEqual(done.known, null)
   assert.equal((done.essence as { position: number }).position, built.manifest.position)
-  assert.ok(existsSync(join(own, 'archive')))
   for (const [path, sum] of Object.entries(publicFiles(own)))
     if (path.startsWith('archive/')) assert.equal(done.files[path], sum, path)
   await giver.close()

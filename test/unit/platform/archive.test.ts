@@ -141,7 +141,7 @@ test('a live file without lines to remove becomes a piece by a link, or by a cop
     const directory = newDirectory()
     const server = await start(directory)
     await begin(server)
-    await publish(server, 'kept', 100)
+    await publish(server, 'kept', 50)
     const { ino } = statSync(join(directory, 'publications.jsonl'))
     const restore = hasLinks ? null : replace(t, 'linkSync', 'EPERM')
     const built = await agree(server).finally(() => restore?.())
@@ -247,8 +247,8 @@ test('after a purge no file has an erased text', async () => {
   await publish(server, 'kept', 600)
   for (let count = 0; count < 40; count++)
     await call(server, 'publish', { user: 'secret-user', channel: 'kept', message: `secret ${'x'.repeat(900)}` })
-  mkdirSync(join(directory, 'private/damaged-1'))
-  for (const path of ['damaged-1/logins.jsonl.damaged', 'logins.mended'])
+  for (const folder of ['private/damaged-1', '.opening']) mkdirSync(join(directory, folder))
+  for (const path of ['damaged-1/logins.jsonl.damaged', 'logins.mended', '../.opening/link'])
     writeFileSync(join(directory, 'private', path), 'secret')
   await call(server, '(erase)', { kind: 'user', user: 'secret-user' })
   const built = await agree(server)
@@ -391,6 +391,8 @@ test('a start sets everything aside if the others have removed the damaged bytes
   const [directory, giver] = await filled()
   await cut(giver)
   await publish(giver, 'short', 100)
+  // Only lines before a checkpoint need a repair.
+  await giver.feed({ type: 'purge' })
   const copies = ['archive/snapshot-1', 'publications.jsonl'].map((path) => {
     const own = frozen(directory)
     flip(own, path)

@@ -19,7 +19,7 @@ import { openStore } from '../../../src/platform/store/open.ts'
 import type { Others, Standing, Store } from '../../../src/platform/store/store.ts'
 import { type Instance, makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
 import type { Application } from '../../../src/protocol/service.ts'
-import { createApplication, type State } from '../../../src/services/index.ts'
+import { createApplication, type State, withInternal } from '../../../src/services/index.ts'
 
 const directories: string[] = []
 
@@ -117,7 +117,7 @@ let lives = 0
 
 /** Opens a directory. */
 export async function open(directory: string, options: ServerOptions = {}): Promise<Server> {
-  const { app = createApplication() as Application } = options
+  const { app = withInternal(createApplication()) as Application } = options
   const { checkpointBytes = 20_000, others = ALONE, segmentBytes = 256 << 10 } = options
   const { onFailure = (error: Error): never => assert.fail(error) } = options
   const onFull = (): never => assert.fail('full')
