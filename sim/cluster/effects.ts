@@ -190,7 +190,8 @@ export function beginCheckpoint(
   const { current } = disk
   const { app, state, position } = server.replica!
   const isDue = current % SNAPSHOT_EVERY === 0 && position === effect.checkpoint.position
-  const capture = isDue ? app.snapshots.capture(state) : null
+  // No snapshot has the erasures that linger, and a start from it would show their lines.
+  const capture = isDue && !app.forgetting?.storage(state).lingering.length ? app.snapshots.capture(state) : null
   const carried = disk.segments.get(current)!.length
   return {
     journal: () => syncGroup(disk, { segment: current, end: carried }),

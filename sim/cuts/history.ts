@@ -15,8 +15,8 @@ import { createFold, foldLine, type Summary, summarise } from './fold.ts'
 /** `channel` is also that of a queue's line. `at` is the true time at which the line was first in a file. */
 export type Entry = { line: ParsedLine; file: string; channel: string | null; bytes: Buffer; at: number }
 
-/** `upTo` is the position of the cut that took it up, and `removedBy` the agreed cut that removed its last line. */
-export type Erased = { n: number; subject: Subject; upTo: number; removedBy: number }
+/** `upTo` is the position of the cut that took it up. The cut `removedBy` has removed its last line, and its `texts`. */
+export type Erased = { n: number; subject: Subject; upTo: number; removedBy: number; texts: string[] }
 
 /** By `channel NAME`, `file NAME` or `default`. */
 export type RuleBook = ReadonlyMap<string, Rule>
@@ -111,7 +111,7 @@ export class History {
       this.#ruledAt = n
     } else if (body.op === 'erase') {
       const { op: _, now: __, ...subject } = body
-      this.erasures.push({ n, subject: subject as Subject, upTo: 0, removedBy: 0 })
+      this.erasures.push({ n, subject: subject as Subject, upTo: 0, removedBy: 0, texts: [] })
       if (subject.kind === 'channel') this.rules.delete(`channel ${subject.channel}`)
     } else if (body.op === 'cut' && this.state.storage.pending?.n === n) this.#propose(n, body as Proposal)
     else if (body.op === 'built') this.#vote(n, readOrigin(origin)!.rank, body.cut as number, body.sha256 as string)

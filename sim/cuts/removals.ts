@@ -11,6 +11,7 @@ import { countFault } from '../world.ts'
 import { type Entry, isRuled, type Proposed, ruleOfChannel } from './history.ts'
 import { SKEW_MS } from './plan.ts'
 import { linesOf } from './subjects.ts'
+import { textsOf } from './traces.ts'
 
 /** The files whose lines expire with their channel. */
 const WITH_CHANNELS: readonly string[] = ['publications', 'queues', SKIPPED]
@@ -93,19 +94,16 @@ export class Removals {
 
     if (erasures.length > 0 && !manifest.isErased) countFault(world, 'erasure in several cuts')
     for (const { erasure, named, related } of manifest.isErased ? erasures : []) {
-      erasure.removedBy = cut.cut
+      Object.assign(erasure, { removedBy: cut.cut, texts: textsOf(named) })
       countFault(world, `${erasure.subject.kind} erased`)
       if (named.some(({ line }) => line.n > erasure.n)) countFault(world, 'line written after its erasure')
       if (related.some(({ file, line }) => file === SKIPPED && !wereMissing.has(line.n)))
         countFault(world, 'repeat erased')
-      // A line that tells of an erased one is found only through that line.
+      // A line that tells of an erased one is found only through that line. Erasing a repeat leaves the others.
       const isFindable = !named.some(({ line }) => this.expired.has(line.n))
-      const telling = related.filter(
-        ({ line }) =>
-          isFindable &&
-          line.n <= erasure.upTo &&
-          (line.log === 'queues' || (erasure.subject.kind === 'message' && line.log !== 'cuts')),
-      )
+      const isMessage = erasure.subject.kind === 'message' && named[0]!.file !== SKIPPED
+      const tells = ({ line }: Entry): boolean => line.log === 'queues' || (isMessage && line.log !== 'cuts')
+      const telling = isFindable ? related.filter((entry) => entry.line.n <= erasure.upTo && tells(entry)) : []
       if (telling.some(({ line }) => line.log === 'queues')) countFault(world, 'story of a job erased')
       for (const entry of [...named, ...telling])
         if (!this.missing.has(entry.line.n)) fail('K8', entry, 'is left of an erasure')

@@ -11,8 +11,8 @@ export function names(subject: Subject, { line: { n, body }, channel }: Entry): 
 
 function jobsIn({ line: { log, body } }: Entry): number[] {
   if (log !== 'queues') return []
-  const named = [body.done, body.failed, body.released, body.jobs].flat() as (number | { n: number } | undefined)[]
-  return named.flatMap((one) => (typeof one === 'object' ? one.n : (one ?? [])))
+  const named = ([] as unknown[]).concat(body.done ?? [], body.failed ?? [], body.released ?? [], body.jobs ?? [])
+  return (named as (number | { n: number })[]).map((one) => (typeof one === 'object' ? one.n : one))
 }
 
 /**

@@ -2,11 +2,15 @@
 import { type Disk, journalBytes, storedBytes } from '../cluster/disk.ts'
 import { countFault, type World } from '../world.ts'
 import type { Entry, Erased } from './history.ts'
-import { linesOf, names } from './subjects.ts'
+import { names } from './subjects.ts'
 
 const TEXT = /"(?:message|payload|note|about)":"([\w.-]+)/g
 
 const textsIn = (bytes: Buffer): string[] => Array.from(bytes.toString('latin1').matchAll(TEXT), (match) => match[1]!)
+
+/** Erasing a repeat leaves the message, so only lines that had an effect count. */
+export const textsOf = (erased: readonly Entry[]): string[] =>
+  erased.flatMap(({ line, bytes }) => (line.skipped === null ? textsIn(bytes) : []))
 
 function nameOf({ subject }: Erased): string | null {
   if (subject.kind === 'message') return null
@@ -19,11 +23,7 @@ export type Past = { entries: readonly Entry[]; erasures: readonly Erased[] }
 export function findTrace(world: World, { entries, erasures }: Past, disk: Disk, cut: number): string | null {
   const removed = erasures.filter(({ removedBy }) => removedBy > 0 && removedBy <= cut)
   if (removed.length === 0) return null
-  const texts = new Map<string, Erased>()
-  // Erasing a repeat leaves the message.
-  for (const erasure of removed)
-    for (const { bytes, line } of linesOf(erasure, entries).named)
-      if (line.skipped === null) for (const text of textsIn(bytes)) texts.set(text, erasure)
+  const texts = new Map(removed.flatMap((erasure) => erasure.texts.map((text) => [text, erasure])))
   const stored = storedBytes(disk)
   const others = Object.entries({ 'a journal file': journalBytes(disk), 'a damaged-* folder': disk.aside })
   for (const [path, bytes] of [...stored, ...others.flatMap(([path, all]) => all.map((one) => [path, one] as const))])
@@ -32,20 +32,17 @@ export function findTrace(world: World, { entries, erasures }: Past, disk: Disk,
 
   // A name is free after its cut, so it is no trace if it was used again. A journal may have a use that was never ordered.
   for (const erasure of removed) {
+    const { n, subject, upTo } = erasure
     const name = nameOf(erasure)
     if (name === null) continue
-    if (
-      entries.some(
-        (entry) => erasure.subject.kind === 'key' && entry.line.body.key === name && !names(erasure.subject, entry),
-      )
-    )
-      continue
-    const uses = ({ line, bytes }: Entry): boolean =>
-      (line.n > erasure.upTo || (line.body.op === 'erase' && line.n !== erasure.n)) && bytes.includes(name)
-    if (entries.some(uses)) continue
     countFault(world, 'name searched for')
     const found = stored.find(([, bytes]) => bytes.includes(name))
-    if (found !== undefined) return `${found[0]} has the name ${name} of erasure ${erasure.n}`
+    const mayStay = (entry: Entry): boolean => {
+      const { line } = entry
+      return line.n > upTo || (line.body.op === 'erase' ? line.n !== n : subject.kind === 'key' && !names(subject, entry))
+    }
+    if (found !== undefined && !entries.some((entry) => mayStay(entry) && entry.bytes.includes(name)))
+      return `${found[0]} has the name ${name} of erasure ${n}`
   }
   return null
 }

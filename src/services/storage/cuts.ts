@@ -80,22 +80,25 @@ export function applyBuilt(rank: number, body: Data, { storage }: StorageState):
   pending.built.push({ rank, sha256, time })
   const same = pending.built.filter((one) => one.sha256 === sha256 && pending.ranks.includes(one.rank))
   if (2 * same.length <= pending.ranks.length) return null
-  agree(storage, pending, sha256, Math.max(...same.map((one) => one.time)))
+  agree(storage, pending, sha256, same.map((one) => one.time))
   giveReceipts(storage, pending, new Map(data.erasures))
   return null
 }
 
 /** K10: the latest time of a majority dates the cut, so a minority of clocks cannot make it older. */
-function agree(storage: Storage, { cut, after, n }: Cut, sha256: string, time: number): void {
+function agree(storage: Storage, { cut, after, n }: Cut, sha256: string, times: readonly number[]): void {
+  const [earliest, time] = [Math.min(...times), Math.max(...times)]
   storage.pending = null
   storage.misses = 0
   storage.bases = [...storage.bases, { cut, after, n, sha256, time }].slice(-BASES)
   if (!hasLimits(storage.rules)) return
-  const all: Storage['calendar'] = [...storage.calendar, [n, time]]
+  // An earlier cut cannot be younger than this one. If its date says so, a clock was ahead, and would stop all ageing.
+  const all: Storage['calendar'] = storage.calendar.map(([at, dated]) => [at, Math.min(dated, time)])
+  all.push([n, time])
   const calendar = all.slice(0, 1)
   for (let at = 1; at < all.length; at++) {
     const [before, next] = [calendar.at(-1)![1], all[at + 1]?.[1]]
-    if (next === undefined || next - before > (time - next) * CALENDAR_SHARE) calendar.push(all[at]!)
+    if (next === undefined || next - before > (earliest - next) * CALENDAR_SHARE) calendar.push(all[at]!)
   }
   storage.calendar = calendar
 }
