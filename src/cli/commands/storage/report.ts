@@ -14,6 +14,13 @@ import { showProgress } from './receipt.ts'
 const SHOWN_CHANNELS = 20
 const SHOWN_RECEIPTS = 5
 
+/** Files that lose lines without a rule of their own. */
+const KEEPS: ReadonlyMap<string, string> = new Map([
+  ['publications', 'as its channels'],
+  ['queues', 'as its channels'],
+  ['cuts', 'what the servers need'],
+])
+
 const HELP = `
 The size of a file is what it takes on one server's disk, with its pieces in the archive. The size of a channel is that
 of its messages which have not expired. The command needs the cluster's key.
@@ -59,7 +66,7 @@ function files(report: StorageReport): string[] {
     lines ?? '',
     pieces,
     showOldest(oldest),
-    file === 'publications' || file === 'queues' ? 'as its channels' : showRule(rule),
+    KEEPS.get(file) ?? showRule(rule),
   ]
   const rows = report.files.filter(({ bytes, rule }) => bytes > 0 || rule !== null).map(row)
   return rows.length === 0 ? [] : tableOf(['file', 'size', 'lines', 'pieces', 'oldest', 'keeps'], rows)
