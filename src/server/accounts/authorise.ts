@@ -14,6 +14,7 @@ import { answer, type ReplyTo } from '../clients/replies.ts'
 import { refuseForeign } from '../clients/served.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine } from '../engine.ts'
+import { beginsAtPosition, checkBeginning } from '../queues/beginning.ts'
 import { catchUp, Refused, UNCERTAIN } from './ask.ts'
 import { createLogin } from './login.ts'
 
@@ -54,6 +55,8 @@ export function createAuthoriser(
     const service = app.services.get(name)
     // A worker may have recorded the name just now, so this refusal too is decided again.
     if (service === undefined) return state === null ? UNCERTAIN : refuseForeign(app, name, state as State)
+    if (beginsAtPosition(name, data) && !isOfPlugin(service) && engine.kept()?.manifest() != null)
+      return state === null ? UNCERTAIN : checkBeginning(state as State, engine.kept()!, data)
     if (service.ack === 'stateless' || service.actor === undefined) return null
     const erases = name === eraseAccount.name && !isOfPlugin(service)
     if (erases && isLogKept) return STREAM_KEEPS

@@ -1,7 +1,9 @@
 /** Completes the answers of the queues' services with what only the files have. */
-import { archivedOf, type Manifest } from '../../core/archive/manifest.ts'
+import type { Manifest } from '../../core/archive/manifest.ts'
+import { floorsOf } from '../../platform/files/floors.ts'
 import { readItem } from '../../platform/files/item.ts'
 import type { Readable } from '../../platform/files/lines.ts'
+import { readAgainIfMoved } from '../../platform/files/moved.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { hiddenBy } from '../../protocol/erasure.ts'
 import type { JobQuery } from '../../protocol/job-query.ts'
@@ -19,7 +21,7 @@ export type Files = {
   /** That of this server's own base. */
   manifest(): Manifest | null
   readable(log: string): Readable | null
-  /** `stale` means that the file lacks lines, because the disk is full. */
+  /** Leaves out what is erased or has expired. `stale` means that the file lacks lines, because the disk is full. */
   query(query: Query | JobQuery, upTo: number): Promise<{ items: Data[]; next: number | null; stale: boolean }>
 }
 
@@ -27,9 +29,9 @@ const NO_BASE: OwnBase = { cut: 0, position: 0 }
 
 export const baseOf = (files: Files): OwnBase => files.manifest() ?? NO_BASE
 
-/** The position of the newest message of a queue's channel that has expired, or 0. */
-export const floorOf = (files: Files, { channel }: Queue): number =>
-  archivedOf(files.manifest(), PUBLICATIONS).floors.find(([name]) => name === channel.name)?.[1] ?? 0
+/** The position of the newest message of a channel that has expired, or 0. */
+export const floorOf = (files: Files, channel: string): number =>
+  floorsOf(files.manifest()?.files[PUBLICATIONS]).of(channel)
 
 /** A file lacks lines that the state has seen. */
 export class MissingLines extends Error {}
@@ -56,8 +58,10 @@ export function createCompletion(files: Files, state: QueueState): Completion {
     positions: readonly number[],
     newest: number,
   ): Promise<(Data | null)[]> => {
-    const file = files.readable(log)
-    const lines = file === null ? positions.map(() => null) : await readers[log](file, positions, newest)
+    const lines = await readAgainIfMoved(async () => {
+      const file = files.readable(log)
+      return file === null ? positions.map(() => null) : readers[log](file, positions, newest)
+    })
     return lines.map((line) => (line === null ? null : readItem(line, log)))
   }
   const pageOf = async (query: Query | JobQuery, position: number): ReturnType<Files['query']> => {
@@ -117,7 +121,6 @@ export function createCompletion(files: Files, state: QueueState): Completion {
       const { n } = story
       if ((await hiddenAmong([n], position)).length > 0) return 'erased'
       if (is === 'unloaded') {
-        if (n <= floorOf(files, queue)) return null
         const anyOf = [{ channel: queue.channel.name }]
         const [item] = (await pageOf({ log: PUBLICATIONS, anyOf, limit: 1, after: n - 1, before: n + 1 }, position))
           .items

@@ -122,7 +122,7 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
 
   /** The lines that are gone do not say whether they were of this job. */
   const lacksJob = (queue: Queue, n: number): Refusal => {
-    const [missing, floor] = [noJob(queue.name, n), floorOf(files, queue)]
+    const [missing, floor] = [noJob(queue.name, n), floorOf(files, queue.channel.name)]
     if (n <= floor) return refuse('expired', `${missing} any more: its channel has expired up to position ${floor}`)
     return refuse('not_found', hasErased(state.storage) ? `${missing}, or its lines were erased` : missing)
   }

@@ -1,9 +1,9 @@
 /** Reads the next messages of queues that have fallen behind, and tells all servers of them. */
-import { judgeLines, mayLoad } from '../../services/queues/erased.ts'
+import { mayLoad } from '../../services/queues/erased.ts'
 import { load, loadOf, queryOf, wantsLoad } from '../../services/queues/load.ts'
 import type { Queue, QueueState } from '../../services/queues/types.ts'
 import { Refused } from '../accounts/ask.ts'
-import { baseOf, type Files, floorOf, MissingLines } from './completion.ts'
+import { baseOf, type Files, MissingLines } from './completion.ts'
 
 /** The pause after a load that has failed, ms. */
 const AGAIN_MS = 500
@@ -35,16 +35,10 @@ export function createLoader({ state, rank, files, position, canWrite, ask, onEr
     // The lines of the current step are written first.
     await Promise.resolve()
     const [query, upTo] = [queryOf(state.queues, queue), position()]
-    const judged = judgeLines(state, baseOf(files))
     try {
-      const { items, next, stale } = await files.query(
-        { ...query, after: Math.max(query.after!, floorOf(files, queue)) },
-        upTo,
-      )
+      const { items, next, stale } = await files.query(query, upTo)
       if (stale) throw new MissingLines()
-      const isErased = judged()
-      const kept = items.filter((item) => !isErased(item.n as number, item))
-      await ask(load.name, loadOf(queue, query, kept, next ?? upTo))
+      await ask(load.name, loadOf(queue, query, items, next ?? upTo))
       return true
     } catch (error) {
       // Another server was faster.

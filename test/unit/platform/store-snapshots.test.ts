@@ -119,8 +119,13 @@ test('a capture is of one moment, however the state changes while its pieces are
   await server.close()
 })
 
-test('the format has a fixture, which this build reads and writes alike', async () => {
-  const path = join(import.meta.dirname, '../../../../test/vectors', `snapshot-${SNAPSHOT_FORMAT}.bin`)
+test('the format has a fixture, which this build reads and writes alike', () => checkFixture('-storage', []))
+
+test('the fixture of a cluster without rules and erasures is read and written alike', () =>
+  checkFixture('', ['storage']))
+
+async function checkFixture(kind: string, emptyFields: string[]): Promise<void> {
+  const path = join(import.meta.dirname, '../../../../test/vectors', `snapshot-${SNAPSHOT_FORMAT}${kind}.bin`)
   if (process.env.UPDATE === '1' && !existsSync(path)) {
     const directory = newDirectory()
     const server = await start(directory, OFTEN)
@@ -134,9 +139,9 @@ test('the format has a fixture, which this build reads and writes alike', async 
   restoreState(body, state)
   assert.deepEqual(stateBytes(state), body, 'the bytes of a state have changed; raise SNAPSHOT_FORMAT')
   const unused = SNAPSHOT_FIELDS.filter((field) => showState(state[field]) === showState(empty[field]))
-  assert.deepEqual(unused, [])
+  assert.deepEqual(unused, emptyFields)
   assert.equal(state.users.find('josé'), 'jose\u0301')
-})
+}
 
 test('a large state comes in small pieces, and its names are found again', () => {
   const state = APP.create()

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { prepareWrite } from '../../../src/protocol/own-service.ts'
 import { STORAGE_LIMITS } from '../../../src/protocol/storage.ts'
+import { checkBeginning } from '../../../src/server/queues/beginning.ts'
 import { createApplication, NO_HOST } from '../../../src/services/index.ts'
 import type { Kit } from '../../../src/services/kit.ts'
 import { mayLoad } from '../../../src/services/queues/erased.ts'
@@ -105,6 +106,13 @@ test('a new queue ends a cut that may remove its jobs, and is not loaded from fi
   const { storage } = state
   assert.deepEqual([mayLoad(storage, queue, none), mayLoad(storage, made, none)], [true, false])
   assert.ok(mayLoad(storage, made, base))
+})
+
+test('a new queue cannot begin at a position that has expired, but an existing one can be set again', () => {
+  const { state } = setUp()
+  const files = { manifest: () => ({ files: { publications: { floors: [['q', 50]] } } }) } as never
+  const codeOf = (queue: string, from: number) => checkBeginning(state, files, { queue, channel: 'q', from })?.code
+  assert.deepEqual([codeOf('new', 49), codeOf('new', 50), codeOf('q', 49)], ['expired', undefined, undefined])
 })
 
 test('keep_ms gives a rule only to the channel that it creates, and can be repeated whatever the rule is', () => {

@@ -1,0 +1,20 @@
+/** K7 for a new queue. The floors are not in the state, so the server checks this before its engine gets the request. */
+import type { Data } from '../../protocol/envelope.ts'
+import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { findQueue } from '../../services/queues/fields.ts'
+import { setQueue } from '../../services/queues/set.ts'
+import type { QueueState } from '../../services/queues/types.ts'
+import { type Files, floorOf } from './completion.ts'
+
+export const beginsAtPosition = (service: string, { from }: Data): boolean =>
+  service === setQueue.name && typeof from === 'number' && from > 0
+
+/** Why a queue cannot begin at `from`, or null. */
+export function checkBeginning(state: QueueState, files: Files, { queue, channel, from }: Data): Refusal | null {
+  const wanted = channel ?? queue
+  if (typeof queue !== 'string' || typeof wanted !== 'string' || findQueue(state, queue) !== undefined) return null
+  const floor = floorOf(files, state.channels.find(wanted) ?? wanted)
+  if ((from as number) >= floor) return null
+  const why = `the messages of ${quote(wanted)} up to position ${floor} have expired`
+  return refuse('expired', `from: ${why}; begin there, or at 0 for the oldest that is kept`)
+}
