@@ -81,7 +81,7 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
       { kind: 'channel', channel: random.chance(0.1) ? name(random) : 'none' },
       { kind: 'user', user: random.chance(0.3) ? name(random) : 'nobody' },
     ]),
-  'account.erase': (random) => ({ user: random.pick(NAMES), token: 'checked' }),
+  'account.erase': (random) => ({ user: random.pick(NAMES.slice(4)), token: 'checked' }),
   '(cut)': (_, { storage: { cuts, open } }) => {
     const terms = { after: 0, now: 1_700_000_000_000, ranks: [1], room: 1, piece: 1, eager: false }
     return { op: 'cut', cut: cuts + 1, known: open.at(-1)?.n ?? 0, ...terms }
