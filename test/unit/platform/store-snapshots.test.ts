@@ -119,12 +119,15 @@ test('a capture is of one moment, however the state changes while its pieces are
   await server.close()
 })
 
-test('the format has a fixture, which this build reads and writes alike', () => checkFixture('-storage', []))
+test('the format has a fixture, which this build reads and writes alike', async () => {
+  assert.equal((await readFixture('-storage', [])).users.find('jose\u0301'), 'josé')
+})
 
-test('the fixture of a cluster without rules and erasures is read and written alike', () =>
-  checkFixture('', ['storage']))
+test('the fixture of a cluster without rules and erasures is read and written alike', async () => {
+  assert.equal((await readFixture('', ['storage'])).users.find('josé'), 'jose\u0301')
+})
 
-async function checkFixture(kind: string, emptyFields: string[]): Promise<void> {
+async function readFixture(kind: string, emptyFields: string[]): Promise<State> {
   const path = join(import.meta.dirname, '../../../../test/vectors', `snapshot-${SNAPSHOT_FORMAT}${kind}.bin`)
   if (process.env.UPDATE === '1' && !existsSync(path)) {
     const directory = newDirectory()
@@ -140,7 +143,7 @@ async function checkFixture(kind: string, emptyFields: string[]): Promise<void> 
   assert.deepEqual(stateBytes(state), body, 'the bytes of a state have changed; raise SNAPSHOT_FORMAT')
   const unused = SNAPSHOT_FIELDS.filter((field) => showState(state[field]) === showState(empty[field]))
   assert.deepEqual(unused, emptyFields)
-  assert.equal(state.users.find('josé'), 'jose\u0301')
+  return state
 }
 
 test('a large state comes in small pieces, and its names are found again', () => {
