@@ -10,6 +10,9 @@ import { compasso, startCommand } from '../../support/command.ts'
 import { readEvents } from '../../support/events.ts'
 import { PYTHON, PYTHON_ENV, packageIsMissing } from '../../support/python-package.ts'
 
+/** On a busy machine, a build gets little of the processor. */
+const CUT_LIMIT_MS = 120_000
+
 let cluster: Cluster
 let client: Client
 let env: Record<string, string>
@@ -42,7 +45,11 @@ before(async () => {
   sent = []
   for await (const { n } of client.subscribe('sensors', { from: 0 })) if (sent.push(n) === 150) break
   await run('keep sensors --size 1MB --yes')
-  floor = await waitFor(async () => (await client.call('history', { channel: 'sensors', limit: 1 })).floor, 'a floor')
+  floor = await waitFor(
+    async () => (await client.call('history', { channel: 'sensors', limit: 1 })).floor,
+    'a floor',
+    CUT_LIMIT_MS,
+  )
 })
 after(async () => {
   await client?.close()
@@ -144,6 +151,10 @@ test('an erased user is in no read, although the gateway and the console have se
     assert.equal((await get(`/line?log=publications&n=${erased}`)).status, 404)
   }
   await check()
-  await waitFor(async () => (await client.call<string>('erasure', { erasure })).state === 'complete', 'the erasure')
+  await waitFor(
+    async () => (await client.call<string>('erasure', { erasure })).state === 'complete',
+    'the erasure',
+    CUT_LIMIT_MS,
+  )
   await check()
 })

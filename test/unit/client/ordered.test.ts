@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test'
 import fc from 'fast-check'
 import { CallError } from '../../../src/client/error.ts'
 import { type OrderedContext, subscribeOrdered } from '../../../src/client/ordered.ts'
-import type { Item } from '../../../src/client/pages.ts'
+import { type Item, readPage, watchFloor } from '../../../src/client/pages.ts'
 import { endedBy } from '../../../src/platform/base/waiting.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 
@@ -249,4 +249,15 @@ test('an abort at any time ends the subscription quietly and leaves no listener 
     subscription.close()
   }
   assert.equal(getEventListeners(mine.signal, 'abort').length, 0)
+})
+
+test('a reader of all channels is told once of each floor above its position', () => {
+  const told: number[][] = []
+  const check = watchFloor((after, floor) => told.push([after, floor]))
+  for (const [after, floor] of [[1], [2, 2], [3, 9], [5, 9], [7, 12], [20, 15]] as [number, number?][])
+    check(readPage({ items: [], next: null, floor }, after), after)
+  assert.deepEqual(told, [
+    [3, 9],
+    [7, 12],
+  ])
 })
