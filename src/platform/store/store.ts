@@ -7,7 +7,7 @@ import type { Checkpoint } from '../../core/types.ts'
 import { CHECKPOINT_STEPS, type CheckpointEffect, type CheckpointStep } from '../../core/writes/checkpoint.ts'
 import type { Window } from '../../core/writes/window.ts'
 import type { Cluster, Position, ViewId } from '../../protocol/replica.ts'
-import type { Application, Query } from '../../protocol/service.ts'
+import type { Application } from '../../protocol/service.ts'
 import type { Archive, BaseId } from '../archive/archive.ts'
 import { replaceFile, retryWhenFull, syncPath } from '../disk/atomic.ts'
 import { showChecked } from '../disk/checked-json.ts'
@@ -181,10 +181,6 @@ export class Store {
   /** For readers. */
   get files(): Pick<PublicFiles, 'archive' | 'whole' | 'query'> {
     return this.#files
-  }
-
-  query(query: Query, upTo: number): ReturnType<PublicFiles['query']> {
-    return this.#files.query(query, upTo)
   }
 
   /** A live file by its log, or a file of `archive/` by its name. */

@@ -295,11 +295,11 @@ test('a public file that changes under a running server is not served from the c
   const server = await start(directory)
   const query = { log: 'publications', anyOf: [{}], limit: 1000, before: null, after: null }
   const { position } = server.replica
-  assert.ok((await server.store.query(query, position)).items.length > 100)
+  assert.ok((await server.store.files.query(query, position)).items.length > 100)
   assert.ok((await server.store.copy(0, position, 1 << 20)).to > 0)
   flip(directory, 'publications.jsonl', textOf(directory, 'publications.jsonl').indexOf('number'))
   const place = /publications\.jsonl, bytes 0 to 16384 differ from what was written/
-  await assert.rejects(server.store.query(query, position), place)
+  await assert.rejects(server.store.files.query(query, position), place)
   await assert.rejects(server.store.copy(0, position, 1 << 20), place)
   await assert.rejects(server.store.readable('publications')!.read(0, 10), place)
   // Elsewhere it is as good as ever.
