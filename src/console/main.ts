@@ -27,6 +27,7 @@ import { createApplication, NO_HOST } from '../services/index.ts'
 import { announceCluster } from './announce.ts'
 import { addLabRoutes } from './lab/routes.ts'
 import { addOperatorRoutes } from './operate/routes.ts'
+import { addStorageRoute } from './operate/storage.ts'
 import { pageFiles } from './page-files.ts'
 import { addPastRoute } from './past/route.ts'
 import { createOutageLog } from './watch/outage.ts'
@@ -75,6 +76,7 @@ runRole('console', async ({ config, logger, clientKey, clusterKey, audit, onStop
       (http) => addLiveRoute(http, watched),
       (http) => addLineRoute(http, watched),
       (http) => addOperatorRoutes(http, processes),
+      (http) => addStorageRoute(http, roster),
       (http) => addPastRoute(http, app, roster),
       (app) => addLabRoutes(app, { config, logger, clusterKey, client, watched }),
     ],

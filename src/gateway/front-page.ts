@@ -40,6 +40,7 @@ GET  /metrics                   the metrics of all processes, for Prometheus
 GET  /summary                   rates, latencies, queues, and who is behind
 GET  /logs?level=warn           the newest log lines; also process=NAME, text=WORD
 GET  /past?position=N           users, channels and playlists as they stood then
+GET  /storage                   what each channel and file keeps, and the erasures
 
 curl -s ${base}/rpc -H 'content-type: application/json' \\
   -d '{"jsonrpc":"2.0","method":"login","params":{"user":"rita"},"id":1}'

@@ -103,6 +103,7 @@ const ROUTES: Readonly<Record<string, string>> = {
   '/audit': 'GET',
   '/logs': 'GET',
   '/past': 'GET',
+  '/storage': 'GET',
   '/': 'GET, HEAD',
   '/openrpc.json': 'GET, HEAD',
   '/healthz': 'GET, HEAD',

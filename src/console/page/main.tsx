@@ -15,6 +15,7 @@ import { locale, t } from './words.ts'
 
 const Messages = later(async () => (await import('./messages/messages.tsx')).Messages)
 const Queues = later(async () => (await import('./queues/queues.tsx')).Queues)
+const Storage = later(async () => (await import('./storage/storage.tsx')).Storage)
 const Servers = later(async () => (await import('./servers/servers.tsx')).Servers)
 const Clocks = later(async () => (await import('./clocks/clocks.tsx')).Clocks)
 const History = later(async () => (await import('./history/history.tsx')).History)
@@ -24,6 +25,7 @@ const VIEWS = [
   { name: 'now', title: () => t('Now', 'Agora'), View: Now },
   { name: 'messages', title: () => t('Messages', 'Mensagens'), View: Messages },
   { name: 'queues', title: () => t('Queues', 'Filas'), View: Queues },
+  { name: 'storage', title: () => t('Storage', 'Armazenamento'), View: Storage },
   { name: 'servers', title: () => t('Servers', 'Servidores'), View: Servers },
   { name: 'clocks', title: () => t('Clocks', 'Relógios'), View: Clocks },
   { name: 'history', title: () => t('History', 'Histórico'), View: History },

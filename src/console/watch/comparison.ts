@@ -1,9 +1,10 @@
 /**
  * Compares the servers' public files by their checksums. The files grow all the time, so each one is compared up to the
- * length that all servers have reached.
+ * length that all servers have reached. A cut gives a live file another beginning, so only servers at the same base are
+ * compared.
  */
 import { z } from 'zod'
-import { ask } from '../../platform/net/ask.ts'
+import { AskError, ask } from '../../platform/net/ask.ts'
 import type { Comparison, Difference } from '../../protocol/console/live.ts'
 import { at } from './servers.ts'
 
@@ -14,11 +15,34 @@ const CHECKSUMS = z.object({
 type Answer = z.infer<typeof CHECKSUMS> & { rank: number }
 type Lengths = Record<string, number>
 
-/** @param logs the names of all public files @throws if a server does not answer */
-export async function compareChecksums(
-  servers: readonly { rank: number; peer: string }[],
-  logs: readonly string[],
-): Promise<Comparison> {
+type Server = { rank: number; peer: string }
+
+/**
+ * Compares the servers at the newest base.
+ * @param logs the names of all public files
+ * @throws if a server does not answer, or changes its base meanwhile
+ */
+export async function compareChecksums(all: readonly Server[], logs: readonly string[]): Promise<Comparison> {
+  const cuts = await Promise.all(all.map(askCut))
+  const newest = Math.max(...cuts)
+  const servers = all.filter((_, index) => cuts[index] === newest)
+  const comparison = await compareFiles(servers, logs)
+  if (comparison.differences.length > 0 && (await Promise.all(servers.map(askCut))).some((cut) => cut !== newest))
+    throw new Error('a server has changed its base')
+  return comparison
+}
+
+/** The cut of a server's base; 0 if it has none, or if its version knows no cuts. */
+const askCut = ({ peer }: Server): Promise<number> =>
+  ask(at(peer), 'base').then(
+    ({ cut }) => Number(cut),
+    (error) => {
+      if (error instanceof AskError && ['not_found', 'unknown_service'].includes(error.code)) return 0
+      throw error
+    },
+  )
+
+async function compareFiles(servers: readonly Server[], logs: readonly string[]): Promise<Comparison> {
   const askAll = (lengthOf: (log: string) => number): Promise<Answer[]> => {
     const bytes = Object.fromEntries(logs.map((log) => [log, lengthOf(log)]))
     const askOne = async (peer: string) => CHECKSUMS.parse(await ask(at(peer), 'checksums', { bytes }))

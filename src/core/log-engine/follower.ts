@@ -1,11 +1,11 @@
-/** A follower: a server's core on a log that another cluster replicates. The README states the invariants L1 to L8. */
+/** A follower: a server's core on a log that another cluster replicates. The README states the invariants L1 to L10. */
 
 import { readDigest, showDigest } from '../../protocol/hash.ts'
 import type { Cluster } from '../../protocol/replica.ts'
 import { appendIfDue } from './appending.ts'
 import { takeEntry, watchSilence } from './reading.ts'
 import { expireRequests, takeRequest } from './requests.ts'
-import { type Follower, type FollowerCheckpoint, type FollowerEffect, type FollowerInput, LONG_AGO } from './state.ts'
+import { type Follower, type FollowerCheckpoint, type FollowerEffect, type FollowerInput, LONG_AGO, type Place } from './state.ts'
 
 /** The time between two checkpoints, with new events and without, ms. */
 const CHECKPOINT_MS = 5000
@@ -134,13 +134,17 @@ function checkpointIfDue(f: Follower): void {
 
 /** L6. Every server asks for the same trims, so none of them has to be a leader. */
 function trimIfSafe(f: Follower): void {
-  const [older, newer] = f.ledger.milestones
-  if (older === undefined || newer === undefined || older.offset <= f.trimmed || !f.connection?.isChecked) return
-  // A member that has been silent for long may have lost its disk.
-  const holders = Object.values(f.ledger.members).filter(
-    ({ saved, heard }) => saved >= older.offset && heard >= newer.offset,
-  )
+  const { milestones, erased } = f.ledger
+  const [older, newer] = milestones
+  if (erased !== undefined) trimAt(f, erased, erased.offset)
+  if (older !== undefined && newer !== undefined) trimAt(f, older, newer.offset)
+}
+
+/** @param heardAt a member that has been silent since before this offset may have lost its disk */
+function trimAt(f: Follower, { offset, cursor }: Place, heardAt: number): void {
+  if (offset <= f.trimmed || !f.connection?.isChecked) return
+  const holders = Object.values(f.ledger.members).filter(({ saved, heard }) => saved >= offset && heard >= heardAt)
   if (holders.length < f.options.quorum) return
-  f.trimmed = older.offset
-  f.effects.push({ type: 'trim', cursor: older.cursor })
+  f.trimmed = offset
+  f.effects.push({ type: 'trim', cursor })
 }

@@ -45,8 +45,11 @@ function takeNext(f: Follower, { offset, cursor, bytes }: Entry, record: LogReco
     const text = 'ignored an entry of the log that another cluster or program has appended'
     f.effects.push({ type: 'complain', text, fields: { offset, cluster: record?.cluster } })
   } else {
+    // The entry that completes an erasure is passed over, so that no batch of that time stays in the log.
+    const cut = f.app.forgetting?.storage(f.state).receipts.at(-1)?.cut
     foldRecord(f, record)
     if (f.hasEnded) return
+    if (cut !== undefined && cut !== ledger.erased?.cut) ledger.erased = { offset, cursor, cut }
     if (ledger.bytes - (ledger.milestones.at(-1)?.bytes ?? 0) >= f.options.keptBytes)
       ledger.milestones = [...ledger.milestones.slice(-1), { offset, cursor, bytes: ledger.bytes }]
   }

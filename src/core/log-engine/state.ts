@@ -30,6 +30,8 @@ export type Ledger = {
   writes: readonly string[]
   /** Up to two places, `keptBytes` apart. The log is trimmed at the older of two. */
   milestones: (Place & { bytes: number })[]
+  /** The first entry after the last cut that has completed an erasure. The log is trimmed there at once (L9). */
+  erased?: (Place & { cut: number }) | undefined
 }
 
 /** With the public files, this is all that a server needs to read on. It is valid for every server of the cluster. */

@@ -18,13 +18,13 @@ import { createWindow } from '../../../src/core/writes/window.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Rank } from '../../../src/protocol/replica.ts'
 import type { Application } from '../../../src/protocol/service.ts'
-import { createApplication } from '../../../src/services/index.ts'
+import { createApplication, withInternal } from '../../../src/services/index.ts'
 
 type Files = Map<string, Buffer>
 type Saved = { checkpoint: FollowerCheckpoint; files: Files }
 type OnReply = (outcome: Outcome) => void
 
-export const APP = createApplication() as Application
+export const APP = withInternal(createApplication()) as Application
 const OPTIONS = { requestTimeoutMs: 5000, quorum: 2, queueBytes: 4000 }
 const TURN_MS = 100
 const EMPTY = Buffer.alloc(0)

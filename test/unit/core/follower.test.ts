@@ -255,3 +255,33 @@ test('a connection that reads but loses all appends is given up', () => {
   }
   assert.notEqual(first.follower.connection, connection)
 })
+
+test('L9: after an erasure, the log is trimmed beyond its last line, but only when a majority has a checkpoint', () => {
+  const { world, first } = running()
+  const [, second, third] = world.servers as [Server, Server, Server]
+  const isInLog = (): boolean => world.entries.slice(world.oldest - 1).some((entry) => entry.includes('"rui"'))
+  const send = (server: Server, service: string, data: Data): void => {
+    server.ask(service, `id-${world.now}`, data)
+    world.run(500)
+  }
+  send(first, '(erase)', { kind: 'user', user: 'rui' })
+  const known = first.follower.position
+  send(first, '(cut)', { op: 'cut', cut: 1, after: 0, now: 0, ranks: [1, 2, 3], known, room: 0, piece: 1, eager: true })
+  const built = { op: 'built', cut: 1, now: 0, sha256: 'same', erasures: [[known, 1]] }
+  send(second, '(cut)', built)
+  world.run(CALM_MS)
+  assert.equal(world.oldest, 1, 'the cut is not agreed yet')
+
+  for (const server of [second, third]) server.pausedUntil = Number.POSITIVE_INFINITY
+  send(first, '(cut)', built)
+  world.run(2 * CALM_MS)
+  assert.equal(world.oldest, 1, 'only one server has the cut')
+  first.restart()
+  second.pausedUntil = 0
+  world.run(CALM_MS)
+  assert.ok(!isInLog())
+  third.pausedUntil = 0
+  world.run(CALM_MS)
+  assert.equal(world.copies, 1)
+  assertWhole(world)
+})

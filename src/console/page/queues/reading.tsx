@@ -1,4 +1,4 @@
-/** How the view Queues reads: it calls the same services as any client, again and again. */
+/** How the views Queues and Storage read: again and again. Queues calls the same services as any client. */
 import { useState } from 'preact/hooks'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { ApiError, call } from '../api.ts'

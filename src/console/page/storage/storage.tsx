@@ -1,0 +1,130 @@
+/** The view Storage: what the cluster keeps, and what it is removing. It changes nothing. */
+import type { StorageOverview } from '../../../protocol/console/storage.ts'
+import type { CutReport, StorageReport } from '../../../protocol/storage-tools.ts'
+import { request } from '../api.ts'
+import { commandName } from '../installation.ts'
+import { type Answer, useReading, Warning } from '../queues/reading.tsx'
+import { timeOf } from '../queues/words.ts'
+import { bytes } from '../servers/words.ts'
+import { capitalised, number, serversNamed, t } from '../words.ts'
+import { Erasures } from './erasures.tsx'
+import { Channels, Files } from './kept.tsx'
+import { Table } from './table.tsx'
+import { isLimit } from './words.ts'
+
+export function Storage() {
+  const reading = useReading(() => request<StorageOverview & Answer>('/storage'), [])
+  const overview = reading.value
+  return (
+    <div class="storage">
+      <h1>{overview === null ? t('Storage', 'Armazenamento') : headlineOf(overview)}</h1>
+      <Warning of={reading} />
+      {overview === null ? (
+        reading.problem === null && <p class="lead">{t('Reading…', 'Lendo…')}</p>
+      ) : (
+        <>
+          {isUnused(overview.report) ? <Beginning /> : <Explanation />}
+          {overview.report.cut !== null && <PendingCut cut={overview.report.cut} />}
+          <Erasures erasures={overview.report.erasures} />
+          <Channels report={overview.report} />
+          <Files files={overview.report.files} />
+          <Disks servers={overview.servers} />
+        </>
+      )}
+    </div>
+  )
+}
+
+const isUnused = ({ base, defaultRule, channels, files, erasures }: StorageReport): boolean =>
+  base === null && erasures.length === 0 && ![defaultRule, ...[...channels, ...files].map(({ rule }) => rule)].some(isLimit)
+
+function headlineOf({ report, servers }: StorageOverview): string {
+  if (servers.some(({ stored }) => stored?.diskFull)) return t('A disk is full', 'Um disco está cheio')
+  if (report.channels.some(({ heldBy }) => heldBy !== null))
+    return t('A queue holds back its channel', 'Uma fila retém seu canal')
+  if (report.erasures.some(({ state }) => state !== 'complete'))
+    return t('An erasure is under way', 'Uma exclusão está em andamento')
+  return isUnused(report) ? t('Everything is kept', 'Tudo é guardado') : t('Storage', 'Armazenamento')
+}
+
+function Beginning() {
+  const commands = ['keep sensors 7d', 'keep --default 1y', 'erase --user maria']
+  return (
+    <>
+      <p class="lead">
+        {t(
+          'The files grow until you give a channel a rule, or erase something. Both need the cluster’s key, so they are commands. Each says what would go, and asks first:',
+          'Os arquivos crescem até que você dê uma regra a um canal ou exclua algo. Ambos exigem a chave do cluster, por isso são comandos. Cada um diz o que seria removido e pergunta antes:',
+        )}
+      </p>
+      <pre>{commands.map((command) => `${commandName} ${command}`).join('\n')}</pre>
+      <p class="lead">
+        {t('Read more in', 'Leia mais em')} <code>docs/storage.md</code>.
+      </p>
+    </>
+  )
+}
+
+function Explanation() {
+  return (
+    <p class="lead">
+      {t(
+        'Lines go only at a cut, when every server removes the same ones. To change a rule, use',
+        'Linhas só são removidas em um corte, quando todos os servidores removem as mesmas. Para mudar uma regra, use',
+      )}{' '}
+      <code>{commandName} keep</code>.
+    </p>
+  )
+}
+
+function PendingCut({ cut: { cut, position, time, ranks, built } }: { cut: CutReport }) {
+  const waiting = serversNamed(...ranks.filter((rank) => !built.includes(rank)))
+  return (
+    <p class="notice">
+      {t(
+        `Cut ${cut} began at ${timeOf(time)}, at position ${number(position)}. It takes effect when a majority of the servers has built the same files.`,
+        `O corte ${cut} começou às ${timeOf(time)}, na posição ${number(position)}. Ele vale quando a maioria dos servidores tiver gerado os mesmos arquivos.`,
+      )}{' '}
+      {built.length < ranks.length ? t(`Not built yet: ${waiting}.`, `Ainda não gerado: ${waiting}.`) : ''}
+    </p>
+  )
+}
+
+function Disks({ servers }: Pick<StorageOverview, 'servers'>) {
+  const newest = Math.max(...servers.map(({ stored }) => stored?.base?.cut ?? 0))
+  const baseOf = ({ stored }: (typeof servers)[number]) => {
+    if (stored === null) return <span class="warn">{t('does not answer', 'não responde')}</span>
+    const { cut = 0, position = 0 } = stored.base ?? {}
+    return (
+      <>
+        {cut === 0
+          ? t('none', 'nenhum')
+          : t(`cut ${cut}, at position ${number(position)}`, `corte ${cut}, na posição ${number(position)}`)}
+        {cut < newest && <small class="warn"> {t('behind', 'atrasado')}</small>}
+      </>
+    )
+  }
+  return (
+    <section>
+      <h2>{t('Servers', 'Servidores')}</h2>
+      <Table
+        items={servers}
+        name={{ title: t('server', 'servidor'), show: ({ rank }) => capitalised(serversNamed(rank)) }}
+        keyOf={({ rank }) => rank}
+        numbers={[
+          { title: t('files', 'arquivos'), show: ({ stored }) => bytes(stored?.bytes ?? null) },
+          {
+            title: t('free disk', 'disco livre'),
+            show: ({ stored }) => (
+              <span class={stored?.diskFull ? 'bad' : ''}>
+                {bytes(stored?.freeBytes ?? null)}
+                {stored?.diskFull && t(', full', ', cheio')}
+              </span>
+            ),
+          },
+        ]}
+        texts={[{ title: t('last cut applied', 'último corte aplicado'), show: baseOf }]}
+      />
+    </section>
+  )
+}

@@ -1,0 +1,30 @@
+/** The words for rules and erasures. */
+import type { Rule, Subject } from '../../../protocol/storage.ts'
+import { bytes } from '../servers/words.ts'
+import { number, t } from '../words.ts'
+
+const HOUR_MS = 3_600_000
+const DAY_MS = 24 * HOUR_MS
+
+export const isLimit = (rule: Rule | null): rule is Rule => rule !== null && rule.ms + rule.bytes > 0
+
+function ageNamed(ms: number): string {
+  if (ms === DAY_MS) return t('1 day', '1 dia')
+  if (ms % DAY_MS === 0) return `${number(ms / DAY_MS)} ${t('days', 'dias')}`
+  return ms % HOUR_MS === 0 ? `${number(ms / HOUR_MS)} h` : `${number(ms / 60_000)} min`
+}
+
+export function ruleNamed(rule: Rule | null): string {
+  if (!isLimit(rule)) return t('everything', 'tudo')
+  const size = `${t('up to', 'até')} ${bytes(rule.bytes)}`
+  if (rule.ms === 0) return size
+  return rule.bytes === 0 ? ageNamed(rule.ms) : `${ageNamed(rule.ms)}, ${size}`
+}
+
+export const kindNamed = (kind: Subject['kind']): string =>
+  ({
+    message: t('a message', 'uma mensagem'),
+    key: t('a key', 'uma chave'),
+    channel: t('a channel', 'um canal'),
+    user: t('a user', 'um usuário'),
+  })[kind] ?? kind
