@@ -34,7 +34,9 @@ export function addStorageRoute(http: FastifyInstance, roster: KeptRoster): void
 
   const read = async (): Promise<StorageOverview> => {
     const { servers } = await roster.refresh()
-    const answers = await Promise.all(servers.map(({ alive, peer }) => (alive && peer !== null ? askBrief(peer) : null)))
+    const answers = await Promise.all(
+      servers.map(({ alive, peer }) => (alive && peer !== null ? askBrief(peer) : null)),
+    )
     const source = choose(answers.filter((answer) => answer !== null))
     if (source === undefined) throw new HttpError(503, 'no server says what it stores; try again')
     const report = await Promise.race([askChosen(), sleep(SURVEY_MS, null, { ref: false })])

@@ -5,7 +5,14 @@ import type { Cluster } from '../../protocol/replica.ts'
 import { appendIfDue } from './appending.ts'
 import { takeEntry, watchSilence } from './reading.ts'
 import { expireRequests, takeRequest } from './requests.ts'
-import { type Follower, type FollowerCheckpoint, type FollowerEffect, type FollowerInput, LONG_AGO, type Place } from './state.ts'
+import {
+  type Follower,
+  type FollowerCheckpoint,
+  type FollowerEffect,
+  type FollowerInput,
+  LONG_AGO,
+  type Place,
+} from './state.ts'
 
 /** The time between two checkpoints, with new events and without, ms. */
 const CHECKPOINT_MS = 5000

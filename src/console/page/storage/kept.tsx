@@ -35,7 +35,7 @@ export function Channels({ report: { channels, moreChannels, surveyed } }: { rep
         />
       )}
       {shown.length > 0 && (
-        <Table
+        <Table<ChannelReport>
           items={shown}
           keyOf={({ channel }) => channel}
           name={{

@@ -36,7 +36,9 @@ export function Storage() {
 }
 
 const isUnused = ({ base, defaultRule, channels, files, erasures }: StorageReport): boolean =>
-  base === null && erasures.length === 0 && ![defaultRule, ...[...channels, ...files].map(({ rule }) => rule)].some(isLimit)
+  base === null &&
+  erasures.length === 0 &&
+  ![defaultRule, ...[...channels, ...files].map(({ rule }) => rule)].some(isLimit)
 
 function headlineOf({ report, servers }: StorageOverview): string {
   if (servers.some(({ stored }) => stored?.diskFull)) return t('A disk is full', 'Um disco está cheio')
