@@ -1,85 +1,134 @@
 /**
- * Copying from the other servers, when the log no longer has the entries that this server needs. The server first saves
- * another server's checkpoint as its own, and then makes its files match. So an interrupted copy goes on at the next
- * start, and the checkpoint's checksums verify every byte.
+ * Copying from the other servers, when the log no longer has the entries that this server needs, or has lines that a
+ * cut has removed. The server fetches another server's base, saves that server's checkpoint as its own, and then makes
+ * its live files match (complete.ts). So an interrupted copy goes on at the next start, and checksums verify every byte.
  */
-import { appendFile, open, stat } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { areSame } from '../../core/log-engine/fold.ts'
-import { describeForgotten, type Follower } from '../../core/log-engine/state.ts'
+import type { FollowerCheckpoint } from '../../core/log-engine/state.ts'
+import type { BaseId } from '../../platform/archive/archive.ts'
+import { assemble, fetchListing, type Supply } from '../../platform/archive/assemble.ts'
+import { logsToMove } from '../../platform/archive/fetch.ts'
+import { stagedLivePath } from '../../platform/archive/places.ts'
 import { StartError } from '../../platform/base/start-error.ts'
-import { retryWhenFull } from '../../platform/disk/atomic.ts'
-import { type CheckedFile, checkFiles, closeFiles, type DamagedFile, openDamaged } from '../../platform/files/check.ts'
-import { publicPath } from '../../platform/files/files.ts'
-import { type Readable, readRange } from '../../platform/files/lines.ts'
 import { FOLLOWER_FILE } from '../../platform/store/format.ts'
-import { type RepairSource, repairFiles } from '../../platform/store/mend.ts'
-import type { StoreOptions } from '../../platform/store/store.ts'
-import { describeWrites } from '../../protocol/service.ts'
+import { type Application, describeWrites, firstLine } from '../../protocol/service.ts'
 import { readServerStatus } from '../../protocol/status.ts'
 import type { ServerContext } from '../context.ts'
 import type { PeerLink } from '../ref/asking.ts'
 import { connectForFiles, createRepairSource, type Server } from '../ref/mending.ts'
-import { readSaved, type Saved } from './directory.ts'
+import { continues } from './continues.ts'
+import { cutOf, type Directory, readSaved, type Saved } from './directory.ts'
 
 const AGAIN_MS = 1000
 const ANSWER_MS = 2000
-/** The most that the service `file` gives at once. */
-const COMPARED_BYTES = 512 * 1024
+/** How often a new server asks for another one that may be starting, and tries to get a base that one has. */
+const ROUNDS_FOR_ANSWER = 5
+const ROUNDS_FOR_BASE = 30
 
-/** Waits until another server has a later checkpoint than this one. */
-export async function findCheckpoint(
-  context: ServerContext,
-  { app, directory }: StoreOptions,
-  others: () => Server[],
-  own: Follower,
-  files: readonly Readable[],
-): Promise<Saved> {
-  for (; ; await sleep(AGAIN_MS)) {
-    for (const { endpoint } of others()) {
-      const link = connectForFiles(context, endpoint)
-      const [answer, saved] = await Promise.all([link.ask('status', {}, ANSWER_MS), askSaved(link)])
-      link.close()
-      if (saved === null) continue
-      const { cluster, ledger } = saved.checkpoint
-      if (cluster !== own.cluster || ledger.last.offset <= own.ledger.last.offset) continue
-      // A server that was left on an earlier log has other offsets.
-      if (![ledger.identity, ''].includes(own.ledger.identity)) continue
-      const status = answer && readServerStatus(answer)
-      // With other services than a running member, this server would copy for ever.
-      const isMember = Object.values(ledger.members).some(({ origin }) => origin === status?.origin)
-      if (isMember && !areSame(app.writes, ledger.writes))
-        throw new StartError(describeWrites(app, Number(status?.rank), ledger.writes))
-      const again = connectForFiles(context, endpoint)
-      if (await continues(again, directory, files, saved.files).finally(again.close)) return saved
-    }
-    context.complain(`waiting for a server whose checkpoint is beyond entry ${own.ledger.last.offset} of the log`)
-  }
+/** A server that does not fold meanwhile, and whose keeper has stopped. */
+export type Copier = {
+  context: ServerContext
+  app: Application
+  others(): Server[]
+  directory: Directory
+  own: FollowerCheckpoint
+  /** Aborted when the server stops. */
+  signal: AbortSignal
 }
 
 /**
- * L5, when the log cannot be asked: compares the end of each own file with the same bytes of another server's file.
- * @returns false if that server does not answer
- * @throws {StartError} if they differ
+ * Waits until another server has a later checkpoint than this one, and prepares its base.
+ * @returns what `adopt` takes; null if the server stops
  */
-async function continues(
-  link: PeerLink,
-  directory: string,
-  own: readonly Readable[],
-  theirs: Saved['files'],
-): Promise<boolean> {
-  for (const { log, length } of own) {
-    const forgotten = new StartError(describeForgotten(`${log}.jsonl has lines that a server which is further lacks`))
-    const path = publicPath(directory, log)
-    // The fold compares the lines beyond the other server's checkpoint.
-    const to = Math.min((await stat(path)).size, theirs[log]?.bytes ?? 0)
-    if (to < length) throw forgotten
-    if (to === 0) continue
-    const from = Math.max(0, to - COMPARED_BYTES)
-    const piece = await link.ask('file', { log, from, to }, ANSWER_MS)
-    if (!(piece?.bytes instanceof Uint8Array)) return false
-    const file = await open(path)
-    if (!(await readRange(file.fd, from, to).finally(() => file.close())).equals(piece.bytes)) throw forgotten
+export async function findCheckpoint(copier: Copier): Promise<Saved | null> {
+  for (; !copier.signal.aborted; await sleep(AGAIN_MS)) {
+    const { taken } = await askAround(copier, cutOf(copier.directory.bases.archive))
+    if (taken !== null) return taken
+    const { offset } = copier.own.ledger.last
+    copier.context.complain(`waiting for a server whose checkpoint is beyond entry ${offset} of the log`)
+  }
+  return null
+}
+
+/**
+ * The same for a server that has read nothing yet. If it read the log, it would write every line that was removed.
+ * @param isExpected whether other servers have followed the log before
+ * @returns null if no server gives a base
+ */
+export async function findBase(copier: Copier, isExpected: boolean): Promise<Saved | null> {
+  for (let round = 1; !copier.signal.aborted; round++, await sleep(AGAIN_MS)) {
+    const { taken, cuts } = await askAround(copier, 1)
+    const isUnheard = isExpected && cuts.length === 0
+    const rounds = cuts.some((cut) => cut > 0) ? ROUNDS_FOR_BASE : isUnheard ? ROUNDS_FOR_ANSWER : 0
+    if (taken !== null || round >= rounds) return taken
+  }
+  return null
+}
+
+/** @param leastCut L10  @returns also the cuts of the checkpoints that it has seen */
+async function askAround(copier: Copier, leastCut: number): Promise<{ taken: Saved | null; cuts: number[] }> {
+  const cuts: number[] = []
+  for (const { endpoint } of copier.others()) {
+    // A server has one connection of this kind, which fetching needs too.
+    const connect = (): PeerLink => connectForFiles(copier.context, endpoint)
+    const link = connect()
+    const [status, saved] = await Promise.all([link.ask('status', {}, ANSWER_MS), askSaved(link)])
+    link.close()
+    if (saved === null) continue
+    cuts.push(cutOf(saved))
+    if (cutOf(saved) < leastCut || !isFurther(copier, saved, status && readServerStatus(status))) continue
+    if (await prepare(copier, saved, connect)) return { taken: saved, cuts }
+  }
+  return { taken: null, cuts }
+}
+
+function isFurther({ app, own }: Copier, { checkpoint }: Saved, status: ReturnType<typeof readServerStatus>): boolean {
+  const { cluster, ledger } = checkpoint
+  if (cluster !== own.cluster || ledger.last.offset <= own.ledger.last.offset) return false
+  // A server that was left on an earlier log has other offsets.
+  if (![ledger.identity, ''].includes(own.ledger.identity)) return false
+  // With other services than a running member, this server would copy for ever.
+  const isMember = Object.values(ledger.members).some(({ origin }) => origin === status?.origin)
+  if (isMember && !areSame(app.writes, ledger.writes))
+    throw new StartError(describeWrites(app, Number(status?.rank), ledger.writes))
+  return true
+}
+
+/** @returns false if it cannot be done now  @throws {StartError} if the files contradict each other */
+async function prepare(copier: Copier, saved: Saved, connect: () => PeerLink): Promise<boolean> {
+  const { context, directory, signal } = copier
+  const { archive } = directory.bases
+  const source = createRepairSource(context, copier.others)
+  const base = cutOf(saved) > cutOf(archive) ? saved.base : undefined
+  try {
+    const listing = base && (await fetchListing(base, { source, signal }))
+    source.close()
+    if (listing === null) return false
+    const link = connect()
+    const donor = { link, saved, manifest: listing?.manifest ?? archive.manifest }
+    if (!(await continues(directory, donor).finally(link.close))) return false
+    return base === undefined || (await stage(directory, base, saved, { source, signal }))
+  } catch (error) {
+    if (signal.aborted) return false
+    if (error instanceof StartError || base === undefined) throw error
+    context.complain(`the files of cut ${base.cut} cannot be fetched yet: ${firstLine(error)}`)
+    return false
+  } finally {
+    source.close()
+  }
+}
+
+async function stage({ files, bases }: Directory, base: BaseId, saved: Saved, supply: Supply): Promise<boolean> {
+  const fetched = await bases.fetch(base, supply)
+  if (fetched === null) return false
+  await bases.prepare(base, supply.signal)
+  // The next cut may replace these live files on the other servers, so they are complete before they count here.
+  for (const log of logsToMove(bases.archive, fetched.manifest, (name) => files.find(name))) {
+    const stated = saved.files[log]
+    const path = stagedLivePath(bases.archive.directory, base.cut, log)
+    if (stated !== undefined && 'sums' in stated && !(await assemble(path, { name: log, stated, nearby: [] }, supply)))
+      return false
   }
   return true
 }
@@ -97,58 +146,5 @@ async function askSaved(link: PeerLink): Promise<Saved | null> {
     return readSaved(bytes.toString())
   } catch {
     return null
-  }
-}
-
-/**
- * Makes the public files match a checkpoint, however long that takes.
- * @param lend receives the files meanwhile, because another damaged server may need their good blocks
- */
-export async function completeFiles(
-  context: ServerContext,
-  disk: StoreOptions,
-  others: () => Server[],
-  { files }: Saved,
-  lend: (files: ReadonlyMap<string, CheckedFile> | null) => void,
-): Promise<Map<string, CheckedFile>> {
-  const source = createRepairSource(context, others)
-  try {
-    for (let isExtended = false; ; isExtended = true) {
-      const { whole, damaged } = await checkFiles(disk.directory, files, Number.POSITIVE_INFINITY)
-      for (const log of whole.keys()) disk.changes.repaired(log)
-      if (damaged.length === 0) return whole
-      const all = new Map([...whole, ...(await openDamaged(disk.directory, damaged))])
-      lend(all)
-      if (isExtended) await repairFiles(disk, { damages: damaged.map((damage) => ({ of: 'file', ...damage })) }, source)
-      else for (const file of damaged) await retryWhenFull(() => extend(disk, source, file), disk.onFull)
-      lend(null)
-      await closeFiles(all)
-    }
-  } finally {
-    source.close()
-  }
-}
-
-async function extend(
-  { directory, changes }: StoreOptions,
-  source: RepairSource,
-  { log, state, text }: DamagedFile,
-): Promise<void> {
-  const path = publicPath(directory, log)
-  // A person may put a good copy in the file's place at any time.
-  const sizeNow = async (): Promise<number> => {
-    await appendFile(path, '')
-    return (await stat(path)).size
-  }
-  for (let size = await sizeNow(); size < state.bytes; size = await sizeNow()) {
-    const bytes = await source.give(log, size, state.bytes)
-    if (bytes === null) {
-      changes.found(log, text)
-      changes.stuck(log)
-      await sleep(AGAIN_MS)
-    } else if (size === (await sizeNow())) {
-      await appendFile(path, bytes)
-      changes.advanced(log)
-    }
   }
 }

@@ -1,11 +1,12 @@
-/** A follower's directory: the public files and the checkpoint `private/log.json`. The log replaces the journal. */
+/** A follower's directory: public files, archive and the checkpoint `private/log.json`. The log replaces the journal. */
 import { readFile, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { z } from 'zod'
+import type { Snapshot } from '../../core/archive/snapshot.ts'
 import type { Found } from '../../core/log-engine/follower.ts'
 import { wholeLines } from '../../core/log-engine/held.ts'
 import type { FollowerCheckpoint } from '../../core/log-engine/state.ts'
-import { createWindow } from '../../core/writes/window.ts'
+import type { Archive, BaseId } from '../../platform/archive/archive.ts'
 import { StartError, unusable } from '../../platform/base/start-error.ts'
 import { replaceFile, retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { readChecked, showChecked } from '../../platform/disk/checked-json.ts'
@@ -13,16 +14,21 @@ import { type CheckedFile, closeFiles } from '../../platform/files/check.ts'
 import { PublicFiles, publicPath } from '../../platform/files/files.ts'
 import { type Readable, readRange } from '../../platform/files/lines.ts'
 import { hasAllSums } from '../../platform/files/sums.ts'
-import { FOLLOWER_FILE, followerPath } from '../../platform/store/format.ts'
+import { Bases } from '../../platform/store/bases.ts'
+import { BASE, FOLLOWER_FILE, followerPath } from '../../platform/store/format.ts'
 import { arrange, isFlat, type LayoutOptions } from '../../platform/store/layout.ts'
-import { remember } from '../../platform/store/load.ts'
+import { windowAt } from '../../platform/store/load.ts'
 import { loadState, startSnapshots } from '../../platform/store/snapshots.ts'
 import type { StoreOptions } from '../../platform/store/store.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, type Origin } from '../../protocol/replica.ts'
 
-/** The format of the checkpoint, which servers also give each other. The marker has the directory's format. */
-const FORMAT = 1
+/**
+ * The format of the checkpoint, which servers also give each other. The marker has the directory's format. Format 2 has
+ * `base`, and is written only with one.
+ */
+const FORMAT = 2
+const PLAIN_FORMAT = 1
 
 const count = z.int().min(0)
 const place = { offset: count, cursor: count }
@@ -48,8 +54,10 @@ const SAVED = z.object({
       members: z.record(z.string(), member),
       writes: z.array(z.string()),
       milestones: z.array(z.object({ ...place, bytes: count })),
+      erased: z.object({ ...place, cut: count }).optional(),
     }),
   }),
+  base: BASE.optional(),
   files: z.record(z.string().refine(isLogName), z.object({ bytes: count, sums: z.string() }).refine(hasAllSums)),
   stopped: z.boolean().optional(),
 })
@@ -57,17 +65,22 @@ const SAVED = z.object({
 /** The content of `log.json`. */
 export type Saved = {
   checkpoint: FollowerCheckpoint
+  /** The cut whose manifest says what is in `archive/`, and where the live files begin. */
+  base?: BaseId | undefined
   files: ReturnType<PublicFiles['mark']>['files']
   /** The server has stopped cleanly, so the files have every write that it has ever acknowledged. */
   stopped?: boolean | undefined
 }
 
-export const showSaved = (saved: Saved): string => showChecked({ format: FORMAT, ...saved })
+export const showSaved = (saved: Saved): string => showChecked({ format: saved.base ? FORMAT : PLAIN_FORMAT, ...saved })
+
+export const cutOf = ({ base }: { base?: BaseId | null | undefined }): number => base?.cut ?? 0
 
 /** @throws an error that says what is wrong */
 export function readSaved(text: string): Saved {
   const value = readChecked(text) as { format?: unknown }
-  if (value.format !== FORMAT) throw new Error(`it has format ${value.format}, and this version knows format ${FORMAT}`)
+  if (value.format !== FORMAT && value.format !== PLAIN_FORMAT)
+    throw new Error(`it has format ${value.format}, and this version knows formats up to ${FORMAT}`)
   const result = SAVED.safeParse(value)
   if (!result.success) throw new Error(`${result.error.issues[0]!.path.join('.')} is invalid`)
   return result.data
@@ -106,24 +119,41 @@ export const save = ({ directory, onFull }: StoreOptions, saved: Saved): Promise
 
 export type Directory = {
   readonly files: PublicFiles
+  readonly bases: Bases
   /** Appends lines, of which the file has the first `held` bytes already. */
   write(log: string, lines: Uint8Array, held: number): void
   /** Makes the lines that were written so far durable, and then the checkpoint. The state must be at it. */
   checkpoint(checkpoint: FollowerCheckpoint, stopped?: boolean): Promise<void>
-  /** A public file, or `log.json` for a server that copies. */
+  /**
+   * Goes over to the prepared base, as soon as no other checkpoint is under way.
+   * @param checkpoint gives the current one, which must have reached the base's position
+   */
+  switch(checkpoint: () => FollowerCheckpoint): Promise<void>
+  /** Saves another server's checkpoint. If its base is newer, that must be prepared. Only `close` may follow. */
+  adopt(saved: Saved): Promise<void>
+  /** A live file, a file of the archive, or `log.json` for a server that copies. */
   readable(log: string): Readable | null
   /** Call this after the last checkpoint. */
   close(): Promise<void>
+}
+
+/** What a start has found to match the checkpoint. `start` is the snapshot of its base. */
+export type Whole = { checked: ReadonlyMap<string, CheckedFile>; archive: Archive; start: Snapshot | null }
+
+/** `log.json` as the service `file` gives it. */
+export function readableOf(saved: Saved): Readable {
+  const bytes = Buffer.from(showSaved(saved))
+  return { log: FOLLOWER_FILE, length: bytes.length, read: async (start, end) => bytes.subarray(start, end) }
 }
 
 /** Rebuilds the state at the checkpoint from files that match it, and opens them for writing. */
 export async function openDirectory(
   disk: StoreOptions,
   saved: Saved,
-  checked: ReadonlyMap<string, CheckedFile>,
+  { checked, archive, start }: Whole,
 ): Promise<{ directory: Directory; found: Found }> {
   const { app, logger } = disk
-  const files = new PublicFiles(disk)
+  const files = new PublicFiles(disk, archive)
   const held = new Map<string, Buffer>()
   for (const [log, { handle, bytes, sums }] of checked) {
     const tail = await readRange(handle.fd, bytes, (await handle.stat()).size)
@@ -139,41 +169,60 @@ export async function openDirectory(
   // Copied bytes may not be durable yet, and the follower is about to report this checkpoint as saved.
   await files.mark().sync()
   await syncPath(disk.directory)
-  const window = createWindow()
-  for (const file of files.readable()) await remember(file, window, saved.checkpoint.position)
-  const folded = await loadState(disk.directory, app, files.readable(), saved.checkpoint.position)
+  const { position } = saved.checkpoint
+  const window = await windowAt(files.readable(), position, start)
+  const folded = await loadState(disk.directory, app, files.readable(), position, start)
   const snapshots = await startSnapshots(disk, files, folded)
+  const bases = await Bases.start(disk, archive, files, snapshots)
 
-  let last: Saved = { checkpoint: saved.checkpoint, files: saved.files }
+  const savedOf = (checkpoint: FollowerCheckpoint, states: Saved['files']): Saved => ({
+    checkpoint,
+    ...(archive.base && { base: archive.base }),
+    files: states,
+  })
+  let last = savedOf(saved.checkpoint, saved.files)
   if (saved.stopped === true) await save(disk, last)
+  const store = async (next: Saved, sync: () => Promise<void>, stopped = false): Promise<void> => {
+    await sync()
+    // The name of a new file must be durable before a checkpoint lists it.
+    if (Object.keys(next.files).some((log) => !Object.hasOwn(last.files, log))) await syncPath(disk.directory)
+    await save(disk, stopped ? { ...next, stopped } : next)
+    last = next
+  }
   let saving = Promise.resolve()
+  /** Begins work in a tick in which no checkpoint is under way or waiting. Later ones wait for it. */
+  const alone = async (work: () => Promise<void>): Promise<void> => {
+    for (let awaited: unknown; awaited !== saving; await awaited) awaited = saving
+    saving = work()
+    return saving
+  }
   const directory: Directory = {
     files,
+    bases,
     write(log, lines, held) {
-      if (held > 0) checked.get(log)!.sums.update(lines.subarray(0, held))
+      if (held > 0) files.confirm(log, lines.subarray(0, held))
       if (held < lines.length) files.append(log, lines.subarray(held))
     },
     checkpoint(checkpoint, stopped = false) {
       const marked = files.mark()
-      const next = { checkpoint, files: marked.files }
+      const next = savedOf(checkpoint, marked.files)
       const writeSnapshot = snapshots.begin(checkpoint.position, marked.files)
-      saving = saving.then(async () => {
-        await marked.sync()
-        // The name of a new file must be durable before a checkpoint lists it.
-        if (Object.keys(next.files).some((log) => !Object.hasOwn(last.files, log))) await syncPath(disk.directory)
-        await save(disk, stopped ? { ...next, stopped } : next)
-        last = next
-        writeSnapshot()
-      })
+      saving = saving.then(() => store(next, marked.sync, stopped)).then(writeSnapshot)
       return saving
     },
-    readable(log) {
-      if (log !== FOLLOWER_FILE) return files.find(log)
-      const bytes = Buffer.from(showSaved(last))
-      return { log, length: bytes.length, read: async (start, end) => bytes.subarray(start, end) }
-    },
+    switch: (checkpoint) =>
+      alone(() => {
+        const { commit } = bases.enter()
+        const marked = files.mark()
+        const next = savedOf(checkpoint(), marked.files)
+        return commit(() => store(next, marked.sync))
+      }),
+    adopt: (theirs) =>
+      alone(() => (cutOf(theirs) > cutOf(archive) ? bases.enter().commit(() => save(disk, theirs)) : save(disk, theirs))),
+    readable: (log) => (log === FOLLOWER_FILE ? readableOf(last) : bases.readable(log)),
     async close() {
       await snapshots.close()
+      bases.close()
       files.close()
     },
   }

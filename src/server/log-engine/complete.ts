@@ -1,0 +1,91 @@
+/** Makes a directory match its checkpoint, after damage or after another server's checkpoint was taken (copy.ts). */
+import { appendFile, stat } from 'node:fs/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Archive, type BaseId } from '../../platform/archive/archive.ts'
+import { placeLiveFiles } from '../../platform/archive/switch.ts'
+import { retryWhenFull } from '../../platform/disk/atomic.ts'
+import { DamageError } from '../../platform/disk/damage.ts'
+import { checkFiles, closeFiles, type DamagedFile, openDamaged } from '../../platform/files/check.ts'
+import { publicPath } from '../../platform/files/files.ts'
+import type { Readable } from '../../platform/files/lines.ts'
+import { readBase } from '../../platform/store/bases.ts'
+import { isOutdated, type RepairSource, repairBase, repairFiles, setAllAside } from '../../platform/store/mend.ts'
+import type { StoreOptions } from '../../platform/store/store.ts'
+import type { Saved, Whole } from './directory.ts'
+
+const AGAIN_MS = 1000
+const REMOVED = 'and the other servers have removed those bytes'
+
+export type Lent = (name: string) => Readable | null
+
+/**
+ * Takes however long it must.
+ * @param lend receives the files meanwhile, because another damaged server may need their good blocks
+ * @returns null if the other servers have gone on to a newer base. The directory is then empty, but for what is aside.
+ */
+export async function completeDirectory(
+  disk: StoreOptions,
+  source: RepairSource,
+  { base, files }: Saved,
+  lend: (files: Lent | null) => void,
+): Promise<Whole | null> {
+  const { directory, app, changes } = disk
+  await retryWhenFull(() => placeLiveFiles(directory, base), disk.onFull)
+  for (let isExtended = false; ; ) {
+    const { whole, damaged } = await checkFiles(directory, files, Number.POSITIVE_INFINITY)
+    for (const log of whole.keys()) changes.repaired(log)
+    let archive = new Archive(directory)
+    let ofBase: string | null = null
+    try {
+      archive = await Archive.open(directory, base)
+      const start = await readBase(app, archive)
+      if (damaged.length === 0) return { checked: whole, archive, start }
+    } catch (error) {
+      if (!(error instanceof DamageError)) throw error
+      ofBase = error.message
+    }
+    const all = new Map([...whole, ...(await openDamaged(directory, damaged))])
+    lend((name) => {
+      const file = all.get(name)
+      return file?.sums.readable(name, file.handle.fd) ?? archive.readable(name)
+    })
+    let canGoOn = true
+    if (ofBase !== null) canGoOn = await repairBase(disk, base!, ofBase, source)
+    else if (isExtended)
+      canGoOn = await repairFiles(disk, { damages: damaged.map((damage) => ({ of: 'file', ...damage })) }, source, base)
+    else {
+      for (const file of damaged) await retryWhenFull(() => extend(disk, source, file, base), disk.onFull)
+      isExtended = true
+    }
+    lend(null)
+    await closeFiles(all)
+    if (!canGoOn) return setAllAside(disk, `${ofBase ?? damaged[0]!.text}, ${REMOVED}`).then(() => null)
+  }
+}
+
+/** Appends what a file lacks, unless the other servers have left the base behind. */
+async function extend(
+  { directory, changes }: StoreOptions,
+  source: RepairSource,
+  { log, state, text }: DamagedFile,
+  base: BaseId | undefined,
+): Promise<void> {
+  const path = publicPath(directory, log)
+  // A person may put a good copy in the file's place at any time.
+  const sizeNow = async (): Promise<number> => {
+    await appendFile(path, '')
+    return (await stat(path)).size
+  }
+  for (let size = await sizeNow(), attempts = 0; size < state.bytes; size = await sizeNow()) {
+    const bytes = await source.give(log, size, state.bytes)
+    if (bytes === null) {
+      if (await isOutdated(source, base, ++attempts)) return
+      changes.found(log, text)
+      changes.stuck(log)
+      await sleep(AGAIN_MS)
+    } else if (size === (await sizeNow())) {
+      await appendFile(path, bytes)
+      changes.advanced(log)
+    }
+  }
+}

@@ -1,0 +1,74 @@
+/** L5 when the log cannot be asked: whether the files of a server that is further continue this server's own. */
+import { open } from 'node:fs/promises'
+import { archivedOf, type Manifest } from '../../core/archive/manifest.ts'
+import { lastPosition, NEWLINE } from '../../core/archive/shelf.ts'
+import { describeForgotten } from '../../core/log-engine/state.ts'
+import { StartError } from '../../platform/base/start-error.ts'
+import { publicPath } from '../../platform/files/files.ts'
+import { readRange } from '../../platform/files/lines.ts'
+import type { PeerLink } from '../ref/asking.ts'
+import type { Directory, Saved } from './directory.ts'
+
+const ANSWER_MS = 2000
+/** The most that the service `file` gives at once. No line is longer. */
+const COMPARED_BYTES = 512 * 1024
+
+/** Another server, with its checkpoint and the manifest of that checkpoint's base. */
+export type Donor = { link: PeerLink; saved: Saved; manifest: Manifest | null }
+
+const forgotten = (log: string): StartError =>
+  new StartError(describeForgotten(`${log}.jsonl has lines that a server which is further lacks`))
+
+/**
+ * Compares the end of each own live file with the other server's.
+ * @returns false if that is not possible now
+ * @throws {StartError} if they differ
+ */
+export async function continues({ files, bases: { archive } }: Directory, donor: Donor): Promise<boolean> {
+  for (const { log, length } of files.readable()) {
+    const handle = await open(publicPath(archive.directory, log))
+    try {
+      const file = { log, fd: handle.fd, size: (await handle.stat()).size, folded: length }
+      const isMoved = archivedOf(archive.manifest, log).from !== archivedOf(donor.manifest, log).from
+      if (!(await (isMoved ? hasLastLine(file, donor) : hasLastBytes(file, donor)))) return false
+    } finally {
+      await handle.close()
+    }
+  }
+  return true
+}
+
+/** After the `folded` bytes, a file may have lines that are held. */
+type OwnFile = { log: string; fd: number; size: number; folded: number }
+
+async function hasLastBytes({ log, fd, size, folded }: OwnFile, donor: Donor): Promise<boolean> {
+  // The fold compares the lines beyond the other server's checkpoint.
+  const to = Math.min(size, donor.saved.files[log]?.bytes ?? 0)
+  if (to < folded) throw forgotten(log)
+  if (to === 0) return true
+  const from = Math.max(0, to - COMPARED_BYTES)
+  const piece = await donor.link.ask('file', { log, from, to }, ANSWER_MS)
+  if (!(piece?.bytes instanceof Uint8Array)) return false
+  return (await readRange(fd, from, to)).equals(piece.bytes) || differs(log, donor)
+}
+
+/** The other live file begins elsewhere, so the line is found by its position. Up to the cut, it may be gone. */
+async function hasLastLine({ log, fd, size }: OwnFile, donor: Donor): Promise<boolean> {
+  if (size === 0) return true
+  const end = await readRange(fd, Math.max(0, size - COMPARED_BYTES), size)
+  const n = lastPosition(end)
+  // The switch drops the held lines of this file, so the checkpoint must cover them.
+  if (n > donor.saved.checkpoint.position) return false
+  const answer = await donor.link.ask('line', { log, n }, ANSWER_MS)
+  if (typeof answer?.line === 'string')
+    return answer.line === end.toString('utf8', end.lastIndexOf(NEWLINE, -2) + 1) || differs(log, donor)
+  // A later line may be hidden by an erasure. Then the next cut covers it.
+  return answer?.code === 'not_found' && n <= donor.manifest!.position
+}
+
+/** @returns false if the other server has switched to another base since its checkpoint  @throws otherwise */
+async function differs(log: string, { link, saved }: Donor): Promise<false> {
+  const base = await link.ask('base', {}, ANSWER_MS)
+  if (base === null || base.cut !== saved.base?.cut) return false
+  throw forgotten(log)
+}

@@ -1,0 +1,57 @@
+/** The view Storage, in a real browser against a real cluster. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { connect } from '../../../src/client/client.ts'
+import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { askRefStatus } from '../../../src/platform/net/ask.ts'
+import { askStorage } from '../../../src/platform/net/ask-storage.ts'
+import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
+import { startCluster } from '../../support/cluster.ts'
+
+const CHANNEL = '<img src=x> #1/ç'
+const ERASED = 'what-maria-said'
+
+test('Storage shows rules, bases and erasures, but no subject', { skip: hasNoBrowser() }, async (t) => {
+  const [cluster, browser] = await Promise.all([startCluster(), startBrowser()])
+  const client = connect({ broker: cluster.config.brokerUrls })
+  try {
+    await cluster.ready
+    const page = await openConsole(t, browser, cluster, 'storage')
+    const shows = (selector: string, hasText: string | RegExp) =>
+      page
+        .locator(selector, { hasText })
+        .first()
+        .waitFor()
+        .catch(async () => assert.fail(`${selector} lacks ${hasText}:\n${await page.locator('body').innerText()}`))
+    await shows('h1', 'Everything is kept')
+    await shows('.storage pre', 'compasso keep sensors 7d')
+    if (process.env.SHOT) await page.screenshot({ path: '/tmp/engines-empty.png', fullPage: true })
+
+    for (const channel of [CHANNEL, ERASED]) {
+      await client.call('channel', { channel })
+      for (let count = 0; count < 4; count++)
+        await client.call('publish', { user: 'ana', channel, message: 'x'.repeat(60_000) })
+    }
+    const { credentials } = readClusterKey(cluster.config.keysDir)
+    const { servers } = await askRefStatus({ url: cluster.config.refUrl, port: 'ref', credentials })
+    const peer = { url: servers[0]!.endpoint!.peer, port: 'peers', credentials } as const
+    await askStorage(peer, 'storage', { fresh: true })
+    await askStorage(peer, 'keep', { channel: CHANNEL, ms: 7 * 86_400_000, bytes: 128 << 10 })
+    const { erasure } = await askStorage(peer, 'erase', { kind: 'channel', channel: ERASED })
+    await shows('.storage-erasures tr', `${erasure}: a channel`)
+    assert.ok(!(await (await fetch(`${consoleUrl(cluster)}/storage`)).text()).includes(ERASED))
+
+    await shows('.storage-erasures tr', 'complete')
+    await shows('.storage-channels tr', /^<img src=x> #1\/ç.* KiB2.*7 days, up to 128 KiB$/)
+    await shows('.storage-files tr', 'publications.jsonl')
+    await shows('.storage tr', /^Server 3.*cut \d, at position/)
+    await shows('.verdict', 'All servers hold the same bytes')
+    assert.ok(!(await page.content()).includes(ERASED))
+    if (process.env.SHOT) await page.screenshot({ path: '/tmp/engines-full.png', fullPage: true })
+    await assertAccessible(page)
+    if (process.env.SHOT) await page.setViewportSize({ width: 390, height: 844 })
+    if (process.env.SHOT) await page.screenshot({ path: '/tmp/engines-phone.png', fullPage: true })
+  } finally {
+    t.after(() => Promise.all([browser.close(), client.close(0), cluster.stop()]))
+  }
+})

@@ -1,0 +1,188 @@
+/** Rules and erasures with LOG_URL. The tests of a log share one cluster, and build on each other. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
+import { connect, type Data } from '../../../src/client/client.ts'
+import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
+import { type Asked, askRefStatus } from '../../../src/platform/net/ask.ts'
+import { askStorage } from '../../../src/platform/net/ask-storage.ts'
+import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
+import { ENGINES, type TestLog } from '../../support/engines.ts'
+import { askEtcd, startEtcd } from '../../support/etcd.ts'
+import { contentsIn } from '../../support/files.ts'
+import { createDisks } from '../../support/hostile/disks.ts'
+import { isMissing, tool } from '../../support/hostile/tools.ts'
+
+const LIMIT_MS = 90_000
+const EXPIRED = 'the-first-reading'
+const SECRET = 'the-secret-of-maria'
+
+async function peerOf({ config }: Cluster, rank = 1): Promise<Asked> {
+  const { credentials } = readClusterKey(config.keysDir)
+  const { servers } = await askRefStatus({ url: config.refUrl, port: 'ref', credentials, limitMs: LIMIT_MS })
+  return { url: servers.find((server) => server.rank === rank)!.endpoint!.peer, port: 'peers', credentials }
+}
+
+async function call(cluster: Cluster, service: string, data: Data, id?: string): Promise<Data> {
+  const client = connect({ broker: cluster.config.brokerUrls })
+  return client.call(service, data, { id, deadlineMs: LIMIT_MS }).finally(() => client.close(0))
+}
+
+/** The files of a folder, by their paths. Servers may replace files meanwhile. */
+const readAll = (folder: string): Promise<Record<string, string>> =>
+  waitFor(() => {
+    try {
+      return contentsIn(folder)
+    } catch {
+      return null
+    }
+  }, `${folder} to be read`)
+
+const holdersOf = async (folder: string, text: string): Promise<string[]> =>
+  Object.entries(await readAll(folder)).flatMap(([path, content]) => (content.includes(text) ? [path] : []))
+
+function becomeEqual({ dataDir }: Cluster, log: () => string): Promise<unknown> {
+  const publicOf = async (rank: number) =>
+    Object.entries(await readAll(join(dataDir, `server-${rank}`))).filter(([path]) => /^archive|^\w+\.jsonl$/.test(path))
+  const areEqual = async (): Promise<boolean> => {
+    const [first, ...others] = await Promise.all([1, 2, 3].map(publicOf))
+    return others.every((other) => isDeepStrictEqual(other, first))
+  }
+  return waitFor(areEqual, () => `equal files; the log ends\n${log().slice(-5000)}`, LIMIT_MS)
+}
+
+for (const engine of ENGINES.filter(({ name }) => name !== 'built-in'))
+  suite(`on ${engine.name}`, { skip: engine.isMissing() }, () => {
+    let log: TestLog
+    let cluster: Cluster
+    const until = (condition: () => unknown, what: string) =>
+      waitFor(condition, () => `${what}; the log ends\n${cluster.log().slice(-5000)}`, LIMIT_MS)
+    const publish = (user: string, channel: string, message: string) =>
+      call(cluster, 'publish', { user, channel, message }, message.slice(0, 30).replace('secret', 'id').trim())
+    const chat = async (): Promise<unknown[]> =>
+      ((await call(cluster, 'history', { channel: 'chat' })).items as Data[]).map(({ message }) => message)
+    const restart = async (): Promise<void> => {
+      const { dataDir, portOffset } = cluster
+      cluster = await startCluster({ dataDir, portOffset, env: { LOG_URL: log.url } })
+      await cluster.ready
+    }
+    /** A retry has no effect on any server, even if its line is gone, and the cluster goes on. */
+    const assertWhole = async (expected: string[], next: string): Promise<void> => {
+      for (let retry = 0; retry < 3; retry++) await call(cluster, 'channel', { channel: 'chat' }, 'chat')
+      await publish('ana', 'chat', next)
+      assert.deepEqual(await chat(), [...expected, next])
+      await becomeEqual(cluster, cluster.log)
+      for (const text of [EXPIRED, SECRET, 'maria']) assert.deepEqual(await holdersOf(cluster.dataDir, text), [])
+      assert.doesNotMatch(cluster.log(), /DIVERGED/)
+    }
+    before(async () => {
+      log = await engine.startLog(1)
+      cluster = await startCluster({ env: { LOG_URL: log.url } })
+      await cluster.ready
+    })
+    after(() => cluster?.stop().finally(() => log?.stop()))
+
+    test('a rule removes the same lines on every server, and only then does log.json change its format', async () => {
+      const formatOf = (): number =>
+        JSON.parse(readFileSync(join(cluster.dataDir, 'server-1', 'private', 'log.json'), 'utf8')).format
+      for (const channel of ['chat', 'sensors']) await call(cluster, 'channel', { channel }, channel)
+      await publish('ana', 'chat', 'hello')
+      await publish('ana', 'sensors', EXPIRED)
+      for (let count = 0; count < 5; count++) await publish('ana', 'sensors', `${count}`.padEnd(60_000))
+      assert.equal(formatOf(), 1)
+      await askStorage(await peerOf(cluster), 'keep', { channel: 'sensors', bytes: 130_000 })
+      await until(async () => (await holdersOf(cluster.dataDir, EXPIRED)).length === 0, 'the line to expire')
+      assert.equal(formatOf(), 2)
+      await assertWhole(['hello'], 'after the rule')
+    })
+
+    test('an erasure leaves no trace in any folder, also of a server that was paused', async () => {
+      await call(cluster, 'login', { user: 'maria' })
+      await publish('maria', 'chat', SECRET.replace('maria', 'hers'))
+      await call(cluster, 'publish', { user: 'maria', channel: 'chat', message: SECRET })
+      await until(async () => (await holdersOf(cluster.dataDir, SECRET)).length === 3, 'all servers to have the line')
+      const peer = await peerOf(cluster)
+      const subject = { kind: 'user', user: 'maria' } as const
+      if (engine.name === 'rabbitmq') await assert.rejects(askStorage(peer, 'erase', subject), { code: 'bad_request' })
+      const address = new URL(log.url).host
+      const range = { key: 'AA==' }
+      const before = engine.name === 'etcd' && (await askEtcd<{ header: Data }>(address, 'kv/range', range))
+      cluster.kill('server-3', 'SIGSTOP')
+      const { erasure } = await askStorage(peer, 'erase', { ...subject, files_only: engine.name === 'rabbitmq' })
+      const receipt = () => askStorage(peer, 'erasure', { erasure })
+      try {
+        await until(async () => (await receipt()).waiting.join() === '3', 'two servers to be clean')
+        if (before) {
+          const revision = Number(before.header.revision) + 1
+          const isCompacted = async () =>
+            !(await askEtcd(address, 'kv/range', { ...range, revision })) && askEtcd(address, 'kv/range', range)
+          await until(isCompacted, 'etcd to be compacted')
+        }
+      } finally {
+        cluster.kill('server-3', 'SIGCONT')
+      }
+      await until(async () => (await receipt()).state === 'complete', 'the erasure to be complete')
+      await assertWhole(['hello', 'after the rule'], 'after the erasure')
+    })
+
+    test('a new server takes the base, and a damaged piece is fetched again', async () => {
+      await cluster.stop({ keepData: true })
+      rmSync(join(cluster.dataDir, 'server-3'), { recursive: true })
+      const [piece] = await holdersOf(join(cluster.dataDir, 'server-2'), '"hello"')
+      const path = join(cluster.dataDir, 'server-2', piece!)
+      writeFileSync(path, readFileSync(path).fill('#', 20, 21))
+      await restart()
+      await assertWhole(['hello', 'after the rule', 'after the erasure'], 'with a new server')
+      const loaded = cluster.records().filter(({ process, msg }) => process === 'server-3' && /is loaded$/.test(`${msg}`))
+      assert.ok(Number(loaded[0]!.position) > 0, 'it has not read the log from its beginning')
+    })
+
+    test('new-log moves the cluster with its archive', { skip: isMissing('etcd') }, async () => {
+      await cluster.stop({ keepData: true })
+      await log.stop()
+      log = await startEtcd()
+      const env = { DATA_DIR: cluster.dataDir, PORT_OFFSET: String(cluster.portOffset), LOG_URL: log.url }
+      const { code, errors } = await compasso(['new-log', '--yes'], env)
+      assert.equal(code, 0, errors)
+      await restart()
+      await assertWhole(['hello', 'after the rule', 'after the erasure', 'with a new server'], 'on the new log')
+    })
+  })
+
+test('a rule alone brings back a server whose disk is full', {
+  skip: isMissing('etcd') || isMissing('disks'),
+}, async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'compasso-full-'))
+  const dataDir = join(folder, 'data')
+  const disks = await createDisks(folder, dataDir, ['server-1'])
+  const etcd = await startEtcd()
+  const cluster = await startCluster({ servers: 1, dataDir, env: { LOG_URL: etcd.url } })
+  t.after(async () => {
+    await cluster.stop({ keepData: true }).finally(etcd.stop)
+    disks.close()
+    rmSync(folder, { recursive: true })
+  })
+  const says = (text: string) =>
+    waitFor(
+      () => cluster.log().includes(text),
+      () => `${text} in\n${cluster.log().slice(-5000)}`,
+      LIMIT_MS,
+    )
+  await cluster.ready
+  await call(cluster, 'channel', { channel: 'large' })
+  // Each character takes six bytes, so these are 24 MB. This disk is full below 15 MB, and has room again above 30 MB.
+  const large = { user: 'ana', channel: 'large', message: '\u0001'.repeat(65_536) }
+  for (let count = 0; count < 60; count++) await call(cluster, 'publish', large)
+  const { bavail, bsize } = statfsSync(join(dataDir, 'server-1'))
+  await tool('fallocate', '-l', String(bavail * bsize - 12e6), join(dataDir, 'server-1', 'filler'))
+  await says('the disk is full')
+  await waitFor(async () => !(await cluster.isReady('server-1')), 'the server to take no requests')
+
+  await askStorage(await peerOf(cluster), 'keep', { channel: 'large', bytes: 1 << 20 })
+  await says('the disk has room again')
+  await call(cluster, 'publish', large)
+})
