@@ -133,7 +133,7 @@ export async function startServer({
   let guard: Guard | null = null
   const files = {
     file: createFileService(readable, complain),
-    ...createInspection(readable),
+    ...createInspection(readable, () => tools.kept?.() ?? null),
     changes: changes.list,
     look: (limitMs: number) => guard?.look(limitMs),
   }
@@ -178,8 +178,8 @@ export async function startServer({
     onFailure: (error) => fatal(`${directory}: ${error.message}; the content of the disk is uncertain`),
     onFull: () => space.full(),
     changes,
-    guard(opened) {
-      guard = guardFiles(disk, opened, createRepairSource(context, otherServers))
+    guard(opened, archive) {
+      guard = guardFiles(disk, opened, createRepairSource(context, otherServers), archive)
       return guard
     },
   }
@@ -204,9 +204,9 @@ export async function startServer({
     throw error
   })
   engine = running
-  authorise = createAuthoriser(context, app, running)
+  authorise = createAuthoriser(context, app, running, config.logAddress?.kind === 'amqp')
   tools = running
-  const registry = keepRegistry({ directory, state: () => (space.isFull ? null : running.state()), complain })
+  const registry = keepRegistry({ directory, state: () => running.state(), isFull: () => space.isFull, complain })
   onStop(async () => {
     await running.stop()
     await registry.close()
