@@ -1,4 +1,4 @@
-/** Carries out a plan. Every step can be repeated, and none takes a line out of a public file (M2, M5). */
+/** Carries out a plan. Every step can be repeated, and none takes out a line that no cut has removed (M2, M5). */
 import { constants } from 'node:fs'
 import { mkdir, open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -15,6 +15,7 @@ import { FOLLOWER_FILE, followerPath, planPath, SAVED_FILE } from '../platform/s
 import { putMarker } from '../platform/store/layout.ts'
 import { saveState, stateFile } from '../ref/state-file.ts'
 import { showSaved } from '../server/log-engine/directory.ts'
+import { giveBase, openArchive } from './give-base.ts'
 import { type Plan, savePlan } from './plan.ts'
 import { PART_BYTES, readPart } from './read-part.ts'
 
@@ -30,18 +31,19 @@ export async function applyPlan(dataDir: string, plan: Plan, first: Entry, write
   await savePlan(dataDir, plan)
   const checkpoint = checkpointAt(plan, first, writes)
   const files = Object.fromEntries(Object.entries(plan.files).map(([log, { bytes, sums }]) => [log, { bytes, sums }]))
-  for (const { rank, has } of plan.servers) {
+  const { base } = plan
+  const donor = join(dataDir, `server-${plan.donor}`)
+  for (const { rank, has, moved } of plan.servers) {
     const directory = join(dataDir, `server-${rank}`)
-    for (const [log, file] of Object.entries(plan.files)) {
-      const donor = publicPath(join(dataDir, `server-${plan.donor}`), log)
-      await completeFile(publicPath(directory, log), has[log] ?? 0, donor, file)
-    }
+    if (moved !== undefined) await giveBase(directory, await openArchive(donor, base), moved)
+    for (const [log, file] of Object.entries(plan.files))
+      await completeFile(publicPath(directory, log), has[log] ?? 0, publicPath(donor, log), file)
     await syncPath(directory)
     const { whole, damaged } = await checkFiles(directory, files, Number.POSITIVE_INFINITY)
     await closeFiles(whole)
     if (damaged.length > 0)
       throw new StartError(`in ${directory}, ${damaged[0]!.text}. Put the file back, and run the command again`)
-    await replaceFile(followerPath(directory), showSaved({ checkpoint, files, stopped: true }))
+    await replaceFile(followerPath(directory), showSaved({ checkpoint, ...(base && { base }), files, stopped: true }))
     await putMarker(directory, FOLLOWER_FILE)
     await removeBuiltin(directory)
   }

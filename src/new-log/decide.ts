@@ -10,7 +10,7 @@ import { loadState, stateFile } from '../ref/state-file.ts'
 import { type End, endOfBuiltin, endOfLog, requireCleanStop } from './ends.ts'
 import type { Plan } from './plan.ts'
 import { PART_BYTES, readPart } from './read-part.ts'
-import { type Disk, surveyDisks } from './survey.ts'
+import { beginAlike, cutOf, type Disk, surveyDisks } from './survey.ts'
 
 export type Decided = {
   plan: Plan
@@ -53,23 +53,38 @@ export async function decidePlan({ dataDir, app, replicas, isLost }: DecideOptio
   const end = oldLog === null ? endOfBuiltin(app, builtin, ref) : await endOfLog(followers)
 
   const { donor, position, digest, clock, joins } = end
+  for (const disk of disks) requireBase(disk, end)
   const files: Plan['files'] = {}
   for (const log of [...new Set([...disks.flatMap((disk) => [...disk.files.keys()]), ...end.lines.keys()])].sort()) {
     const before = donor.files.get(log)?.sums ?? new BlockSums()
     const lines = Buffer.from(end.lines.get(log) ?? [])
-    for (const disk of disks) await requirePrefix(disk, log, end, before.length, lines)
+    for (const disk of disks)
+      if (beginAlike(disk, donor, log)) await requirePrefix(disk, log, end, before.length, lines)
     const all = before.followedBy([lines])
     files[log] = { bytes: all.length, sums: all.show(), lines: lines.toString('base64') }
   }
-  const servers = disks.map(({ rank, files }) => ({
-    rank,
-    has: Object.fromEntries([...files].map(([log, { whole }]) => [log, whole])),
-  }))
+  const servers = disks.map((disk) => {
+    const moved = [...disk.files.keys()].filter((log) => !beginAlike(disk, donor, log))
+    const has = [...disk.files].flatMap(([log, { whole }]) => (moved.includes(log) ? [] : [[log, whole] as const]))
+    return { rank: disk.rank, has: Object.fromEntries(has), ...(cutOf(disk) < cutOf(donor) && { moved }) }
+  })
   const withDisks = new Set([...Object.keys(ref.installed).map(Number), ...disks.map(({ rank }) => rank)])
   const { ranks, names } = ref
   const start = { cluster, position, digest, clock, joins }
   const known = { ranks, names, withDisks: ranks.filter((rank) => withDisks.has(rank)) }
-  return { plan: { start, donor: donor.rank, files, servers, ref: known }, oldLog }
+  const { base } = donor.archive
+  return { plan: { start, donor: donor.rank, ...(base && { base }), files, servers, ref: known }, oldLog }
+}
+
+/** M7. @throws {StartError} if the donor's files would bring back lines that a directory has removed, or drop its own */
+function requireBase(disk: Disk, { donor, position }: End): void {
+  const hasLater = [...disk.files.values()].some(({ last }) => last > position)
+  if (cutOf(disk) === cutOf(donor) || (cutOf(disk) < cutOf(donor) && !hasLater)) return
+  const [older, newer] = cutOf(disk) < cutOf(donor) ? [disk, donor] : [donor, disk]
+  throw new StartError(
+    `${older.name} has later lines than ${newer.name}, but has not applied cut ${cutOf(newer)}. Start the cluster, and ` +
+      `stop it when compasso storage shows one base; or give up those lines, and move ${older.name} away`,
+  )
 }
 
 /** What ref would learn from the disks without its state. */

@@ -11,7 +11,7 @@ import { readOrigin } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import type { Plan } from './plan.ts'
 import { readPart } from './read-part.ts'
-import type { BuiltinDisk, Disk, LogDisk } from './survey.ts'
+import { type BuiltinDisk, beginAlike, cutOf, type Disk, type LogDisk } from './survey.ts'
 
 /** Each public file is the donor's, as far as its checksums go, followed by `lines`. */
 export type End = Omit<Plan['start'], 'cluster'> & { donor: Disk; lines: Map<string, Uint8Array> }
@@ -20,6 +20,14 @@ const GATHER = `see "A new log" in Compasso's docs/engines.md`
 
 const largest = <T>(all: readonly T[], size: (one: T) => number): T =>
   all.reduce((best, one) => (size(one) > size(best) ? one : best))
+
+/** Of those with the highest position, one with the newest base. */
+function furthestOf<One extends Disk>(disks: readonly One[]): One {
+  return largest(
+    disks.toSorted((a, b) => cutOf(b) - cutOf(a)),
+    ({ position }) => position,
+  )
+}
 
 const namesOf = (ranks: readonly number[]): string => ranks.map((rank) => `server-${rank}`).join(', ')
 
@@ -43,7 +51,7 @@ export function endOfBuiltin(app: Application, disks: readonly BuiltinDisk[], re
         `${lacking} are missing, new or from a backup. Bring them here, or start and stop the cluster once; ${GATHER}`,
     )
   }
-  const donor = largest(disks, ({ position }) => position)
+  const donor = furthestOf(disks)
   try {
     const { position, digest, lines } = settleOrder(app, donor.recovery.restored, all)
     for (const [log, missing] of donor.recovery.append)
@@ -77,12 +85,15 @@ export function requireCleanStop(disks: readonly LogDisk[], ref: Persisted): voi
  * @throws {StartError} if the positions of those lines are not consecutive
  */
 export async function endOfLog(disks: readonly LogDisk[]): Promise<End> {
-  const donor = largest(disks, ({ position }) => position)
+  const donor = furthestOf(disks)
   const lines = new Map<string, Uint8Array>()
   const found: (FoundLine & { name: string; at: number })[] = []
   for (const log of new Set(disks.flatMap(({ files }) => [...files.keys()]))) {
     const wholeOf = ({ files }: LogDisk): number => files.get(log)?.whole ?? 0
-    const longest = largest(disks, wholeOf)
+    const longest = largest(
+      disks.filter((disk) => beginAlike(disk, donor, log)),
+      wholeOf,
+    )
     const from = donor.files.get(log)?.sums.length ?? 0
     const tail = await readPart(publicPath(longest.directory, log), from, wholeOf(longest))
     lines.set(log, tail)

@@ -6,11 +6,13 @@ import { replaceFile } from '../platform/disk/atomic.ts'
 import { readChecked, showChecked } from '../platform/disk/checked-json.ts'
 import { ifMissing } from '../platform/disk/missing.ts'
 import { hasAllSums } from '../platform/files/sums.ts'
-import { planPath } from '../platform/store/format.ts'
+import { BASE, planPath } from '../platform/store/format.ts'
 import { isLogName } from '../protocol/names.ts'
 import { isCluster, isRank, type Rank } from '../protocol/replica.ts'
 
-export const PLAN_FORMAT = 1
+/** Format 2 has `base`, and is written only with one. */
+export const PLAN_FORMAT = 2
+const PLAIN_FORMAT = 1
 
 const count = z.int().min(0)
 const rank = z.custom<Rank>(isRank)
@@ -26,17 +28,22 @@ const PLAN = z.object({
   }),
   /** The rank whose directory has all bytes of each public file before `lines`. */
   donor: rank,
-  /** The public files as they will be, and their last lines in base64. */
+  /** The donor's base, which all directories get. */
+  base: BASE.optional(),
+  /** The live files as they will be, and their last lines in base64. */
   files: z.record(log, z.object({ bytes: count, sums: z.string(), lines: z.string() }).refine(hasAllSums)),
-  /** The directories, and how many bytes of each file they had. */
-  servers: z.array(z.object({ rank, has: z.record(log, count) })),
+  /**
+   * The directories, and how many bytes of each file they had. One with an older base has `moved`: the logs whose live
+   * files begin elsewhere than the donor's.
+   */
+  servers: z.array(z.object({ rank, has: z.record(log, count), moved: z.array(log).optional() })),
   ref: z.object({ ranks: z.array(rank).min(1), names: z.record(z.string(), rank), withDisks: z.array(rank) }),
 })
 
 export type Plan = z.output<typeof PLAN>
 
 export const savePlan = (dataDir: string, plan: Plan): Promise<void> =>
-  replaceFile(planPath(dataDir), showChecked({ format: PLAN_FORMAT, ...plan }))
+  replaceFile(planPath(dataDir), showChecked({ format: plan.base ? PLAN_FORMAT : PLAIN_FORMAT, ...plan }))
 
 /**
  * @returns null unless an earlier run was interrupted
@@ -48,8 +55,8 @@ export async function loadPlan(dataDir: string): Promise<Plan | null> {
   if (text === null) return null
   try {
     const value = readChecked(text) as { format?: unknown }
-    if (value.format !== PLAN_FORMAT)
-      throw new Error(`it has format ${value.format}, and this version knows format ${PLAN_FORMAT}`)
+    if (value.format !== PLAN_FORMAT && value.format !== PLAIN_FORMAT)
+      throw new Error(`it has format ${value.format}, and this version knows formats up to ${PLAN_FORMAT}`)
     const result = PLAN.safeParse(value)
     if (!result.success) throw new Error(`${result.error.issues[0]!.path.join('.')} is invalid`)
     return result.data

@@ -1,15 +1,22 @@
-/** Reads and checks the directories of a stopped cluster, with either engine. Changes nothing. */
+/** Reads and checks the directories of a stopped cluster, with either engine. It only ends an interrupted switch. */
 import { join } from 'node:path'
+import { archivedOf } from '../core/archive/manifest.ts'
+import { lastPosition } from '../core/archive/shelf.ts'
 import { wholeLines } from '../core/log-engine/held.ts'
 import type { Recovery } from '../core/restart/recovery.ts'
+import { Archive, shownName } from '../platform/archive/archive.ts'
+import { isWhole } from '../platform/archive/live-copy.ts'
+import { archivePath } from '../platform/archive/places.ts'
+import { placeLiveFiles } from '../platform/archive/switch.ts'
 import { StartError } from '../platform/base/start-error.ts'
+import { DamageError } from '../platform/disk/damage.ts'
 import { type CheckedFile, checkFiles, closeFiles } from '../platform/files/check.ts'
 import { serversIn } from '../platform/files/compare.ts'
 import { readRange } from '../platform/files/lines.ts'
 import type { BlockSums } from '../platform/files/sums.ts'
 import { FOLLOWER_FILE, followerPath, SAVED_FILE } from '../platform/store/format.ts'
 import { hasCheckpoint, hasMarker } from '../platform/store/layout.ts'
-import { loadDirectory } from '../platform/store/load.ts'
+import { finishSwitch, loadDirectory } from '../platform/store/load.ts'
 import type { Cluster, Rank } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { readSavedFile, type Saved } from '../server/log-engine/directory.ts'
@@ -20,6 +27,8 @@ export type SurveyedFile = {
   /** Where its whole lines end. */
   whole: number
   size: number
+  /** The position of the last whole line after `sums`; 0 if there is none. */
+  last: number
   /** Whether a line ends after that, so that the rest is more than a torn write. */
   hasDamagedEnd: boolean
 }
@@ -30,11 +39,18 @@ type Common = {
   directory: string
   cluster: Cluster
   position: number
+  archive: Archive
   files: Map<string, SurveyedFile>
 }
 export type BuiltinDisk = Common & { engine: 'built-in'; recovery: Recovery }
 export type LogDisk = Common & { engine: 'log'; saved: Saved }
 export type Disk = BuiltinDisk | LogDisk
+
+export const cutOf = ({ archive }: Disk): number => archive.base?.cut ?? 0
+
+/** Whether two directories' live files of a log begin with the same line. */
+export const beginAlike = (one: Disk, other: Disk, log: string): boolean =>
+  archivedOf(one.archive.manifest, log).from === archivedOf(other.archive.manifest, log).from
 
 /**
  * Leaves out directories in which no server has stored anything.
@@ -69,13 +85,21 @@ async function requireEmpty({ name, directory }: Place): Promise<void> {
   if (whole.size > 0) throw damaged(name, ['it has public files, but no checkpoint'])
 }
 
+async function requireWhole({ name, directory }: Place, archive: Archive): Promise<void> {
+  for (const [file, stated] of archive.stated)
+    if (!(await isWhole(archivePath(directory, file), stated)))
+      throw damaged(name, [`${shownName(file)} differs from what was written`])
+}
+
 async function surveyBuiltin(place: Place, app: Application): Promise<BuiltinDisk> {
-  const { files, damages, recovery } = await loadDirectory(place.directory, place.rank, app)
+  await finishSwitch(place.directory, place.rank)
+  const { files, archive, damages, recovery } = await loadDirectory(place.directory, place.rank, app)
   try {
     const texts = damages.map(({ text }) => text)
     if (recovery === null) throw damaged(place.name, texts)
     const { cluster, position } = recovery.restored.checkpoint
-    return { ...place, engine: 'built-in', cluster, position, files: await surveyFiles(files), recovery }
+    await requireWhole(place, archive)
+    return { ...place, engine: 'built-in', cluster, position, archive, files: await surveyFiles(files), recovery }
   } finally {
     await closeFiles(files)
   }
@@ -85,12 +109,17 @@ async function surveyLog(place: Place): Promise<LogDisk> {
   const { name, directory } = place
   const saved = await readSavedFile(followerPath(directory))
   if (saved === null) throw damaged(name, [`private/${FOLLOWER_FILE} is missing`])
+  await placeLiveFiles(directory, saved.base)
+  const archive = await Archive.open(directory, saved.base).catch((error: Error) => {
+    throw error instanceof DamageError ? damaged(name, [error.message]) : error
+  })
+  await requireWhole(place, archive)
   const checked = await checkFiles(directory, saved.files, Number.POSITIVE_INFINITY)
   try {
     const texts = checked.damaged.map(({ text }) => text)
     if (texts.length > 0) throw damaged(name, texts)
     const { cluster, position } = saved.checkpoint
-    return { ...place, engine: 'log', cluster, position, files: await surveyFiles(checked.whole), saved }
+    return { ...place, engine: 'log', cluster, position, archive, files: await surveyFiles(checked.whole), saved }
   } finally {
     await closeFiles(checked.whole)
   }
@@ -102,7 +131,8 @@ async function surveyFiles(files: ReadonlyMap<string, CheckedFile>): Promise<Map
     const { size } = await handle.stat()
     const tail = await readRange(handle.fd, sums.length, size)
     const { length } = wholeLines(log, tail)
-    surveyed.set(log, { sums, whole: sums.length + length, size, hasDamagedEnd: tail.includes('\n', length) })
+    const last = length === 0 ? 0 : lastPosition(tail.subarray(0, length))
+    surveyed.set(log, { sums, whole: sums.length + length, size, last, hasDamagedEnd: tail.includes('\n', length) })
   }
   return surveyed
 }

@@ -31,6 +31,8 @@ export type ServerParts = Pick<RoleContext, 'config' | 'setHealth' | 'fatal'> & 
   keepClockIn(holder: { clock: number }): void
   /** Call this after each step of the core. It lets storage/ look whether a cut needs anything. */
   wakeStorage(): void
+  /** Gives up the task of storage/ that is running. No other begins while `storing` is null. */
+  endStorageTask(): Promise<void>
 }
 
 /** A running engine. The optional methods are for engines whose servers exchange messages. */

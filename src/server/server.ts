@@ -202,6 +202,7 @@ export async function startServer({
     intake,
     keepClockIn,
     wakeStorage: () => storage?.wake(),
+    endStorageTask: async () => storage?.endTask(),
   }
   const running = await startEngine(context, parts).catch(async (error) => {
     await lock.release()

@@ -14,6 +14,7 @@ import type { ParsedLine } from '../../src/core/records/lines.ts'
 import { linesOf } from '../../src/core/restart/tails.ts'
 import { endOfBuiltin } from '../../src/new-log/ends.ts'
 import type { BuiltinDisk } from '../../src/new-log/survey.ts'
+import { Archive } from '../../src/platform/archive/archive.ts'
 import { StartError } from '../../src/platform/base/start-error.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { createApplication } from '../../src/services/index.ts'
@@ -46,6 +47,7 @@ function move({ servers, ref, world, clients, check }: Whole, random: Random, co
       cluster,
       position,
       files: new Map(),
+      archive: new Archive(''),
       recovery,
     }
     files.set(

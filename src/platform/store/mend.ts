@@ -76,7 +76,7 @@ export async function setAllAside({ directory, logger, changes }: MendOptions, a
 }
 
 /** Whether a server should stop waiting for bytes of its base: all that answer have left that base behind. */
-async function isOutdated(source: RepairSource, base: BaseId | undefined, attempts: number): Promise<boolean> {
+export async function isOutdated(source: RepairSource, base: BaseId | undefined, attempts: number): Promise<boolean> {
   if (attempts < FAIR_ATTEMPTS) return false
   const cuts = (await source.cuts?.()) ?? []
   const own = base?.cut ?? 0

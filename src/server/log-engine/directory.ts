@@ -126,7 +126,7 @@ export type Directory = {
   checkpoint(checkpoint: FollowerCheckpoint, stopped?: boolean): Promise<void>
   /**
    * Goes over to the prepared base, as soon as no other checkpoint is under way.
-   * @param checkpoint gives the current one, which must have reached the base's position
+   * @param checkpoint gives the current one, which must have reached the base's position. If it throws, nothing changes.
    */
   switch(checkpoint: () => FollowerCheckpoint): Promise<void>
   /** Saves another server's checkpoint. If its base is newer, that must be prepared. Only `close` may follow. */
@@ -212,13 +212,15 @@ export async function openDirectory(
     },
     switch: (checkpoint) =>
       alone(() => {
+        const now = checkpoint()
         const { commit } = bases.enter()
         const marked = files.mark()
-        const next = savedOf(checkpoint(), marked.files)
-        return commit(() => store(next, marked.sync))
+        return commit(() => store(savedOf(now, marked.files), marked.sync)).catch(disk.onFailure)
       }),
     adopt: (theirs) =>
-      alone(() => (cutOf(theirs) > cutOf(archive) ? bases.enter().commit(() => save(disk, theirs)) : save(disk, theirs))),
+      alone(() =>
+        cutOf(theirs) > cutOf(archive) ? bases.enter().commit(() => save(disk, theirs)) : save(disk, theirs),
+      ),
     readable: (log) => (log === FOLLOWER_FILE ? readableOf(last) : bases.readable(log)),
     async close() {
       await snapshots.close()

@@ -35,6 +35,8 @@ export type Registration = {
   roster(): RefStatus
   /** Whether ref has confirmed that this server reads the cluster's log (L8). */
   isConfirmed(): boolean
+  /** Whether ref knows of other ranks, and of a log that a server has followed. */
+  hasSeniors(): boolean
   /** Sends a heartbeat now. */
   report(): void
   /** Handles the data of an answer from ref. */
@@ -51,6 +53,7 @@ export function register(
 ): Registration {
   let cluster = known
   let isConfirmed = false
+  let isBegun = false
   let others: Server[] = []
   let servers: ListedServer[] = []
   let ranks = [rank]
@@ -76,12 +79,14 @@ export function register(
       servers,
     }),
     isConfirmed: () => isConfirmed,
+    hasSeniors: () => isBegun && ranks.length > 1,
     report,
     take(data) {
       const wrong = otherCluster(disk.directory, cluster, config.refUrl, data.cluster)
       if (wrong !== null) fatal(wrong)
       const { log } = progress()
-      if (log && typeof data.log === 'string') {
+      isBegun = typeof data.log === 'string'
+      if (log && isBegun) {
         if (log !== data.log) fatal(OTHER_LOG)
         isConfirmed = true
       }

@@ -13,7 +13,8 @@ import type { Engine, ServerParts } from '../engine.ts'
 import { createKept } from '../kept.ts'
 import { createDesk } from '../queues/desk.ts'
 import { createSteps } from '../steps.ts'
-import type { Directory } from './directory.ts'
+import type { Storing } from '../storage/storing.ts'
+import type { Directory, Saved } from './directory.ts'
 import { type Connection, connectLog } from './drivers/connection.ts'
 
 /** etcd then holds up to twice as much, which is far below its default quota of 2 GiB. */
@@ -25,18 +26,20 @@ const QUIET_LIMIT_MS = 2500
 /** Long enough for the last batches of other servers that stop at the same time. */
 const LOOK_MS = 120
 
-export type Session = Pick<Engine, 'onRequests' | 'onDisk' | 'readable' | 'kept'> & {
+export type Session = Pick<Engine, 'onRequests' | 'readable' | 'kept' | 'storing'> & {
   readonly follower: Follower
   /** Answers the requests that were read. */
   drain(): Promise<void>
-  /** Saves a last checkpoint and closes the files. */
-  close(): Promise<void>
+  /** Saves a last checkpoint and closes the files. @param next another server's checkpoint, to be saved after that */
+  close(next?: Saved): Promise<void>
 }
 
-export type SessionOptions = {
+export type SessionOptions = Pick<Storing, 'ranks'> & {
   address: LogAddress
   directory: Directory
   found: Found
+  /** Whether the server may make events, once it follows the log. */
+  isAllowed(): boolean
   stepDone(): void
   /** Called if the follower cannot read on from the log. */
   onBehind(why: string): void
@@ -46,6 +49,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   const { logger, complain, time } = context
   const { app, rank, config, disk, space, publisher, intake, fatal } = parts
   const { address, directory } = options
+  const { files, bases } = directory
   const limits = {
     requestTimeoutMs: config.requestTimeoutMs,
     quorum: quorumOf(config.replicas),
@@ -56,7 +60,8 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   const follower = createFollower({ app, rank, session, options: limits, now: performance.now() }, options.found)
   parts.keepClockIn(follower)
   const state = follower.state as State
-  const kept = createKept(directory.files, state, app)
+  const kept = createKept(files, state, app)
+  const isFollowing = (): boolean => closing === null && stateOf(follower) === 'following'
   const desk = createDesk(context, {
     app,
     state,
@@ -64,11 +69,11 @@ export function startSession(context: ServerContext, parts: ServerParts, options
     files: kept,
     intake,
     position: () => follower.position,
-    canWrite: () => closing === null && stateOf(follower) === 'following',
+    canWrite: () => isFollowing() && !space.isFull,
     onRequests: (requests) => steps.request(requests),
   })
   const outcomes = createOutcomes(context, publisher, state, kept.query, desk)
-  const guard = disk.guard?.(directory.files)
+  const guard = disk.guard?.(files, bases.archive)
   let connection: Connection | null = null
   let closing: Promise<void> | null = null
 
@@ -117,32 +122,61 @@ export function startSession(context: ServerContext, parts: ServerParts, options
       stepDone() {
         publisher.flush()
         desk?.stepDone()
+        readIfRoom()
         options.stepDone()
       },
     },
   )
   const ticker = setInterval(() => steps.post({ type: 'tick' }), TICK_MS)
 
-  /** A server with a full disk does not read the log, because the lines would pile up in memory. */
-  const onDisk = (full: boolean): void => {
-    connection?.close()
-    if (full || follower.hasEnded || closing !== null) return
-    const from = () => follower.ledger.last
-    connection = connectLog({ address, first: rank - 1, logger, from, post: steps.post, fatal })
+  /**
+   * A disk that counts as full has a reserve, with which the server reads on, so that a rule and its cut can make room.
+   * When the files take no more, it stops reading, because the lines would pile up in memory.
+   */
+  const readIfRoom = (): void => {
+    if (space.isFull && files.logs.some((log) => files.isBehind(log))) {
+      connection?.close()
+      connection = null
+    } else if (connection === null && !follower.hasEnded && closing === null) {
+      const from = () => follower.ledger.last
+      connection = connectLog({ address, first: rank - 1, logger, from, post: steps.post, fatal })
+    }
   }
-  onDisk(space.isFull)
+  readIfRoom()
 
-  const close = async (): Promise<void> => {
+  const isOver = (): boolean => closing !== null || follower.hasEnded
+  const storing: Storing = {
+    bases,
+    state,
+    window: follower.window,
+    position: () => follower.position,
+    canWrite: () => isFollowing() && options.isAllowed(),
+    // A follower that lacks entries ends, and the server then copies (copy.ts).
+    isBehind: () => false,
+    ranks: options.ranks,
+    async switchTo(position) {
+      // L10: a fetched base may be ahead of the fold, and a new live file would lack the lines that are held.
+      while (!isOver() && (follower.position < position || follower.held.size > 0)) await sleep(LOOK_MS)
+      await directory.switch(() => {
+        if (isOver()) throw new Error('the server no longer follows the log')
+        return checkpointOf(follower)
+      })
+    },
+    purge: () => bases.purge(),
+  }
+
+  const close = async (next?: Saved): Promise<void> => {
     clearInterval(ticker)
     steps.stop()
     connection?.close()
     await guard?.stop()
     if (!space.isFull) await directory.checkpoint(checkpointOf(follower), follower.isLevel && !follower.hasEnded)
+    if (next !== undefined) await directory.adopt(next)
     await directory.close()
   }
   return {
     follower,
-    onDisk,
+    storing: () => (isOver() ? null : storing),
     onRequests: steps.request,
     readable: (log) => (closing === null ? directory.readable(log) : null),
     kept: () => (closing === null ? kept : null),
@@ -153,7 +187,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
       do await sleep(LOOK_MS)
       while (stateOf(follower) === 'following' && isBusy() && performance.now() < until)
     },
-    close: () => (closing ??= close()),
+    close: (next) => (closing ??= close(next)),
   }
 }
 

@@ -1,23 +1,25 @@
 /** Starts the log engine, whose servers follow a log on etcd or RabbitMQ. src/core/log-engine has its rules. */
 
-import { firstCheckpoint } from '../../core/log-engine/follower.ts'
+import { checkpointOf, firstCheckpoint } from '../../core/log-engine/follower.ts'
 import { stateOf } from '../../core/log-engine/state.ts'
 import { followWall } from '../../core/time/physical.ts'
 import { everySecond } from '../../platform/base/every-second.ts'
 import type { LogAddress } from '../../platform/config/log-url.ts'
-import type { CheckedFile } from '../../platform/files/check.ts'
 import { measure } from '../../platform/metrics/measure.ts'
 import { readTlsFiles } from '../../platform/net/tls-files.ts'
+import { FOLLOWER_FILE } from '../../platform/store/format.ts'
 import { showDigest } from '../../protocol/hash.ts'
-import { NO_CLUSTER } from '../../protocol/replica.ts'
+import { type Cluster, NO_CLUSTER } from '../../protocol/replica.ts'
 import type { ServerState } from '../../protocol/status.ts'
 import type { ChatState } from '../../services/chat/state.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
 import { createReadiness } from '../readiness.ts'
+import { createRepairSource } from '../ref/mending.ts'
 import { createMark } from '../ref/rank.ts'
-import { completeFiles, findCheckpoint } from './copy.ts'
-import { type Directory, loadSaved, openDirectory, type Saved, save } from './directory.ts'
+import { completeDirectory, type Lent } from './complete.ts'
+import { findBase, findCheckpoint } from './copy.ts'
+import { type Directory, loadSaved, openDirectory, readableOf, type Saved, save } from './directory.ts'
 import { register } from './registration.ts'
 import { type Session, startSession } from './session.ts'
 
@@ -31,19 +33,23 @@ const LEASE_MARGIN_MS = 50
 
 export async function startLogEngine(context: ServerContext, parts: ServerParts, address: LogAddress): Promise<Engine> {
   const { name, instance, logger, clock } = context
-  const { rank, disk, intake } = parts
+  const { app, rank, disk, intake, space } = parts
   // A wrong file stops the server before it has written anything.
   if (address.tls !== undefined) readTlsFiles(address.tls)
   const before = await loadSaved(disk)
   /** Null while the directory is being loaded or copied. */
   let session: Session | null = null
   /** The blocks that other servers may read while this one completes its files. */
-  let undamaged: ReadonlyMap<string, CheckedFile> | null = null
-  let isStopping = false
+  let lent: Lent | null = null
+  /** The checkpoint that is being loaded, if it has a base. It tells a new server to wait for this one. */
+  let loading: Saved | null = before?.base === undefined ? null : before
+  const stopping = new AbortController()
+  const { signal } = stopping
 
   const state = (): ServerState => {
     const own = session === null ? 'loading' : stateOf(session.follower)
-    return own === 'following' && !registration.isConfirmed() ? 'catching-up' : own
+    if (own !== 'following') return own
+    return space.isFull ? 'cut-off' : registration.isConfirmed() ? own : 'catching-up'
   }
   const isFollowing = (): boolean => state() === 'following'
   const position = (): number => session?.follower.position ?? 0
@@ -76,11 +82,12 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
 
   let wasFollowing = false
   const update = (): void => {
-    if (isFollowing() !== wasFollowing && !isStopping) {
+    if (isFollowing() !== wasFollowing && !signal.aborted) {
       wasFollowing = !wasFollowing
       registration.report()
       if (wasFollowing) logger.tell('info', 'following the log', { rank, log: address.shown, position: position() })
-      else logger.warn('this server has lost the log, and takes no requests until it follows it again')
+      else if (!space.isFull)
+        logger.warn('this server has lost the log, and takes no requests until it follows it again')
     }
     readiness.update(performance.now())
     parts.wakeStorage()
@@ -96,38 +103,60 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     if (events > 0) logger.tell('info', 'replicated', { events, origins, position: toldPosition })
   })
 
+  const { others } = registration
+  const ranks = () => {
+    const roster = registration.roster()
+    return { ranks: roster.ranks, live: roster.servers.map((server) => server.rank) }
+  }
+
   // If one of the next three functions fails, its error ends the process.
-  const begin = async (): Promise<void> => {
-    const cluster = await registration.cluster
-    const saved = before ?? { checkpoint: firstCheckpoint(cluster), files: {} }
-    if (before === null) await save(disk, saved)
+  const begin = async (cluster: Cluster, found: Saved | null): Promise<void> => {
+    const saved = found ?? { checkpoint: firstCheckpoint(cluster), files: {} }
+    if (found === null) await save(disk, saved)
     createMark(disk.directory, name)(cluster)
     await follow(saved)
   }
   const follow = async (saved: Saved): Promise<void> => {
-    const checked = await completeFiles(context, disk, registration.others, saved, (files) => {
-      undamaged = files
-    })
-    const { directory, found } = await openDirectory(disk, saved, checked)
-    if (isStopping) return
-    const { position, ledger } = saved.checkpoint
+    const { cluster, position, ledger } = saved.checkpoint
+    loading = saved.base === undefined ? null : saved
+    const source = createRepairSource(context, others)
+    const whole = await completeDirectory(disk, source, saved, (files) => {
+      lent = files
+    }).finally(source.close)
+    if (whole === null) return begin(cluster, null)
+    const { directory, found } = await openDirectory(disk, saved, whole)
+    if (ledger.last.offset === 0) {
+      const copier = { context, app, others, directory, own: saved.checkpoint, signal }
+      const theirs = await findBase(copier, registration.hasSeniors())
+      if (theirs !== null && !signal.aborted) {
+        logger.info({ cut: theirs.base?.cut }, 'the cluster has removed lines; copying the files from another server')
+        await directory.adopt(theirs)
+        await directory.close()
+        return follow(theirs)
+      }
+    }
+    if (signal.aborted) return
     toldPosition = position
     logger.tell('info', `${disk.directory} is loaded`, { rank, instance, position, offset: ledger.last.offset })
+    loading = null
     session = startSession(context, parts, {
       address,
       directory,
       found,
+      ranks,
+      isAllowed: () => registration.isConfirmed() && !signal.aborted,
       stepDone: update,
       onBehind: (why) => void copy(session!, directory, why),
     })
   }
-  const copy = async (ended: Session, { files }: Directory, why: string): Promise<void> => {
+  const copy = async (ended: Session, directory: Directory, why: string): Promise<void> => {
     logger.warn(`${why}; copying the files from another server`)
-    const saved = await findCheckpoint(context, disk, registration.others, ended.follower, files.readable())
-    await ended.close()
-    if (isStopping) return
+    await parts.endStorageTask()
+    const saved = await findCheckpoint({ context, app, others, directory, own: checkpointOf(ended.follower), signal })
+    if (saved === null) return
+    await ended.close(saved)
+    if (signal.aborted) return
     session = null
-    await save(disk, saved)
     await follow(saved)
   }
   measure(() => {
@@ -139,7 +168,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     }
   })
   update()
-  void begin()
+  void registration.cluster.then((cluster) => begin(cluster, before))
 
   return {
     status() {
@@ -160,11 +189,11 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     },
     roster: registration.roster,
     readable(fileName) {
-      const file = undamaged?.get(fileName)
-      return file?.sums.readable(fileName, file.handle.fd) ?? session?.readable(fileName) ?? null
+      if (fileName === FOLLOWER_FILE && loading !== null) return readableOf(loading)
+      return lent?.(fileName) ?? session?.readable(fileName) ?? null
     },
     kept: () => session?.kept() ?? null,
-    storing: () => null,
+    storing: () => session?.storing() ?? null,
     state: () => (session?.follower.state ?? null) as ChatState | null,
     isCurrent: () => session !== null && performance.now() - session.follower.currentAt < LEASE_MS,
     trackReplication() {
@@ -173,9 +202,9 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     },
     onRequests: (requests) => session?.onRequests(requests),
     onRef: registration.take,
-    onDisk: (full) => session?.onDisk(full),
+    onDisk: update,
     async stop() {
-      isStopping = true
+      stopping.abort()
       stopTelling()
       intake.drain()
       await session?.drain()

@@ -32,7 +32,9 @@ const FAILED: Readonly<Record<Task['type'], string>> = {
 export type Keeping = {
   /** Call this after each step of the core. */
   wake(): void
-  /** Gives up the task that is running. The engine may stop when this has resolved. */
+  /** Gives up the task that is running. */
+  endTask(): Promise<void>
+  /** The same, and begins no other. The engine may stop when this has resolved. */
   stop(): Promise<void>
 }
 
@@ -103,12 +105,16 @@ export function startKeeping(site: Site): Keeping {
     setTimeout(look, LOOK_MS).unref()
   }
 
+  const giveUp = async (): Promise<void> => {
+    running?.giveUp.abort()
+    await running?.ended
+  }
   return {
     wake,
-    async stop() {
+    endTask: giveUp,
+    stop() {
       isStopped = true
-      running?.giveUp.abort()
-      await running?.ended
+      return giveUp()
     },
   }
 }

@@ -47,7 +47,9 @@ const holdersOf = async (folder: string, text: string): Promise<string[]> =>
 
 function becomeEqual({ dataDir }: Cluster, log: () => string): Promise<unknown> {
   const publicOf = async (rank: number) =>
-    Object.entries(await readAll(join(dataDir, `server-${rank}`))).filter(([path]) => /^archive|^\w+\.jsonl$/.test(path))
+    Object.entries(await readAll(join(dataDir, `server-${rank}`))).filter(([path]) =>
+      /^archive|^\w+\.jsonl$/.test(path),
+    )
   const areEqual = async (): Promise<boolean> => {
     const [first, ...others] = await Promise.all([1, 2, 3].map(publicOf))
     return others.every((other) => isDeepStrictEqual(other, first))
@@ -137,7 +139,9 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'built-in'))
       writeFileSync(path, readFileSync(path).fill('#', 20, 21))
       await restart()
       await assertWhole(['hello', 'after the rule', 'after the erasure'], 'with a new server')
-      const loaded = cluster.records().filter(({ process, msg }) => process === 'server-3' && /is loaded$/.test(`${msg}`))
+      const loaded = cluster
+        .records()
+        .filter(({ process, msg }) => process === 'server-3' && /is loaded$/.test(`${msg}`))
       assert.ok(Number(loaded[0]!.position) > 0, 'it has not read the log from its beginning')
     })
 

@@ -151,7 +151,18 @@ suite('with ACCESS=keys', () => {
     const forged = (user: string) => bearer(`${Buffer.from(user).toString('base64url')}.${2 ** 45}.${'A'.repeat(43)}`)
     const health = ['/trace', '/logs'].map((path) => new URL(path, cluster.healthUrl('server-1')).href)
     for (const headers of [{}, forged('rita'), forged('nobody')]) {
-      for (const path of ['/events', '/live', '/line', '/past', '/%70ast', '/storage', '/logs', '/summary', '/metrics', ...health])
+      for (const path of [
+        '/events',
+        '/live',
+        '/line',
+        '/past',
+        '/%70ast',
+        '/storage',
+        '/logs',
+        '/summary',
+        '/metrics',
+        ...health,
+      ])
         assert.equal(await finalStatusOf(path, headers), 401, path)
       assert.equal(await finalStatusOf('/rpc', headers, {}), 401)
     }

@@ -91,9 +91,13 @@ async function moveLocked(config: Config, address: LogAddress, isConfirmed: bool
   }
 }
 
-function describe({ start, files, servers, ref }: Plan): void {
+function describe({ start, base, files, servers, ref }: Plan): void {
   const total = Object.values(files).reduce((sum, { bytes }) => sum + bytes, 0)
-  for (const { rank, has } of servers) {
+  for (const { rank, has, moved } of servers) {
+    if (moved !== undefined) {
+      tell(`  server-${rank}  gets the files of cut ${base!.cut}, without the lines that this has removed`)
+      continue
+    }
     const lacking = Object.values(has).reduce((rest, bytes) => rest - bytes, total)
     tell(`  server-${rank}  ${lacking === 0 ? 'has every line' : `gets the ${lacking} bytes of lines that it lacks`}`)
   }
