@@ -25,7 +25,6 @@ test('Storage shows rules, bases and erasures, but no subject', { skip: hasNoBro
         .catch(async () => assert.fail(`${selector} lacks ${hasText}:\n${await page.locator('body').innerText()}`))
     await shows('h1', 'Everything is kept')
     await shows('.storage pre', 'compasso keep sensors 7d')
-    if (process.env.SHOT) await page.screenshot({ path: '/tmp/engines-empty.png', fullPage: true })
 
     for (const channel of [CHANNEL, ERASED]) {
       await client.call('channel', { channel })
@@ -47,10 +46,7 @@ test('Storage shows rules, bases and erasures, but no subject', { skip: hasNoBro
     await shows('.storage tr', /^Server 3.*cut \d, at position/)
     await shows('.verdict', 'All servers hold the same bytes')
     assert.ok(!(await page.content()).includes(ERASED))
-    if (process.env.SHOT) await page.screenshot({ path: '/tmp/engines-full.png', fullPage: true })
     await assertAccessible(page)
-    if (process.env.SHOT) await page.setViewportSize({ width: 390, height: 844 })
-    if (process.env.SHOT) await page.screenshot({ path: '/tmp/engines-phone.png', fullPage: true })
   } finally {
     t.after(() => Promise.all([browser.close(), client.close(0), cluster.stop()]))
   }
