@@ -120,7 +120,15 @@ test('a capture is of one moment, however the state changes while its pieces are
 })
 
 test('the format has a fixture, which this build reads and writes alike', async () => {
-  const path = join(import.meta.dirname, '../../../../test/vectors', `snapshot-${SNAPSHOT_FORMAT}.bin`)
+  assert.equal((await readFixture('-storage', [])).users.find('jose\u0301'), 'josé')
+})
+
+test('the fixture of a cluster without rules and erasures is read and written alike', async () => {
+  assert.equal((await readFixture('', ['storage'])).users.find('josé'), 'jose\u0301')
+})
+
+async function readFixture(kind: string, emptyFields: string[]): Promise<State> {
+  const path = join(import.meta.dirname, '../../../../test/vectors', `snapshot-${SNAPSHOT_FORMAT}${kind}.bin`)
   if (process.env.UPDATE === '1' && !existsSync(path)) {
     const directory = newDirectory()
     const server = await start(directory, OFTEN)
@@ -134,9 +142,9 @@ test('the format has a fixture, which this build reads and writes alike', async 
   restoreState(body, state)
   assert.deepEqual(stateBytes(state), body, 'the bytes of a state have changed; raise SNAPSHOT_FORMAT')
   const unused = SNAPSHOT_FIELDS.filter((field) => showState(state[field]) === showState(empty[field]))
-  assert.deepEqual(unused, [])
-  assert.equal(state.users.find('josé'), 'jose\u0301')
-})
+  assert.deepEqual(unused, emptyFields)
+  return state
+}
 
 test('a large state comes in small pieces, and its names are found again', () => {
   const state = APP.create()
