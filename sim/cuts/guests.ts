@@ -31,10 +31,12 @@ export function startGuest(world: World, callers: Callers, guests: readonly Gues
     names[kind] = unique(kind)
     if (kind !== 'key') due.push([kind === 'user' ? 'login' : 'channel', { [kind]: names[kind] }])
   }
-  const work = (queue: string): Request => {
+  const work = (channel: string): Request => {
+    // The name `inbox` is free again when its room is erased.
+    const queue = random.pick([channel, 'inbox'])
     if (queues.has(queue) && random.chance(0.8)) return ['queue.take', { queue, max: 3 }]
     queues.add(queue)
-    return ['queue.set', { queue, from: 'last', lease_ms: 1000, backoff_ms: 0, attempts: 2 }]
+    return ['queue.set', { queue, channel, from: 'last', lease_ms: 1000, backoff_ms: 0, attempts: 2 }]
   }
   const draw = (): Request => {
     const { user, key } = names

@@ -39,7 +39,9 @@ export function findTrace(world: World, { entries, erasures }: Past, disk: Disk,
     const found = stored.find(([, bytes]) => bytes.includes(name))
     const mayStay = (entry: Entry): boolean => {
       const { line } = entry
-      return line.n > upTo || (line.body.op === 'erase' ? line.n !== n : subject.kind === 'key' && !names(subject, entry))
+      return (
+        line.n > upTo || (line.body.op === 'erase' ? line.n !== n : subject.kind === 'key' && !names(subject, entry))
+      )
     }
     if (found !== undefined && !entries.some((entry) => mayStay(entry) && entry.bytes.includes(name)))
       return `${found[0]} has the name ${name} of erasure ${n}`

@@ -45,7 +45,7 @@ export function build(app: Application, shelf: Shelf, options: BuildOptions): Ma
   const holds = app.forgetting!.holds(folded.state)
   const limits: Limits = { rules, calendar, holds, now, cutsRule: cutsRuleOf(rules, piece) }
   const erasures = storage.open.filter(({ upTo }) => upTo > 0)
-  const sieve = new Sieve(shelf, { ...limits, previous, position, own, erasures })
+  const sieve = new Sieve(shelf, { ...limits, previous, position, own, erasures, open: storage.open })
   const sifted = [...sieve.logs.values()]
   const changeable = sifted.filter(({ log }) => own.includes(log))
   const plan = planRewrites({ ...limits, room, piece, eager }, changeable)

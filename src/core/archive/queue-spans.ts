@@ -1,4 +1,5 @@
 /** A line of `queues.jsonl` names only its queue. Its channel follows from the lines that made and deleted queues. */
+import type { Erasure } from '../../protocol/storage.ts'
 import type { QueueSpan } from './manifest.ts'
 import type { Line } from './shelf.ts'
 
@@ -6,8 +7,14 @@ export const QUEUES = 'queues'
 
 export class QueueSpans {
   readonly #byQueue = new Map<unknown, QueueSpan[]>()
+  /** For each channel, the positions at which an erasure has deleted its queues. No line of `queues.jsonl` says so. */
+  readonly #erasedAt = new Map<string, number[]>()
 
-  constructor(spans: readonly QueueSpan[]) {
+  /** @param open the erasures that are open at the position up to which lines are noted */
+  constructor(spans: readonly QueueSpan[], open: readonly Erasure[] = []) {
+    for (const { subject, n, upTo } of open)
+      if (subject?.kind === 'channel')
+        this.#erasedAt.set(subject.channel, [...(this.#erasedAt.get(subject.channel) ?? []), n, upTo])
     for (const span of spans) this.#add([...span])
   }
 
@@ -18,7 +25,7 @@ export class QueueSpans {
   /** Takes the next line of `queues.jsonl`. */
   note({ n, fields: { op, queue, channel } }: Line): void {
     const last = this.#byQueue.get(queue)?.at(-1)
-    const exists = last !== undefined && last[3] === 0
+    const exists = last !== undefined && (last[3] === 0 || n < last[3])
     if (op === 'set' && !exists) this.#add([String(queue), String(channel ?? queue), n, 0])
     if (op === 'delete' && exists) last[3] = n
   }
@@ -31,6 +38,8 @@ export class QueueSpans {
   }
 
   #add(span: QueueSpan): void {
+    const ends = this.#erasedAt.get(span[1])?.filter((n) => n > span[2]) ?? []
+    if (span[3] === 0 && ends.length > 0) span[3] = Math.min(...ends)
     this.#byQueue.set(span[0], [...(this.#byQueue.get(span[0]) ?? []), span])
   }
 }

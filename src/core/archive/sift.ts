@@ -22,6 +22,8 @@ export type SiftOptions = Limits & {
   position: number
   own: readonly string[]
   erasures: readonly Erasure[]
+  /** With those that no cut has taken up yet. By default these are `erasures`. */
+  open?: readonly Erasure[]
 }
 
 /** `held` has expired, but an open job needs it. */
@@ -72,7 +74,7 @@ export class Sieve {
     const { previous, own, erasures } = options
     this.#shelf = shelf
     this.#options = options
-    this.spans = new QueueSpans(previous?.queues ?? [])
+    this.spans = new QueueSpans(previous?.queues ?? [], options.open ?? erasures)
     // A line may depend on those of the files before it.
     const order = (log: string): number => DEPENDENT_LOGS.indexOf(log)
     const logs = [...new Set([...shelf.logs, ...Object.keys(previous?.files ?? {})])].sort()

@@ -80,7 +80,12 @@ export function applyBuilt(rank: number, body: Data, { storage }: StorageState):
   pending.built.push({ rank, sha256, time })
   const same = pending.built.filter((one) => one.sha256 === sha256 && pending.ranks.includes(one.rank))
   if (2 * same.length <= pending.ranks.length) return null
-  agree(storage, pending, sha256, same.map((one) => one.time))
+  agree(
+    storage,
+    pending,
+    sha256,
+    same.map((one) => one.time),
+  )
   giveReceipts(storage, pending, new Map(data.erasures))
   return null
 }
