@@ -85,8 +85,16 @@ function channelsOf(erasures: readonly Erasure[]): Map<string, number> {
 function spansWithLines(sieve: Sieve, files: Map<string, Archived>, gone: Map<string, number>): Manifest['queues'] {
   const file = files.get(QUEUES)
   const first = file?.pieces[0]?.first ?? (file?.head.first || Number.POSITIVE_INFINITY)
+  const skipped = files.get('skipped')
+  // Requests that had no effect also name only their queue. Dead lines have no owner, so they may be of any queue.
+  const isSkipped = (channel: string, since: number): boolean =>
+    [...(skipped?.pieces ?? []), ...(skipped ? [skipped.head] : [])].some(
+      ({ last, dead, owners }) => last > since && (dead > 0 || owners.some(([name]) => name === channel)),
+    )
   return sieve.spans.all.flatMap(([queue, channel, since, until]): Manifest['queues'] =>
-    since <= (gone.get(channel) ?? 0) || (until !== 0 && until < first) ? [] : [[queue, channel, since, until]],
+    since <= (gone.get(channel) ?? 0) || (until !== 0 && until < first && !isSkipped(channel, since))
+      ? []
+      : [[queue, channel, since, until]],
   )
 }
 
