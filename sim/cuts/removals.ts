@@ -25,6 +25,8 @@ export class Removals {
   readonly missing = new Set<number>()
   /** For each channel, its newest message that has expired. */
   readonly #floors = new Map<string, number>()
+  /** The lines of the erasures that earlier cuts have completed. */
+  readonly #erased = new Set<Entry>()
   readonly #cluster: Cluster
 
   constructor(cluster: Cluster) {
@@ -100,7 +102,7 @@ export class Removals {
       if (related.some(({ file, line }) => file === SKIPPED && !wereMissing.has(line.n)))
         countFault(world, 'repeat erased')
       // A line that tells of an erased one is found only through that line. Erasing a repeat leaves the others.
-      const isFindable = !named.some(({ line }) => this.expired.has(line.n))
+      const isFindable = !named.some((entry) => this.expired.has(entry.line.n) || this.#erased.has(entry))
       const isMessage = erasure.subject.kind === 'message' && named[0]!.file !== SKIPPED
       const tells = ({ line }: Entry): boolean => line.log === 'queues' || (isMessage && line.log !== 'cuts')
       const telling = isFindable ? related.filter((entry) => entry.line.n <= erasure.upTo && tells(entry)) : []
@@ -108,6 +110,7 @@ export class Removals {
       for (const entry of [...named, ...telling])
         if (!this.missing.has(entry.line.n)) fail('K8', entry, 'is left of an erasure')
     }
+    if (manifest.isErased) for (const entry of erased) this.#erased.add(entry)
   }
 
   /** K1: the positions of the lines in a file's pieces, which must be those of the history, in their order. */

@@ -47,7 +47,10 @@ export class Oracle {
   catchUp(): void {
     while (this.#lines.has(this.position + 1)) {
       const line = this.#lines.get(++this.position)!
+      const { size } = this.#witness.state.channels
       this.#witness.follow(line)
+      // Each erased channel takes the place of one dedupe, to end its own.
+      for (let left = this.#witness.state.channels.size; left < size; left++) this.#dedupes.push('')
       if (line.skipped !== null) this.#skipped(line)
       else if (line.log === 'publications') this.#published(line)
       else if (line.log === 'queues') this.#changed(line)

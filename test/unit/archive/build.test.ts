@@ -201,3 +201,30 @@ test('a cut is agreed only by a majority with the same hash, and is given up if 
   built(3, 2, 'a', 7)
   assert.deepEqual(storage.bases, [{ cut: 2, after: 0, n, sha256: 'a', time: 9 }])
 })
+
+test('a clock that was ahead at one cut delays ageing only until the next', () => {
+  const history = begin('sensors')
+  history.event('keep', { channel: 'sensors', ms: HOUR })
+  history.cut()
+  history.time += 1000 * HOUR
+  history.cut()
+  history.time -= 1000 * HOUR
+  history.publish('sensors', 3)
+  for (let cuts = 0; cuts < 6; cuts++) {
+    history.cut()
+    history.time += HOUR / 2
+  }
+  assert.deepEqual(history.stored('publications'), [])
+})
+
+test('a queue that is made again after its channel was erased belongs to its new channel', () => {
+  const history = begin('old', 'new')
+  history.add('queues', { op: 'set', queue: 'inbox', channel: 'old', now: history.time })
+  history.event('erase', { kind: 'channel', channel: 'old' })
+  const made = history.add('queues', { op: 'set', queue: 'inbox', channel: 'new', now: history.time })
+  history.cut()
+  assert.deepEqual(history.stored('queues'), [made])
+  history.event('erase', { kind: 'channel', channel: 'new' })
+  history.cut()
+  assert.deepEqual(history.stored('queues'), [])
+})
