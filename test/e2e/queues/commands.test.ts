@@ -94,3 +94,11 @@ test('a mistake is explained', async () => {
     assert.equal(ended.code, code, words)
   }
 })
+
+test('--keep gives a rule to a new channel, and is refused for one that has none', async () => {
+  await done('channel lasting')
+  const refused = await compasso(['queue', 'set', 'lasting', '--keep', '7d'], env)
+  assert.deepEqual([refused.code, /only an operator.*compasso keep/.test(refused.errors)], [1, true], refused.errors)
+  for (const _ of ['first', 'again']) await done('queue set brief --keep 7d')
+  await shows('storage', /brief .*7 ?d/)
+})

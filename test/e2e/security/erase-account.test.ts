@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
+import { tracesIn } from '../../support/storage.ts'
 
 const password = 'hush-hush one'
 const patient = { deadlineMs: 60_000 }
@@ -61,6 +62,10 @@ test('an erased user is gone with all jobs, a retry gets the same answer, and th
   assert.ok(cluster.records().some(({ msg, channel }) => msg === 'said' && channel === queue))
   assert.doesNotMatch(JSON.stringify(cluster.records()), /secret/)
 
+  const isComplete = async () => (await client.call('erasure', { erasure }, patient)).state === 'complete'
+  await waitFor(isComplete, 'all servers to be clean')
+  for (const rank of [1, 2, 3])
+    assert.deepEqual(tracesIn(join(cluster.dataDir, `server-${rank}`), [user, 'secret']), [])
   await waitFor(() => logIn(user).catch(() => false), 'the name to be free')
   await assert.rejects(client.call('account.erase', { user, token }, patient), { code: 'unauthorised' })
 })
