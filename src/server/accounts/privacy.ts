@@ -2,6 +2,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { MESSAGES_LOG, PASSWORDS_LOG } from '../../protocol/names.ts'
 import type { ReplicaMessage } from '../../protocol/replica.ts'
+import { CUTS_LOG } from '../../protocol/storage.ts'
 import type { ChatState } from '../../services/chat/state.ts'
 
 /** Clients that know nothing of passwords show this in place of the text. */
@@ -13,6 +14,9 @@ export function withoutPrivateText(map: Data, { passwords }: ChatState): Data {
   return isPrivate ? { ...map, message: WITHHELD, private: true } : map
 }
 
+/** An event of `cuts.jsonl` may name what is being erased. */
+const PRIVATE_LOGS: readonly string[] = [MESSAGES_LOG, PASSWORDS_LOG, CUTS_LOG]
+
 /** Whether anybody may watch this message between servers. */
 export const isPublic = (message: ReplicaMessage): boolean =>
-  message.type !== 'events' || message.logs.every(([log]) => log !== MESSAGES_LOG && log !== PASSWORDS_LOG)
+  message.type !== 'events' || message.logs.every(([log]) => !PRIVATE_LOGS.includes(log))

@@ -36,12 +36,23 @@ export type Keeping = {
   stop(): Promise<void>
 }
 
+/** Whether a cut is under way, or the next one is known to remove lines. */
+function isRemoving({ state, bases }: Storing): boolean {
+  const { pending, open, rules, ruledAt, bases: agreed } = state.storage
+  const { cut = 0, position = 0, next = 'settled' } = bases.archive.manifest ?? {}
+  const isUnderWay = pending !== null || (agreed.at(-1)?.cut ?? 0) > cut
+  return (
+    isUnderWay || open.length > 0 || (hasLimits(rules) && (ruledAt > position || next === 'more' || next === 'stuck'))
+  )
+}
+
 export function startKeeping(site: Site): Keeping {
   const { context, engine, rank, space } = site
   let kept: { storing: Storing; keeper: Keeper } | null = null
   let running: { giveUp: AbortController; ended: Promise<void> } | null = null
   let isLooking = false
   let isStopped = false
+  let savesRoom = false
 
   const sightOf = (storing: Storing, free: number): Sight => ({
     now: performance.now(),
@@ -87,8 +98,9 @@ export function startKeeping(site: Site): Keeping {
       if (running !== null) return
       kept = { storing, keeper: createKeeper() }
     }
-    const { storage } = storing.state
-    storing.saveRoom?.(space.isFull && (hasLimits(storage.rules) || storage.open.length > 0))
+    // The room that is saved may end the disk's being full. It must not be taken back before the cuts have used it.
+    savesRoom = (savesRoom || space.isFull) && isRemoving(storing)
+    storing.saveRoom?.(savesRoom)
     const task = nextTask(kept.keeper, sightOf(storing, free))
     if (task === null) return
     const giveUp = new AbortController()

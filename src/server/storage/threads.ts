@@ -2,8 +2,10 @@
 import { Worker } from 'node:worker_threads'
 import type { BuildOptions } from '../../core/archive/build.ts'
 import type { Local } from '../../core/archive/keeper.ts'
+import { filesOf } from '../../core/archive/manifest.ts'
 import type { SurveyOptions } from '../../core/archive/survey.ts'
 import type { ShelfPlan } from '../../platform/archive/shelf.ts'
+import { sumOf } from '../../platform/metrics/histogram.ts'
 import type { Bases } from '../../platform/store/bases.ts'
 import type { Summary } from './summary.ts'
 
@@ -15,6 +17,12 @@ export type Job = BuildJob | SurveyJob
 
 export type Ended = { result: Local | Summary } | { error: string; damaged: string | null }
 
+/** With files of this size, a job is little more than the start of its thread, which a busy machine would drag out. */
+const SMALL_BYTES = 2 << 20
+
+const sizeOf = ({ live, previous }: ShelfPlan): number =>
+  sumOf([...Object.values(live), ...(previous === null ? [] : filesOf(previous).values())].map(({ bytes }) => bytes))
+
 /**
  * The thread has ended when this settles. A damaged file is reported to `bases`, which has it repaired.
  * @throws if the job fails, or the signal is aborted
@@ -23,8 +31,9 @@ export async function runInThread(bases: Bases, job: BuildJob, signal: AbortSign
 export async function runInThread(bases: Bases, job: SurveyJob, signal: AbortSignal): Promise<Summary>
 export async function runInThread(bases: Bases, job: Job, signal: AbortSignal): Promise<Local | Summary> {
   signal.throwIfAborted()
+  const workerData = { ...job, isUrgent: job.isUrgent || sizeOf(job.plan) < SMALL_BYTES }
   // The process's own flags may load modules that are meant for its main thread.
-  const worker = new Worker(new URL('./worker.js', import.meta.url), { workerData: job, execArgv: [] })
+  const worker = new Worker(new URL('./worker.js', import.meta.url), { workerData, execArgv: [] })
   const end = (): void => void worker.terminate()
   signal.addEventListener('abort', end)
   let ended = { error: 'its thread has ended early', damaged: null } as Ended

@@ -33,6 +33,7 @@ const textsOf = (channel: string): unknown[] =>
   storedLines(cluster, 'server-1', 'publications')
     .filter((line) => line.channel === channel)
     .map(({ message }) => message)
+const metrics = async (): Promise<string> => (await fetch(`http://127.0.0.1:${cluster.config.httpPort}/metrics`)).text()
 const sizeOf = ({ files }: StorageReport): number => files.find(({ file }) => file === 'publications')!.bytes
 
 async function succeed(service: string, data: Data): Promise<Data> {
@@ -144,8 +145,27 @@ test('a rule by size leaves the newest lines, and the same bytes on all servers'
   assert.deepEqual(left, all.slice(-left.length))
   assert.deepEqual(textsOf(CAFE), diary)
   assert.deepEqual((await ask(await first(), 'status')).base, report.base)
-  const metrics = await (await fetch(`http://127.0.0.1:${cluster.config.httpPort}/metrics`)).text()
-  assert.match(metrics, new RegExp(`^compasso_stored_bytes\\{.*file="publications".*\\} ${sizeOf(report)}$`, 'm'))
+  assert.match(
+    await metrics(),
+    new RegExp(`^compasso_stored_bytes\\{.*file="publications".*\\} ${sizeOf(report)}$`, 'm'),
+  )
+})
+
+test('a queue that nobody reads holds back its channel, and the report and the metrics name it', async () => {
+  await succeed('queue.set', { queue: 'mailer', channel: 'emails' })
+  const jobs = Array.from({ length: 6000 }, (_, payload) => ({ channel: 'emails', payload }))
+  await Promise.all(jobs.map((job) => succeed('publish', job)))
+  const preview = await patiently(async () => askPreview(await first(), 'keep', { channel: 'emails', bytes: 1 }))
+  assert.deepEqual([preview.lines, preview.heldBy], [0, [{ channel: 'emails', queue: 'mailer' }]])
+  const position = await keep({ channel: 'emails', bytes: 1 })
+  const { channels } = await untilSame(cluster, SERVERS, ({ base }) => base!.position > position)
+  assert.equal(channels.find(({ channel }) => channel === 'emails')?.heldBy, 'mailer')
+  assert.equal(textsOf('emails').length, jobs.length)
+  assert.match(await metrics(), /^compasso_holding_queues\{.*\} 1$/m)
+
+  await succeed('queue.delete', { queue: 'mailer' })
+  await shrink(100_000)
+  assert.deepEqual(textsOf('emails'), [])
 })
 
 test('a server that was down, and one with an empty disk, go on from the base of the others', async () => {
