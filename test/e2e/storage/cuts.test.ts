@@ -153,7 +153,8 @@ test('a rule by size leaves the newest lines, and the same bytes on all servers'
 
 test('a queue that nobody reads holds back its channel, and the report and the metrics name it', async () => {
   await succeed('queue.set', { queue: 'mailer', channel: 'emails' })
-  const jobs = Array.from({ length: 6000 }, (_, payload) => ({ channel: 'emails', payload }))
+  // A queue loads about 10,000 jobs. Those stay as open jobs, and do not hold back the others.
+  const jobs = Array.from({ length: 12_000 }, (_, payload) => ({ channel: 'emails', payload }))
   await Promise.all(jobs.map((job) => succeed('publish', job)))
   const preview = await patiently(async () => askPreview(await first(), 'keep', { channel: 'emails', bytes: 1 }))
   assert.deepEqual([preview.lines, preview.heldBy], [0, [{ channel: 'emails', queue: 'mailer' }]])
@@ -166,6 +167,7 @@ test('a queue that nobody reads holds back its channel, and the report and the m
   await succeed('queue.delete', { queue: 'mailer' })
   await shrink(100_000)
   assert.deepEqual(textsOf('emails'), [])
+  await keep({ channel: 'emails', unset: true })
 })
 
 test('a server that was down, and one with an empty disk, go on from the base of the others', async () => {
