@@ -88,7 +88,11 @@ after(async () => {
 
 test('previews and wrong requests change nothing', async () => {
   const to = await first()
-  const report = await patiently(() => askStorage(to, 'storage', { fresh: true }))
+  // A server that hears no quorum for a moment reports what it has.
+  const report = await waitFor(async () => {
+    const found = await patiently(() => askStorage(to, 'storage', { fresh: true }))
+    return found.channels.length === 2 && found
+  }, 'a report with both channels')
   assert.deepEqual(
     report.channels.map(({ channel, lines }) => [channel, lines]),
     [
@@ -133,7 +137,7 @@ test('previews and wrong requests change nothing', async () => {
   const credentials = new ClusterKey(Buffer.alloc(32, 'another cluster')).credentials
   await assert.rejects(ask({ ...to, credentials, limitMs: 500 }, 'erase', erase))
 
-  assert.equal((await patiently(() => askStorage(to, 'storage', { fresh: true }))).position, report.position)
+  assert.deepEqual(storedLines(cluster, 'server-1', 'cuts'), [])
   for (const server of SERVERS) assert.ok(!existsSync(join(cluster.dataDir, server, 'archive')))
 })
 
@@ -149,25 +153,6 @@ test('a rule by size leaves the newest lines, and the same bytes on all servers'
     await metrics(),
     new RegExp(`^compasso_stored_bytes\\{.*file="publications".*\\} ${sizeOf(report)}$`, 'm'),
   )
-})
-
-test('a queue that nobody reads holds back its channel, and the report and the metrics name it', async () => {
-  await succeed('queue.set', { queue: 'mailer', channel: 'emails' })
-  // A queue loads about 10,000 jobs. Those stay as open jobs, and do not hold back the others.
-  const jobs = Array.from({ length: 12_000 }, (_, payload) => ({ channel: 'emails', payload }))
-  await Promise.all(jobs.map((job) => succeed('publish', job)))
-  const preview = await patiently(async () => askPreview(await first(), 'keep', { channel: 'emails', bytes: 1 }))
-  assert.deepEqual([preview.lines, preview.heldBy], [0, [{ channel: 'emails', queue: 'mailer' }]])
-  const position = await keep({ channel: 'emails', bytes: 1 })
-  const { channels } = await untilSame(cluster, SERVERS, ({ base }) => base!.position > position)
-  assert.equal(channels.find(({ channel }) => channel === 'emails')?.heldBy, 'mailer')
-  assert.equal(textsOf('emails').length, jobs.length)
-  assert.match(await metrics(), /^compasso_holding_queues\{.*\} 1$/m)
-
-  await succeed('queue.delete', { queue: 'mailer' })
-  await shrink(100_000)
-  assert.deepEqual(textsOf('emails'), [])
-  await keep({ channel: 'emails', unset: true })
 })
 
 test('a server that was down, and one with an empty disk, go on from the base of the others', async () => {

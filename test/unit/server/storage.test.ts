@@ -4,11 +4,14 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Owner } from '../../../src/core/archive/manifest.ts'
 import { Story } from '../../../src/platform/logger/story.ts'
 import type { ReplicaMessage } from '../../../src/protocol/replica.ts'
+import { createStorage, type Rule } from '../../../src/protocol/storage.ts'
 import { REPORT_CHANNELS } from '../../../src/protocol/storage-tools.ts'
 import { isPublic } from '../../../src/server/accounts/privacy.ts'
+import { findHeld } from '../../../src/server/storage/held.ts'
 import { createPending } from '../../../src/server/storage/pending.ts'
 import { summarise } from '../../../src/server/storage/summary.ts'
 import { createTurns } from '../../../src/server/storage/turns.ts'
+import type { Queues } from '../../../src/services/queues/types.ts'
 
 /** Work that notes when it begins, and ends when it is told to or its signal is aborted. */
 function createWorks() {
@@ -94,6 +97,24 @@ test('the summary of many channels has the largest and the named ones, and count
     [true, false, false, true],
   )
   assert.deepEqual(files.get('publications'), { lines: 10_000, oldest: { n: 7, time: 1000 } })
+})
+
+test('a queue holds back its channel if the rule would remove a message that it has not loaded', () => {
+  const readers = [
+    { name: 'near', loaded: 49 },
+    { name: 'level', loaded: 50 },
+    { name: 'far', loaded: 10 },
+  ]
+  const queues = { channels: new Map([['emails', { name: 'emails', queues: readers }]]) } as unknown as Queues
+  const kept = new Map<string, Owner>([['emails', ['emails', 1000, 10, 50, 5000]]])
+  const heldWith = (rule: Rule | null): string[] =>
+    findHeld(queues, { ...createStorage().rules, default: rule }, kept, 9000).map(({ queue }) => queue)
+  for (const rule of [
+    { ms: 0, bytes: 999 },
+    { ms: 4000, bytes: 0 },
+  ])
+    assert.deepEqual(heldWith(rule), ['far', 'near'])
+  for (const rule of [null, { ms: 0, bytes: 0 }, { ms: 4001, bytes: 1000 }]) assert.deepEqual(heldWith(rule), [])
 })
 
 test("those who watch the servers' messages do not learn what is erased", () => {
