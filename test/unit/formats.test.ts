@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { after, test } from 'node:test'
+import { MANIFEST_FORMAT } from '../../src/core/archive/manifest.ts'
 import { makeRecord, readRecord } from '../../src/core/log-engine/record.ts'
 import { readSegment } from '../../src/core/records/journal.ts'
 import { WINDOW_POSITIONS } from '../../src/core/writes/window.ts'
@@ -73,8 +74,12 @@ for (const [name, folder] of fixtures)
       await server.close()
       const { position } = server.replica
       const opened = filesOf(directory)
-      const lines = Buffer.concat(Object.values(opened)).toString().split('\n').length - 1
-      assert.equal(position, lines, 'each position has its line')
+      const { archive } = server.store.bases
+      const lines = Buffer.concat(Object.values(opened)).toString().split('\n').slice(0, -1)
+      const later = lines.filter((line) => JSON.parse(line).n > archive.position)
+      assert.equal(position, archive.position + later.length, 'each position after the base has its line')
+      for (const [file, { bytes }] of archive.stated)
+        assert.equal((await archive.readable(file)!.read(0, bytes)).length, bytes, file)
       assert.ok(position >= checkpoint.position)
       if (name.endsWith('-killed')) assert.ok(position > checkpoint.position, 'the journal adds events')
       for (const [file, bytes] of Object.entries(before))
@@ -84,6 +89,12 @@ for (const [name, folder] of fixtures)
 test('every format of server.json has a fixture', () => {
   const formats = checkpoints('server.json').map((path) => read(path).format)
   assertCovered('server.json', formats, FORMAT)
+})
+
+test('every format of the manifest has a fixture', () => {
+  const manifests = FILES.filter((path) => /^manifest-\d+\.json$/.test(basename(path)))
+  const formats = manifests.map((path) => JSON.parse(readFileSync(path, 'utf8')).format)
+  assertCovered('the manifest', formats, MANIFEST_FORMAT)
 })
 
 test('every format of log.json has a fixture', () => {

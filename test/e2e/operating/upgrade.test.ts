@@ -10,10 +10,11 @@ import { connect } from '../../../src/client/client.ts'
 import { isMap } from '../../../src/protocol/envelope.ts'
 import { prepareChat, retrying, startWriter } from '../../support/clients.ts'
 import { linesOf, startCluster } from '../../support/cluster.ts'
-import { publicFilesIn } from '../../support/files.ts'
-import { assertSettled } from '../../support/history.ts'
+import { contentsIn, publicFilesIn } from '../../support/files.ts'
+import { assertHistory, assertSettled } from '../../support/history.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { type Answered, answer, connectTo, KEY_FILE, oldData, resumeEtcd, unpackData } from '../../support/old-data.ts'
+import { untilSame } from '../../support/storage.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 for (const name of oldData()) {
@@ -22,6 +23,8 @@ for (const name of oldData()) {
     const dataDir = temporaryFolder(t)
     const known = unpackData(name, dataDir)
     const before = publicFilesIn(dataDir)
+    const archive = join(dataDir, 'server-1', 'archive')
+    const archived = existsSync(archive) ? contentsIn(archive) : null
     const etcd = hasLog ? await resumeEtcd(dataDir) : null
     const env = { LOG_URL: etcd?.url ?? '', ACCESS: existsSync(join(dataDir, KEY_FILE)) ? 'keys' : 'open' }
     const cluster = await startCluster({ dataDir, env })
@@ -38,7 +41,13 @@ for (const name of oldData()) {
     const writer = startWriter({ ask: retrying(client), user: 'new', channel: 'busy' })
     await writer.more(50)
     await writer.stop()
-    await assertSettled(cluster, writer.operations, ['new'])
+    if (archived === null) await assertSettled(cluster, writer.operations, ['new'])
+    else {
+      // The positions before a base have gaps.
+      await untilSame(cluster, Object.keys(before))
+      assertHistory(writer.operations, new Set(['new']), cluster.publicFiles())
+      assert.deepEqual(contentsIn(archive), archived)
+    }
 
     const after = cluster.publicFiles()
     assert.deepEqual(Object.keys(after), ['server-1', 'server-2', 'server-3'])
@@ -51,7 +60,7 @@ for (const name of oldData()) {
       const others = readdirSync(join(dataDir, server)).filter(
         (file) => !/^(?:[a-z_]+\.jsonl$|registry\.json)/.test(file),
       )
-      assert.deepEqual(others.sort(), [marker, 'private'].sort())
+      assert.deepEqual(others.sort(), [marker, 'private', ...(archived === null ? [] : ['archive'])].sort())
       assert.deepEqual(readFileSync(join(dataDir, server, marker)), readFileSync(join(dataDir, 'server-1', marker)))
     }
     const texts = linesOf(after, 'server-1', 'publications.jsonl').map(({ message }) => message)
