@@ -123,4 +123,3 @@ export async function fill(cluster: Cluster, client: Client): Promise<Omit<Known
     reads.push(await answer(client, { service, data }))
   return { reads, writes }
 }
-
