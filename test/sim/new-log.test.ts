@@ -7,13 +7,15 @@ import { test } from 'node:test'
 import { runSeed, type Whole } from '../../sim/cluster/cluster.ts'
 import { cloneDisk, cutPower } from '../../sim/cluster/disk.ts'
 import { contents } from '../../sim/cluster/file.ts'
-import { findDamagedFile, loadDisk } from '../../sim/cluster/load.ts'
+import { loadDisk } from '../../sim/cluster/load.ts'
+import { findDamagedFile } from '../../sim/cluster/repair.ts'
 import { createRandom, type Random } from '../../sim/random.ts'
 import { PROFILE_NAMES } from '../../sim/weather/weather.ts'
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import { linesOf } from '../../src/core/restart/tails.ts'
 import { endOfBuiltin } from '../../src/new-log/ends.ts'
 import type { BuiltinDisk } from '../../src/new-log/survey.ts'
+import { Archive } from '../../src/platform/archive/archive.ts'
 import { StartError } from '../../src/platform/base/start-error.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { createApplication } from '../../src/services/index.ts'
@@ -46,6 +48,7 @@ function move({ servers, ref, world, clients, check }: Whole, random: Random, co
       cluster,
       position,
       files: new Map(),
+      archive: new Archive(''),
       recovery,
     }
     files.set(
