@@ -9,13 +9,15 @@ import type { Client } from '../../src/client/client.ts'
 import { askStorage } from '../../src/platform/net/ask-storage.ts'
 import { type Cluster, startCluster } from './cluster.ts'
 import { startEtcd } from './etcd.ts'
-import { answer, ETCD_FOLDER, type Known, packData } from './old-data.ts'
+import { type Answered, answer, connectTo, ETCD_FOLDER, oldData, packData } from './old-data.ts'
 import { fill, withClient } from './old-fill.ts'
 import { peerOf, untilSame } from './storage.ts'
 
 const SERVERS = ['server-1', 'server-2', 'server-3']
 
-async function fillAndCut(cluster: Cluster, client: Client): Promise<Omit<Known, 'last'>> {
+type Asked = { reads: Omit<Answered, 'reply'>[]; writes: Answered[] }
+
+async function fillAndCut(cluster: Cluster, client: Client): Promise<Asked> {
   const { reads, writes } = await fill(cluster, client)
   const [channel, user] = ['sensors', 'maria']
   await client.call('login', { user })
@@ -35,38 +37,42 @@ async function fillAndCut(cluster: Cluster, client: Client): Promise<Omit<Known,
     { service: 'history', data: { channel, after: 1 } },
     { service: 'erasure', data: { erasure } },
   ]
-  const again: Known['reads'] = []
-  for (const asked of [...reads, ...further]) again.push(await answer(client, asked))
-  return { reads: again, writes }
+  return { reads: [...reads, ...further], writes }
 }
 
 async function store(name: string, cluster: Cluster, end: () => Promise<unknown>): Promise<void> {
-  let answers: Omit<Known, 'last'> = { reads: [], writes: [] }
-  let before = 0
+  await cluster.ready
+  const first = connectTo(cluster)
+  const asked = await fillAndCut(cluster, first).finally(() => first.close(0))
+  const reads: Answered[] = []
   const last = await withClient(cluster, async (client, writer) => {
-    answers = await fillAndCut(cluster, client)
-    before = writer.operations.length
+    await writer.more(1)
+    for (const read of asked.reads) reads.push(await answer(client, read))
     await writer.more(20)
     await end()
   })
-  // Only the texts after the last cut are in the live file.
-  packData(name, cluster.dataDir, { ...answers, last: last.slice(before) })
+  packData(name, cluster.dataDir, { reads, writes: asked.writes, last })
   rmSync(cluster.dataDir, { recursive: true })
 }
 
 const name = process.argv[2]
 if (name === undefined) throw new Error('usage: old-base-main.js NAME')
-const first = await startCluster()
-await store(`${name}-killed`, first, () => first.killAll())
+// A fixture is never changed.
+if (!oldData().includes(`${name}-killed`)) {
+  const cluster = await startCluster()
+  await store(`${name}-killed`, cluster, () => cluster.killAll())
+}
 
-const etcd = await startEtcd()
-try {
-  const second = await startCluster({ env: { LOG_URL: etcd.url } })
-  await store(`${name}-etcd`, second, async () => {
-    await second.stop({ keepData: true })
-    await etcd.nodes[0]!.kill()
-    cpSync(etcd.nodes[0]!.dataDir, join(second.dataDir, ETCD_FOLDER), { recursive: true })
-  })
-} finally {
-  await etcd.stop()
+if (!oldData().includes(`${name}-etcd`)) {
+  const etcd = await startEtcd()
+  try {
+    const cluster = await startCluster({ env: { LOG_URL: etcd.url } })
+    await store(`${name}-etcd`, cluster, async () => {
+      await cluster.stop({ keepData: true })
+      await etcd.nodes[0]!.kill()
+      cpSync(etcd.nodes[0]!.dataDir, join(cluster.dataDir, ETCD_FOLDER), { recursive: true })
+    })
+  } finally {
+    await etcd.stop()
+  }
 }
