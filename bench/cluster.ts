@@ -25,6 +25,7 @@ export type Cluster = System & {
   stop(): Promise<void>
   /** Whether the server is a member and takes requests. */
   isReady(server: string): Promise<boolean>
+  healthUrl(server: string): string
   /** Resolves when `ref` answers and all servers are members. */
   becomesWhole(): Promise<void>
   /** The highest number of a view in the log so far. */
@@ -59,8 +60,9 @@ export async function createCluster(name: string, root: string, servers: number,
   atEnd(stop)
   const pids = (): Record<string, number> =>
     launcher === null ? {} : { ...childrenOf(launcher.pid!), ...nodes, launcher: launcher.pid! }
+  const healthAt = (index: number): string => `http://127.0.0.1:${PORTS.health + index + offset}/healthz`
   const isHealthy = (index: number): Promise<boolean> =>
-    fetch(`http://127.0.0.1:${PORTS.health + index + offset}/healthz`).then(
+    fetch(healthAt(index)).then(
       ({ ok }) => ok,
       () => false,
     )
@@ -101,6 +103,7 @@ export async function createCluster(name: string, root: string, servers: number,
     },
     stop,
     isReady,
+    healthUrl: (server) => healthAt(FIRST_SERVER + names.indexOf(server)),
     becomesWhole,
     newestView: () => newestView,
     async expose({ withRef }, server) {

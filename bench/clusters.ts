@@ -15,7 +15,7 @@ export type Say = (text: string) => void
 const LOG_NODES = 3
 export const MILLION = 1_000_000
 /** The channel that the drivers publish to. */
-const CHANNEL = 'bench'
+export const CHANNEL = 'bench'
 
 /**
  * Starts a new cluster for each version, and with `engines` one of this version for each kind of log.
@@ -59,7 +59,7 @@ async function startLogs(say: Say): Promise<[name: string, log: TestLog][]> {
 }
 
 /** Publishes this many events, as the history that exists before a measurement. */
-export async function fill(cluster: Cluster, events: number, say: Say): Promise<void> {
+export async function fill(cluster: Cluster, events: number, say: Say, bytes = 100): Promise<void> {
   if (events <= 0) return
   say(`${cluster.name}: publishing ${figure(events, 'per second')} events as history`)
   const client = connect({ broker: cluster.target.broker })
@@ -67,6 +67,6 @@ export async function fill(cluster: Cluster, events: number, say: Say): Promise<
   await client.call('channel', { channel: CHANNEL }).catch(() => {})
   await client.close()
   const begun = performance.now()
-  await flood(cluster.target.broker, CHANNEL, events, 100)
+  await flood(cluster.target.broker, CHANNEL, events, bytes)
   say(`${cluster.name}: the history took ${figure((performance.now() - begun) / 1000, 's')} s`)
 }

@@ -1,12 +1,13 @@
 /** The command line of `npm run bench`. */
 import { parseArgs } from 'node:util'
-import { BACKLOG_WORKS, FAILOVER_WORKS, WORKS } from './works.ts'
+import { BACKLOG_WORKS, FAILOVER_WORKS, RETENTION_WORKS, WORKS } from './works.ts'
 
 export const USAGE = `usage: npm run bench -- [options]
 
   --work publish,sum-1,…   what to measure; by default all works below;
                            failover stands for ${FAILOVER_WORKS.join(', ')};
-                           backlog stands for ${BACKLOG_WORKS.join(', ')}
+                           backlog stands for ${BACKLOG_WORKS.join(', ')};
+                           retention stands for all works that begin with retention-
   --against REVISION       also measures another version of this repository, in turns; prints ratios
   --engines                also measures Compasso on three nodes of etcd and of RabbitMQ; prints ratios
   --peers                  also measures RabbitMQ, NATS, Redis, BullMQ, Moleculer and etcd, if they are installed
@@ -14,10 +15,12 @@ export const USAGE = `usage: npm run bench -- [options]
                            "NATS sync", with sync_interval: always
   --servers 1,3,5          numbers of servers (3)
   --history 0,1,5          millions of events that exist before the measurement, such as 0.5 (0);
-                           for backlog, millions of waiting jobs, and at least 0.1
+                           for backlog, millions of waiting jobs, and at least 0.1;
+                           for retention, millions of events of which a tenth is kept, and at least 1
   --bytes 100,4096         lengths of messages, 20 to 65536 (100); publish-16k and publish-64k have their own
   --rounds N               how often each work is measured (3)
   --seconds N              length of a round (4); publish-16k and publish-64k end theirs after 256 MiB
+  --warm-up N              seconds of load before the first round, and three times as many with queues (3)
   --quick                  one round of 2 seconds
   --json                   prints all measurements as JSON
 
@@ -46,6 +49,7 @@ export class UsageError extends Error {}
 const GROUPS = new Map([
   ['failover', FAILOVER_WORKS],
   ['backlog', BACKLOG_WORKS],
+  ['retention', RETENTION_WORKS],
 ])
 
 export function readOptions(args: string[]): Options {
@@ -79,7 +83,7 @@ export function readOptions(args: string[]): Options {
     bytes: numbers('bytes', 100, 20, 65_536),
     rounds: number('rounds', values.quick ? 1 : 3, 1, 100),
     seconds: number('seconds', values.quick ? 2 : 4, 1, 600),
-    warmUpSeconds: values.quick ? 1 : 3,
+    warmUpSeconds: number('warm-up', values.quick ? 1 : 3, 1, 600),
     json: values.json ?? false,
   }
 }
@@ -100,6 +104,7 @@ function parse(args: string[]) {
         bytes: text,
         rounds: text,
         seconds: text,
+        'warm-up': text,
         quick: flag,
         json: flag,
       },

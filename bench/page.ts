@@ -20,10 +20,10 @@ import {
 } from './report.ts'
 import { root } from './revision.ts'
 import { spreadOf } from './statistics.ts'
-import { BACKLOG_WORKS, FAILOVER_WORKS, ownBytesOf, usesQueues, WORKS } from './works.ts'
+import { BACKLOG_WORKS, FAILOVER_WORKS, forgets, ownBytesOf, usesQueues, WORKS } from './works.ts'
 
 type Name = keyof Setting
-type Results = { rows: Row[]; versions?: Record<string, string> }
+type Results = { rows: Row[]; engines?: boolean; versions?: Record<string, string> }
 
 const DOCS = join(root, 'docs')
 const USUAL: Setting = { servers: 3, history: 0, bytes: 100 }
@@ -33,6 +33,7 @@ const LABELS: Record<Name, (value: number) => string> = {
   bytes: (value) => (value < 1024 ? `${value} bytes` : `${value / 1024} KiB`),
 }
 const QUIET = 'quiet-page'
+const LIFE = ['memory', 'start', 'idle', 'recover', 'catch-up', 'views']
 const NAMES = Object.keys(LABELS) as Name[]
 /** The works in the chart of the peers, and the works in the chart of growing costs. */
 const PICTURED = [
@@ -60,7 +61,10 @@ if (files.length === 0) {
 }
 const results = files.map((file) => JSON.parse(readFileSync(file, 'utf8')) as Results)
 /** The page is about this version, so it leaves out the one of `--against`, which is named after its commit. */
-const runs = results.map(({ rows }) => rows.filter(({ system }) => !/^[0-9a-f]{7,}$/.test(system)))
+const ownRows = ({ rows }: Results): Row[] => rows.filter(({ system }) => !/^[0-9a-f]{7,}$/.test(system))
+/** A run with `--engines` gives only the table of engines, one of which has the name of a peer. */
+const runs = results.filter(({ engines }) => engines !== true).map(ownRows)
+const measuredOnEngines = results.filter(({ engines }) => engines === true).map(ownRows)
 
 const usualFor = ({ work }: Row): Setting => ({ ...USUAL, bytes: ownBytesOf(work) ?? USUAL.bytes })
 const isUsual = (row: Row, but?: Name): boolean =>
@@ -89,6 +93,7 @@ function series(name: Name): Row[][] {
       (row) =>
         row.system === 'this' &&
         !usesQueues(row.work) &&
+        !forgets(row.work) &&
         row.work !== QUIET &&
         ownBytesOf(row.work) === undefined &&
         isUsual(row, name),
@@ -141,8 +146,8 @@ function failover(groups: readonly Row[][]): string {
   return withRounds(table(['fault', 'Compasso', ...peers], lines), groups.flat())
 }
 
-/** The works with queues that are compared with Compasso itself, or with nothing. */
-function queueCosts(rows: readonly Row[]): string {
+/** The works with queues or cuts, which are compared with Compasso itself, or with nothing. */
+function ownCosts(rows: readonly Row[]): string {
   const lines = rows.map((row) => {
     const { base, unit } = row
     const compared =
@@ -154,16 +159,63 @@ function queueCosts(rows: readonly Row[]): string {
   return withRounds(table(['work', 'median', 'compared with', 'result'], lines), rows)
 }
 
-/** The largest backlog of the last run that measured one. */
+/** The rows of some works in their last setting, which has the most events, from the last run that measured them. */
+function largest(isWanted: (work: string) => boolean): Row[] {
+  const rows = runs.map((all) => all.filter(({ work }) => isWanted(work))).findLast((some) => some.length > 0) ?? []
+  return rows.filter((row) => NAMES.every((name) => row[name] === rows.at(-1)![name]))
+}
+
 function backlog(): string {
-  const measured = runs.map((rows) => rows.filter(({ work }) => BACKLOG_WORKS.includes(work)))
-  const last = measured.findLast((rows) => rows.length > 0)?.at(-1)
-  if (last === undefined) return ''
-  const rows = measured
-    .findLast((some) => some.length > 0)!
-    .filter((row) => NAMES.every((name) => row[name] === last[name]))
-  const [servers, jobs, bytes] = NAMES.map((name) => LABELS[name](last[name]))
-  return `${queueCosts(rows)}${jobs} jobs of ${bytes} wait on ${servers}.\n`
+  const rows = largest((work) => BACKLOG_WORKS.includes(work))
+  if (rows.length === 0) return ''
+  const [servers, jobs, bytes] = NAMES.map((name) => LABELS[name](rows[0]![name]))
+  return `${ownCosts(rows)}${jobs} jobs of ${bytes} wait on ${servers}.\n`
+}
+
+function retention(): string {
+  const rows = largest(forgets)
+  if (rows.length === 0) return ''
+  const grown = rows.filter(({ multiples }) => multiples !== undefined)
+  const lines = grown.flatMap(({ work, unit, multiples }) =>
+    (['after', 'peak'] as const).map((kind) => [
+      `${work.split('-')[1]}, ${kind === 'after' ? 'at its end' : 'peak'}, ${unit}`,
+      ...multiples!.map((one) => figure(one[kind], unit)),
+    ]),
+  )
+  const steps = table(['multiple', ...(grown[0]?.multiples ?? []).map((_, index) => String(index + 1))], lines)
+  const costs = rows.map((row) => [
+    titled(row).replace('retention: ', ''),
+    shown(row),
+    `${row.base!.name}: ${figure(row.base!.value.median, row.unit)}`,
+    againstBase(row),
+  ])
+  const [servers, events, bytes] = NAMES.map((name) => LABELS[name](rows[0]![name]))
+  const notes = [`${events} messages of ${bytes} are written to ${servers}.`, ...rows.flatMap(({ note }) => note ?? [])]
+  return `${steps}\n${table(['work', 'figure', 'compared with', 'result'], costs)}\n${notes.join('\n')}\n`
+}
+
+/** The works that are no load, with the most events of the last run that measured each. */
+function life(): string {
+  const rows = LIFE.flatMap((key) => largest((work) => work === key).filter(({ system }) => system === 'this'))
+  const lines = rows.map((row) => [
+    `\`${row.work}\``,
+    titled(row),
+    shown(row),
+    LABELS.history(row.history),
+    String(row.rounds.length),
+  ])
+  return table(['`WORK`', 'what is measured', 'median', 'history', 'rounds'], lines)
+}
+
+/** The other engines as multiples of the built-in one, from the last run that measured them. */
+function engines(): string {
+  const rows = measuredOnEngines.at(-1) ?? []
+  const names = [...new Set(rows.map(({ system }) => system))].filter((name) => name !== 'this')
+  const lines = worksIn(rows).map((work) => {
+    const [own, ...others] = rows.filter((row) => row.work === work)
+    return [titled(own!), ...others.map(({ value }) => `× ${(value.median / own!.value.median).toFixed(2)}`)]
+  })
+  return withRounds(table(['against the built-in engine', ...names], lines), rows)
 }
 
 /** The page of a quiet channel at each length of the history, from the last run that measured several. */
@@ -232,8 +284,11 @@ const sections = {
   peers: besidePeers(compared),
   failover: failover(usual.filter(isFailover)),
   jobs: besidePeers(queued.filter((rows) => rows.some(isPeer))),
-  queues: queueCosts(queued.map((rows) => rows[0]!).filter((row) => (row.base ?? doubledIn(row)) !== undefined)),
+  queues: ownCosts(queued.map((rows) => rows[0]!).filter((row) => (row.base ?? doubledIn(row)) !== undefined)),
   backlog: backlog(),
+  retention: retention(),
+  life: life(),
+  engines: engines(),
   quiet: quietPage(),
   cpu: whereCpuGoes(usual),
   ...Object.fromEntries(NAMES.map((name) => [name, growth(name)])),

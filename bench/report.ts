@@ -2,7 +2,7 @@
 import { OUTAGE_LIMIT_MS } from './failover.ts'
 import { type Sample, unitOf } from './rounds.ts'
 import { type Spread, spreadOf } from './statistics.ts'
-import type { Unit, Work } from './works.ts'
+import { forgets, type Unit, type Work } from './works.ts'
 
 /** The conditions of a measurement. */
 export type Setting = {
@@ -22,8 +22,12 @@ export type Row = Setting & {
   /** How many times better the first system is than this one, compared round by round, if that can be said. */
   ratio?: Spread
   rounds: Sample[]
-  /** What Compasso does without this work's queue, and this row's figure as a multiple of that, round by round. */
+  /** What Compasso does without this work's queue or cuts, and this row's figure as a multiple of that, round by round. */
   base?: { name: string; value: Spread; multiple: Spread }
+  /** With retention: the figure after each multiple of the limit was written, and its peak meanwhile. */
+  multiples?: { after: number; peak: number }[]
+  /** What a reader must know to understand the figure. */
+  note?: string
 }
 
 /** If other processes used more cores than this, the report mentions it. */
@@ -65,9 +69,9 @@ export function withBase(row: Row, name: string, samples: readonly Sample[]): Ro
   return { ...row, base: { name, value, multiple } }
 }
 
-/** Memory and seconds are compared by their difference, because most of them is the same in any cluster. */
-export function againstBase({ value, unit, base }: Row): string {
-  if (unit !== 'MB' && unit !== 's') return `× ${base!.multiple.median.toFixed(2)}`
+/** With queues, memory and seconds are compared by their difference, because most of them is the same in any cluster. */
+export function againstBase({ work, value, unit, base }: Row): string {
+  if (forgets(work) || (unit !== 'MB' && unit !== 's')) return `× ${base!.multiple.median.toFixed(2)}`
   const more = value.median - base!.value.median
   return `${figure(Math.abs(more), unit)} ${unit} ${more < 0 ? 'less' : 'more'}`
 }
@@ -83,9 +87,12 @@ export function describe(rows: readonly Row[]): string {
     const spread = `(${figure(value.low, unit)} to ${figure(value.high, unit)})`
     const compared = ratio && `  × ${ratio.median.toFixed(2)} (${ratio.low.toFixed(2)} to ${ratio.high.toFixed(2)})`
     const result = hasNoMedian(row) ? NO_ANSWER : `${figure(value.median, unit)} ${unit}  ${spread}${compared ?? ''}`
-    const details = [...describeQueues(row), ...describeLoad(row), ...describeFailover(row)].map(
-      (line) => `\n  ${' '.repeat(width)}  ${line}`,
-    )
+    const details = [
+      ...describeQueues(row),
+      ...describeRetention(row),
+      ...describeLoad(row),
+      ...describeFailover(row),
+    ].map((line) => `\n  ${' '.repeat(width)}  ${line}`)
     return `  ${system.padEnd(width)}  ${result}${details.join('')}`
   })
   return [rows[0]!.title, ...lines].join('\n')
@@ -103,6 +110,12 @@ function describeQueues(row: Row): string[] {
   if (base !== undefined)
     return [`against ${base.name} (${figure(base.value.median, unit)} ${unit}): ${againstBase(row)}`]
   return doubledIn(row) === undefined ? [] : [`doubled outputs: ${doubledIn(row)}`]
+}
+
+function describeRetention({ multiples, note, unit }: Row): string[] {
+  const list = (kind: 'after' | 'peak'): string => multiples!.map((one) => figure(one[kind], unit)).join(', ')
+  const lines = multiples === undefined ? [] : [`after each multiple: ${list('after')}`, `peaks: ${list('peak')}`]
+  return note === undefined ? lines : [...lines, note]
 }
 
 function describeFailover({ rounds, unit }: Row): string[] {

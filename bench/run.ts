@@ -7,10 +7,11 @@ import { startPeers } from './peers/peers.ts'
 import { hasQueues, type Measured, measureBacklogWorks, measureQueueLoad } from './queues/run.ts'
 import { plantQuiet } from './quiet-page.ts'
 import { describeSample, type Row, rowsOf, type Setting } from './report.ts'
+import { measureRetention } from './retention/run.ts'
 import { buildRevision, root } from './revision.ts'
 import { measureWork, unitOf } from './rounds.ts'
 import type { System } from './system.ts'
-import { BACKLOG_WORKS, ownBytesOf, usesQueues, WORKS } from './works.ts'
+import { BACKLOG_WORKS, forgets, ownBytesOf, usesQueues, WORKS } from './works.ts'
 
 export type Listener = {
   /** Takes messages about progress. */
@@ -48,7 +49,7 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
       say(`could not be measured: ${outcome.failed.at(-1)}`)
     }
   }
-  const plainWorks = options.works.filter((key) => !usesQueues(key))
+  const plainWorks = options.works.filter((key) => !usesQueues(key) && !forgets(key))
   const measureAll = async (setting: Setting, clusters: readonly Cluster[]): Promise<void> => {
     for (const key of plainWorks) {
       // A work with its own length is measured only once.
@@ -70,8 +71,7 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
   }
 
   const queueWorks = options.works.filter(usesQueues)
-  if (queueWorks.length === 0) return outcome
-  for (const version of versions.filter((one) => !hasQueues(one)))
+  for (const version of versions.filter((one) => queueWorks.length > 0 && !hasQueues(one)))
     say(`${version.name} has no queues, so it is left out of ${queueWorks.join(', ')}`)
   const bench = { versions: versions.filter(hasQueues), peers, options, say }
   const rowsIn = ({ rows, filesAreEqual }: Measured): Row[] => {
@@ -83,6 +83,7 @@ export async function run(options: Options, { say, found }: Listener): Promise<O
       await attempt(key, () => measureQueueLoad(key, setting, bench).then(rowsIn))
     if (queueWorks.some((key) => BACKLOG_WORKS.includes(key)))
       await attempt('backlog', () => measureBacklogWorks(setting, bench).then(rowsIn))
+    if (options.works.some(forgets)) await attempt('retention', () => measureRetention(setting, bench).then(rowsIn))
   }
   return outcome
 }

@@ -47,7 +47,16 @@ export type BacklogWork = {
   queues: true
 }
 
-export type Work = LoadWork | LifeWork | FailoverWork | BacklogWork
+/** A figure of a cluster that gets `--history` million events and keeps a tenth. @param base what it is compared with */
+export type RetentionWork = {
+  title: string
+  unit: Unit
+  figure: 'disk' | 'memory' | 'publish' | 'start' | 'rebase'
+  base: string
+  forgets: true
+}
+
+export type Work = LoadWork | LifeWork | FailoverWork | BacklogWork | RetentionWork
 
 const failover = (what: string, signal: Fault['signal'], withRef: boolean): FailoverWork => ({
   title: `${what}, until a write is confirmed`,
@@ -69,6 +78,14 @@ const backlog = (figure: BacklogWork['figure'], what: string, unit: Unit, base =
   figure,
   base,
   queues: true,
+})
+
+const retention = (figure: RetentionWork['figure'], what: string, unit: Unit, base: string): RetentionWork => ({
+  title: `retention: ${what}`,
+  unit,
+  figure,
+  base,
+  forgets: true,
 })
 
 export const WORKS: Readonly<Record<string, Work>> = {
@@ -145,6 +162,11 @@ export const WORKS: Readonly<Record<string, Work>> = {
   'backlog-start': backlog('start', 'start of the cluster', 's'),
   'backlog-recover': backlog('recover', 'kill -9 of a server, until it is a member again', 's'),
   'backlog-drain': backlog('drain', 'jobs taken and finished', 'per second', 'a short queue'),
+  'retention-disk': retention('disk', 'largest directory in multiples 7 to 10', 'MB', 'multiples 3 to 6'),
+  'retention-memory': retention('memory', 'most memory in multiples 7 to 10', 'MB', 'multiples 3 to 6'),
+  'retention-publish': retention('publish', 'durable publish during a cut', 'per second', 'between cuts'),
+  'retention-start': retention('start', 'start of the cluster', 's', 'a tenth of the events'),
+  'retention-rebase': retention('rebase', 'a server without its data, until it has all', 's', 'a tenth of the events'),
 }
 
 /** The length of the work's messages, if it has its own. */
@@ -154,6 +176,11 @@ export const ownBytesOf = (key: string): number | undefined => (WORKS[key] as Pa
 export const FAILOVER_WORKS = Object.keys(WORKS).filter((key) => 'fault' in WORKS[key]!)
 
 /** The works that `--work backlog` stands for. */
-export const BACKLOG_WORKS = Object.keys(WORKS).filter((key) => 'figure' in WORKS[key]!)
+export const BACKLOG_WORKS = Object.keys(WORKS).filter((key) => key.startsWith('backlog-'))
+
+export const forgets = (key: string): boolean => 'forgets' in WORKS[key]!
+
+/** The works that `--work retention` stands for. */
+export const RETENTION_WORKS = Object.keys(WORKS).filter(forgets)
 
 export const usesQueues = (key: string): boolean => 'queues' in WORKS[key]!

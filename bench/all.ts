@@ -1,0 +1,81 @@
+/**
+ * `npm run bench:all [-- FOLDER]` measures everything that docs/performance.md shows, and writes its tables and charts.
+ * The results stay in the folder. A part that has its result there already is not measured again.
+ */
+import { spawn } from 'node:child_process'
+import { existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+
+type Part = [result: string, program: string, args: string]
+
+const bench = (name: string, args: string): Part => [`${name}.json`, 'main.js', `${args} --json`]
+const SHORT = '--seconds 1 --warm-up 2'
+const BESIDE_PEERS = [
+  'publish,publish-1,publish-200,sum,sum-alone,sum-1,clients-200,fanout-3,relay-3,publish-16k,publish-64k',
+  'jobs,jobs-1,publish-queue,pipeline',
+].join(',')
+
+/** The parts of a step run at the same time, because they spend most of it waiting. */
+const STEPS: readonly Part[][] = [
+  [bench('peers', `--peers --work ${BESIDE_PEERS} --rounds 3 ${SHORT}`)],
+  [bench('retention', '--work retention --history 10 --rounds 2')],
+  [bench('failover', '--peers --work failover --rounds 2'), bench('idle', '--work idle --rounds 1')],
+  [
+    bench(
+      'history',
+      `--history 0,1 --work publish,users-1,quiet-page,memory,recover,catch-up,start --rounds 1 ${SHORT}`,
+    ),
+  ],
+  [bench('backlog', `--work backlog --history 1 --rounds 2 ${SHORT}`)],
+  [bench('servers', `--servers 1,3,5 --work publish,publish-1,sum --rounds 1 ${SHORT}`)],
+  [bench('bytes', `--bytes 100,1024,16384,65536 --work publish,publish-1 --rounds 1 ${SHORT}`)],
+  [bench('engines', `--engines --work publish,publish-1 --rounds 2 ${SHORT}`)],
+  [bench('views', '--work views --rounds 1 --seconds 10')],
+  [['state.txt', 'state.js', '']],
+  [['console-speed.txt', 'console.js', 'speed 1']],
+  [['console-load.txt', 'console.js', 'load 3']],
+]
+
+const [given, ...more] = process.argv.slice(2)
+if (more.length > 0 || given?.startsWith('-')) {
+  console.error('usage: npm run bench:all [-- FOLDER]     (the folder keeps the results)')
+  process.exit(1)
+}
+const folder = given ?? mkdtempSync(join(tmpdir(), 'compasso-results-'))
+mkdirSync(folder, { recursive: true })
+const begun = performance.now()
+const say = (line: string): void =>
+  console.error(`bench: after ${((performance.now() - begun) / 60_000).toFixed(1)} minutes, ${line}`)
+
+async function runProgram(program: string, args: readonly string[]): Promise<{ output: string; isOk: boolean }> {
+  const path = join(import.meta.dirname, program)
+  const child = spawn(process.execPath, [path, ...args], { stdio: ['ignore', 'pipe', 'inherit'] })
+  const ended = new Promise<number | null>((resolve) => child.once('exit', resolve))
+  return { output: await text(child.stdout), isOk: (await ended) === 0 }
+}
+
+const failed: string[] = []
+
+/** A run in which one work has failed still has the results of the others. */
+async function measure([result, program, args]: Part): Promise<void> {
+  if (existsSync(join(folder, result))) return
+  say(`measuring ${result}`)
+  const { output, isOk } = await runProgram(program, args.split(' ').filter(Boolean))
+  if (output !== '') writeFileSync(join(folder, result), output)
+  if (!isOk) failed.push(result)
+}
+
+for (const parts of STEPS) await Promise.all(parts.map(measure))
+const results = STEPS.flat().map(([result]) => join(folder, result))
+const page = await runProgram(
+  'page.js',
+  results.filter((path) => path.endsWith('.json') && existsSync(path)),
+)
+if (!page.isOk) failed.push('the page')
+say(`the results are in ${folder}`)
+if (failed.length > 0) {
+  console.error(`bench: these have failed: ${failed.join(', ')}; delete their files, and give the folder again`)
+  process.exitCode = 1
+}
