@@ -4,13 +4,16 @@
  */
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { areEqual, type PublicFiles } from '../test/support/files.ts'
+import { areEqual, linesOf, type PublicFiles } from '../test/support/files.ts'
 import { type Hostile, startHostile } from '../test/support/hostile/hostile.ts'
 import { type Load, startLoad } from '../test/support/load.ts'
 import { atFullSpeed } from '../test/support/pace.ts'
 import { waitFor } from '../test/support/wait.ts'
 import { createChance } from './chance.ts'
 import type { Fault } from './fault.ts'
+import { directoriesIn, search, wholeFilesOf } from './forgetting/directories.ts'
+import { type Forgetting, startForgetting } from './forgetting/forgetting.ts'
+import { judgeHeard, judgeKept, MARKER } from './forgetting/ledger.ts'
 import { judgeOutputs } from './pipeline/outputs.ts'
 import { type Pipeline, startPipeline } from './pipeline/pipeline.ts'
 import { startSecondBroker } from './pipeline/second-broker.ts'
@@ -50,23 +53,31 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
     const pipeline = await startPipeline({ brokers, jobs, chance: createChance(seed + 1), log })
     const pauseMs = jobs === null ? 20 : 500
     const load = await startLoad({ broker: hostile.brokerUrl, library: 4, plain: 4, seed, pauseMs })
+    const forgetting = await startForgetting(hostile, createChance(seed + 2), log)
     const signal = AbortSignal.any([options.signal, pipeline.over])
     const until = Date.now() + minutes * 60_000
     const storm = await atFullSpeed(runStorm({ hostile, faults, chance: createChance(seed), until, signal, log }))
     pipeline.calm()
-    const failures = [...storm.failures, ...(await settle(hostile, load, pipeline, log))]
-    failures.push(...pipeline.failures, ...(second?.failures ?? []))
-    const files = hostile.cluster.publicFiles()
+    forgetting.calm()
+    const settled = await settle(hostile, { load, pipeline, forgetting }, log)
+    const failures = [...storm.failures, ...settled.failures, ...pipeline.failures, ...(second?.failures ?? [])]
+    const files = wholeFilesOf(settled.directories)
+    failures.push(...forgetting.failures, ...judgeHeard(forgetting.ledger))
+    for (const server of Object.keys(files)) {
+      const wrong = judgeKept(forgetting.ledger, linesOf(files, server, 'publications.jsonl'))
+      failures.push(...wrong.slice(0, SHOWN).map((what) => `${server}, ${what}`))
+    }
+    failures.push(...search(hostile.cluster.dataDir, [MARKER]))
     const operations = load.operations()
-    const verdict = judge(operations, files, !hostile.cluster.config.logAddress)
+    const verdict = judge(operations, files, !hostile.cluster.config.logAddress, lastCutIn(files))
     const outputs = judgeOutputs(pipeline.sent(), files)
     failures.push(...outputs.wrong)
     const diverged = hostile.cluster.records().filter(({ msg }) => /DIVERGED|crashed/.test(String(msg)))
     failures.push(...diverged.map(({ process, msg }) => `${process}: ${msg}`))
     clean = isClean(verdict) && failures.length === 0 && load.violations.length === 0
-    console.log(`\n${pipeline.describe(outputs)}`)
+    console.log(`\n${pipeline.describe(outputs)}\n${forgetting.describe()}`)
     report({ load, storm, verdict, failures, lines: countLines(files) })
-    if (!clean) keep(hostile, { operations, verdict, violations: load.violations, failures })
+    if (!clean) keep(hostile, { operations, verdict, violations: load.violations, failures, ledger: forgetting.ledger })
   } finally {
     await second?.stop()
     await hostile.stop({ keepData: !clean })
@@ -75,13 +86,14 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
   return clean
 }
 
-/** After all faults have ended, the cluster must become whole, answer every client, and have equal files. @returns the failures */
+type Clients = { load: Load; pipeline: Pipeline; forgetting: Forgetting }
+
+/** After all faults have ended, the cluster must become whole, answer every client, and have equal directories. */
 async function settle(
   { cluster, whole }: Hostile,
-  load: Load,
-  pipeline: Pipeline,
+  { load, pipeline, forgetting }: Clients,
   log: (line: string) => void,
-): Promise<string[]> {
+): Promise<{ failures: string[]; directories: PublicFiles }> {
   const failures: string[] = []
   const must = async (what: string, work: () => Promise<unknown>): Promise<void> => {
     const from = Date.now()
@@ -96,11 +108,19 @@ async function settle(
   await must('every client is answered OK again', () => load.more(5))
   await must('all clients have stopped', load.stop)
   await must('every job has passed the pipeline', pipeline.finish)
-  await must('the files are equal', () =>
-    waitFor(() => areEqual(cluster.publicFiles()), 'equal files', SETTLE_LIMIT_MS),
-  )
-  return failures
+  await must('every erasure is complete, and the subscribers have caught up', forgetting.finish)
+  let directories: PublicFiles = {}
+  const areSame = (): boolean => {
+    directories = directoriesIn(cluster.dataDir) ?? {}
+    return areEqual(directories)
+  }
+  await must('the files are equal', () => waitFor(areSame, 'equal files and archives', SETTLE_LIMIT_MS))
+  return { failures, directories }
 }
+
+/** The position of the last cut, by the first server's `cuts.jsonl`. */
+const lastCutIn = (files: PublicFiles): number =>
+  (linesOf(files, Object.keys(files)[0]!, 'cuts.jsonl').findLast(({ op }) => op === 'cut')?.n as number) ?? 0
 
 type Outcome = { load: Load; storm: Storm; verdict: Verdict; failures: string[]; lines: number }
 

@@ -71,12 +71,14 @@ const damaged: Fault = {
   async strike(hostile, target, chance) {
     await hostile.takeDown(target)
     const directory = join(hostile.cluster.dataDir, target)
-    const done = damage(directory, chance.pick(TARGETS), chance.pick(WAYS), chance.next)
+    const archive = existsSync(join(directory, 'archive')) ? readdirSync(join(directory, 'archive')).sort() : []
+    const archived = archive.length === 0 ? [] : [`archive/${chance.pick(archive)}` as const]
+    const done = damage(directory, chance.pick([...TARGETS, ...archived]), chance.pick(WAYS), chance.next)
     hostile.bringUp(target)
     await hostile.whole()
     // The damaged files that the server moved aside would fill the small disk after a while.
     for (const name of readdirSync(join(directory, 'private'))) {
-      if (name.startsWith('damaged-')) rmSync(join(directory, 'private', name), { recursive: true })
+      if (name.startsWith('damaged-')) rmSync(join(directory, 'private', name), { recursive: true, force: true })
     }
     return { what: `${target}, ${done ?? 'nothing there'}`, fired: done !== null }
   },

@@ -108,21 +108,25 @@ export function assertHistory(operations: readonly Operation[], senders: Senders
  * - each id takes effect at most once (docs/replication.md, R10): an event is a duplicate exactly if an event with its id
  *   came before, a refusal exactly if an event or a refusal did. In a log, the first line of an id decides (L3), so every
  *   later one is a duplicate.
+ * @param base the position of a cut. Lines up to it may be missing.
  */
-export function assertOrder(files: PublicFiles, server: string, isByClock = true): void {
-  const seqs = new Map<string, number>()
+export function assertOrder(files: PublicFiles, server: string, isByClock = true, base = 0): void {
+  const newest = new Map<string, Line>()
   const lines = orderedLines(files, server)
   const [events, refusals] = [new Set<string>(), new Set<string>()]
   for (const [index, line] of lines.entries()) {
     const place = `${server}, position ${line.n}`
-    assert.equal(line.n, index + 1, `${place}: positions have a gap or repeat`)
-    assert.equal(line.seq, (seqs.get(line.origin) ?? 0) + 1, `${place}: seq of ${line.origin} has a gap or repeats`)
-    seqs.set(line.origin, line.seq)
+    const last = lines[index - 1]?.n ?? 0
+    assert.ok(line.n > last && line.n <= Math.max(last, base) + 1, `${place}: positions have a gap or repeat`)
+    const { n, seq } = newest.get(line.origin) ?? { n: 0, seq: 0 }
+    const follows = n < base ? line.seq > seq : line.seq === seq + 1
+    assert.ok(follows, `${place}: seq of ${line.origin} has a gap or repeats`)
+    newest.set(line.origin, line)
     assert.ok(!isByClock || index === 0 || precedes(lines[index - 1]!, line), `${place}: not in total order`)
     const isRepeat = line.skipped === 'duplicate'
     const isRefusal = line.log === 'refusals'
     const cameBefore = events.has(line.id) || ((isRefusal || !isByClock) && refusals.has(line.id))
-    if (cameBefore !== isRepeat) {
+    if (cameBefore !== isRepeat && !(isRepeat && base > 0)) {
       const all = JSON.stringify(lines.filter(({ id }) => id === line.id))
       assert.fail(`${place}: id ${line.id} ${isRepeat ? 'is new' : 'came before'}; its lines are ${all}`)
     }

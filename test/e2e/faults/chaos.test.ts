@@ -30,6 +30,7 @@ test('a short chaos run with several kinds of faults passes', async (t) => {
   assert.ok(Number(ok) > 100, text)
   assert.match(text, /^lost 0, doubled 0, phantom 0, out of order 0, wrong reads 0$/m)
   assert.match(text, /^pipeline: [1-9]\d+ jobs; without an output 0, with several 0, made up 0$/m)
+  assert.match(text, /^cuts [1-9]\d*, rebases \d+, rules [1-9]\d*, erasures ([1-9]\d*) \(\1 complete\)$/m)
   assert.match(text, /^files equal: yes\nverdict: clean$/m)
   t.diagnostic(`${ok} OK; ${injected}`)
 })

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 export const TARGETS = ['journal', 'public', 'server.json'] as const
 /** The kinds of damage. */
 export const WAYS = ['flipped bit', 'zeroed sector', 'cut off', 'missing'] as const
-export type Target = (typeof TARGETS)[number] | 'ref_servers.json'
+export type Target = (typeof TARGETS)[number] | 'ref_servers.json' | `archive/${string}`
 export type Way = (typeof WAYS)[number]
 
 const SECTOR = 512

@@ -34,7 +34,7 @@ export type Disks = {
 
 /** Enough room for the journals of a server. The image file takes only the space that is written. */
 const DISK_BYTES = 320 << 20
-const FILLER = 'filler'
+export const FILLER = 'filler'
 /** Space that the file system needs itself, which `fallocate` cannot use. */
 const PIECE_BYTES = 64 << 10
 /** EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. Node has no ioctl; Perl is on every Debian. */

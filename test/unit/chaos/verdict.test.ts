@@ -73,3 +73,12 @@ for (const [what, files, findings] of WRONG)
     assert.deepEqual(counts(verdict), { ...NONE, ...findings })
     assert.equal(isClean(verdict), false)
   })
+
+test('a cut excuses gaps up to its position, but no later gap and no missing operation', () => {
+  const at = (...positions: number[]): PublicFiles =>
+    filesOf(positions.map((n, index) => ({ message: OPERATIONS[index]!.text, n, seq: n })))
+  assert.deepEqual(counts(judge(OPERATIONS, at(2, 6, 7), true, 5)), NONE)
+  assert.deepEqual(counts(judge(OPERATIONS, at(2, 6, 8), true, 5)), { ...NONE, disorder: 2 })
+  assert.deepEqual(counts(judge(OPERATIONS, at(2, 7, 8), true, 5)), { ...NONE, disorder: 2 })
+  assert.deepEqual(counts(judge(OPERATIONS, at(2, 6), true, 5)), { ...NONE, lost: 2 })
+})
