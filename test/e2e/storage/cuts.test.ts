@@ -33,6 +33,7 @@ const textsOf = (channel: string): unknown[] =>
   storedLines(cluster, 'server-1', 'publications')
     .filter((line) => line.channel === channel)
     .map(({ message }) => message)
+const metrics = async (): Promise<string> => (await fetch(`http://127.0.0.1:${cluster.config.httpPort}/metrics`)).text()
 const sizeOf = ({ files }: StorageReport): number => files.find(({ file }) => file === 'publications')!.bytes
 
 async function succeed(service: string, data: Data): Promise<Data> {
@@ -87,7 +88,11 @@ after(async () => {
 
 test('previews and wrong requests change nothing', async () => {
   const to = await first()
-  const report = await patiently(() => askStorage(to, 'storage', { fresh: true }))
+  // A server that hears no quorum for a moment reports what it has.
+  const report = await waitFor(async () => {
+    const found = await patiently(() => askStorage(to, 'storage', { fresh: true }))
+    return found.channels.length === 2 && found
+  }, 'a report with both channels')
   assert.deepEqual(
     report.channels.map(({ channel, lines }) => [channel, lines]),
     [
@@ -132,7 +137,7 @@ test('previews and wrong requests change nothing', async () => {
   const credentials = new ClusterKey(Buffer.alloc(32, 'another cluster')).credentials
   await assert.rejects(ask({ ...to, credentials, limitMs: 500 }, 'erase', erase))
 
-  assert.equal((await patiently(() => askStorage(to, 'storage', { fresh: true }))).position, report.position)
+  assert.deepEqual(storedLines(cluster, 'server-1', 'cuts'), [])
   for (const server of SERVERS) assert.ok(!existsSync(join(cluster.dataDir, server, 'archive')))
 })
 
@@ -144,8 +149,10 @@ test('a rule by size leaves the newest lines, and the same bytes on all servers'
   assert.deepEqual(left, all.slice(-left.length))
   assert.deepEqual(textsOf(CAFE), diary)
   assert.deepEqual((await ask(await first(), 'status')).base, report.base)
-  const metrics = await (await fetch(`http://127.0.0.1:${cluster.config.httpPort}/metrics`)).text()
-  assert.match(metrics, new RegExp(`^compasso_stored_bytes\\{.*file="publications".*\\} ${sizeOf(report)}$`, 'm'))
+  assert.match(
+    await metrics(),
+    new RegExp(`^compasso_stored_bytes\\{.*file="publications".*\\} ${sizeOf(report)}$`, 'm'),
+  )
 })
 
 test('a server that was down, and one with an empty disk, go on from the base of the others', async () => {
