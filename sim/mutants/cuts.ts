@@ -56,6 +56,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     find: 'time < now && ',
     replace: 'false && ',
     profile: 'calm, cuts',
-    seeds: 60,
+    seeds: 300,
+    caughtBy: 64,
   },
 ]
