@@ -41,8 +41,18 @@ export type Disk = {
 
 export function createDisk(): Disk {
   const disk: Disk = {
-    ...{ segments: new Map(), current: 0, files: new Map(), saved: null, snapshot: null },
-    ...{ archive: new Map(), staging: null, open: new Map(), free: [], aside: [], isUnclean: false, cleanAt: 0 },
+    segments: new Map(),
+    current: 0,
+    files: new Map(),
+    saved: null,
+    snapshot: null,
+    archive: new Map(),
+    staging: null,
+    open: new Map(),
+    free: [],
+    aside: [],
+    isUnclean: false,
+    cleanAt: 0,
   }
   rotate(disk, [])
   return disk
