@@ -2,11 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
-import { askRefStatus } from '../../../src/platform/net/ask.ts'
 import { askStorage } from '../../../src/platform/net/ask-storage.ts'
 import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
 import { startCluster } from '../../support/cluster.ts'
+import { patiently, peerOf } from '../../support/storage.ts'
 
 const CHANNEL = '<img src=x> #1/ç'
 const ERASED = 'what-maria-said'
@@ -31,12 +30,10 @@ test('Storage shows rules, bases and erasures, but no subject', { skip: hasNoBro
       for (let count = 0; count < 4; count++)
         await client.call('publish', { user: 'ana', channel, message: 'x'.repeat(60_000) })
     }
-    const { credentials } = readClusterKey(cluster.config.keysDir)
-    const { servers } = await askRefStatus({ url: cluster.config.refUrl, port: 'ref', credentials })
-    const peer = { url: servers[0]!.endpoint!.peer, port: 'peers', credentials } as const
-    await askStorage(peer, 'storage', { fresh: true })
-    await askStorage(peer, 'keep', { channel: CHANNEL, ms: 7 * 86_400_000, bytes: 128 << 10 })
-    const { erasure } = await askStorage(peer, 'erase', { kind: 'channel', channel: ERASED })
+    const peer = await peerOf(cluster, 'server-1')
+    await patiently(() => askStorage(peer, 'storage', { fresh: true }))
+    await patiently(() => askStorage(peer, 'keep', { channel: CHANNEL, ms: 7 * 86_400_000, bytes: 128 << 10 }))
+    const { erasure } = await patiently(() => askStorage(peer, 'erase', { kind: 'channel', channel: ERASED }))
     await shows('.storage-erasures tr', `${erasure}: a channel`)
     assert.ok(!(await (await fetch(`${consoleUrl(cluster)}/storage`)).text()).includes(ERASED))
 

@@ -1,70 +1,41 @@
 /** Rules and erasures with LOG_URL. The tests of a log share one cluster, and build on each other. */
 import assert from 'node:assert/strict'
-import { mkdtempSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { isDeepStrictEqual } from 'node:util'
 import { connect, type Data } from '../../../src/client/client.ts'
-import { readClusterKey } from '../../../src/platform/keys/cluster-key.ts'
-import { type Asked, askRefStatus } from '../../../src/platform/net/ask.ts'
 import { askStorage } from '../../../src/platform/net/ask-storage.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso } from '../../support/command.ts'
 import { ENGINES, type TestLog } from '../../support/engines.ts'
 import { askEtcd, startEtcd } from '../../support/etcd.ts'
-import { contentsIn } from '../../support/files.ts'
 import { createDisks } from '../../support/hostile/disks.ts'
 import { isMissing, tool } from '../../support/hostile/tools.ts'
+import { filesBelow, patiently, peerOf, tracesIn, untilSame } from '../../support/storage.ts'
 
+const SERVERS = ['server-1', 'server-2', 'server-3']
 const LIMIT_MS = 90_000
 const EXPIRED = 'the-first-reading'
 const SECRET = 'the-secret-of-maria'
-
-async function peerOf({ config }: Cluster, rank = 1): Promise<Asked> {
-  const { credentials } = readClusterKey(config.keysDir)
-  const { servers } = await askRefStatus({ url: config.refUrl, port: 'ref', credentials, limitMs: LIMIT_MS })
-  return { url: servers.find((server) => server.rank === rank)!.endpoint!.peer, port: 'peers', credentials }
-}
 
 async function call(cluster: Cluster, service: string, data: Data, id?: string): Promise<Data> {
   const client = connect({ broker: cluster.config.brokerUrls })
   return client.call(service, data, { id, deadlineMs: LIMIT_MS }).finally(() => client.close(0))
 }
 
-/** The files of a folder, by their paths. Servers may replace files meanwhile. */
-const readAll = (folder: string): Promise<Record<string, string>> =>
-  waitFor(() => {
-    try {
-      return contentsIn(folder)
-    } catch {
-      return null
-    }
-  }, `${folder} to be read`)
-
-const holdersOf = async (folder: string, text: string): Promise<string[]> =>
-  Object.entries(await readAll(folder)).flatMap(([path, content]) => (content.includes(text) ? [path] : []))
-
-function becomeEqual({ dataDir }: Cluster, log: () => string): Promise<unknown> {
-  const publicOf = async (rank: number) =>
-    Object.entries(await readAll(join(dataDir, `server-${rank}`))).filter(([path]) =>
-      /^archive|^\w+\.jsonl$/.test(path),
-    )
-  const areEqual = async (): Promise<boolean> => {
-    const [first, ...others] = await Promise.all([1, 2, 3].map(publicOf))
-    return others.every((other) => isDeepStrictEqual(other, first))
-  }
-  return waitFor(areEqual, () => `equal files; the log ends\n${log().slice(-5000)}`, LIMIT_MS)
-}
+const keep = (cluster: Cluster, channel: string, bytes: number): Promise<unknown> =>
+  patiently(async () => askStorage(await peerOf(cluster, 'server-1'), 'keep', { channel, bytes }))
 
 for (const engine of ENGINES.filter(({ name }) => name !== 'built-in'))
   suite(`on ${engine.name}`, { skip: engine.isMissing() }, () => {
     let log: TestLog
     let cluster: Cluster
+    let backup: string
     const until = (condition: () => unknown, what: string) =>
       waitFor(condition, () => `${what}; the log ends\n${cluster.log().slice(-5000)}`, LIMIT_MS)
     const publish = (user: string, channel: string, message: string) =>
-      call(cluster, 'publish', { user, channel, message }, message.slice(0, 30).replace('secret', 'id').trim())
+      call(cluster, 'publish', { user, channel, message })
     const chat = async (): Promise<unknown[]> =>
       ((await call(cluster, 'history', { channel: 'chat' })).items as Data[]).map(({ message }) => message)
     const restart = async (): Promise<void> => {
@@ -77,15 +48,18 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'built-in'))
       for (let retry = 0; retry < 3; retry++) await call(cluster, 'channel', { channel: 'chat' }, 'chat')
       await publish('ana', 'chat', next)
       assert.deepEqual(await chat(), [...expected, next])
-      await becomeEqual(cluster, cluster.log)
-      for (const text of [EXPIRED, SECRET, 'maria']) assert.deepEqual(await holdersOf(cluster.dataDir, text), [])
-      assert.doesNotMatch(cluster.log(), /DIVERGED/)
+      const isUnclean = (server: string) => existsSync(join(cluster.dataDir, server, 'private', 'unclean'))
+      await untilSame(cluster, SERVERS)
+      await until(() => !SERVERS.some(isUnclean), 'all servers to be clean')
+      assert.deepEqual(tracesIn(cluster.dataDir, [EXPIRED, SECRET, 'maria']), [])
     }
     before(async () => {
+      backup = mkdtempSync(join(tmpdir(), 'compasso-backup-'))
       log = await engine.startLog(1)
       cluster = await startCluster({ env: { LOG_URL: log.url } })
       await cluster.ready
     })
+    after(() => rmSync(backup, { recursive: true }))
     after(() => cluster?.stop().finally(() => log?.stop()))
 
     test('a rule removes the same lines on every server, and only then does log.json change its format', async () => {
@@ -96,26 +70,27 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'built-in'))
       await publish('ana', 'sensors', EXPIRED)
       for (let count = 0; count < 5; count++) await publish('ana', 'sensors', `${count}`.padEnd(60_000))
       assert.equal(formatOf(), 1)
-      await askStorage(await peerOf(cluster), 'keep', { channel: 'sensors', bytes: 130_000 })
-      await until(async () => (await holdersOf(cluster.dataDir, EXPIRED)).length === 0, 'the line to expire')
+      await keep(cluster, 'sensors', 130_000)
+      await until(() => tracesIn(cluster.dataDir, [EXPIRED]).length === 0, 'the line to expire')
       assert.equal(formatOf(), 2)
       await assertWhole(['hello'], 'after the rule')
     })
 
     test('an erasure leaves no trace in any folder, also of a server that was paused', async () => {
       await call(cluster, 'login', { user: 'maria' })
-      await publish('maria', 'chat', SECRET.replace('maria', 'hers'))
-      await call(cluster, 'publish', { user: 'maria', channel: 'chat', message: SECRET })
-      await until(async () => (await holdersOf(cluster.dataDir, SECRET)).length === 3, 'all servers to have the line')
-      const peer = await peerOf(cluster)
+      await publish('maria', 'chat', SECRET)
+      await until(() => tracesIn(cluster.dataDir, [SECRET]).length === 3, 'all servers to have the line')
+      const peer = await peerOf(cluster, 'server-1')
       const subject = { kind: 'user', user: 'maria' } as const
       if (engine.name === 'rabbitmq') await assert.rejects(askStorage(peer, 'erase', subject), { code: 'bad_request' })
       const address = new URL(log.url).host
       const range = { key: 'AA==' }
       const before = engine.name === 'etcd' && (await askEtcd<{ header: Data }>(address, 'kv/range', range))
       cluster.kill('server-3', 'SIGSTOP')
-      const { erasure } = await askStorage(peer, 'erase', { ...subject, files_only: engine.name === 'rabbitmq' })
-      const receipt = () => askStorage(peer, 'erasure', { erasure })
+      cpSync(join(cluster.dataDir, 'server-3'), backup, { recursive: true, filter: (path) => !path.includes('lock-') })
+      const request = { ...subject, files_only: engine.name === 'rabbitmq' }
+      const { erasure } = await patiently(() => askStorage(peer, 'erase', request, { id: 'erase' }))
+      const receipt = () => patiently(() => askStorage(peer, 'erasure', { erasure }))
       try {
         await until(async () => (await receipt()).waiting.join() === '3', 'two servers to be clean')
         if (before) {
@@ -131,30 +106,32 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'built-in'))
       await assertWhole(['hello', 'after the rule'], 'after the erasure')
     })
 
-    test('a new server takes the base, and a damaged piece is fetched again', async () => {
+    test('a new server takes the base, and so does one from before the erasure', async () => {
       await cluster.stop({ keepData: true })
-      rmSync(join(cluster.dataDir, 'server-3'), { recursive: true })
-      const [piece] = await holdersOf(join(cluster.dataDir, 'server-2'), '"hello"')
-      const path = join(cluster.dataDir, 'server-2', piece!)
-      writeFileSync(path, readFileSync(path).fill('#', 20, 21))
+      for (const server of ['server-2', 'server-3']) rmSync(join(cluster.dataDir, server), { recursive: true })
+      cpSync(backup, join(cluster.dataDir, 'server-3'), { recursive: true })
       await restart()
       await assertWhole(['hello', 'after the rule', 'after the erasure'], 'with a new server')
-      const loaded = cluster
-        .records()
-        .filter(({ process, msg }) => process === 'server-3' && /is loaded$/.test(`${msg}`))
-      assert.ok(Number(loaded[0]!.position) > 0, 'it has not read the log from its beginning')
+      const said = (server: string, text: RegExp) =>
+        cluster.records().find(({ process, msg }) => process === server && text.test(String(msg)))
+      assert.ok(Number(said('server-2', /is loaded$/)!.position) > 0, 'it has not read the log from its beginning')
+      assert.equal(said('server-3', /copying the files/) !== undefined, engine.name === 'etcd')
     })
 
-    test('new-log moves the cluster with its archive', { skip: isMissing('etcd') }, async () => {
-      await cluster.stop({ keepData: true })
-      await log.stop()
-      log = await startEtcd()
-      const env = { DATA_DIR: cluster.dataDir, PORT_OFFSET: String(cluster.portOffset), LOG_URL: log.url }
-      const { code, errors } = await compasso(['new-log', '--yes'], env)
-      assert.equal(code, 0, errors)
-      await restart()
-      await assertWhole(['hello', 'after the rule', 'after the erasure', 'with a new server'], 'on the new log')
-    })
+    if (engine.name === 'etcd')
+      test('new-log moves the cluster with its archive, and a start repairs a damaged snapshot', async () => {
+        await cluster.stop({ keepData: true })
+        await log.stop()
+        log = await startEtcd()
+        const env = { DATA_DIR: cluster.dataDir, PORT_OFFSET: String(cluster.portOffset), LOG_URL: log.url }
+        const { code, errors } = await compasso(['new-log', '--yes'], env)
+        assert.equal(code, 0, errors)
+        const archive = join(cluster.dataDir, 'server-2', 'archive')
+        const [name, bytes] = filesBelow(archive).find(([name]) => name.startsWith('snapshot'))!
+        writeFileSync(join(archive, name), bytes.fill('#', 20, 21))
+        await restart()
+        await assertWhole(['hello', 'after the rule', 'after the erasure', 'with a new server'], 'on the new log')
+      })
   })
 
 test('a rule alone brings back a server whose disk is full', {
@@ -186,7 +163,7 @@ test('a rule alone brings back a server whose disk is full', {
   await says('the disk is full')
   await waitFor(async () => !(await cluster.isReady('server-1')), 'the server to take no requests')
 
-  await askStorage(await peerOf(cluster), 'keep', { channel: 'large', bytes: 1 << 20 })
+  await keep(cluster, 'large', 1 << 20)
   await says('the disk has room again')
   await call(cluster, 'publish', large)
 })

@@ -1,11 +1,13 @@
 /** Moves stored data directories, with a first entry that no log has seen. */
-import { readdirSync, rmSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { firstCheckpoint } from '../../../src/core/log-engine/follower.ts'
 import { makeRecord } from '../../../src/core/log-engine/record.ts'
 import { applyPlan } from '../../../src/new-log/apply.ts'
 import { decidePlan } from '../../../src/new-log/decide.ts'
 import { loadPlan, type Plan } from '../../../src/new-log/plan.ts'
 import type { Application } from '../../../src/protocol/service.ts'
+import { readSaved, showSaved } from '../../../src/server/log-engine/directory.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { ETCD_FOLDER, type Known, unpackData } from '../../support/old-data.ts'
 import { copyOf, newDirectory } from '../platform/store-harness.ts'
@@ -26,6 +28,18 @@ export function unpack(name: string): { dataDir: string; known: Known; path(file
   const { folder, known } = unpacked.get(name)!
   const dataDir = copyOf(folder)
   return { dataDir, known, path: (file) => join(dataDir, file) }
+}
+
+/** A cluster with a base. Its third server has none, and only a publication at this position, which the others lack. */
+export function unpackWithoutBase(n = 2): ReturnType<typeof unpack> {
+  const data = unpack('base-1-etcd')
+  const path = (file: string): string => data.path(`server-3/${file}`)
+  const { cluster } = readSaved(readFileSync(path('private/log.json'), 'utf8')).checkpoint
+  const [line] = readFileSync(path('publications.jsonl'), 'utf8').split('\n')
+  for (const name of readdirSync(path(''))) if (/^archive$|\.jsonl$/.test(name)) rmSync(path(name), { recursive: true })
+  writeFileSync(path('publications.jsonl'), `${line!.replace(/\d+/, String(n))}\n`)
+  writeFileSync(path('private/log.json'), showSaved({ checkpoint: firstCheckpoint(cluster), files: {} }))
+  return data
 }
 
 export const decide = async (dataDir: string, isLost = false, replicas = 3): Promise<Plan> =>

@@ -9,7 +9,7 @@ import { planPath } from '../../../src/platform/store/format.ts'
 import { contentsIn, publicFilesIn } from '../../support/files.ts'
 import { Disk } from '../platform/interrupt.ts'
 import { copyOf, keepInMemory, removeDirectories } from '../platform/store-harness.ts'
-import { decide, move, unpack } from './harness.ts'
+import { decide, move, unpack, unpackWithoutBase } from './harness.ts'
 
 keepInMemory()
 after(removeDirectories)
@@ -51,6 +51,34 @@ for (const [name, isLost, left] of [
     assert.ok(step > 20)
   })
 
+test('M7: a directory with an older base gets the newest, also after a kill or a power cut at any step', async () => {
+  const { dataDir: planned, path } = unpackWithoutBase()
+  rmSync(path('server-2'), { recursive: true })
+  await savePlan(planned, await decide(planned, true))
+  const wanted = await moved(copyOf(planned))
+  const of = (server: string): [string, string][] =>
+    Object.entries(wanted).flatMap(([file, bytes]) => {
+      const name = new RegExp(`^${server}/(archive/.*|\\w+\\.jsonl|private/log\\.json)$`).exec(file)?.[1]
+      return name === undefined ? [] : [[name, bytes]]
+    })
+  assert.ok(of('server-3').some(([name]) => name.startsWith('archive/')))
+  assert.deepEqual(of('server-3'), of('server-1'))
+  assert.equal(wanted['server-3/private/unclean'], '', 'its private files may have erased lines')
+  for (let step = 0; ; step++) {
+    const dataDir = copyOf(planned)
+    const disk = new Disk()
+    if (!(await disk.run(() => move(dataDir), step, KILLED))) break
+    if (step % 2 === 1) disk.cutPower(() => true)
+    if (existsSync(planPath(dataDir))) await move(dataDir)
+    assert.deepEqual(contentsIn(dataDir), wanted, `step ${step}`)
+    rmSync(dataDir, { recursive: true })
+  }
+})
+
+test('M7: a directory with an older base and later lines than all others is refused', async () => {
+  await assert.rejects(decide(unpackWithoutBase(1e6).dataDir, true), /server-3 has later lines .* has not applied cut/)
+})
+
 test('until the plan is stored, the directories are as they were', async () => {
   const { dataDir } = unpack('format-4-stopped')
   const before = contentsIn(dataDir)
@@ -74,9 +102,10 @@ test('a file that was changed after an interruption is noticed, and the plan sta
 })
 
 test('every format of the plan has a fixture that is carried out, and a newer or damaged plan is refused', async () => {
-  const wanted = await moved(unpack('format-4-killed').dataDir)
+  const sources = [() => unpack('format-4-killed'), unpackWithoutBase]
   for (let format = 1; format <= PLAN_FORMAT; format++) {
-    const { dataDir } = unpack('format-4-killed')
+    const wanted = await moved(sources[format - 1]!().dataDir, format === 2)
+    const { dataDir } = sources[format - 1]!()
     cpSync(join(VECTORS, `new-log-${format}.plan`), planPath(dataDir))
     assert.notEqual(await loadPlan(dataDir), null)
     assert.deepEqual(await moved(dataDir), wanted)

@@ -86,10 +86,11 @@ function Keeps({ rule, isDefault, heldBy }: ChannelReport) {
 export function Files({ files }: { files: FileReport[] }) {
   const shown = files.filter((file) => file.bytes > 0 || file.rule !== null).sort((a, b) => b.bytes - a.bytes)
   if (shown.length === 0) return null
-  const keeps = ({ file, rule }: FileReport): string =>
-    rule === null && ['publications', 'queues', 'skipped'].includes(file)
-      ? t('as each channel does', 'como cada canal')
-      : ruleNamed(rule)
+  const keeps = ({ file, rule }: FileReport): string => {
+    if (file === 'cuts') return t('its newest lines, once there are rules', 'as linhas mais novas, se houver regras')
+    const hasChannels = ['publications', 'queues', 'skipped'].includes(file)
+    return rule === null && hasChannels ? t('as each channel does', 'como cada canal') : ruleNamed(rule)
+  }
   return (
     <section class="storage-files">
       <h2>{t('Files', 'Arquivos')}</h2>
