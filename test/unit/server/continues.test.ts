@@ -1,0 +1,41 @@
+/** L5 between servers at different bases. */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { type TestContext, test } from 'node:test'
+import { emptyArchived, type Manifest } from '../../../src/core/archive/manifest.ts'
+import { Archive } from '../../../src/platform/archive/archive.ts'
+import { publicPath } from '../../../src/platform/files/files.ts'
+import type { Data } from '../../../src/protocol/envelope.ts'
+import { continues, type Donor } from '../../../src/server/log-engine/continues.ts'
+import type { Directory } from '../../../src/server/log-engine/directory.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
+
+const line = (n: number, text = 'same'): string => `{"n":${n},"message":"${text}"}\n`
+const GONE = { code: 'not_found' }
+
+/** The other server's base is cut 1 at position 10, its live file begins after that, and its checkpoint is at 20. */
+function compare(t: TestContext, last: number, answer: Data | null, cutNow = 1): Promise<boolean> {
+  const archive = new Archive(temporaryFolder(t))
+  writeFileSync(publicPath(archive.directory, 'plays'), line(1) + line(last))
+  const own = { files: { readable: () => [{ log: 'plays', length: line(1).length }] }, bases: { archive } }
+  const ask = async (service: string, { n }: Data): Promise<Data | null> =>
+    service === 'base' ? { cut: cutNow } : n === last ? answer : assert.fail(`${service} ${n}`)
+  const manifest: Partial<Manifest> = { position: 10, files: { plays: { ...emptyArchived(), from: 10 } } }
+  const donor = { link: { ask }, saved: { checkpoint: { position: 20 }, base: { cut: 1 } }, manifest }
+  return continues(own as Directory, donor as Donor)
+}
+
+test('the last line must be the same on the other server, unless its cut may have removed it', async (t) => {
+  for (const n of [10, 11]) {
+    assert.equal(await compare(t, n, { line: line(n) }), true)
+    await assert.rejects(compare(t, n, { line: line(n, 'other') }), /has forgotten events.*plays.jsonl/)
+  }
+  assert.equal(await compare(t, 10, GONE), true)
+  assert.equal(await compare(t, 11, GONE), false)
+})
+
+test('a server waits while the other one is silent, has just switched, or has not saved the last held line', async (t) => {
+  assert.equal(await compare(t, 11, null), false)
+  assert.equal(await compare(t, 11, { line: line(11, 'other') }, 2), false)
+  assert.equal(await compare(t, 21, { line: line(21) }), false)
+})
