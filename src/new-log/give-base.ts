@@ -1,8 +1,7 @@
 /** Gives the donor's archive to a directory that has not applied the last cut (M7). It can be repeated. */
-import { copyFile, mkdir, rm, truncate, writeFile } from 'node:fs/promises'
+import { mkdir, open, rm, writeFile } from 'node:fs/promises'
 import { manifestName } from '../core/archive/manifest.ts'
 import { Archive, type BaseId } from '../platform/archive/archive.ts'
-import { isWhole } from '../platform/archive/live-copy.ts'
 import { archiveFolder, archivePath, clearStaging, uncleanPath } from '../platform/archive/places.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { syncPath } from '../platform/disk/atomic.ts'
@@ -10,16 +9,21 @@ import { DamageError } from '../platform/disk/damage.ts'
 import { privateFolder } from '../platform/disk/private-folder.ts'
 import { publicPath } from '../platform/files/files.ts'
 import { indexPath } from '../platform/files/index/file-index.ts'
+import type { Readable } from '../platform/files/lines.ts'
+import { writeChunk } from '../platform/files/source.ts'
 import { snapshotPath } from '../platform/store/snapshot-file.ts'
+import { PART_BYTES } from './read-part.ts'
 
-const changed = (directory: string, what: string): StartError =>
-  new StartError(`in ${directory}, ${what}. Put the file back, and run the command again`)
+const ifChanged =
+  (directory: string) =>
+  (error: Error): never => {
+    if (!(error instanceof DamageError)) throw error
+    throw new StartError(`in ${directory}, ${error.message}. Put the file back, and run the command again`)
+  }
 
 /** @throws {StartError} if the manifest was changed since the plan was made */
 export const openArchive = (directory: string, base: BaseId | undefined): Promise<Archive> =>
-  Archive.open(directory, base).catch((error: Error) => {
-    throw error instanceof DamageError ? changed(directory, error.message) : error
-  })
+  Archive.open(directory, base).catch(ifChanged(directory))
 
 /**
  * The server deletes the files of its old base when it starts.
@@ -33,18 +37,20 @@ export async function giveBase(directory: string, donor: Archive, moved: readonl
   for (const path of [...outdated, snapshotPath(directory)]) await rm(path, { force: true })
   if (erasedAt > 0) await writeFile(uncleanPath(directory), '')
   await mkdir(archiveFolder(directory), { recursive: true })
-  for (const name of [...donor.stated.keys(), manifestName(cut)]) {
-    const [path, stated] = [archivePath(directory, name), donor.stated.get(name)]
-    // A piece may be a link to a live file, and longer than the manifest says.
-    await rm(path, { force: true })
-    await copyFile(archivePath(donor.directory, name), path).catch((error: NodeJS.ErrnoException) => {
-      throw error.code === 'ENOENT' ? changed(donor.directory, `archive/${name} is missing`) : error
-    })
-    if (stated !== undefined) {
-      if (!(await isWhole(path, stated))) throw changed(donor.directory, `archive/${name} was changed`)
-      await truncate(path, stated.bytes)
-    }
-    await syncPath(path)
-  }
+  for (const name of [...donor.stated.keys(), manifestName(cut)])
+    await copy(donor.readable(name)!, archivePath(directory, name)).catch(ifChanged(donor.directory))
   for (const folder of [archiveFolder(directory), privateFolder(directory)]) await syncPath(folder)
+}
+
+async function copy(from: Readable, path: string): Promise<void> {
+  // The file that is there may be a link to a live file.
+  await rm(path, { force: true })
+  const file = await open(path, 'w')
+  try {
+    for (let at = 0; at < from.length; at += PART_BYTES)
+      await writeChunk(file, await from.read(at, at + PART_BYTES), at)
+    await file.sync()
+  } finally {
+    await file.close()
+  }
 }
