@@ -10,7 +10,7 @@ import type { Cluster } from '../cluster/types.ts'
 import { countFault } from '../world.ts'
 import { type Entry, isRuled, type Proposed, ruleOfChannel } from './history.ts'
 import { SKEW_MS } from './plan.ts'
-import { linesOf } from './subjects.ts'
+import { jobsIn, linesOf } from './subjects.ts'
 import { textsOf } from './traces.ts'
 
 /** The files whose lines expire with their channel. */
@@ -43,6 +43,13 @@ export class Removals {
       check.fail(`${invariant}: after cut ${cut.cut}, line ${line.n} of ${file} ${what}`)
     const erasures = cut.erasures.map((erasure) => ({ erasure, ...linesOf(erasure, entries) }))
     const erased = new Set(erasures.flatMap(({ named, related }) => [...named, ...related]))
+    // The result of a job whose message has expired may be anybody's.
+    for (const { subject, upTo } of cut.erasures)
+      for (const entry of entries) {
+        const mayOwn = subject.kind === 'user' || (subject.kind === 'key' && subject.channel === entry.channel)
+        if (!mayOwn || entry.line.n > upTo || entry.line.body.op !== 'finish') continue
+        if (jobsIn(entry).some((job) => this.expired.has(job) && !cut.needed.has(job))) erased.add(entry)
+      }
     const mustGo = new Set(erasures.flatMap(({ named }) => named))
     const byFile = new Map<string, Entry[]>([['publications', []]])
     for (const entry of entries) byFile.get(entry.file)?.push(entry) ?? byFile.set(entry.file, [entry])
@@ -107,7 +114,9 @@ export class Removals {
       const tells = ({ line }: Entry): boolean => line.log === 'queues' || (isMessage && line.log !== 'cuts')
       const telling = isFindable ? related.filter((entry) => entry.line.n <= erasure.upTo && tells(entry)) : []
       if (telling.some(({ line }) => line.log === 'queues')) countFault(world, 'story of a job erased')
-      for (const entry of [...named, ...telling])
+      const isOfMany = erasure.subject.kind === 'user' || erasure.subject.kind === 'key'
+      const results = related.filter(({ line }) => isOfMany && line.n <= erasure.upTo && line.body.op === 'finish')
+      for (const entry of [...named, ...telling, ...results])
         if (!this.missing.has(entry.line.n)) fail('K8', entry, 'is left of an erasure')
     }
     if (manifest.isErased) for (const entry of erased) this.#erased.add(entry)

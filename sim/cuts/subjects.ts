@@ -9,7 +9,7 @@ export function names(subject: Subject, { line: { n, body }, channel }: Entry): 
   return channel === subject.channel && (subject.kind === 'channel' || body.key === subject.key)
 }
 
-function jobsIn({ line: { log, body } }: Entry): number[] {
+export function jobsIn({ line: { log, body } }: Entry): number[] {
   if (log !== 'queues') return []
   const named = ([] as unknown[]).concat(body.done ?? [], body.failed ?? [], body.released ?? [], body.jobs ?? [])
   return (named as (number | { n: number })[]).map((one) => (typeof one === 'object' ? one.n : one))

@@ -127,7 +127,10 @@ export type EraseRequest = Subject & { preview?: boolean; files_only?: boolean }
 export type Coverage = { notCovered: string[]; logsTexts: boolean }
 
 /** `subject` is spelt as in the files. `queues` are removed with their channel. */
-export type ErasePreview = Preview & Coverage & { subject: Subject; queues: string[] }
+export type ErasePreview = Preview & Coverage & { subject: Subject; queues: string[]; found?: FoundMessage }
+
+/** What tells a message from others, without its text. */
+export type FoundMessage = { time: number; user?: string; channel?: string; src?: string; dst?: string }
 
 /** Refused with `not_found` if there is no such erasure, or its receipt is no longer kept. */
 export type ErasureRequest = { erasure: number }

@@ -3,8 +3,8 @@
 /** The public file of these events. */
 export const CUTS_LOG = 'cuts'
 
-/** How long, and how many bytes of lines, a channel or a file keeps. 0 is no limit. */
-export type Rule = { ms: number; bytes: number }
+/** How long, and how many bytes of lines, a channel or a file keeps. 0 is no limit. `asked`: by `queue.set`. */
+export type Rule = { ms: number; bytes: number; asked?: true }
 
 /** The files that can have a rule of their own. */
 export const RULED_FILES = ['messages', 'plays', 'skipped'] as const
@@ -17,7 +17,15 @@ export type Rules = {
   files: Partial<Record<RuledFile, Rule>>
 }
 
-export const STORAGE_LIMITS = { rules: 10_000, openErasures: 1000, receipts: 1000, leastMs: 3_600_000 } as const
+export const STORAGE_LIMITS = {
+  rules: 10_000,
+  /** With this many rules, programs can add none, so that an operator still can. */
+  askedRules: 9000,
+  openErasures: 1000,
+  receipts: 1000,
+  leastMs: 3_600_000,
+  mostMs: 100 * 365 * 86_400_000,
+} as const
 
 /** What an erasure removes. Names are spelt as in the files. */
 export type Subject =
@@ -134,8 +142,6 @@ export function beginRule(storage: Storage): void {
   if (!hasLimits(storage.rules)) storage.calendar = []
 }
 
-/** K6: a cut that is under way knows nothing of a new queue, so it is given up if it may remove that queue's jobs. */
-export function spareQueue(storage: Storage, channel: string, loaded: number): void {
-  if (storage.pending !== null && loaded < storage.pending.n && isLimit(ruleOf(storage.rules, channel)))
-    storage.pending = null
-}
+/** Whether the cut that is under way may remove messages of a channel after a position. It knows no later queue. */
+export const mayExpire = ({ pending, rules }: Storage, channel: string, after: number): boolean =>
+  pending !== null && after < pending.n && isLimit(ruleOf(rules, channel))

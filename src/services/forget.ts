@@ -4,6 +4,7 @@ import type { Subject } from '../protocol/storage.ts'
 import type { ChatState } from './chat/state.ts'
 import { isAscii, skeletonOf } from './look-alikes.ts'
 import type { MusicState } from './music/state.ts'
+import { trimTail } from './queues/feed.ts'
 import { forgetChannel, forgetKey, forgetMessage } from './queues/forget.ts'
 import type { QueueState } from './queues/types.ts'
 
@@ -24,6 +25,11 @@ export function forget(state: Forgetful, subject: Subject, now: number): void {
     state.channels = state.channels.without(subject.channel)
     state.storage.rules.channels.delete(subject.channel)
   }
+}
+
+/** K6: after this, no channel's tail has a message that the cut may remove, and that a later queue could get. */
+export function beginCut({ queues }: Forgetful): void {
+  for (const channel of queues.channels.values()) trimTail(queues, channel)
 }
 
 /** Tokens are signed with the hash, and a new password gets a new salt. So the old tokens never come back. */

@@ -14,7 +14,10 @@ import type { ServedState } from './served/state.ts'
 import { type Codec, encoded, list, map, names, playlists, profiles, small, speltNames } from './snapshot-codecs.ts'
 import { readStorage, showStorage } from './storage/snapshot.ts'
 
-/** Raise this when the bytes of a state change. A snapshot of another format is ignored. */
+/**
+ * Raise this when the bytes of a state change, and keep a reader for the old format: a private snapshot of another
+ * format is ignored, but that of a base (core/archive/snapshot.ts) cannot be made again.
+ */
 export const SNAPSHOT_FORMAT = 1
 
 /** The state without that of plug-ins. */

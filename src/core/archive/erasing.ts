@@ -11,18 +11,31 @@ export const DEPENDENT_LOGS: readonly string[] = [QUEUES, SKIPPED]
 
 const idOf = (file: string, { blob, start, end }: Line): string => parseLine(textOf(blob, start, end), file)!.id
 
+/** Stands for an erasure that may be the reason why a line goes. Such a line is not counted. */
+export const PERHAPS: Erasure = { n: 0, time: 0, kind: 'user', subject: null, upTo: 0 }
+
+export type Jobs = {
+  /** The channels that have lines in `queues.jsonl`. */
+  channels: ReadonlySet<string>
+  /** Whether the message of a job has expired and is not needed, so that its line may be gone. */
+  isGone(channel: string, n: number): boolean
+}
+
+function jobsIn({ fields }: Line): unknown[] {
+  return JOB_LISTS.flatMap((name) => (Array.isArray(fields[name]) ? fields[name].map((one) => one?.n ?? one) : []))
+}
+
 export class Erasing {
   readonly #matches: Matcher
-  readonly #withQueues: ReadonlySet<string>
-  readonly #messages: Erasure[]
+  readonly #erasures: readonly Erasure[]
+  readonly #queued: Jobs
   readonly #jobs = new Map<unknown, Erasure>()
   readonly #ids = new Map<string, Erasure>()
 
-  /** @param withQueues the channels that have lines in `queues.jsonl` */
-  constructor(erasures: readonly Erasure[], withQueues: ReadonlySet<string>) {
+  constructor(erasures: readonly Erasure[], jobs: Jobs) {
     this.#matches = createMatcher(erasures)
-    this.#withQueues = withQueues
-    this.#messages = erasures.filter(({ kind }) => kind === 'message')
+    this.#erasures = erasures
+    this.#queued = jobs
   }
 
   /** @param owner the line's channel, if it has one */
@@ -31,22 +44,23 @@ export class Erasing {
     const named = this.#matches(file, n, log === QUEUES ? { channel: owner } : fields)
     if (named !== undefined) {
       if (named.kind === 'message') this.#ids.set(idOf(file, line), named)
-      if (named.kind !== 'channel' && this.#withQueues.has(owner)) this.#jobs.set(n, named)
+      if (named.kind !== 'channel' && this.#queued.channels.has(owner)) this.#jobs.set(n, named)
       return named
     }
-    if (log === CUTS_LOG) return this.#messages.find((erasure) => erasure.n === n)
+    if (log === CUTS_LOG) return this.#erasures.find((erasure) => erasure.n === n)
     const repeated = file === SKIPPED && this.#ids.size > 0 ? this.#ids.get(idOf(file, line)) : undefined
-    return repeated ?? (log === QUEUES && this.#jobs.size > 0 ? this.#ofJobs(line) : undefined)
+    return repeated ?? (log === QUEUES ? this.#ofJobs(line, owner) : undefined)
   }
 
-  #ofJobs({ fields }: Line): Erasure | undefined {
-    for (const name of JOB_LISTS) {
-      const list = fields[name]
-      for (const entry of Array.isArray(list) ? list : []) {
-        const erasure = this.#jobs.get(entry?.n ?? entry)
-        if (erasure !== undefined) return erasure
-      }
-    }
-    return undefined
+  #ofJobs(line: Line, channel: string): Erasure | undefined {
+    const jobs = jobsIn(line)
+    for (const job of jobs) if (this.#jobs.has(job)) return this.#jobs.get(job)
+    // A result can outlive its message. Then nothing says whose it is, so it goes with any user or key.
+    if (line.fields.op !== 'finish' || !jobs.some((job) => this.#queued.isGone(channel, job as number)))
+      return undefined
+    const mayOwn = ({ subject, upTo }: Erasure): boolean =>
+      (upTo === 0 || line.n <= upTo) &&
+      (subject?.kind === 'user' || (subject?.kind === 'key' && subject.channel === channel))
+    return this.#erasures.some(mayOwn) ? PERHAPS : undefined
   }
 }

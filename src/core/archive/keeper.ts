@@ -98,7 +98,8 @@ export const createKeeper = (paces: Paces = PACES): Keeper => ({
 })
 
 /** Whether `nextTask` may have anything to do. Most clusters never ask for deletion, and then need no timer. */
-export const isKeeping = (storage: Storage): boolean => storage.cuts + storage.ruledAt + storage.open.length > 0
+export const isKeeping = ({ cuts, ruledAt, open, rules }: Storage): boolean =>
+  cuts + ruledAt + open.length + rules.channels.size > 0
 
 /** @returns null if there is nothing to do now, or if the last task has not ended */
 export function nextTask(k: Keeper, sight: Sight): Task | null {
@@ -227,6 +228,7 @@ function isDue({ paces, seen, known, buildMs }: Keeper, { storage, now, time, ba
   if (grown > 0 && grown >= slack) return grown >= paces.much || since >= paces.quietPause
   if (next === 'settled' && grown === 0) return false
   if (isFull && since >= paces.stuckPause) return true
-  // The time of the base may come from a clock that was ahead.
-  return Math.abs(time - (storage.bases.at(-1)?.time ?? 0)) >= paces.calendar
+  const age = time - (storage.bases.at(-1)?.time ?? 0)
+  // The time of the base may come from a clock that is ahead.
+  return (age < 0 ? since : age) >= paces.calendar
 }

@@ -45,7 +45,7 @@ export function planRewrites(terms: Terms, files: readonly SiftedLog[]): Plan {
       if (sifted.erased > 0 && DEPENDENT_LOGS.includes(log)) first.push(sifted)
       else if (isDue(terms, sifted)) due.push(sifted)
       else if (sifted.name === null && bytes >= terms.piece && isRuled(terms, log, sifted)) {
-        // Splitting a long file can wait for a cut that has the room, so it never makes a plan incomplete.
+        // Without plenty of room, a long file becomes one piece. It is split when lines leave it.
         const isSplit = bytes > 2 * terms.piece && 2 * bytes <= terms.room
         if (isSplit) due.push(sifted)
         else plan.shares.set(sifted, 'link')

@@ -1,6 +1,6 @@
 /** Finds out, for each piece and live file, which of its lines stay. It reads only those that may have changed. */
 import { CUTS_LOG, type Erasure } from '../../protocol/storage.ts'
-import { DEPENDENT_LOGS, Erasing } from './erasing.ts'
+import { DEPENDENT_LOGS, Erasing, PERHAPS } from './erasing.ts'
 import { ALL, Expiry, type Limits, PUBLICATIONS } from './expiry.ts'
 import { ARCHIVE, archivedOf, type Manifest, type Owner, type Part } from './manifest.ts'
 import { QUEUES, QueueSpans } from './queue-spans.ts'
@@ -123,13 +123,17 @@ export class Sieve {
 
   /** An erasure trusts no summary: it reads every line. */
   #erase(files: readonly SiftedLog[]): void {
-    const { erasures } = this.#options
-    this.#erasing = new Erasing(erasures, new Set(this.spans.all.map(([, channel]) => channel)))
+    const { erasures, holds, previous } = this.#options
+    const floors = new Map(archivedOf(previous, PUBLICATIONS).floors)
+    this.#erasing = new Erasing(erasures, {
+      channels: new Set(this.spans.all.map(([, channel]) => channel)),
+      isGone: (channel, n) => n <= (floors.get(channel) ?? 0) && !holds.pinned.get(PUBLICATIONS)?.has(n),
+    })
     for (const { n } of erasures) this.counts.set(n, 0)
     for (const file of files)
       for (const sifted of file.parts)
         this.#measure(file, sifted, (line, _, verdict) => {
-          if (typeof verdict !== 'string' && line.log !== CUTS_LOG)
+          if (typeof verdict !== 'string' && verdict !== PERHAPS && line.log !== CUTS_LOG)
             this.counts.set(verdict.n, this.counts.get(verdict.n)! + 1)
           return verdict
         })

@@ -13,7 +13,7 @@ const CHUNK_BYTES = 512 * 1024
 const LANES = 2
 /** After so many wrong answers in a row, nobody seems to have the bytes. The next attempt asks the next servers. */
 const WRONG_ANSWERS = 5
-/** A manifest has 4 bytes for each 16 KiB of the archive, so this is enough for about 750 GB. */
+/** A manifest has 6 bytes for each 16 KiB of the archive, and about 50 for each channel in each piece. */
 const MANIFEST_BYTES = 256 << 20
 
 export type Supply = {
@@ -116,6 +116,7 @@ export async function fetchListing(base: BaseId, supply: Supply): Promise<Listin
       if (given === null) return null
       chunks.push(given)
     }
+    if (chunks.at(-1)?.at(-1) !== 0x0a) throw new Error(`${name} has more than ${MANIFEST_BYTES} bytes`)
     const listing = listingOf(base, Buffer.concat(chunks))
     if (listing !== null) return listing
     supply.source.next(name)

@@ -60,12 +60,14 @@ export async function fetchBase(
   }
   await clearStaging(directory, base.cut)
 
-  // The heads come first: the other servers replace them at their next cut, but most pieces stay.
+  // The snapshot and the heads come first: the other servers replace them at their next cut, but most pieces stay.
+  const [snapshot, ...pieces] = wanted
+  if (snapshot !== undefined && !(await stage(directory, folder, ...snapshot, supply))) return null
   for (const log of moving) {
     const head = { name: log, stated: archivedOf(manifest, log).head, nearby: [publicPath(directory, log)] }
     if (!(await assemble(stagedLivePath(directory, base.cut, log), head, supply))) return null
   }
-  for (const [name, stated] of wanted.reverse())
+  for (const [name, stated] of pieces.reverse())
     if (!(await stage(directory, folder, name, stated, supply))) return null
   await replaceFile(join(folder, manifestName(base.cut)), listing.bytes)
   await syncPath(folder)

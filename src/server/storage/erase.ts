@@ -9,7 +9,7 @@ import { MESSAGE_LOGS } from '../../protocol/erasure.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { STORAGE_LIMITS, type Subject } from '../../protocol/storage.ts'
-import type { Coverage, EngineName, ErasePreview, ErasureReply } from '../../protocol/storage-tools.ts'
+import type { Coverage, EngineName, ErasePreview, ErasureReply, FoundMessage } from '../../protocol/storage-tools.ts'
 import { findUser } from '../../services/actors.ts'
 import type { State } from '../../services/index.ts'
 import { erase } from '../../services/storage/erase.ts'
@@ -78,8 +78,10 @@ async function preview(site: Site, sent: Subject, signal: AbortSignal): Promise<
   const expired = sumOf(parts.map(({ dead }) => dead))
   const { subject, lines, summary } = await search(site, sent, signal)
   const queues = subject.kind === 'channel' ? state.queues.channels.get(subject.channel)?.queues : undefined
+  const found = subject.kind === 'message' ? await findMessage(site, subject.message) : null
   return {
     subject,
+    ...(found !== null && { found }),
     lines,
     bytes: Math.max(0, summary.freed - expired),
     roomBytes: summary.room,
@@ -92,18 +94,25 @@ async function preview(site: Site, sent: Subject, signal: AbortSignal): Promise<
 /** Whether the subject exists as it is spelt, as far as that is known without a survey. */
 async function isKnown(site: Site, subject: Subject): Promise<boolean> {
   const { users, channels } = storingOf(site).state
-  if (subject.kind === 'message') return readAgainIfMoved(() => hasMessage(storingOf(site), subject.message))
+  if (subject.kind === 'message') return (await findMessage(site, subject.message)) !== null
   return subject.kind === 'user' ? users.has(subject.user) : subject.kind === 'channel' && channels.has(subject.channel)
 }
 
-async function hasMessage({ bases }: Storing, n: number): Promise<boolean> {
+const findMessage = (site: Site, n: number): Promise<FoundMessage | null> =>
+  readAgainIfMoved(() => readMessage(storingOf(site), n))
+
+async function readMessage({ bases }: Storing, n: number): Promise<FoundMessage | null> {
   const files = MESSAGE_LOGS.flatMap((log): (Readable | null)[] => [
     ...bases.archive.pieces(log).filter(({ piece }) => piece.first <= n && n <= piece.last),
     bases.readable(log),
   ])
-  for (const file of files)
-    if (file !== null && (await offsetAfter(file, n - 1)) < (await offsetAfter(file, n))) return true
-  return false
+  for (const file of files) {
+    const line = await file?.read(await offsetAfter(file, n - 1), await offsetAfter(file, n))
+    if (!line?.length) continue
+    const { time, user, channel, src, dst } = JSON.parse(line.toString())
+    return { time, user, channel, src, dst }
+  }
+  return null
 }
 
 type Found = { subject: Subject; lines: number; summary: Summary }

@@ -2,9 +2,11 @@
  * Jobs whose lines are erased, although the state still has them: those of an erased user, and those of a `load` that
  * was under way. Only a server's files show which they are. The server never hands them out, and drops them.
  */
+
 import type { Data } from '../../protocol/envelope.ts'
 import { hiddenBy } from '../../protocol/erasure.ts'
 import type { Storage } from '../../protocol/storage.ts'
+import { mayExpire } from '../../protocol/storage.ts'
 import { PUBLICATIONS } from './feed.ts'
 import type { Queue, QueueState } from './types.ts'
 
@@ -64,7 +66,9 @@ export function awaitsSweep({ storage, queues }: QueueState, lease: number): boo
 }
 
 /** K6: a queue that was made after a cut must not get the messages that this cut removes. */
-export function mayLoad({ bases }: Storage, { since }: Queue, own: OwnBase): boolean {
+export function mayLoad(storage: Storage, { since, channel, loaded }: Queue, own: OwnBase): boolean {
+  const { bases, pending } = storage
+  if (mayExpire(storage, channel.name, loaded) && since > pending!.n) return false
   const next = bases.find(({ cut }) => cut > own.cut)
   return next === undefined || (next.after === own.cut && since <= next.n)
 }

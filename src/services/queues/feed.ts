@@ -103,7 +103,7 @@ export function recount(queue: Queue): void {
 }
 
 /** Drops the messages that every queue has loaded, and the oldest ones if there are too many. */
-function trimTail(all: Queues, channel: Channel): void {
+export function trimTail(all: Queues, channel: Channel): void {
   const { tail } = channel
   let loaded = Number.POSITIVE_INFINITY
   for (const queue of channel.queues) loaded = Math.min(loaded, queue.loaded)

@@ -6,7 +6,7 @@ import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { type Occasion, type OwnPrepared, orderedService, prepareWrite } from '../../protocol/own-service.ts'
 import type { Service } from '../../protocol/service.ts'
-import { beginRule, STORAGE_LIMITS, spareQueue } from '../../protocol/storage.ts'
+import { beginRule, mayExpire, STORAGE_LIMITS } from '../../protocol/storage.ts'
 import { CLOSED } from '../closed.ts'
 import { markOf } from '../look-alikes.ts'
 import { name, optional, shown } from '../schema.ts'
@@ -33,7 +33,7 @@ const schema = z.object({
   paused: flag('whether workers get no jobs'),
   keep_ms: optional(
     STORAGE_LIMITS.leastMs,
-    Number.MAX_SAFE_INTEGER,
+    STORAGE_LIMITS.mostMs,
     'for a channel that this request creates: how long it keeps its messages, ms; by default there is no rule',
   ),
 })
@@ -47,11 +47,12 @@ function settingsOf(request: Data): Partial<Settings> {
 }
 
 function describe(code: ErrorCode, { queue, channel, from, keep_ms }: Request): string {
-  const rules = keep_ms == null ? '' : ` and ${STORAGE_LIMITS.rules} rules`
+  const rules = keep_ms == null ? '' : `, and programs may add rules up to ${STORAGE_LIMITS.askedRules}`
   if (code === 'too_large') return `a cluster may have at most ${LIMITS.queues} queues${rules}`
   if (code === 'bad_request') {
     const early = `from: the cluster has not reached position ${from}`
-    const exists = 'keep_ms: the channel exists already, so only an operator can give it a rule, with compasso keep'
+    const exists =
+      'keep_ms: the channel exists already, so only an operator can set or change its rule, with compasso keep'
     return keep_ms == null ? early : typeof from === 'number' && from > 0 ? `${exists}; or ${early}` : exists
   }
   const twin = `a channel whose name looks like ${quote(channel ?? queue)} exists`
@@ -65,11 +66,17 @@ function check({ queues, channels }: QueueState, queue: Queue | undefined, chann
   return !channels.has(channel) && channels.hasTwin(channel) ? 'already_exists' : null
 }
 
-/** Why `keep_ms` is refused, or null. A channel that has a rule keeps it, so a program can repeat its request. */
-function checkKeep({ channels, queues, storage: { rules } }: QueueState, channel: string): ErrorCode | null {
-  if (rules.channels.has(channel)) return null
+/** Why `keep_ms` is refused, or null. An operator's rule outweighs it, so a program can repeat its request. */
+function checkKeep(
+  { channels, queues, storage: { rules } }: QueueState,
+  channel: string,
+  ms: unknown,
+): ErrorCode | null {
+  if (ms == null) return null
+  const rule = rules.channels.get(channel)
+  if (rule !== undefined) return rule.asked && rule.ms !== ms ? 'bad_request' : null
   if (channels.has(channel) || queues.channels.has(channel)) return 'bad_request'
-  return rules.channels.size >= STORAGE_LIMITS.rules ? 'too_large' : null
+  return rules.channels.size >= STORAGE_LIMITS.askedRules ? 'too_large' : null
 }
 
 export const setQueue = orderedService({
@@ -83,10 +90,13 @@ export const setQueue = orderedService({
     const wanted = request.channel ?? existing?.channel.name ?? queue
     const channel = state.channels.find(wanted) ?? wanted
     if (isClosed(state.storage, { channel })) return CLOSED
-    const code = check(state, existing, channel) ?? (request.keep_ms == null ? null : checkKeep(state, channel))
+    const code = check(state, existing, channel) ?? checkKeep(state, channel, request.keep_ms)
     if (code !== null) return { refusal: refuse(code, describe(code, request)) }
+    const { from } = request
+    if (existing === undefined && typeof from === 'number' && from > 0 && mayExpire(state.storage, channel, from))
+      return { refusal: refuse('unavailable', 'old messages of this channel are being removed just now; try again') }
     const named = request.channel == null && channel === queue ? {} : { channel }
-    const given = { from: request.from ?? undefined, ...settingsOf(request), keep_ms: request.keep_ms ?? undefined }
+    const given = { from: from ?? undefined, ...settingsOf(request), keep_ms: request.keep_ms ?? undefined }
     const body = { op: 'set', queue, now, ...named, ...given }
     if (state.channels.has(channel)) return { body }
     return { body, followUps: [{ log: 'channels', body: { channel, ...markOf(channel), with: id } }] }
@@ -109,7 +119,7 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   if (request === undefined) return 'bad_request'
   const existing = state.queues.byName.get(request.queue)
   const channel = request.channel ?? existing?.channel.name ?? request.queue
-  const code = check(state, existing, channel) ?? (request.keep_ms == null ? null : checkKeep(state, channel))
+  const code = check(state, existing, channel) ?? checkKeep(state, channel, request.keep_ms)
   if (code !== null) return code
   if (existing !== undefined) return change(existing, settingsOf(request), now)
   const from = request.from === 'last' ? n : (request.from ?? 0)
@@ -117,11 +127,12 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   const { storage } = state
   if (request.keep_ms != null && !storage.rules.channels.has(channel)) {
     beginRule(storage)
-    storage.rules.channels.set(channel, { ms: request.keep_ms, bytes: 0 })
+    storage.rules.channels.set(channel, { ms: request.keep_ms, bytes: 0, asked: true })
   }
   const watched = state.queues.channels.get(channel) ?? { name: channel, queues: [], tail: [], skip: 0, tailAfter: n }
   const loaded = state.channels.has(channel) || watched.queues.length > 0 ? from : n
-  spareQueue(storage, channel, loaded)
+  // K6: its server did not know of the cut yet. A queue from 0 waits for the cut instead (`mayLoad`).
+  if (loaded > 0 && mayExpire(storage, channel, loaded)) storage.pending = null
   return addQueue(
     state.queues,
     request.queue,

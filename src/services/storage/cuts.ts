@@ -11,7 +11,7 @@ import {
   type Storage,
   type StorageState,
 } from '../../protocol/storage.ts'
-import { type Forgetful, forget } from '../forget.ts'
+import { beginCut, type Forgetful, forget } from '../forget.ts'
 
 /** A server that is fewer bases behind builds them, and need not fetch. */
 const BASES = 16
@@ -62,6 +62,7 @@ export function applyCut(n: number, body: Data, state: Forgetful): ErrorCode | n
   if (storage.pending !== null) storage.misses++
   storage.cuts = data.cut
   storage.pending = { ...data, n, built: [] }
+  beginCut(state)
   for (const erasure of storage.open) {
     if (erasure.upTo !== 0 || erasure.n > data.known) continue
     erasure.upTo = n

@@ -51,8 +51,8 @@ export type ErasureStatus = {
   kind: Subject['kind']
   /** Since when its lines are hidden. */
   time: number
-  /** `hidden` until a cut has removed the lines, and `removed` until all servers are clean. */
-  state: 'hidden' | 'removed' | 'complete'
+  /** `hidden` until a cut has removed the lines, and `cleaning` until all servers are clean. */
+  state: 'hidden' | 'cleaning' | 'complete'
   lines: number | null
   clean: number[]
   /** When each server of `clean` became so. */
@@ -70,7 +70,7 @@ export function statusOfErasure({ open, receipts }: Storage, n: number): Erasure
     erasure: n,
     kind: found.kind,
     time: found.time,
-    state: receipt === undefined ? 'hidden' : waiting.length > 0 ? 'removed' : 'complete',
+    state: receipt === undefined ? 'hidden' : waiting.length > 0 ? 'cleaning' : 'complete',
     lines,
     clean: clean.map(([rank]) => rank),
     clean_at: clean.map(([, time]) => time),

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
 import { ownLogs } from '../../../src/core/archive/build.ts'
+import { createKeeper, nextTask } from '../../../src/core/archive/keeper.ts'
 import { survey } from '../../../src/core/archive/survey.ts'
 import { History, HOUR } from './history.ts'
 
@@ -227,4 +228,33 @@ test('a queue that is made again after its channel was erased belongs to its new
   history.event('erase', { kind: 'channel', channel: 'new' })
   history.cut()
   assert.deepEqual(history.stored('queues'), [])
+})
+
+test('erasing a user also removes results whose messages have expired', () => {
+  const history = begin('emails')
+  const queue = (op: string, fields = {}) =>
+    history.add('queues', { op, queue: 'emails', now: history.time, ...fields })
+  queue('set', { from: 'last' })
+  const [job] = history.publish('emails', 1, 'maria')
+  const lease = queue('take', { worker: 'w', max: 1, until: history.time + 1000 })
+  queue('finish', { lease, done: [{ n: job, result: 'sent to maria' }] })
+  history.event('keep', { channel: 'emails', bytes: 1 })
+  history.cut()
+  assert.deepEqual([history.stored('publications'), history.traces('maria').length], [[], 1])
+  history.event('erase', { kind: 'user', user: 'maria' })
+  history.cut()
+  assert.deepEqual(history.traces('maria'), [])
+})
+
+test('a cut that a wrong clock has dated in the future makes no further cut due at once', () => {
+  const history = begin('news')
+  history.publish('news', 1)
+  history.event('keep', { default: true, ms: HOUR })
+  const base = { manifest: history.cut(), sha256: 'same' }
+  const keeper = createKeeper()
+  const alone = { rank: 1, ranks: [1], live: [1], canWrite: true, isBehind: false, isUnclean: false, isFull: false }
+  const files = { base, grown: 0, free: 1 << 30, position: history.all.length, storage: history.state.storage }
+  const taskAt = (now: number) =>
+    nextTask(keeper, { ...alone, ...files, now, time: history.time - 9 * HOUR + now, track: () => () => true })?.type
+  assert.deepEqual([0, HOUR / 2, HOUR].map(taskAt), [undefined, undefined, 'event'])
 })

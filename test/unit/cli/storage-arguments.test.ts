@@ -120,7 +120,7 @@ test('a receipt says where each server stands', () => {
       'erasure 90 of a user: 318 lines, hidden since TIME',
       'server 1  is cleaning its files',
       'server 2  clean TIME',
-      'server 3  down; it cleans itself before it serves again',
+      'server 3  down; it cleans itself when it comes back',
       'server 4  forgotten before it was clean; delete its folder',
       'not covered: backups, exports',
       'not complete yet; it goes on by itself, and ./compasso erase --status 90 shows how far',

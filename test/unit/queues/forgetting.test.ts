@@ -1,6 +1,7 @@
 /** Queues beside rules and erasures, in the state. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { isKeeping } from '../../../src/core/archive/keeper.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { prepareWrite } from '../../../src/protocol/own-service.ts'
 import { STORAGE_LIMITS } from '../../../src/protocol/storage.ts'
@@ -92,13 +93,18 @@ test('a load that was made before an erasure does not make a queue forget the re
   assert.equal(queue.unloaded, 0)
 })
 
-test('a new queue ends a cut that may remove its jobs, and is not loaded from files that are behind a cut', () => {
-  const { call, state, cut, propose, queue } = setUp()
+test('a new queue waits for a cut that may remove its jobs, and is not loaded from files that are behind a cut', () => {
+  const { call, apply, now, state, cut, propose, queue } = setUp()
   call('(keep)', { channel: 'q', ms: HOUR })
   propose()
   call('queue.set', { queue: 'end', channel: 'q', from: 'last' })
-  assert.notEqual(state.storage.pending, null)
   call('queue.set', { queue: 'replay', channel: 'q' })
+  assert.equal(mayLoad(state.storage, state.queues.byName.get('replay')!, { cut: 0, position: 0 }), false)
+  const exact = { queue: 'exact', channel: 'q', from: 1 }
+  assert.equal(call('queue.set', exact).code, 'unavailable')
+  assert.notEqual(state.storage.pending, null)
+  // Its server did not know of the cut yet.
+  apply('queues', { op: 'set', now, ...exact })
   assert.equal(state.storage.pending, null)
   const base = cut()
   call('queue.set', { queue: 'new', channel: 'q' })
@@ -115,13 +121,16 @@ test('a new queue cannot begin at a position that has expired, but an existing o
   assert.deepEqual([codeOf('new', 49), codeOf('new', 50), codeOf('q', 49)], ['expired', undefined, undefined])
 })
 
-test('keep_ms gives a rule only to the channel that it creates, and can be repeated whatever the rule is', () => {
+test('keep_ms gives a rule only to the channel that it creates, and can be repeated after an operator has changed it', () => {
   const { call, apply, state, now } = setUp()
   const rules = state.storage.rules.channels
   const request = { queue: 'a', channel: 'sensors', keep_ms: 2 * HOUR }
   assert.match(call('queue.set', { ...request, keep_ms: HOUR - 1 }).description, /^keep_ms/)
   assert.equal(call('queue.set', request).status, 'OK')
-  assert.deepEqual([...rules], [['sensors', { ms: 2 * HOUR, bytes: 0 }]])
+  assert.deepEqual([...rules], [['sensors', { ms: 2 * HOUR, bytes: 0, asked: true }]])
+  assert.ok(isKeeping(state.storage))
+  assert.equal(call('queue.set', request).status, 'OK')
+  assert.match(call('queue.set', { ...request, keep_ms: 3 * HOUR }).description, /^keep_ms.*compasso keep$/)
   call('(keep)', { channel: 'sensors', ms: 9 * HOUR })
   for (const queue of ['a', 'b']) assert.equal(call('queue.set', { ...request, queue }).status, 'OK')
   for (const queue of ['q', 'c'])
@@ -129,7 +138,7 @@ test('keep_ms gives a rule only to the channel that it creates, and can be repea
   // Its server did not know the channel yet.
   assert.equal(apply('queues', { op: 'set', now, ...request, queue: 'c', channel: 'q' }), 'bad_request')
   assert.deepEqual([[...rules], state.queues.byName.has('c')], [[['sensors', { ms: 9 * HOUR, bytes: 0 }]], false])
-  while (rules.size < STORAGE_LIMITS.rules) rules.set(`c${rules.size}`, { ms: HOUR, bytes: 0 })
+  while (rules.size < STORAGE_LIMITS.askedRules) rules.set(`c${rules.size}`, { ms: HOUR, bytes: 0 })
   assert.equal(call('queue.set', { queue: 'd', keep_ms: HOUR }).code, 'too_large')
   assert.equal(call('queue.set', request).status, 'OK')
 })

@@ -6,10 +6,11 @@ import { loadConfig } from '../../../platform/config/config.ts'
 import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
 import type { Subject } from '../../../protocol/storage.ts'
-import type { ErasePreview, ErasureReply } from '../../../protocol/storage-tools.ts'
+import type { ErasePreview, ErasureReply, FoundMessage } from '../../../protocol/storage-tools.ts'
 import { Failure } from '../../cluster/failure.ts'
 import { secondsBetween, wholeBetween } from '../../cluster/numbers.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
+import { timeOf } from '../../terminal/reply.ts'
 import { showAmount } from './amounts.ts'
 import { ifUnknown, Refused, reachServers, type Servers } from './asking.ts'
 import { type Consent, describeRoom, fieldsOf, misuse, once, requireConsent, YES_OPTION } from './consent.ts'
@@ -112,8 +113,14 @@ function nameOf(subject: Subject): string {
   return `user ${subject.user}, with password, profile, playlists and all messages from or to that user`
 }
 
+function describeMessage({ time, user, src = user, channel, dst }: FoundMessage): string {
+  const parts = [src && `by ${src}`, channel && `in channel ${channel}`, dst && `to ${dst}`, `at ${timeOf(time)}`]
+  return `It was sent ${parts.filter(Boolean).join(' ')}.`
+}
+
 const describe = (preview: ErasePreview): string[] => [
   `This erases ${nameOf(preview.subject)}.`,
+  ...(preview.found === undefined ? [] : [describeMessage(preview.found)]),
   `${showAmount(preview)} would go, for good.`,
   ...(preview.queues.length === 0 ? [] : [`These queues go too, with all jobs: ${preview.queues.join(', ')}.`]),
   ...describeRoom(preview),

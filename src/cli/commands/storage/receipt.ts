@@ -21,7 +21,7 @@ export function describeReceipt(receipt: ErasureReply, servers: ReadonlyMap<numb
   const stands = new Map<number, string>()
   const atWork = state === 'hidden' ? 'hides the lines; the next cut removes them' : 'is cleaning its files'
   for (const rank of state === 'hidden' ? [...servers.keys(), ...waiting] : waiting)
-    stands.set(rank, servers.get(rank) === true ? atWork : 'down; it cleans itself before it serves again')
+    stands.set(rank, servers.get(rank) === true ? atWork : 'down; it cleans itself when it comes back')
   for (const rank of forgotten) stands.set(rank, 'forgotten before it was clean; delete its folder')
   for (const one of clean) stands.set(one.rank, `clean ${timeOf(one.time)}`)
   const amount = lines === null ? '' : ` ${counted(lines, 'line')},`
