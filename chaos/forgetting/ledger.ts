@@ -22,7 +22,7 @@ export type Ledger = {
   heard: { channel: Channel; stretches: string[][] }[]
 }
 
-export const textOf = ({ message, payload }: Data): string => String(message ?? payload)
+export const textOf = ({ message, payload }: Data): string => String(payload ?? message)
 export const isMarked = (text: string): boolean => text.includes(MARKER)
 
 /** Whether the ledger answers for a line of the files. */
