@@ -48,7 +48,7 @@ export function checkWhole(cluster: Cluster): void {
  */
 export const showState = (state: unknown): string =>
   JSON.stringify(state, function (this: { upTo?: number }, key, value) {
-    if (key === 'lingering' || (key === 'subject' && this.upTo)) return undefined
+    if (key === 'lingering' || key === 'swept' || (key === 'subject' && this.upTo)) return undefined
     if (key === 'files') return Object.entries(value).sort()
     return value instanceof Map || value instanceof Set ? [...value] : value
   })

@@ -14,6 +14,7 @@ import { archivedOf, manifestName } from '../../src/core/archive/manifest.ts'
 import { lacksBase, trackReplication } from '../../src/core/archive/switch.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import type { State } from '../../src/services/index.ts'
+import { lastUserErasure } from '../../src/services/queues/erased.ts'
 import { cut as cutService } from '../../src/services/storage/cuts.ts'
 import { createShelf, emptyStaging, readBase, sha256Of } from '../cluster/archive.ts'
 import { liveFiles } from '../cluster/disk.ts'
@@ -132,6 +133,8 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
 
   const look = (): void => {
     if (!isKeeping(state.storage) && !lacksBase(replica) && keeper.staged === null) return
+    // No guest has jobs in the weather's queues, so a sweep would find nothing.
+    if (weather.queues !== null) state.queues.swept = lastUserErasure(state.storage)
     const task = nextTask(keeper, see())
     judge.checkHidden(server, base?.manifest.cut ?? 0)
     if (task === null) return
