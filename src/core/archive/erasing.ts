@@ -15,8 +15,8 @@ const idOf = (file: string, { blob, start, end }: Line): string => parseLine(tex
 export const PERHAPS: Erasure = { n: 0, time: 0, kind: 'user', subject: null, upTo: 0 }
 
 export type Jobs = {
-  /** The channels that have lines in `queues.jsonl`. */
-  channels: ReadonlySet<string>
+  /** Whether a channel may have lines in `queues.jsonl`. */
+  hasQueues(channel: string): boolean
   /** Whether the message of a job has expired and is not needed, so that its line may be gone. */
   isGone(channel: string, n: number): boolean
 }
@@ -44,7 +44,7 @@ export class Erasing {
     const named = this.#matches(file, n, log === QUEUES ? { channel: owner } : fields)
     if (named !== undefined) {
       if (named.kind === 'message') this.#ids.set(idOf(file, line), named)
-      if (named.kind !== 'channel' && this.#queued.channels.has(owner)) this.#jobs.set(n, named)
+      if (named.kind !== 'channel' && this.#queued.hasQueues(owner)) this.#jobs.set(n, named)
       return named
     }
     if (log === CUTS_LOG) return this.#erasures.find((erasure) => erasure.n === n)

@@ -125,8 +125,9 @@ export class Sieve {
   #erase(files: readonly SiftedLog[]): void {
     const { erasures, holds, previous } = this.#options
     const floors = new Map(archivedOf(previous, PUBLICATIONS).floors)
+    const channels = new Set(this.spans.all.map(([, channel]) => channel))
     this.#erasing = new Erasing(erasures, {
-      channels: new Set(this.spans.all.map(([, channel]) => channel)),
+      hasQueues: (channel) => channels.has(channel),
       isGone: (channel, n) => n <= (floors.get(channel) ?? 0) && !holds.pinned.get(PUBLICATIONS)?.has(n),
     })
     for (const { n } of erasures) this.counts.set(n, 0)

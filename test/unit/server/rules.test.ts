@@ -32,9 +32,9 @@ test('the decisions of the services match the digests recorded for RULES', () =>
     idLength: 64,
     pluginEventBytes: 131_072,
     window: 1_000_000,
-    requests: '6d2e38b2d0576b52',
+    requests: '433e8d6e5373a861',
     effects: '51dd030515c06833',
-    erasures: '96b3f802e1e0b8f9',
+    erasures: 'b3930fb3b7726bd1',
   }
   assert.deepEqual(rules, known, 'the rules have changed: raise RULES in src/services/index.ts, and note them here')
 })

@@ -3,7 +3,7 @@
  * A cut removes them later, which never happens while the cluster is stopped.
  */
 import { ownLogs } from '../../../core/archive/build.ts'
-import { Erasing } from '../../../core/archive/erasing.ts'
+import { Erasing, type Jobs } from '../../../core/archive/erasing.ts'
 import { ALL, PUBLICATIONS } from '../../../core/archive/expiry.ts'
 import { archivedOf, snapshotName } from '../../../core/archive/manifest.ts'
 import { QUEUES, QueueSpans } from '../../../core/archive/queue-spans.ts'
@@ -20,18 +20,18 @@ import { copiesOf, Damage, type Longest } from './longest.ts'
 /** It must be asked about all lines, in the order of their positions. */
 export type IsRemoved = (log: string, event: Data & { n: number }, text: string) => boolean
 
-/** A later line may make a queue of any channel. */
-class AllChannels extends Set<string> {
-  override has = (): boolean => true
-}
-
 export async function findRemoved(longest: Longest): Promise<IsRemoved> {
   const { manifest, files } = longest
   if (manifest === null && !files.some(({ log }) => log === CUTS_LOG)) return () => false
   const app = (await import('../../../services/index.ts')).createApplication()
   const erasures = await openErasures(app, longest)
-  const erasing = erasures.length === 0 ? null : new Erasing(erasures, new AllChannels())
   const floors = new Map(ownLogs(app).map((log) => [log, new Map(archivedOf(manifest, log).floors)]))
+  // A later line may make a queue of any channel.
+  const jobs: Jobs = {
+    hasQueues: () => true,
+    isGone: (channel, n) => n <= (floors.get(PUBLICATIONS)!.get(channel) ?? 0),
+  }
+  const erasing = erasures.length === 0 ? null : new Erasing(erasures, jobs)
   const spans = new QueueSpans(manifest?.queues ?? [])
   return (log, fields, text) => {
     const own = floors.get(log)
