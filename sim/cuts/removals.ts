@@ -19,7 +19,7 @@ const WITH_CHANNELS: readonly string[] = ['publications', 'queues', SKIPPED]
 export const ownerOf = ({ file, channel }: Entry): string | null => (WITH_CHANNELS.includes(file) ? channel : null)
 
 export class Removals {
-  /** The lines that are below a floor, each with the position at which its cut was agreed. */
+  /** The lines that are below a floor, each with the position of its cut. */
   readonly expired = new Map<number, number>()
   /** The lines that are in no file. */
   readonly missing = new Set<number>()
@@ -85,7 +85,7 @@ export class Removals {
               fail('K6', entry, 'has expired, although a queue has not loaded it')
             if (file === 'publications') this.#floors.set(owner!, n)
             resize(entry, -1)
-            this.expired.set(n, cut.agreed!.n)
+            this.expired.set(n, cut.n)
           }
           if (!isBelow && (!isThere || this.expired.has(n))) fail('K7', entry, 'is gone, but above the floor')
           if (isBelow && cut.needed.has(n)) {

@@ -24,7 +24,8 @@ export class Oracle {
   readonly #judge: Judge
   readonly #lines: ReadonlyMap<number, ParsedLine>
   readonly #calls: ReadonlyMap<string, Call>
-  /** Whether a message had expired when a position was ordered. */
+  readonly #fromStart = new WeakSet<Ledger>()
+  /** Whether a cut before a position has let a message expire, as far as that is agreed. */
   readonly hasExpired: (n: number, position: number) => boolean
 
   constructor(cluster: Cluster, calls: ReadonlyMap<string, Call>) {
@@ -143,6 +144,7 @@ export class Oracle {
     const after = from === 'last' ? n : (from as number)
     for (const line of this.messages)
       if (line.body.channel === channel && line.n > after && !this.hasExpired(line.n, n)) ledger.add(line)
+    if (from === 0) this.#fromStart.add(ledger)
     this.ledgers.set(ledger.name, ledger)
     return ledger
   }
@@ -154,6 +156,9 @@ export class Oracle {
     for (const entry of ledger.open.values()) {
       const job = jobs.get(entry.n)
       if (entry.n > loaded) counted += entry.n > since ? 1 : 0
+      // A queue from 0 that is made during a cut begins above the floor, which is known only later.
+      else if (job === undefined && this.#fromStart.has(ledger) && this.hasExpired(entry.n, since))
+        ledger.open.delete(entry.n)
       else if (job === undefined) fail(`Q1: queue ${name} has lost job ${entry.n}`)
       else if ((job.place === DEAD) !== ledger.isDead(entry))
         fail(`Q7: queue ${name} is wrong on whether ${job.n} is dead`)

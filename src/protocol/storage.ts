@@ -69,7 +69,7 @@ export type Proposal = {
   /** How many bytes of pieces may be written, and how large a piece is. */
   room: number
   piece: number
-  /** Whether a piece is rewritten for a single expired line. */
+  /** Whether sizes are met exactly, and a piece is rewritten for a single expired line. */
   eager: boolean
 }
 

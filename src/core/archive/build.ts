@@ -4,7 +4,7 @@
  */
 import type { Application } from '../../protocol/service.ts'
 import { type Erasure, hasLimits, isLimit, type Rule, type Rules } from '../../protocol/storage.ts'
-import { bytesByOwner, type Limits, PUBLICATIONS, ruleFor } from './expiry.ts'
+import { bytesByOwner, type Limits, PUBLICATIONS, ruleFor, TOLERANCE } from './expiry.ts'
 import { type Archived, MANIFEST_FORMAT, type Manifest, manifestName, showManifest } from './manifest.ts'
 import { planRewrites } from './plan.ts'
 import { QUEUES } from './queue-spans.ts'
@@ -43,12 +43,12 @@ export function build(app: Application, shelf: Shelf, options: BuildOptions): Ma
 
   const { now, room, piece, eager } = pending
   const holds = app.forgetting!.holds(folded.state)
-  const limits: Limits = { rules, calendar, holds, now, cutsRule: cutsRuleOf(rules, piece) }
+  const limits: Limits = { rules, calendar, holds, now, eager, cutsRule: cutsRuleOf(rules, piece) }
   const erasures = storage.open.filter(({ upTo }) => upTo > 0)
   const sieve = new Sieve(shelf, { ...limits, previous, position, own, erasures, open: storage.open })
   const sifted = [...sieve.logs.values()]
   const changeable = sifted.filter(({ log }) => own.includes(log))
-  const plan = planRewrites({ ...limits, room, piece, eager }, changeable)
+  const plan = planRewrites({ ...limits, room, piece }, changeable)
   const w: Rewriting = { shelf, sieve, plan, cut, position, piece, hasChanged: false, hasErased: false }
   const files = new Map(sifted.map((file): [string, Archived] => [file.log, rewriteFile(w, file)]))
 
@@ -117,7 +117,7 @@ function slackOf({ rules }: Limits, files: ReadonlyMap<string, Archived>, piece:
   let slack = piece
   const consider = (rule: Rule | null | undefined, bytes: number): void => {
     if (isLimit(rule) && rule.bytes > 0)
-      slack = Math.min(slack, Math.ceil(Math.max(0, rule.bytes - bytes) + rule.bytes / 4))
+      slack = Math.min(slack, Math.ceil(Math.max(1.25 * rule.bytes - bytes, TOLERANCE * rule.bytes)))
   }
   const channels = sizesOf(PUBLICATIONS)
   consider(rules.default, 0)

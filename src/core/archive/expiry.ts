@@ -16,9 +16,14 @@ export type Limits = {
   calendar: readonly (readonly [n: number, time: number])[]
   holds: Holds
   now: number
+  /** Whether a limit by size is met exactly. Otherwise no part is read for the sake of a small excess. */
+  eager: boolean
   /** How much `cuts.jsonl` keeps. Its events count only through the state. */
   cutsRule: Rule | null
 }
+
+/** The share of a limit by size that counts as a small excess. */
+export const TOLERANCE = 1 / 8
 
 type Cursor = {
   /** Lines go up to this position; and up to `undated`, if their own time is at most `time`. */
@@ -27,6 +32,7 @@ type Cursor = {
   time: number
   /** By how many bytes the lines exceed the limit by size. */
   excess: number
+  tolerated: number
   /** K6: no line after this position goes. */
   most: number
 }
@@ -50,6 +56,7 @@ export function bytesByOwner(parts: readonly Part[]): Map<string, number> {
 export class Expiry {
   readonly #floors: Map<string, number>
   readonly #cursors = new Map<string, Cursor>()
+  #firstPinned = Number.POSITIVE_INFINITY
 
   /**
    * @param floors those of this file, which are raised
@@ -63,7 +70,8 @@ export class Expiry {
     published: ReadonlyMap<string, number>,
   ) {
     this.#floors = floors
-    const { calendar, holds, now } = limits
+    const { calendar, holds, now, eager } = limits
+    for (const n of holds.pinned.get(log) ?? []) this.#firstPinned = Math.min(this.#firstPinned, n)
     for (const [owner, bytes] of bytesByOwner(parts)) {
       const rule = ruleFor(limits, log, owner)
       const followed = DEPENDENT_LOGS.includes(log) && owner !== ALL ? (published.get(owner) ?? 0) : 0
@@ -74,18 +82,38 @@ export class Expiry {
         undated: calendar[0]?.[0] ?? Number.POSITIVE_INFINITY,
         time,
         excess: rule?.bytes ? bytes - rule.bytes : 0,
+        tolerated: eager ? 0 : (rule?.bytes ?? 0) * TOLERANCE,
         most: (log === PUBLICATIONS ? holds.loaded.get(owner) : undefined) ?? Number.POSITIVE_INFINITY,
       })
     }
   }
 
-  /** Whether a line of the next part expires. If not, the part is passed. */
-  touches({ owners }: Part): boolean {
-    const passes = ([name, , , first, time]: Owner): boolean =>
-      this.#passes(name, first, time) || this.#passes(ALL, first, time)
-    if (owners.some(passes)) return true
-    for (const [name] of owners) for (const key of [name, ALL]) this.#cursors.delete(key)
-    return false
+  /**
+   * Decides on the next part from its summary, if each owner loses all its lines there or none.
+   * @returns the owners whose lines expire; null if the part must be read, and then nothing has changed
+   */
+  takeUnread({ owners }: Part): Owner[] | null {
+    // A rule for the whole file knows no owners.
+    if (owners.length > 1 && owners.some((owner) => this.#begins(ALL, owner))) return null
+    const gone = owners.filter((owner) => this.#begins(owner[0], owner) || this.#begins(ALL, owner))
+    if (!gone.every((owner) => this.#covers(owner))) return null
+    for (const [name, bytes, , , , last] of gone) {
+      this.#floors.set(name, last!)
+      for (const key of new Set([name, ALL])) this.#shrink(key, bytes)
+    }
+    const goes = new Set(gone)
+    for (const owner of owners) if (!goes.has(owner)) for (const key of [owner[0], ALL]) this.#cursors.delete(key)
+    return gone
+  }
+
+  #begins(key: string, [, , , first, time]: Owner): boolean {
+    return this.#passes(key, first, time, this.#cursors.get(key)?.tolerated)
+  }
+
+  #covers([name, bytes, , , , last]: Owner): boolean {
+    const cursor = this.#cursors.get(name)
+    if (cursor === undefined || last === undefined || last > cursor.most || last >= this.#firstPinned) return false
+    return last <= cursor.upTo || cursor.excess >= bytes
   }
 
   /** Decides on the next line. */
@@ -109,9 +137,9 @@ export class Expiry {
     return passes
   }
 
-  #passes(key: string, n: number, time: number): boolean {
+  #passes(key: string, n: number, time: number, tolerated = 0): boolean {
     const cursor = this.#cursors.get(key)
     if (cursor === undefined || n > cursor.most) return false
-    return n <= cursor.upTo || (n <= cursor.undated && time <= cursor.time) || cursor.excess > 0
+    return n <= cursor.upTo || (n <= cursor.undated && time <= cursor.time) || cursor.excess > tolerated
   }
 }

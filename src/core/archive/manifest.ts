@@ -10,8 +10,11 @@ export const ARCHIVE = 'archive'
 /** Some bytes, with their checksums as a checkpoint states them. */
 export type Stated = { bytes: number; sums: string }
 
-/** The lines of a channel that have not expired, and position and time of the first. `name` is empty for all others. */
-export type Owner = [name: string, bytes: number, lines: number, first: number, time: number]
+/**
+ * The lines of a channel that have not expired: position and time of the first, and the position of the last if it is
+ * known. `name` is empty for lines without a channel.
+ */
+export type Owner = [name: string, bytes: number, lines: number, first: number, time: number, last?: number]
 
 /** A piece, or the beginning of a live file. `first` and `last` are the positions of its first and last line. */
 export type Part = Stated & {

@@ -7,7 +7,7 @@ import type { Sifted, SiftedLog } from './sift.ts'
 /** An expired line stays in its piece for at most this long, unless half of the piece goes sooner. */
 const DAY_MS = 86_400_000
 
-export type Terms = Limits & Pick<Proposal, 'room' | 'piece' | 'eager'>
+export type Terms = Limits & Pick<Proposal, 'room' | 'piece'>
 
 /** How many bytes a part may write. With fewer than stay, only its end is rewritten. With `link`, it moves as it is. */
 export type Share = number | 'link'

@@ -111,9 +111,10 @@ function shareBeginning({ shelf, sieve, cut }: Rewriting, file: SiftedLog, sifte
       rest.add(line, owner, sieve.verdictOf(file, line, owner))
     }
   const gone = new Map(rest.owners.map((owner) => [owner[0], owner]))
-  const less = ([name, size, lines, first, time]: Owner): Owner => {
-    const [, goneSize = 0, goneLines = 0] = gone.get(name) ?? []
-    return [name, size - goneSize, lines - goneLines, first, time]
+  const less = (owner: Owner): Owner => {
+    const [name, size, lines, first, time] = owner
+    const later = gone.get(name)
+    return later === undefined ? owner : [name, size - later[1], lines - later[2], first, time]
   }
   const end = asBuffer(shelf.read(path, Math.max(0, bytes - CHUNK_BYTES), bytes))
   const [last] = linesIn(file.log, end.subarray(end.lastIndexOf(NEWLINE, -2) + 1))

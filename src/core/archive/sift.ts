@@ -51,7 +51,14 @@ export class Tally {
       const owner = this.#owners.get(name) ?? this.#owners.set(name, [name, 0, 0, n, time]).get(name)!
       owner[1] += end - start
       owner[2]++
+      owner[5] = n
     }
+  }
+
+  /** Adds later lines of an owner. */
+  addAll([name, bytes, lines, first, time]: Owner): void {
+    const [, before = 0, count = 0, oldest = first, since = time] = this.#owners.get(name) ?? []
+    this.#owners.set(name, [name, before + bytes, count + lines, oldest, since])
   }
 
   get owners(): Owner[] {
@@ -147,8 +154,17 @@ export class Sieve {
     const expiry = new Expiry(this.#options, log, all, floors, published)
     const expired = this.expired.set(log, new Tally()).get(log)!
     for (const sifted of parts) {
+      const { part } = sifted
       // Nothing tells that a job was closed, so a part with lines of open jobs is read each time.
-      if (!expiry.touches(sifted.part) && sifted.part.held === 0) continue
+      const gone = part.held === 0 ? expiry.takeUnread(part) : null
+      for (const owner of gone ?? []) expired.addAll(owner)
+      if (gone !== null) {
+        const dead = gone.reduce((sum, [, bytes]) => sum + bytes, part.dead)
+        const names = new Set(gone.map(([name]) => name))
+        const owners = part.owners.filter(([name]) => !names.has(name))
+        if (dead > part.dead) sifted.part = { ...part, owners, dead, deadAt: part.deadAt || this.#options.now }
+        continue
+      }
       this.#measure(file, sifted, (line, owner, before) => {
         if (before !== 'stays') return before
         expiry.take(owner, line.n, line.time, line.end - line.start)

@@ -1,12 +1,11 @@
 /** Says what the files hold, and what a cut would remove. It folds nothing and writes nothing. */
-import { ALL } from './expiry.ts'
 import type { Owner } from './manifest.ts'
 import { keptBytes } from './plan.ts'
 import type { Shelf } from './shelf.ts'
-import { Sieve, type SiftOptions } from './sift.ts'
+import { Sieve, type SiftOptions, Tally } from './sift.ts'
 
 /** The erasures and rules may be ones that nobody has asked for yet. Without any, it says what is there. */
-export type SurveyOptions = Omit<SiftOptions, 'cutsRule'>
+export type SurveyOptions = Omit<SiftOptions, 'cutsRule' | 'eager'>
 
 export type Surveyed = {
   /** The size of pieces and live file. */
@@ -27,22 +26,19 @@ export type Survey = {
 }
 
 export function survey(shelf: Shelf, options: SurveyOptions): Survey {
-  const sieve = new Sieve(shelf, { ...options, cutsRule: null })
+  const sieve = new Sieve(shelf, { ...options, cutsRule: null, eager: true })
   const result: Survey = { files: {}, erasures: [...sieve.counts], freed: 0, room: 0 }
   for (const { log, parts, floors } of sieve.logs.values()) {
-    const stays = new Map<string, Owner>()
+    const stays = new Tally()
     let bytes = 0
     for (const sifted of parts) {
       bytes += sifted.part.bytes
       result.freed += sifted.part.dead
       if (sifted.part.dead > 0) result.room += keptBytes(sifted)
-      for (const [name, size, lines, first, time] of sifted.part.owners) {
-        const [, before = 0, count = 0, oldest = first, since = time] = stays.get(name) ?? [ALL]
-        stays.set(name, [name, before + size, count + lines, oldest, since])
-      }
+      for (const owner of sifted.part.owners) stays.addAll(owner)
     }
     const goes = sieve.expired.get(log)?.owners ?? []
-    result.files[log] = { bytes, stays: [...stays.values()], goes, floors: [...floors] }
+    result.files[log] = { bytes, stays: stays.owners, goes, floors: [...floors] }
   }
   return result
 }

@@ -7,6 +7,7 @@ const QUOTE = 0x22
 const COMMA = 0x2c
 const BACKSLASH = 0x5c
 const TIME = Buffer.from('","time":')
+const SHORTEST_START = '{"clock":1,"origin":"server-1@1","seq":1,"id":"'.length
 const LAST_KEYS = [Buffer.from(',"message":'), Buffer.from(',"payload":')]
 
 /** The fields of the line that was read last, and their bytes. The next line usually has the same. */
@@ -14,7 +15,7 @@ let last: { fields: Data; bytes: Uint8Array } | null = null
 
 /** Reads an event's line or its public line, with the same result. It must be valid JSON. */
 export function readHead(n: number, rank: number, blob: Uint8Array, start: number, end: number): WatchedLine {
-  let at = start
+  let at = start + SHORTEST_START
   while (at < end && !(blob[at] === QUOTE && standsAt(blob, at, TIME))) at++
   let time = 0
   for (at += TIME.length; blob[at]! >= 0x30 && blob[at]! <= 0x39; at++) time = time * 10 + blob[at]! - 0x30

@@ -13,7 +13,7 @@ import { runInThread } from './threads.ts'
 type Of<Type> = Extract<Task, { type: Type }>
 
 /** With so many bytes since the last cut, builds do not keep up with the writes. */
-const BACKLOG_BYTES = 4 * PACES.piece
+const BACKLOG_BYTES = 2 * PACES.piece
 
 const DIVERGED = 'DIVERGED: this server has built other files for a cut than the majority, and fetches theirs'
 

@@ -1,4 +1,7 @@
-/** Runs a build or a survey in a thread of its own. The thread ends with its job, so all its memory is returned. */
+/**
+ * Runs a build or a survey in a thread of its own. Starting one costs as much as building from 100,000 lines, so it
+ * waits a little for the next job. Then it ends, and all its memory is returned.
+ */
 import { Worker } from 'node:worker_threads'
 import type { BuildOptions } from '../../core/archive/build.ts'
 import type { Local } from '../../core/archive/keeper.ts'
@@ -19,35 +22,66 @@ export type Ended = { result: Local | Summary } | { error: string; damaged: stri
 
 /** With files of this size, a job is little more than the start of its thread, which a busy machine would drag out. */
 const SMALL_BYTES = 2 << 20
+const IDLE_MS = 5000
 
 const sizeOf = ({ live, previous }: ShelfPlan): number =>
   sumOf([...Object.values(live), ...(previous === null ? [] : filesOf(previous).values())].map(({ bytes }) => bytes))
 
 /**
- * The thread has ended when this settles. A damaged file is reported to `bases`, which has it repaired.
+ * The thread does nothing more when this settles. A damaged file is reported to `bases`, which has it repaired.
  * @throws if the job fails, or the signal is aborted
  */
 export async function runInThread(bases: Bases, job: BuildJob, signal: AbortSignal): Promise<Local>
 export async function runInThread(bases: Bases, job: SurveyJob, signal: AbortSignal): Promise<Summary>
 export async function runInThread(bases: Bases, job: Job, signal: AbortSignal): Promise<Local | Summary> {
   signal.throwIfAborted()
-  const workerData = { ...job, isUrgent: job.isUrgent || sizeOf(job.plan) < SMALL_BYTES }
-  // The process's own flags may load modules that are meant for its main thread.
-  const worker = new Worker(new URL('./worker.js', import.meta.url), { workerData, execArgv: [] })
+  const isUrgent = job.isUrgent || sizeOf(job.plan) < SMALL_BYTES
+  const worker = takeWorker(isUrgent)
   const end = (): void => void worker.terminate()
   signal.addEventListener('abort', end)
   let ended = { error: 'its thread has ended early', damaged: null } as Ended
-  worker.once('message', (message: Ended) => {
-    ended = message
-    end()
+  const hasEnded = await new Promise<boolean>((resolve) => {
+    worker.on('message', (message: Ended) => {
+      ended = message
+      if (!signal.aborted) resolve(false)
+    })
+    worker.on('error', ({ message }: Error) => {
+      ended = { error: message, damaged: null }
+    })
+    worker.on('exit', () => resolve(true))
+    worker.postMessage({ ...job, isUrgent })
   })
-  worker.on('error', ({ message }: Error) => {
-    ended = { error: message, damaged: null }
-  })
-  await new Promise((resolve) => worker.once('exit', resolve))
   signal.removeEventListener('abort', end)
+  if (!hasEnded) keepWorker(worker, isUrgent)
   signal.throwIfAborted()
   if ('result' in ended) return ended.result
   if (ended.damaged !== null && bases.archive.manifest === job.plan.previous) bases.suspect(ended.damaged)
   throw new Error(ended.error)
+}
+
+/** A thread cannot get its priority back, so it is kept only for jobs of the same kind. */
+let idle: { worker: Worker; isUrgent: boolean; timer: NodeJS.Timeout } | null = null
+
+function takeWorker(isUrgent: boolean): Worker {
+  // The process's own flags may load modules that are meant for its main thread.
+  if (idle?.isUrgent !== isUrgent) return new Worker(new URL('./worker.js', import.meta.url), { execArgv: [] })
+  const { worker, timer } = idle
+  idle = null
+  clearTimeout(timer)
+  worker.ref()
+  return worker
+}
+
+function keepWorker(worker: Worker, isUrgent: boolean): void {
+  endIdle()
+  for (const event of ['message', 'exit']) worker.removeAllListeners(event)
+  worker.removeAllListeners('error').on('error', () => idle?.worker === worker && endIdle())
+  worker.unref()
+  idle = { worker, isUrgent, timer: setTimeout(endIdle, IDLE_MS).unref() }
+}
+
+function endIdle(): void {
+  clearTimeout(idle?.timer)
+  void idle?.worker.terminate()
+  idle = null
 }

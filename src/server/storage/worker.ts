@@ -1,6 +1,6 @@
-/** The thread of one build or survey. See threads.ts. */
+/** The thread of builds and surveys. See threads.ts. */
 import { constants, setPriority } from 'node:os'
-import { parentPort, workerData } from 'node:worker_threads'
+import { parentPort } from 'node:worker_threads'
 import type { Local } from '../../core/archive/keeper.ts'
 import { showManifest } from '../../core/archive/manifest.ts'
 import { survey } from '../../core/archive/survey.ts'
@@ -43,4 +43,4 @@ async function run(job: Job): Promise<Ended> {
   }
 }
 
-parentPort!.postMessage(await run(workerData as Job))
+parentPort!.on('message', async (job: Job) => parentPort!.postMessage(await run(job)))
