@@ -59,7 +59,7 @@ async function startLogs(say: Say): Promise<[name: string, log: TestLog][]> {
 }
 
 /** Publishes this many events, as the history that exists before a measurement. */
-export async function fill(cluster: Cluster, events: number, say: Say, bytes = 100): Promise<void> {
+export async function fill(cluster: Cluster, events: number, say: Say, bytes = 100, perSecond?: number): Promise<void> {
   if (events <= 0) return
   say(`${cluster.name}: publishing ${figure(events, 'per second')} events as history`)
   const client = connect({ broker: cluster.target.broker })
@@ -67,6 +67,6 @@ export async function fill(cluster: Cluster, events: number, say: Say, bytes = 1
   await client.call('channel', { channel: CHANNEL }).catch(() => {})
   await client.close()
   const begun = performance.now()
-  await flood(cluster.target.broker, CHANNEL, events, bytes)
+  await flood(cluster.target.broker, CHANNEL, events, bytes, perSecond)
   say(`${cluster.name}: the history took ${figure((performance.now() - begun) / 1000, 's')} s`)
 }

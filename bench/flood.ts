@@ -17,7 +17,14 @@ const PATIENCE_MS = 60_000
 const MARK_BYTES = 16
 
 /** Resolves when all messages are confirmed. The channel must exist. */
-export async function flood(broker: string, channel: string, count: number, bytes: number): Promise<void> {
+export async function flood(
+  broker: string,
+  channel: string,
+  count: number,
+  bytes: number,
+  perSecond = Number.POSITIVE_INFINITY,
+): Promise<void> {
+  const begun = performance.now()
   const size = Math.min(LIMITS.batchEnvelopes, Math.floor(BATCH_BYTES / bytes))
   let left = count
   const lane = async (): Promise<void> => {
@@ -27,7 +34,9 @@ export async function flood(broker: string, channel: string, count: number, byte
       const full = batchesOf(channel, size, bytes)
       while (left > 0) {
         const body = left >= size ? full() : batchesOf(channel, left, bytes)()
+        const early = begun + (1000 * (count - left)) / perSecond - performance.now()
         left -= size
+        if (early > 0) await sleep(early)
         await send(socket, body)
       }
     } finally {

@@ -16,7 +16,7 @@ export const USAGE = `usage: npm run bench -- [options]
   --servers 1,3,5          numbers of servers (3)
   --history 0,1,5          millions of events that exist before the measurement, such as 0.5 (0);
                            for backlog, millions of waiting jobs, and at least 0.1;
-                           for retention, millions of events of which a tenth is kept, and at least 1
+                           for retention, millions of events, and at least 1
   --bytes 100,4096         lengths of messages, 20 to 65536 (100); publish-16k and publish-64k have their own
   --rounds N               how often each work is measured (3)
   --seconds N              length of a round (4); publish-16k and publish-64k end theirs after 256 MiB

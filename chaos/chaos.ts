@@ -12,7 +12,7 @@ import { waitFor } from '../test/support/wait.ts'
 import { createChance } from './chance.ts'
 import type { Fault } from './fault.ts'
 import { directoriesIn, search, wholeFilesOf } from './forgetting/directories.ts'
-import { type Forgetting, startForgetting } from './forgetting/forgetting.ts'
+import { type Forgetting, KEEPING_ALL, startForgetting } from './forgetting/forgetting.ts'
 import { judgeHeard, judgeKept, MARKER } from './forgetting/ledger.ts'
 import { judgeOutputs } from './pipeline/outputs.ts'
 import { type Pipeline, startPipeline } from './pipeline/pipeline.ts'
@@ -21,6 +21,8 @@ import { runStorm, type Storm } from './storm.ts'
 import { isClean, judge, type Verdict } from './verdict.ts'
 
 export type ChaosOptions = {
+  /** Whether there are rules and erasures. Without them, no position may be missing. */
+  forgets: boolean
   minutes: number
   /** If set, the run ends when so many jobs have passed the pipeline. It has two brokers, and kills them too. */
   jobs: number | null
@@ -53,7 +55,7 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
     const pipeline = await startPipeline({ brokers, jobs, chance: createChance(seed + 1), log })
     const pauseMs = jobs === null ? 20 : 500
     const load = await startLoad({ broker: hostile.brokerUrl, library: 4, plain: 4, seed, pauseMs })
-    const forgetting = await startForgetting(hostile, createChance(seed + 2), log)
+    const forgetting = options.forgets ? await startForgetting(hostile, createChance(seed + 2), log) : KEEPING_ALL
     const signal = AbortSignal.any([options.signal, pipeline.over])
     const until = Date.now() + minutes * 60_000
     const storm = await atFullSpeed(runStorm({ hostile, faults, chance: createChance(seed), until, signal, log }))

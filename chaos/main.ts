@@ -9,7 +9,7 @@ import type { Fault } from './fault.ts'
 import { killAndWait } from './server-faults.ts'
 import { FAULTS } from './storm.ts'
 
-const USAGE = `usage: npm run chaos -- [--minutes 5 | --jobs 100000] [--seed S] [--servers 3] [--faults "kill,pause"]
+const USAGE = `usage: npm run chaos -- [--minutes 5 | --jobs 100000] [--seed S] [--servers 3] [--faults "kill,pause"] [--keep-all]
 faults: ${FAULTS.map(({ kind }) => kind).join(', ')}`
 
 async function main(): Promise<number> {
@@ -20,6 +20,7 @@ async function main(): Promise<number> {
       seed: { type: 'string' },
       servers: { type: 'string' },
       faults: { type: 'string' },
+      'keep-all': { type: 'boolean' },
     },
   })
   if (values.jobs !== undefined && values.minutes !== undefined) throw new Error(`give --jobs or --minutes\n${USAGE}`)
@@ -31,7 +32,8 @@ async function main(): Promise<number> {
   const faults = jobs !== null && values.faults === undefined ? [killAndWait] : usable(kinds)
   const stop = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => stop.abort())
-  return (await runChaos({ minutes, jobs, seed, servers, faults, signal: stop.signal })) ? 0 : 1
+  const forgets = values['keep-all'] !== true
+  return (await runChaos({ minutes, jobs, seed, servers, faults, forgets, signal: stop.signal })) ? 0 : 1
 }
 
 function number(text: string, least: number, most: number): number {

@@ -1,7 +1,7 @@
 /**
  * `npm run sim -- --seeds 1000` runs seeds on all cores. `--from S` begins at seed S, `--hours H` stops after that time,
  * `--profile P` sets the weather, `--queues` gives every seed queues, `--cuts` gives it rules and erasures, and
- * `--first` stops at the first failure.
+ * `--first` stops at the first failure. `--rage MS` says how long the faults last.
  *
  * `--seed S` replays one seed and prints what led to its failure, if it fails. `--trace FILE` writes all of its events: for
  * the console's Lab if the name ends in `.json`, otherwise for ShiViz.
@@ -18,7 +18,7 @@ import { FAULT_KINDS } from './weather/faults.ts'
 import { drawWeather, isProfile, PROFILE_NAMES } from './weather/weather.ts'
 
 const USAGE =
-  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--profile P] [--queues] [--cuts] [--first] | --seed S [--profile P] [--queues] [--cuts] [--trace FILE]'
+  'usage: npm run sim -- [--seeds N] [--from S] [--hours H] [--jobs J] [--profile P] [--queues] [--cuts] [--rage MS] [--first] | --seed S [--profile P] [--queues] [--cuts] [--rage MS] [--trace FILE]'
 /** After this many seeds, every kind of fault must have happened. */
 const ENOUGH_SEEDS = 1000
 const TRACE_LINES = 80
@@ -34,6 +34,7 @@ async function main(): Promise<number> {
       jobs: text,
       seed: text,
       profile: text,
+      rage: text,
       trace: text,
       queues: { type: 'boolean' },
       cuts: { type: 'boolean' },
@@ -45,7 +46,8 @@ async function main(): Promise<number> {
     throw new Error(
       `there is no profile ${JSON.stringify(profile)}; the profiles are ${PROFILE_NAMES.join(', ')}, each also with any of ", moody", ", batches", ", queues" and ", cuts" appended`,
     )
-  if (values.seed !== undefined) return replay(whole(values.seed, 0), { profile, queues, cuts }, values.trace)
+  const rage = values.rage === undefined ? {} : { rage: whole(values.rage, 1) }
+  if (values.seed !== undefined) return replay(whole(values.seed, 0), { profile, queues, cuts, ...rage }, values.trace)
   if (values.trace !== undefined) throw new Error('--trace needs --seed: it writes the events of one seed')
   const hours = values.hours === undefined ? Number.POSITIVE_INFINITY : positive(values.hours)
   const seeds = whole(values.seeds, hours === Number.POSITIVE_INFINITY ? 100 : Number.MAX_SAFE_INTEGER)
@@ -60,6 +62,7 @@ async function main(): Promise<number> {
     limitMs: hours * HOUR_MS,
     stopAtFailure,
     ...jobs,
+    ...rage,
   })
 }
 
@@ -117,9 +120,10 @@ async function many(plan: Parameters<typeof runSeeds>[0]): Promise<number> {
     sum.slowest = Math.max(sum.slowest, result.wholeAfterMs)
     if (result.failures.length === 0) return
     sum.failed++
+    const rage = plan.rage === undefined ? '' : ` --rage ${plan.rage}`
     for (const line of result.trace.slice(-TRACE_LINES)) console.log(line)
     console.log(
-      `${describe(result)}\n  to replay it: npm run sim -- --seed ${result.seed} --profile '${result.profile}'`,
+      `${describe(result)}\n  to replay it: npm run sim -- --seed ${result.seed} --profile '${result.profile}'${rage}`,
     )
     console.log("  to see it: add --trace run.json, and drop that file on the console's Lab")
   })

@@ -1,17 +1,18 @@
 /**
- * Measures a cluster that forgets. All figures come from one stretch of load, which writes ten times a channel's limit.
- * Starts and rebases take turns with a second cluster that has the same rule, and got only the first tenth.
+ * Measures a cluster that forgets. A steady load writes ten times a channel's limit. Then the rest of the events are
+ * written at full speed: first without the rule, and then while it is back and a long cut is built. Starts and rebases
+ * take turns with a second cluster that has the same rule, and got only a tenth of the events.
  */
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { PACES } from '../../src/core/archive/keeper.ts'
 import { askStorage } from '../../src/platform/net/ask-storage.ts'
 import type { Cluster } from '../cluster.ts'
 import { CHANNEL, fill, MILLION, type Say, startClusters } from '../clusters.ts'
 import { catchUp, startUp } from '../life.ts'
 import type { Bench, Measured } from '../queues/run.ts'
 import { figure, type Row, rowsOf, type Setting, withBase } from '../report.ts'
-import { until } from '../until.ts'
 import { RETENTION_WORKS, type RetentionWork, WORKS } from '../works.ts'
 import { byMultiple, type Look, ratesOf } from './summary.ts'
 import { look, peerPortsOf } from './watch.ts'
@@ -21,20 +22,25 @@ type Figures = Partial<Record<RetentionWork['figure'], Figure>>
 
 const MULTIPLES = 10
 const LOOK_MS = 200
+/** The shares of all events that fit into the limit, and that are written during the long cut. */
+const LIMIT_SHARE = 1 / 50
+const CUTTING_SHARE = 1 / 10
+/** The steady load, as a share of the rate at which the first multiple was written. */
+const STEADY_SHARE = 1 / 2
+const CUT_LIMIT_MS = 300_000
 
 /** Only this version with its built-in engine is measured. */
 export async function measureRetention(setting: Setting, { versions, options, say }: Bench): Promise<Measured> {
   const history = Math.max(1, setting.history)
-  const events = Math.round((history * MILLION) / MULTIPLES)
+  const events = Math.round(history * MILLION)
   const { clusters, stop } = await startClusters(versions.slice(0, 1), setting.servers, false, say)
   const cluster = clusters[0]!
   const measured: Measured = { rows: [], filesAreEqual: true }
   try {
-    const { looks, limit } = await writeMultiples(cluster, events, setting.bytes, say)
-    const figures = figuresOf(looks, events, limit)
+    const { figures, limit } = await measureLoad(cluster, events, setting.bytes, say)
     const small = await startClusters(versions.slice(0, 1), setting.servers, false, say)
     try {
-      await fill(small.clusters[0]!, events, say, setting.bytes)
+      await fill(small.clusters[0]!, Math.round(events / 10), say, setting.bytes)
       await keep(small.clusters[0]!, limit)
       Object.assign(figures, await measureLife([cluster, small.clusters[0]!], options.rounds, say))
     } finally {
@@ -54,57 +60,74 @@ export async function measureRetention(setting: Setting, { versions, options, sa
   return measured
 }
 
-/** Publishes as fast as the cluster can. The size of the first multiple becomes the limit, in bytes. */
-async function writeMultiples(cluster: Cluster, events: number, bytes: number, say: Say) {
+/** The size of the first multiple becomes the limit, in bytes. */
+async function measureLoad(cluster: Cluster, events: number, bytes: number, say: Say) {
   const ports = await peerPortsOf(cluster)
-  const looks: Look[] = [await look(cluster, ports)]
-  const write = async (multiples: number): Promise<void> => {
+  /** @returns the looks while the load runs */
+  const write = async (count: number, perSecond?: number): Promise<Look[]> => {
+    const looks = [await look(cluster, ports)]
     let isWritten = false
-    const writing = fill(cluster, multiples * events, say, bytes).finally(() => {
+    const writing = fill(cluster, count, say, bytes, perSecond).finally(() => {
       isWritten = true
     })
     const watch = async (): Promise<void> => {
-      for (let isLast = false; !isLast; ) {
-        isLast = isWritten
-        await sleep(LOOK_MS)
-        const [last, next] = [looks.at(-1)!, await look(cluster, ports)]
-        looks.push(next)
-        const multiple = Math.floor(next.position / events)
-        if (multiple === Math.floor(last.position / events)) continue
-        const [disk, memory] = [next.disk, next.memory].map((value) => figure(value, 'MB'))
-        say(`retention, multiple ${multiple}: ${disk} MB on disk, ${memory} MB of memory, cut ${next.cut}`)
-      }
+      for (await sleep(LOOK_MS); !isWritten; await sleep(LOOK_MS)) looks.push(await look(cluster, ports))
     }
     await Promise.all([writing, watch()])
+    return looks
   }
-  await write(1)
+  const [multiple, cutting] = [Math.round(events * LIMIT_SHARE), Math.round(events * CUTTING_SHARE)]
+  const begun = performance.now()
+  const first = await write(multiple)
+  const perSecond = (STEADY_SHARE * multiple * 1000) / (performance.now() - begun)
   const limit = statSync(join(cluster.dataDir, cluster.servers[0]!, 'publications.jsonl')).size
   await keep(cluster, limit)
-  await write(MULTIPLES - 1)
-  return { looks, limit }
+  const steady = [...first, ...(await write((MULTIPLES - 1) * multiple, perSecond))]
+  await keep(cluster, 0)
+  await endOfCuts(cluster)
+  const calm = await write(events - MULTIPLES * multiple - cutting)
+  await keep(cluster, limit)
+  const busy = await write(cutting)
+  const sizes = sizesOf(steady, multiple, limit, perSecond)
+  return { figures: { ...sizes, ...ratesAround(calm.slice(-busy.length), busy) } as Figures, limit }
 }
 
 async function keep(cluster: Cluster, bytes: number): Promise<void> {
   await askStorage((await peerPortsOf(cluster))[0]!, 'keep', { channel: CHANNEL, ms: 0, bytes })
 }
 
-function figuresOf(looks: readonly Look[], events: number, limit: number): Figures {
+/** A cut may follow another after a second, so the cluster must be without one for longer. */
+async function endOfCuts(cluster: Cluster): Promise<void> {
+  const ports = await peerPortsOf(cluster)
+  let cutAt = performance.now()
+  const isCalm = async (): Promise<boolean> => {
+    await sleep(LOOK_MS)
+    if ((await look(cluster, ports)).isCutting) cutAt = performance.now()
+    return performance.now() - cutAt > 2 * PACES.pause
+  }
+  for (const limit = cutAt + CUT_LIMIT_MS; !(await isCalm()); )
+    if (performance.now() > limit) throw new Error('a cut did not end')
+}
+
+function sizesOf(looks: readonly Look[], events: number, limit: number, perSecond: number): Figures {
   const sizeOf = (kind: 'disk' | 'memory'): Figure => {
     const multiples = byMultiple(looks, kind, events, MULTIPLES)
     const peakOf = (from: number, to: number) => [Math.max(...multiples.slice(from - 1, to).map(({ peak }) => peak))]
     return { own: peakOf(7, 10), base: peakOf(3, 6), multiples }
   }
-  // In the first multiple there is no rule yet, and V8 is still compiling. After the last one there is no load.
-  const isSteady = ({ position }: Look): boolean => position > 1.05 * events && position < MULTIPLES * events
-  const { during, between } = ratesOf(looks.filter(isSteady))
-  const [cutting, calm] = [during, between].map(({ seconds }) => figure(seconds, 's'))
-  const note = `The load ran for ${cutting} s during ${looks.at(-1)!.cut} cuts, and for ${calm} s between them.`
-  const hasBoth = during.seconds > 0 && between.seconds > 0
+  const load = `${figure(perSecond, 'per second')} messages per second caused ${looks.at(-1)!.cut} cuts`
   return {
-    disk: { ...sizeOf('disk'), note: `The limit is ${figure(limit / 1e6, 'MB')} MB.` },
+    disk: { ...sizeOf('disk'), note: `The limit is ${figure(limit / 1e6, 'MB')} MB, and ${load}.` },
     memory: sizeOf('memory'),
-    ...(hasBoth && { publish: { own: [during.perSecond], base: [between.perSecond], note } }),
   }
+}
+
+function ratesAround(calm: readonly Look[], busy: readonly Look[]): Figures {
+  const [{ between }, { during }] = [ratesOf(calm), ratesOf(busy)]
+  const [cutting, before] = [during, between].map(({ seconds }) => figure(seconds, 's'))
+  const note = `At full speed, ${cutting} s during a cut are compared with the ${before} s before it.`
+  const hasBoth = during.seconds > 0 && between.seconds > 0
+  return hasBoth ? { publish: { own: [during.perSecond], base: [between.perSecond], note } } : {}
 }
 
 /** Only the cluster that is measured runs, because servers check their files for a while after a start. */
@@ -115,8 +138,7 @@ async function measureLife(clusters: readonly [Cluster, Cluster], rounds: number
     { own: [], base: [] },
   ]
   const pause = async (cluster: Cluster): Promise<void> => {
-    const ports = await peerPortsOf(cluster)
-    await until(async () => !(await look(cluster, ports)).isCutting, 'a cut did not end')
+    await endOfCuts(cluster)
     await cluster.stop()
   }
   for (const cluster of clusters) await pause(cluster)

@@ -20,6 +20,14 @@ export type Forgetting = {
   describe(): string
 }
 
+export const KEEPING_ALL: Forgetting = {
+  ledger: { written: { [BRIEF]: [], [MIXED]: [] }, heard: [] },
+  failures: [],
+  calm() {},
+  async finish() {},
+  describe: () => 'no rules and no erasures',
+}
+
 const WRITE_PAUSE_MS = 20
 const TEXT_LENGTH = 600
 const ROUND_MS = [2000, 8000] as const

@@ -19,7 +19,16 @@ function chaos(t: TestContext, ...words: string[]) {
 }
 
 test('a short chaos run with several kinds of faults passes', async (t) => {
-  const run = chaos(t, '--minutes', '0.2', '--seed', '7', '--faults', 'kill,pause,cut one way,kill all servers')
+  const run = chaos(
+    t,
+    '--minutes',
+    '0.2',
+    '--seed',
+    '7',
+    '--keep-all',
+    '--faults',
+    'kill,pause,cut one way,kill all servers',
+  )
   assert.equal(await run.code(), 0, run.text())
   const text = run.text()
   assert.match(text, /^seed 7, 3 servers, 0\.2 minutes; kinds of faults: 4$/m)
@@ -30,9 +39,15 @@ test('a short chaos run with several kinds of faults passes', async (t) => {
   assert.ok(Number(ok) > 100, text)
   assert.match(text, /^lost 0, doubled 0, phantom 0, out of order 0, wrong reads 0$/m)
   assert.match(text, /^pipeline: [1-9]\d+ jobs; without an output 0, with several 0, made up 0$/m)
-  assert.match(text, /^cuts [1-9]\d*, rebases \d+, rules [1-9]\d*, erasures ([1-9]\d*) \(\1 complete\)$/m)
   assert.match(text, /^files equal: yes\nverdict: clean$/m)
   t.diagnostic(`${ok} OK; ${injected}`)
+})
+
+test('a short chaos run with rules and erasures passes', async (t) => {
+  const run = chaos(t, '--minutes', '0.2', '--seed', '7', '--faults', 'kill,pause,kill all servers')
+  assert.equal(await run.code(), 0, run.text())
+  assert.match(run.text(), /^cuts [1-9]\d*, rebases \d+, rules [1-9]\d*, erasures ([1-9]\d*) \(\1 complete\)$/m)
+  assert.match(run.text(), /^files equal: yes\nverdict: clean$/m)
 })
 
 test('Ctrl-C ends all faults and prints a verdict on the run so far', async (t) => {
