@@ -126,7 +126,7 @@ class Client:
     def result(self, queue: str, n: int, *, deadline_ms: float = math.inf) -> Any:
         """Waits until a job is done, through any outage, and returns its result.
 
-        Raises CallError: `job_dead` with the job's last error, `job_dropped`, `not_found`, or `timeout`.
+        Raises CallError: `job_dead` with the job's last error, `job_dropped`, `not_found`, `expired`, or `timeout`.
         """
         until = time.monotonic() + deadline_ms / 1000
         job = f"job {n} of queue {queue!r}"
