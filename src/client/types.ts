@@ -162,7 +162,7 @@ export type Client = {
   /**
    * Waits until a job is done, through any outage.
    * @returns what its handler returned
-   * @throws {CallError} `job_dead` with the job's last error, `job_dropped`, or `not_found`
+   * @throws {CallError} `job_dead` with the job's last error, `job_dropped`, `expired`, or `not_found`
    */
   result<Result = unknown>(queue: string, n: number, options?: ResultOptions): Promise<Result>
   /**

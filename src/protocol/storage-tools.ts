@@ -112,8 +112,11 @@ export type Preview = Amount & { roomBytes: number; freeBytes: number }
 /** The channel is spelt as in the files. `rule` is null after `unset`, and `before` is the rule that it replaces. */
 type Keeping = { target: KeepTarget; rule: Rule | null; before: Rule | null }
 
-/** `heldBy` has some of the queues that keep messages which the rule would remove. */
-export type KeepPreview = Keeping & Preview & { heldBy: { channel: string; queue: string }[] }
+/**
+ * `openJobs` messages would leave `history`, but stay for the workers. `heldBy` has some of the queues that keep further
+ * messages which the rule would remove.
+ */
+export type KeepPreview = Keeping & Preview & { openJobs: number; heldBy: { channel: string; queue: string }[] }
 
 export type KeepReply = Keeping
 

@@ -169,7 +169,7 @@ export class Sieve {
         if (before !== 'stays') return before
         expiry.take(owner, line.n, line.time, line.end - line.start)
         const verdict = this.verdictOf(file, line, owner)
-        if (verdict === 'expired') expired.add(line, owner, 'stays')
+        if (verdict !== 'stays') expired.add(line, owner, verdict === 'held' ? 'held' : 'stays')
         return verdict
       })
     }

@@ -1,4 +1,5 @@
 /** Says what the files hold, and what a cut would remove. It folds nothing and writes nothing. */
+import { PUBLICATIONS } from './expiry.ts'
 import type { Owner } from './manifest.ts'
 import { keptBytes } from './plan.ts'
 import type { Shelf } from './shelf.ts'
@@ -23,11 +24,14 @@ export type Survey = {
   /** The bytes that would be freed, and those that must be written for that. */
   freed: number
   room: number
+  /** How many messages would expire, but stay in the files for their open jobs. */
+  held: number
 }
 
 export function survey(shelf: Shelf, options: SurveyOptions): Survey {
   const sieve = new Sieve(shelf, { ...options, cutsRule: null, eager: true })
-  const result: Survey = { files: {}, erasures: [...sieve.counts], freed: 0, room: 0 }
+  const held = sieve.expired.get(PUBLICATIONS)?.held ?? 0
+  const result: Survey = { files: {}, erasures: [...sieve.counts], freed: 0, room: 0, held }
   for (const { log, parts, floors } of sieve.logs.values()) {
     const stays = new Tally()
     let bytes = 0

@@ -37,7 +37,7 @@ export async function answerKeep(site: Site, data: Data, { id, signal }: Asked):
   const { lines = 0, bytes = 0 } = found?.goes ?? {}
   const heldBy = findHeld(state.queues, alone, found?.channels ?? new Map(), site.context.time.agreed())
   const room = { roomBytes: lines === 0 ? 0 : found!.room, freeBytes: await bases.free() }
-  return { target, rule, before, lines, bytes, ...room, heldBy: heldBy.slice(0, MAX_HELD) }
+  return { target, rule, before, lines, bytes, ...room, openJobs: found?.held ?? 0, heldBy: heldBy.slice(0, MAX_HELD) }
 }
 
 function respelt({ channels, storage }: State, target: KeepTarget): KeepTarget {

@@ -62,10 +62,10 @@ function reportFiles({ app }: Site, { bases, state }: Storing, summary: Summary 
   return logs.flatMap((file) => {
     const { pieces, floors } = archivedOf(manifest, file)
     const live = bases.readable(file)
-    if (live === null && pieces.length === 0) return []
+    const { files } = state.storage.rules
+    if (live === null && pieces.length === 0 && !Object.hasOwn(files, file)) return []
     const isCounted = summary !== null && !app.pluginLogs?.includes(file)
     const { lines = 0, oldest = null } = summary?.files.get(file) ?? {}
-    const { files } = state.storage.rules
     return {
       file,
       bytes: sumOf(pieces.map(({ bytes }) => bytes)) + (live?.length ?? 0),

@@ -4,7 +4,7 @@ import type { Owner } from '../../core/archive/manifest.ts'
 import type { Survey } from '../../core/archive/survey.ts'
 import { type Amount, type Oldest, REPORT_CHANNELS } from '../../protocol/storage-tools.ts'
 
-export type Summary = Pick<Survey, 'erasures' | 'freed' | 'room'> & {
+export type Summary = Pick<Survey, 'erasures' | 'freed' | 'room' | 'held'> & {
   files: Map<string, { lines: number; oldest: Oldest | null }>
   /** What would stay of the named channels and of the largest others, and how many channels are left out. */
   channels: Map<string, Owner>
@@ -13,11 +13,12 @@ export type Summary = Pick<Survey, 'erasures' | 'freed' | 'room'> & {
   goes: Amount
 }
 
-export function summarise({ files, erasures, freed, room }: Survey, named: ReadonlySet<string>): Summary {
+export function summarise({ files, erasures, freed, room, held }: Survey, named: ReadonlySet<string>): Summary {
   const summary: Summary = {
     erasures,
     freed,
     room,
+    held,
     files: new Map(),
     channels: new Map(),
     more: 0,

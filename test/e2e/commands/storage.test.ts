@@ -67,6 +67,10 @@ test('rules and erasures from the command line', async (t) => {
       await terminal.shows(result!)
     }
     assert.deepEqual((await json('keep')).rules, [{ channel: 'chat', ms: 0, bytes: 0 }])
+    // The rule of a file is listed before the file has a line.
+    await out('keep --file plays 90d --yes')
+    assert.match(await out('keep'), /^file plays +/m)
+    await out('keep --file plays --unset --yes')
   })
 
   let kept: unknown[] = []

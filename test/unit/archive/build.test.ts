@@ -5,6 +5,7 @@ import { createRandom } from '../../../sim/random.ts'
 import { ownLogs } from '../../../src/core/archive/build.ts'
 import { createKeeper, nextTask } from '../../../src/core/archive/keeper.ts'
 import { survey } from '../../../src/core/archive/survey.ts'
+import type { Rules } from '../../../src/protocol/storage.ts'
 import { History, HOUR } from './history.ts'
 
 function begin(...channels: string[]): History {
@@ -17,6 +18,12 @@ function begin(...channels: string[]): History {
 function newest(history: History, positions: number[], bytes: number): number[] {
   const sizeFrom = (at: number) => positions.slice(at).reduce((sum, n) => sum + history.all[n - 1]!.text.length, 0)
   return positions.filter((_, at) => sizeFrom(at) <= bytes)
+}
+
+function surveyOf(history: History, rules: Rules) {
+  const holds = history.app.forgetting!.holds(history.state)
+  const asked = { previous: null, position: history.all.length, own: ownLogs(history.app), erasures: [] }
+  return survey(history.shelf(), { ...asked, rules, calendar: [], holds, now: history.time })
 }
 
 const sorted = (...lists: number[][]): number[] => lists.flat().sort((a, b) => a - b)
@@ -102,6 +109,7 @@ test('an open job stays below the floor, and goes once it is closed', () => {
   queue('drop', { jobs: done })
   history.time += 2 * HOUR
   history.event('keep', { channel: 'emails', ms: HOUR })
+  assert.equal(surveyOf(history, history.state.storage.rules).held, 1)
   history.cut()
   assert.deepEqual([history.stored('publications'), history.stored('queues')], [[open], []])
   queue('drop', { jobs: [open] })
@@ -168,10 +176,7 @@ test('a survey says what a rule would remove', () => {
   const lines = history.publish('chat', 20)
   const { storage } = history.state
   const rules = { ...storage.rules, default: { ms: 0, bytes: 1000 } }
-  const holds = history.app.forgetting!.holds(history.state)
-  const asked = { previous: null, position: history.all.length, own: ownLogs(history.app), erasures: [] }
-  const { stays, goes } = survey(history.shelf(), { ...asked, rules, calendar: [], holds, now: history.time }).files
-    .publications!
+  const { stays, goes } = surveyOf(history, rules).files.publications!
   const kept = newest(history, lines, 1000)
   assert.deepEqual([stays[0]![2], stays[0]![3], goes[0]![2]], [kept.length, kept[0], 20 - kept.length])
 })

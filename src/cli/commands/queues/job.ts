@@ -53,6 +53,7 @@ function printStory(
   const detail = state === 'leased' ? `${by} until ${timeOf(until)}, in attempt ${attempt}` : waits
   print(`job ${n} is ${state}${state === 'delayed' ? ` until ${timeOf(due)}` : detail}`)
   if (item !== undefined) print(`payload: ${stringify('payload' in item ? item.payload : item.message)}`)
+  else print('payload: it has left the history by a rule; a worker still gets it while the job is open')
   if (result !== undefined) print(`result: ${stringify(result)}`)
   if (history.length === 0) return
   print('')

@@ -98,12 +98,13 @@ function nameOf(target: KeepTarget): string {
 }
 
 function describe(preview: KeepPreview): string[] {
-  const { target, rule, before, lines, heldBy } = preview
+  const { target, rule, before, lines, openJobs, heldBy } = preview
   const what = rule === null && 'channel' in target ? 'follow the default' : `keep ${showRule(rule)}`
   const later = isLimit(rule) ? ' yet; later, the oldest lines go for good' : ''
   return [
     `${nameOf(target)} will ${what}${before === null ? '' : ` (until now: ${showRule(before)})`}.`,
     lines === 0 ? `Nothing would go${later}.` : `${showAmount(preview)} would go now, for good.`,
+    ...(openJobs > 0 ? [`${counted(openJobs, 'open job')} would leave the history, but stay for the workers.`] : []),
     ...heldBy.map(
       ({ channel, queue }) => `Queue ${queue} holds back more of ${channel}, until it has done those jobs.`,
     ),
