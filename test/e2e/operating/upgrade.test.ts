@@ -65,6 +65,8 @@ for (const name of oldData()) {
     }
     const texts = linesOf(after, 'server-1', 'publications.jsonl').map(({ message }) => message)
     for (const text of known.last) assert.equal(texts.filter((one) => one === text).length, 1, text)
+    // The folder is removed by the first hook, so no server may be writing to it by then.
+    await cluster.stop()
   })
 }
 
