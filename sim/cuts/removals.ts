@@ -115,7 +115,11 @@ export class Removals {
       const telling = isFindable ? related.filter((entry) => entry.line.n <= erasure.upTo && tells(entry)) : []
       if (telling.some(({ line }) => line.log === 'queues')) countFault(world, 'story of a job erased')
       const isOfMany = erasure.subject.kind === 'user' || erasure.subject.kind === 'key'
-      const results = related.filter(({ line }) => isOfMany && line.n <= erasure.upTo && line.body.op === 'finish')
+      // A real server closes the jobs of an earlier erasure, which is not simulated.
+      const jobs = new Set(named.filter((entry) => isOfMany && !this.#erased.has(entry)).map(({ line }) => line.n))
+      const isResult = (entry: Entry): boolean =>
+        entry.line.n <= erasure.upTo && entry.line.body.op === 'finish' && jobsIn(entry).some((job) => jobs.has(job))
+      const results = related.filter(isResult)
       for (const entry of [...named, ...telling, ...results])
         if (!this.missing.has(entry.line.n)) fail('K8', entry, 'is left of an erasure')
     }
