@@ -57,6 +57,6 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     replace: 'false && ',
     profile: 'calm, cuts',
     seeds: 300,
-    caughtBy: 64,
+    caughtBy: 24,
   },
 ]
