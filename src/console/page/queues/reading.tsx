@@ -1,4 +1,4 @@
-/** How the views Queues and Storage read: again and again. Queues calls the same services as any client. */
+/** Polling for the views Queues and Storage. Queues calls the same services as any client. */
 import { useState } from 'preact/hooks'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { ApiError, call } from '../api.ts'
