@@ -16,18 +16,20 @@ import { TEST_KEY } from '../../support/keys.ts'
 type Reply = { service: string; id?: string; data: Record<string, unknown> }
 
 /** Sends one message as a plain REQ socket would. @returns the reply */
-async function askRaw(url: string, body: Uint8Array, key?: Credentials): Promise<Reply | Reply[]> {
+async function exchange(url: string, body: Uint8Array, key?: Credentials): Promise<Buffer> {
   const socket = createSocket('dealer')
   socket.receiveTimeout = 20_000
   try {
     connectSocket(socket, url, key)
     await socket.send(['', body])
-    const frames = await socket.receive()
-    return decode(frames.at(-1)!) as Reply
+    return (await socket.receive()).at(-1)!
   } finally {
     socket.close()
   }
 }
+
+const askRaw = async (url: string, body: Uint8Array, key?: Credentials): Promise<Reply | Reply[]> =>
+  decode(await exchange(url, body, key)) as Reply
 
 const ask = async (url: string, service: string, data: Record<string, unknown> = {}): Promise<Reply['data']> =>
   ((await askRaw(url, encode({ service, data }))) as Reply).data
@@ -108,7 +110,8 @@ test('garbage on every socket is answered with an error or dropped, and no proce
     const url = brokerUrl(cluster)
     const garbage = [
       Buffer.alloc(0),
-      randomBytes(1000),
+      // A body that begins like JSON gets its reply in JSON, so the first byte is not random.
+      Buffer.concat([Buffer.from('x'), randomBytes(1000)]),
       Buffer.from([0xc1]),
       Buffer.alloc(1200, 0xdd),
       Buffer.alloc(5000, 0x91),
@@ -117,6 +120,10 @@ test('garbage on every socket is answered with an error or dropped, and no proce
       Buffer.from(encode({ service: 'x'.repeat(1000), id: 7, data: [] })),
     ]
     for (const body of garbage) assert.equal(((await askRaw(url, body)) as Reply).data.status, 'erro')
+    for (const opener of '{[') {
+      const reply = await exchange(url, Buffer.concat([Buffer.from(opener), randomBytes(1000)]))
+      assert.equal(JSON.parse(reply.toString()).data.status, 'erro')
+    }
     const servers = await serversOf(cluster)
     for (const { endpoint } of servers) {
       for (const body of garbage)
