@@ -80,6 +80,8 @@ export type CutRun = {
   receive(identity: string, body: Uint8Array): boolean
   /** Whether a message had expired when a position was ordered. */
   hasExpired(n: number, position: number): boolean
+  /** Whether an erasure has removed a line that tells of a job. */
+  hasLostStory(job: number): boolean
   /** Call this after the faults, whenever the cluster is whole and nothing is under way. */
   isOver(): boolean
   /** The last checks. */

@@ -14,6 +14,7 @@ import { Judge } from './judge.ts'
 import { startKeeper } from './keeper.ts'
 import { startOperator } from './operator.ts'
 import { SKEW_MS } from './plan.ts'
+import { jobsIn } from './subjects.ts'
 
 const GUESTS = 2
 /** How far the time of a liar is off, and for how long, ms. */
@@ -69,6 +70,11 @@ export function startCuts(cluster: Cluster): CutRun {
       history.catchUp()
       return (removals.expired.get(n) ?? position) < position
     },
+    hasLostStory: (job) =>
+      history.entries.some(
+        (entry) =>
+          jobsIn(entry).includes(job) && removals.missing.has(entry.line.n) && !removals.expired.has(entry.line.n),
+      ),
     isOver() {
       const isOpen = whyOpen() !== null
       // Ages alone cause cuts for as long as any expired line is left, and the cluster would never rest.

@@ -43,7 +43,9 @@ export function startOperator(cluster: Cluster, { history, removals }: Judge, gu
       const repeats = new Set(messages.flatMap(({ line }) => (line.skipped === null ? [] : line.id)))
       const repeated = messages.filter(({ line }) => line.skipped === null && repeats.has(line.id))
       const choice = repeated.length > 0 && random.chance(0.6) ? repeated : messages
-      return choice.length === 0 ? drawSubject() : { kind, message: random.pick(choice).line.n }
+      if (choice.length === 0) return drawSubject()
+      const { n, id } = random.pick(choice).line
+      return { kind, message: n, request: id }
     }
     const guest = random.pick(guests)
     const channel = random.pick([LOBBY, guest.names.channel])

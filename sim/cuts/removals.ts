@@ -43,12 +43,13 @@ export class Removals {
       check.fail(`${invariant}: after cut ${cut.cut}, line ${line.n} of ${file} ${what}`)
     const erasures = cut.erasures.map((erasure) => ({ erasure, ...linesOf(erasure, entries) }))
     const erased = new Set(erasures.flatMap(({ named, related }) => [...named, ...related]))
-    // The result of a job whose message has expired may be anybody's.
+    // The result of a job whose message has expired, or was erased earlier, may be anybody's.
+    const isGone = (job: number): boolean => (this.expired.has(job) || this.missing.has(job)) && !cut.needed.has(job)
     for (const { subject, upTo } of cut.erasures)
       for (const entry of entries) {
         const mayOwn = subject.kind === 'user' || (subject.kind === 'key' && subject.channel === entry.channel)
         if (!mayOwn || entry.line.n > upTo || entry.line.body.op !== 'finish') continue
-        if (jobsIn(entry).some((job) => this.expired.has(job) && !cut.needed.has(job))) erased.add(entry)
+        if (jobsIn(entry).some(isGone)) erased.add(entry)
       }
     const mustGo = new Set(erasures.flatMap(({ named }) => named))
     const byFile = new Map<string, Entry[]>([['publications', []]])
@@ -108,11 +109,12 @@ export class Removals {
       if (named.some(({ line }) => line.n > erasure.n)) countFault(world, 'line written after its erasure')
       if (related.some(({ file, line }) => file === SKIPPED && !wereMissing.has(line.n)))
         countFault(world, 'repeat erased')
-      // A line that tells of an erased one is found only through that line. Erasing a repeat leaves the others.
+      // What tells of a job is found only through its message. Erasing a repeat leaves the others.
       const isFindable = !named.some((entry) => this.expired.has(entry.line.n) || this.#erased.has(entry))
       const isMessage = erasure.subject.kind === 'message' && named[0]!.file !== SKIPPED
-      const tells = ({ line }: Entry): boolean => line.log === 'queues' || (isMessage && line.log !== 'cuts')
-      const telling = isFindable ? related.filter((entry) => entry.line.n <= erasure.upTo && tells(entry)) : []
+      const tells = ({ line }: Entry): boolean =>
+        line.log === 'queues' ? isFindable : isMessage && line.log !== 'cuts'
+      const telling = related.filter((entry) => entry.line.n <= erasure.upTo && tells(entry))
       if (telling.some(({ line }) => line.log === 'queues')) countFault(world, 'story of a job erased')
       const isOfMany = erasure.subject.kind === 'user' || erasure.subject.kind === 'key'
       // A real server closes the jobs of an earlier erasure, which is not simulated.

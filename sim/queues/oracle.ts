@@ -27,10 +27,12 @@ export class Oracle {
   readonly #fromStart = new WeakSet<Ledger>()
   /** Whether a cut before a position has let a message expire, as far as that is agreed. */
   readonly hasExpired: (n: number, position: number) => boolean
+  readonly hasLostStory: (job: number) => boolean
 
   constructor(cluster: Cluster, calls: ReadonlyMap<string, Call>) {
     const { world, check } = cluster
     this.hasExpired = (n, position) => cluster.cuts?.hasExpired(n, position) ?? false
+    this.hasLostStory = (job) => cluster.cuts?.hasLostStory(job) ?? false
     this.#witness = createWitness(world.weather.queues!, (line) => check.bytesOf(line))
     this.#judge = {
       fail: (what) => check.fail(`${what} (at ${this.position})`),

@@ -27,9 +27,12 @@ export const STORAGE_LIMITS = {
   mostMs: 100 * 365 * 86_400_000,
 } as const
 
-/** What an erasure removes. Names are spelt as in the files. */
+/**
+ * What an erasure removes. Names are spelt as in the files. The server adds `request`, the `id` of the message's line,
+ * so that its repeats are found even if that line expires first.
+ */
 export type Subject =
-  | { kind: 'message'; message: number }
+  | { kind: 'message'; message: number; request?: string }
   | { kind: 'key'; channel: string; key: string }
   | { kind: 'channel'; channel: string }
   | { kind: 'user'; user: string }

@@ -36,6 +36,9 @@ export class Erasing {
     this.#matches = createMatcher(erasures)
     this.#erasures = erasures
     this.#queued = jobs
+    for (const erasure of erasures)
+      if (erasure.subject?.kind === 'message' && erasure.subject.request !== undefined)
+        this.#ids.set(erasure.subject.request, erasure)
   }
 
   /** @param owner the line's channel, if it has one */

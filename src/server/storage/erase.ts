@@ -62,7 +62,7 @@ export async function answerErase(site: Site, data: Data, { id, signal }: Asked)
   if (data.preview === true) return preview(site, sent, signal)
   // A repeated request gets the first one's answer, although its subject may be gone by now.
   const isRepeated = findId(storingOf(site).window, id) !== NO_OUTCOME
-  const subject = isRepeated || (await isKnown(site, sent)) ? sent : (await search(site, sent, signal)).subject
+  const subject = isRepeated ? sent : await find(site, sent, signal)
   signal.throwIfAborted()
   const { open } = storingOf(site).state.storage
   const same = isRepeated ? undefined : open.find((one) => one.upTo === 0 && isDeepStrictEqual(one.subject, subject))
@@ -78,10 +78,10 @@ async function preview(site: Site, sent: Subject, signal: AbortSignal): Promise<
   const expired = sumOf(parts.map(({ dead }) => dead))
   const { subject, lines, summary } = await search(site, sent, signal)
   const queues = subject.kind === 'channel' ? state.queues.channels.get(subject.channel)?.queues : undefined
-  const found = subject.kind === 'message' ? await findMessage(site, subject.message) : null
+  const message = subject.kind === 'message' ? await findMessage(site, subject.message) : null
   return {
-    subject,
-    ...(found !== null && { found }),
+    subject: subject.kind === 'message' ? sent : subject,
+    ...(message !== null && { found: message.found }),
     lines,
     bytes: Math.max(0, summary.freed - expired),
     roomBytes: summary.room,
@@ -91,17 +91,26 @@ async function preview(site: Site, sent: Subject, signal: AbortSignal): Promise<
   }
 }
 
-/** Whether the subject exists as it is spelt, as far as that is known without a survey. */
-async function isKnown(site: Site, subject: Subject): Promise<boolean> {
+const find = async (site: Site, sent: Subject, signal: AbortSignal): Promise<Subject> =>
+  (await known(site, sent)) ?? (await search(site, sent, signal)).subject
+
+/** The subject as its event has it, if it is known without a survey that it exists as it is spelt. */
+async function known(site: Site, subject: Subject): Promise<Subject | null> {
   const { users, channels } = storingOf(site).state
-  if (subject.kind === 'message') return (await findMessage(site, subject.message)) !== null
-  return subject.kind === 'user' ? users.has(subject.user) : subject.kind === 'channel' && channels.has(subject.channel)
+  if (subject.kind === 'message') {
+    const message = await findMessage(site, subject.message)
+    return message === null ? null : { ...subject, request: message.id }
+  }
+  if (subject.kind === 'user') return users.has(subject.user) ? subject : null
+  return subject.kind === 'channel' && channels.has(subject.channel) ? subject : null
 }
 
-const findMessage = (site: Site, n: number): Promise<FoundMessage | null> =>
+type Message = { id: string; found: FoundMessage }
+
+const findMessage = (site: Site, n: number): Promise<Message | null> =>
   readAgainIfMoved(() => readMessage(storingOf(site), n))
 
-async function readMessage({ bases }: Storing, n: number): Promise<FoundMessage | null> {
+async function readMessage({ bases }: Storing, n: number): Promise<Message | null> {
   const files = MESSAGE_LOGS.flatMap((log): (Readable | null)[] => [
     ...bases.archive.pieces(log).filter(({ piece }) => piece.first <= n && n <= piece.last),
     bases.readable(log),
@@ -109,8 +118,8 @@ async function readMessage({ bases }: Storing, n: number): Promise<FoundMessage 
   for (const file of files) {
     const line = await file?.read(await offsetAfter(file, n - 1), await offsetAfter(file, n))
     if (!line?.length) continue
-    const { time, user, channel, src, dst } = JSON.parse(line.toString())
-    return { time, user, channel, src, dst }
+    const { id, time, user, channel, src, dst } = JSON.parse(line.toString())
+    return { id, found: { time, user, channel, src, dst } }
   }
   return null
 }
@@ -120,13 +129,14 @@ type Found = { subject: Subject; lines: number; summary: Summary }
 /** Counts the lines of a subject. Another spelling is tried only if nothing has the one that was sent. */
 async function search(site: Site, sent: Subject, signal: AbortSignal): Promise<Found> {
   const other = respelt(storingOf(site).state, sent)
-  for (const subject of isDeepStrictEqual(sent, other) ? [sent] : [sent, other]) {
-    const exists = await isKnown(site, subject)
-    if (subject.kind === 'message' && !exists) break
+  for (const spelt of isDeepStrictEqual(sent, other) ? [sent] : [sent, other]) {
+    const existing = await known(site, spelt)
+    if (spelt.kind === 'message' && existing === null) break
+    const subject = existing ?? spelt
     const erasures = [{ n: 0, time: 0, kind: subject.kind, subject, upTo: 0 }]
     const summary = await surveyFiles(site, { erasures }, signal)
     const lines = summary.erasures[0]?.[1] ?? 0
-    if (exists || lines > 0) return { subject, lines, summary }
+    if (existing !== null || lines > 0) return { subject, lines, summary }
   }
   throw new Refused(refuse('not_found', describeMissing(storingOf(site).state, other)))
 }

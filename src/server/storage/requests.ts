@@ -7,7 +7,7 @@ import { quote, refuse } from '../../protocol/errors.ts'
 import { checkRequest } from '../../protocol/service.ts'
 import type { Rule, Subject } from '../../protocol/storage.ts'
 import type { KeepTarget } from '../../protocol/storage-tools.ts'
-import { erase } from '../../services/storage/erase.ts'
+import { namedSubject } from '../../services/storage/erase.ts'
 import { keep } from '../../services/storage/keep.ts'
 import { Refused } from '../accounts/ask.ts'
 
@@ -44,7 +44,7 @@ export function readKeep(data: Data): { target: KeepTarget; rule: Rule | null } 
 export function readSubject(data: Data): Subject {
   if (!['message', 'key', 'channel', 'user'].includes(data.kind as string))
     throw wrong(`kind must be message, key, channel or user, got ${quote(data.kind)}`)
-  const subject = checked(erase.schema, data)
+  const subject = checked(namedSubject, data)
   checkFields('erase', data, Object.keys(subject), ['preview', 'files_only'])
   return subject as Subject
 }

@@ -12,12 +12,16 @@ import { whole } from '../schema.ts'
 const text = z.string().min(1).max(Math.max(LIMITS.nameLength, LIMITS.keyLength))
 const position = (description: string) => whole(1, Number.MAX_SAFE_INTEGER, description)
 
-const subject = z.discriminatedUnion('kind', [
-  z.object({ kind: z.literal('message'), message: position("the message's position") }),
+const message = z.object({ kind: z.literal('message'), message: position("the message's position") })
+const others = [
   z.object({ kind: z.literal('key'), channel: text, key: text }),
   z.object({ kind: z.literal('channel'), channel: text }),
   z.object({ kind: z.literal('user'), user: text }),
-])
+] as const
+
+/** A subject as a tool names it. */
+export const namedSubject = z.discriminatedUnion('kind', [message, ...others])
+const subject = z.discriminatedUnion('kind', [message.extend({ request: z.string().exactOptional() }), ...others])
 
 export const describeErase = (code: ErrorCode): string =>
   code === 'full'

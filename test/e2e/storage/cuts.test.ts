@@ -121,6 +121,7 @@ test('previews and wrong requests change nothing', async () => {
     ['erase', { kind: 'key', channel: 'sensors', key: 'k' }, 'not_found', /has the key "k"/],
     ['erase', { kind: 'user', user: 'nobody' }, 'not_found', /no user "nobody"/],
     ['erase', { kind: 'message', message: 1 }, 'not_found', /no message at position 1$/],
+    ['erase', { kind: 'message', message: 1, request: 'x' }, 'bad_request', /no field "request"/],
     ['erase', { kind: 'message', message: 1e9 }, 'not_found', /no message at position/],
     ['erasure', { erasure: 5 }, 'not_found', /no erasure 5/],
     ['base', {}, 'not_found', /no base/],

@@ -162,6 +162,19 @@ for (const room of [1 << 20, 300])
     )
   })
 
+test('the repeats of an erased message go, although the message expires before a cut takes up its erasure', () => {
+  const history = begin('chat')
+  const pasted = { user: 'ana', channel: 'chat', message: 'secret-password' }
+  const message = history.add('publications', pasted, 'twice')
+  history.add('skipped', { ...pasted, log: 'publications', skipped: 'duplicate' }, 'twice')
+  history.event('keep', { channel: 'chat', bytes: 1 })
+  history.event('erase', { kind: 'message', message, request: 'twice' })
+  history.cut({ known: 0 })
+  assert.deepEqual(history.traces('secret'), ['skipped.jsonl'])
+  assert.ok(history.cut().isErased)
+  assert.deepEqual(history.traces('secret'), [])
+})
+
 test('the files of plug-ins are never changed', () => {
   const history = begin('chat')
   const votes = [history.add('votes', { user: 'maria', channel: 'chat' })]
