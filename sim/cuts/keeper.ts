@@ -108,7 +108,7 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
     check.asked(id)
     const replyTo: Answer = (outcome) => later(0, () => end(!('refusal' in outcome)))
     const requests = [{ replyTo, service: cutService.name, id, data, clock: 0, stamp: 0 }]
-    cluster.feed(server, { type: 'requests', requests, time: times.now(server), agreed: timeOf() })
+    cluster.feed(server, { type: 'requests', requests, time: times.now(server), agreed: times.agreed(server) })
   }
 
   const begin = (task: Task): void => {
