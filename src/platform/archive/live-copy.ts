@@ -12,6 +12,8 @@ import { writeChunk } from '../files/source.ts'
 import { BLOCK_BYTES, BlockSums } from '../files/sums.ts'
 
 const CHUNK_BYTES = 1 << 20
+/** Each portion waits for a few turns of the event loop. On a busy server, small ones would not overtake the writes. */
+const PORTION_BYTES = 8 << 20
 /** So many bytes of lines wait in memory for the switch. More are written to the new file. */
 const WAITING_BYTES = 1 << 20
 
@@ -102,7 +104,7 @@ export class LiveCopy {
     let [at, isFound] = [0, false]
     for (let isLast = false; !isLast; ) {
       const old = this.#files.find(this.log)
-      isLast = old === null || old.length - at <= CHUNK_BYTES
+      isLast = old === null || old.length - at <= PORTION_BYTES
       if (isLast) this.#files.follow(this.log, (lines) => this.#take(lines))
       if (old === null) return
       if (!isFound) at = await offsetFromEnd(old, this.#position)
@@ -113,10 +115,10 @@ export class LiveCopy {
   }
 
   async #copy(file: FileHandle, old: Readable, from: number, to: number, signal?: AbortSignal): Promise<void> {
-    const room = Buffer.allocUnsafeSlow(Math.min(to - from, CHUNK_BYTES) + 2 * BLOCK_BYTES)
-    for (let at = from; at < to; at += CHUNK_BYTES) {
+    const room = Buffer.allocUnsafeSlow(Math.min(to - from, PORTION_BYTES) + 2 * BLOCK_BYTES)
+    for (let at = from; at < to; at += PORTION_BYTES) {
       signal?.throwIfAborted()
-      const bytes = await old.read(at, Math.min(at + CHUNK_BYTES, to), room)
+      const bytes = await old.read(at, Math.min(at + PORTION_BYTES, to), room)
       await writeChunk(file, bytes, this.#sums.length)
       this.#sums.update(bytes)
     }

@@ -9,6 +9,9 @@ import type { Storing } from './storing.ts'
 import type { Summary } from './summary.ts'
 import { runInThread } from './threads.ts'
 
+/** Somebody waits for a survey, so it rests only as long as it works. */
+const REST = 1
+
 /** @throws {Refused} */
 export function storingOf({ engine }: Site): Storing {
   const storing = engine.storing()
@@ -35,7 +38,12 @@ export function surveyFiles(site: Site, question: Question, signal?: AbortSignal
       now: site.context.time.agreed(),
     }
     const named = new Set([...storage.rules.channels.keys(), ...queues.channels.keys()])
-    const job = { type: 'survey', plan: bases.planSurvey(), options, named, isUrgent: false } as const
-    return runInThread(bases, job, signal === undefined ? interrupted : AbortSignal.any([signal, interrupted]))
+    const job = { type: 'survey', plan: bases.planSurvey(), options, named } as const
+    return runInThread(
+      bases,
+      job,
+      () => REST,
+      signal === undefined ? interrupted : AbortSignal.any([signal, interrupted]),
+    )
   })
 }

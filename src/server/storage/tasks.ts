@@ -1,19 +1,17 @@
 /** Carries out the tasks of the keeper (core/archive/keeper.ts). */
 import { ownLogs } from '../../core/archive/build.ts'
-import { type Local, PACES, type Task } from '../../core/archive/keeper.ts'
+import type { Local, Task } from '../../core/archive/keeper.ts'
 import { unlessAborted } from '../../platform/files/source.ts'
 import { recentLog } from '../../platform/logger/recent-log.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import { cut as cutService } from '../../services/storage/cuts.ts'
 import { createRepairSource } from '../ref/mending.ts'
+import { restOfBuild } from './pacing.ts'
 import { request, type Site } from './site.ts'
 import type { Storing } from './storing.ts'
 import { runInThread } from './threads.ts'
 
 type Of<Type> = Extract<Task, { type: Type }>
-
-/** With so many bytes since the last cut, builds do not keep up with the writes. */
-const BACKLOG_BYTES = 2 * PACES.piece
 
 const DIVERGED = 'DIVERGED: this server has built other files for a cut than the majority, and fetches theirs'
 
@@ -44,15 +42,11 @@ async function build(
 ): Promise<Local> {
   const { bases, state } = storing
   const from = performance.now()
-  const { base, grown } = bases.sight
-  const isUrgent = site.space.isFull || state.storage.misses > 0 || (base !== null && grown > BACKLOG_BYTES)
+  const begun = bases.sight
+  const rest = (): number => restOfBuild(state.storage, begun, bases.sight.grown, site.space.isFull)
   try {
     const options = { cut, position, own: ownLogs(site.app) }
-    const built = await runInThread(
-      bases,
-      { type: 'build', plan: await bases.planBuild(cut), options, isUrgent },
-      signal,
-    )
+    const built = await runInThread(bases, { type: 'build', plan: await bases.planBuild(cut), options }, rest, signal)
     site.context.logger.tell('info', 'built a cut', { cut, position, ms: Math.round(performance.now() - from) })
     return built
   } catch (error) {

@@ -10,17 +10,18 @@ import type { SurveyOptions } from '../../core/archive/survey.ts'
 import type { ShelfPlan } from '../../platform/archive/shelf.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import type { Bases } from '../../platform/store/bases.ts'
+import { createPace, keepPace } from './pacing.ts'
 import type { Summary } from './summary.ts'
 
-/** Unless a job is urgent, it gets only the time that the server's own thread leaves. */
-type Planned = { plan: ShelfPlan; isUrgent: boolean }
+type Planned = { plan: ShelfPlan }
 export type BuildJob = Planned & { type: 'build'; options: Omit<BuildOptions, 'previous' | 'windowPositions'> }
 export type SurveyJob = Planned & { type: 'survey'; options: Omit<SurveyOptions, 'previous'>; named: Set<string> }
 export type Job = BuildJob | SurveyJob
+type Rest = () => number
 
 export type Ended = { result: Local | Summary } | { error: string; damaged: string | null }
 
-/** With files of this size, a job is little more than the start of its thread, which a busy machine would drag out. */
+/** With files of this size, a job is little more than the start of its thread, and is not slowed. */
 const SMALL_BYTES = 2 << 20
 const IDLE_MS = 5000
 
@@ -29,14 +30,16 @@ const sizeOf = ({ live, previous }: ShelfPlan): number =>
 
 /**
  * The thread does nothing more when this settles. A damaged file is reported to `bases`, which has it repaired.
+ * @param rest how long the thread rests for each ms of work while CPU time is short; it is asked again and again
  * @throws if the job fails, or the signal is aborted
  */
-export async function runInThread(bases: Bases, job: BuildJob, signal: AbortSignal): Promise<Local>
-export async function runInThread(bases: Bases, job: SurveyJob, signal: AbortSignal): Promise<Summary>
-export async function runInThread(bases: Bases, job: Job, signal: AbortSignal): Promise<Local | Summary> {
+export async function runInThread(bases: Bases, job: BuildJob, rest: Rest, signal: AbortSignal): Promise<Local>
+export async function runInThread(bases: Bases, job: SurveyJob, rest: Rest, signal: AbortSignal): Promise<Summary>
+export async function runInThread(bases: Bases, job: Job, rest: Rest, signal: AbortSignal): Promise<Local | Summary> {
   signal.throwIfAborted()
-  const isUrgent = job.isUrgent || sizeOf(job.plan) < SMALL_BYTES
-  const worker = takeWorker(isUrgent)
+  const worker = takeWorker()
+  const pace = createPace()
+  const stopPacing = sizeOf(job.plan) < SMALL_BYTES ? null : keepPace(pace, rest)
   const end = (): void => void worker.terminate()
   signal.addEventListener('abort', end)
   let ended = { error: 'its thread has ended early', damaged: null } as Ended
@@ -49,22 +52,22 @@ export async function runInThread(bases: Bases, job: Job, signal: AbortSignal): 
       ended = { error: message, damaged: null }
     })
     worker.on('exit', () => resolve(true))
-    worker.postMessage({ ...job, isUrgent })
+    worker.postMessage({ job, pace })
   })
+  stopPacing?.()
   signal.removeEventListener('abort', end)
-  if (!hasEnded) keepWorker(worker, isUrgent)
+  if (!hasEnded) keepWorker(worker)
   signal.throwIfAborted()
   if ('result' in ended) return ended.result
   if (ended.damaged !== null && bases.archive.manifest === job.plan.previous) bases.suspect(ended.damaged)
   throw new Error(ended.error)
 }
 
-/** A thread cannot get its priority back, so it is kept only for jobs of the same kind. */
-let idle: { worker: Worker; isUrgent: boolean; timer: NodeJS.Timeout } | null = null
+let idle: { worker: Worker; timer: NodeJS.Timeout } | null = null
 
-function takeWorker(isUrgent: boolean): Worker {
+function takeWorker(): Worker {
   // The process's own flags may load modules that are meant for its main thread.
-  if (idle?.isUrgent !== isUrgent) return new Worker(new URL('./worker.js', import.meta.url), { execArgv: [] })
+  if (idle === null) return new Worker(new URL('./worker.js', import.meta.url), { execArgv: [] })
   const { worker, timer } = idle
   idle = null
   clearTimeout(timer)
@@ -72,12 +75,12 @@ function takeWorker(isUrgent: boolean): Worker {
   return worker
 }
 
-function keepWorker(worker: Worker, isUrgent: boolean): void {
+function keepWorker(worker: Worker): void {
   endIdle()
   for (const event of ['message', 'exit']) worker.removeAllListeners(event)
   worker.removeAllListeners('error').on('error', () => idle?.worker === worker && endIdle())
   worker.unref()
-  idle = { worker, isUrgent, timer: setTimeout(endIdle, IDLE_MS).unref() }
+  idle = { worker, timer: setTimeout(endIdle, IDLE_MS).unref() }
 }
 
 function endIdle(): void {

@@ -1,0 +1,82 @@
+/**
+ * Slows the thread of builds and surveys while the server is busy and the machine has no CPU time to spare. A low
+ * priority would not do that: Linux shares the CPU among sessions and containers first, and each server has its own.
+ */
+import { cpus } from 'node:os'
+import { PACES, type Sight } from '../../core/archive/keeper.ts'
+import { sumOf } from '../../platform/metrics/histogram.ts'
+import { hasLimits, type Storage } from '../../protocol/storage.ts'
+
+const LOOK_MS = 200
+/** The server is busy if its event loop works for this share of the time. */
+const BUSY_SHARE = 0.2
+const SPARE_CORES = 0.5
+const LONGEST_REST_MS = 500
+const BUILD_REST = 9
+const BACKLOG_BYTES = 2 * PACES.piece
+
+/**
+ * How long a build rests for each ms of work while CPU time is short. It does not rest if the disk is full, the last cut
+ * took too long, or builds fall behind the writes.
+ * @param begun what the server saw when the build began
+ * @param grown the bytes that the live files have after the base now
+ */
+export function restOfBuild(
+  storage: Storage,
+  begun: Pick<Sight, 'base' | 'grown'>,
+  grown: number,
+  isFull: boolean,
+): number {
+  // What was written without the present rules says nothing about the speed of builds.
+  const isRoutine = hasLimits(storage.rules) && storage.ruledAt < (begun.base?.manifest.position ?? 0)
+  const hasLagged = isRoutine && begun.grown > BACKLOG_BYTES
+  const isLagging = grown - begun.grown > Math.max(BACKLOG_BYTES, begun.grown)
+  return isFull || storage.misses > 0 || hasLagged || isLagging ? 0 : BUILD_REST
+}
+
+/** Its one number is how long the thread rests for each ms of work. Both threads see the same memory. */
+export type Pace = Int32Array
+
+export const createPace = (): Pace => new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT))
+
+/** The share of the time in which the event loop has worked, and how many cores were idle. */
+export type Load = { busy: number; idleCores: number }
+
+/** @returns a function that gives the load since its last call */
+function watchLoad(): () => Load {
+  const look = () => ({
+    at: performance.now(),
+    active: performance.eventLoopUtilization().active,
+    idle: sumOf(cpus().map(({ times }) => times.idle)),
+  })
+  let last = look()
+  return () => {
+    const before = last
+    last = look()
+    const ms = last.at - before.at
+    return { busy: (last.active - before.active) / ms, idleCores: (last.idle - before.idle) / ms }
+  }
+}
+
+/**
+ * Sets the pace from the main thread, until the returned function is called.
+ * @param rest the pace while CPU time is short
+ */
+export function keepPace(pace: Pace, rest: () => number, load: () => Load = watchLoad()): () => void {
+  const timer = setInterval(() => {
+    const { busy, idleCores } = load()
+    Atomics.store(pace, 0, busy >= BUSY_SHARE && idleCores < SPARE_CORES ? rest() : 0)
+    if (Atomics.load(pace, 0) === 0) Atomics.notify(pace, 0)
+  }, LOOK_MS).unref()
+  return () => clearInterval(timer)
+}
+
+/** @returns a function for the worker thread, which blocks it in proportion to its work since the last call */
+export function followPace(pace: Pace): () => void {
+  let workedFrom = performance.now()
+  return () => {
+    const rest = Atomics.load(pace, 0)
+    if (rest > 0) Atomics.wait(pace, 0, rest, Math.min(rest * (performance.now() - workedFrom), LONGEST_REST_MS))
+    workedFrom = performance.now()
+  }
+}
