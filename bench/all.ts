@@ -12,14 +12,14 @@ type Part = [result: string, program: string, args: string]
 
 const bench = (name: string, args: string): Part => [`${name}.json`, 'main.js', `${args} --json`]
 const SHORT = '--seconds 1 --warm-up 2'
-const BESIDE_PEERS = [
-  'publish,publish-1,publish-200,sum,sum-alone,sum-1,clients-200,fanout-3,relay-3,publish-16k,publish-64k',
-  'jobs,jobs-1,publish-queue,pipeline',
-].join(',')
+const BESIDE_PEERS =
+  'publish,publish-1,publish-200,sum,sum-alone,sum-1,clients-200,fanout-3,relay-3,publish-16k,publish-64k'
 
 /** The parts of a step run at the same time, because they spend most of it waiting. */
 const STEPS: readonly Part[][] = [
-  [bench('peers', `--peers --work ${BESIDE_PEERS} --rounds 3 ${SHORT}`)],
+  // V8 compiles for about six seconds, and a new cluster is slower until then.
+  [bench('peers', `--peers --work ${BESIDE_PEERS} --rounds 3 --seconds 1 --warm-up 6`)],
+  [bench('jobs', '--peers --work jobs,jobs-1,publish-queue,pipeline --rounds 3 --seconds 1 --warm-up 3')],
   [bench('retention', '--work retention --history 10 --rounds 2')],
   [bench('failover', '--peers --work failover --rounds 2'), bench('idle', '--work idle --rounds 1')],
   [
