@@ -109,11 +109,11 @@ export class Removals {
       if (named.some(({ line }) => line.n > erasure.n)) countFault(world, 'line written after its erasure')
       if (related.some(({ file, line }) => file === SKIPPED && !wereMissing.has(line.n)))
         countFault(world, 'repeat erased')
-      // What tells of a job is found only through its message. Erasing a repeat leaves the others.
+      // The jobs of a user or a key are found only through their messages. Erasing a repeat leaves the others.
       const isFindable = !named.some((entry) => this.expired.has(entry.line.n) || this.#erased.has(entry))
       const isMessage = erasure.subject.kind === 'message' && named[0]!.file !== SKIPPED
       const tells = ({ line }: Entry): boolean =>
-        line.log === 'queues' ? isFindable : isMessage && line.log !== 'cuts'
+        isMessage ? line.log !== 'cuts' : isFindable && line.log === 'queues'
       const telling = related.filter((entry) => entry.line.n <= erasure.upTo && tells(entry))
       if (telling.some(({ line }) => line.log === 'queues')) countFault(world, 'story of a job erased')
       const isOfMany = erasure.subject.kind === 'user' || erasure.subject.kind === 'key'

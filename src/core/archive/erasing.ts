@@ -36,9 +36,12 @@ export class Erasing {
     this.#matches = createMatcher(erasures)
     this.#erasures = erasures
     this.#queued = jobs
-    for (const erasure of erasures)
-      if (erasure.subject?.kind === 'message' && erasure.subject.request !== undefined)
-        this.#ids.set(erasure.subject.request, erasure)
+    // The line of a message may have expired since its erasure began.
+    for (const erasure of erasures) {
+      if (erasure.subject?.kind !== 'message') continue
+      this.#jobs.set(erasure.subject.message, erasure)
+      if (erasure.subject.request !== undefined) this.#ids.set(erasure.subject.request, erasure)
+    }
   }
 
   /** @param owner the line's channel, if it has one */

@@ -162,15 +162,18 @@ for (const room of [1 << 20, 300])
     )
   })
 
-test('the repeats of an erased message go, although the message expires before a cut takes up its erasure', () => {
+test('the repeats and results of an erased message go, although it expires before a cut takes up its erasure', () => {
   const history = begin('chat')
+  const queue = (op: string, fields = {}) => history.add('queues', { op, queue: 'q', now: history.time, ...fields })
+  queue('set', { channel: 'chat', from: 'last' })
   const pasted = { user: 'ana', channel: 'chat', message: 'secret-password' }
   const message = history.add('publications', pasted, 'twice')
   history.add('skipped', { ...pasted, log: 'publications', skipped: 'duplicate' }, 'twice')
+  queue('drop', { jobs: [message], note: 'secret-result' })
   history.event('keep', { channel: 'chat', bytes: 1 })
   history.event('erase', { kind: 'message', message, request: 'twice' })
   history.cut({ known: 0 })
-  assert.deepEqual(history.traces('secret'), ['skipped.jsonl'])
+  assert.deepEqual([history.stored('publications'), history.traces('secret').length], [[], 2])
   assert.ok(history.cut().isErased)
   assert.deepEqual(history.traces('secret'), [])
 })
