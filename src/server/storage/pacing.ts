@@ -16,8 +16,8 @@ const BUILD_REST = 9
 const BACKLOG_BYTES = 2 * PACES.piece
 
 /**
- * How long a build rests for each ms of work while CPU time is short. It does not rest if the disk is full, the last cut
- * took too long, or builds fall behind the writes.
+ * How long a build rests for each ms of work while CPU time is short. It does not rest if the disk is full, an erasure
+ * is open, the last cut took too long, another server waits for this one, or builds fall behind the writes.
  * @param begun what the server saw when the build began
  * @param grown the bytes that the live files have after the base now
  */
@@ -30,8 +30,9 @@ export function restOfBuild(
   // What was written without the present rules says nothing about the speed of builds.
   const isRoutine = hasLimits(storage.rules) && storage.ruledAt < (begun.base?.manifest.position ?? 0)
   const hasLagged = isRoutine && begun.grown > BACKLOG_BYTES
-  const isLagging = grown - begun.grown > Math.max(BACKLOG_BYTES, begun.grown)
-  return isFull || storage.misses > 0 || hasLagged || isLagging ? 0 : BUILD_REST
+  const isLagging = grown - begun.grown > (isRoutine ? begun.grown / 4 : Math.max(BACKLOG_BYTES, begun.grown))
+  const isAwaited = storage.open.length > 0 || storage.misses > 0 || storage.pending?.built.length !== 0
+  return isFull || isAwaited || hasLagged || isLagging ? 0 : BUILD_REST
 }
 
 /** Its one number is how long the thread rests for each ms of work. Both threads see the same memory. */

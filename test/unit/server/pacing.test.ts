@@ -5,18 +5,20 @@ import { createPace, followPace, keepPace, restOfBuild } from '../../../src/serv
 
 const MIB = 1 << 20
 
-test('a build rests unless the disk is full, a cut was missed, or builds fall behind the writes', () => {
-  const storage = { ...createStorage(), ruledAt: 10 }
+test('a build rests unless the disk is full, somebody waits for it, or builds fall behind the writes', () => {
+  const storage = { ...createStorage(), ruledAt: 10, pending: { built: [] } }
   storage.rules.default = { ms: 0, bytes: MIB }
-  const rests = (position: number, before: number, now: number, isFull = false, misses = 0): boolean => {
+  const rests = (position: number, before: number, now: number, isFull = false, more = {}): boolean => {
     const base = { manifest: { position }, sha256: '' } as never
-    return restOfBuild({ ...storage, misses }, { base, grown: before * MIB }, now * MIB, isFull) > 0
+    return restOfBuild({ ...storage, ...more } as never, { base, grown: before * MIB }, now * MIB, isFull) > 0
   }
-  assert.equal(rests(20, 30, 90), true, 'a usual cut')
+  assert.equal(rests(20, 30, 35), true, 'a usual cut')
   assert.equal(rests(20, 30, 30, true), false, 'a full disk')
-  assert.equal(rests(20, 30, 30, false, 1), false, 'a missed cut')
+  for (const more of [{ misses: 1 }, { open: [{}] }, { pending: { built: [{}] } }, { pending: null }])
+    assert.equal(rests(20, 30, 30, false, more), false, JSON.stringify(more))
   assert.equal(rests(20, 70, 70), false, 'much was written during the last cut')
-  assert.equal(rests(20, 30, 100), false, 'much is written during this cut')
+  assert.equal(rests(20, 30, 40), false, 'much is written during this cut')
+  assert.equal(rests(5, 1, 60), true, 'a new rule for the archive')
   assert.equal(rests(5, 1000, 1900), true, 'the first cut of a rule')
   assert.equal(rests(5, 1000, 2100), false, 'more is written than that cut has to read')
 })
