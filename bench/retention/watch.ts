@@ -23,7 +23,7 @@ export async function look(cluster: Cluster, ports: readonly Asked[]): Promise<L
     ms: performance.now(),
     position: Math.max(...reports.map(({ position }) => position)),
     cut: Math.min(...cuts),
-    isCutting: reports.some(({ cut }) => cut !== null) || new Set(cuts).size > 1,
+    isCutting: reports.some(({ cut, agreed }) => cut !== null || agreed > Math.min(...cuts)),
     disk: Math.max(...cluster.servers.map((server) => bytesIn(join(cluster.dataDir, server)))) / 1e6,
     memory: await memory(cluster),
   }

@@ -92,6 +92,8 @@ export type StorageReport = {
   moreChannels: number
   defaultRule: Rule | null
   base: BaseReport | null
+  /** The last cut that is agreed, or 0. It is above that of `base` until this server has switched to it. */
+  agreed: number
   cut: CutReport | null
   /** All that are not complete and the newest that are, newest first. */
   erasures: ErasureReport[]

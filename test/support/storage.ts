@@ -1,8 +1,9 @@
 /** Uses the tools for storage of a running cluster, and looks at what its servers keep. */
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import { stagingFolder } from '../../src/platform/archive/places.ts'
 import { sha256Of } from '../../src/platform/disk/checked-json.ts'
 import type { Asked } from '../../src/platform/net/ask.ts'
 import { askStorage } from '../../src/platform/net/ask-storage.ts'
@@ -92,7 +93,12 @@ export async function untilSame(
       reports.push(await patiently(async () => askStorage(await peerOf(cluster, server), 'storage', { brief: true })))
     }
     seen = reports.map(({ position, base, cut, erasures }) => ({ position, base, cut, erasures }))
-    if (!reports.every((report) => report.base !== null && report.cut === null && isDone(report))) return null
+    if (!reports.every((report) => report.base?.cut === report.agreed && report.cut === null && isDone(report)))
+      return null
+    // A report shows the new base before the files have their new names.
+    const isSwitching = (server: string, index: number): boolean =>
+      existsSync(stagingFolder(join(cluster.dataDir, server), reports[index]!.base!.cut))
+    if (servers.some(isSwitching)) return null
     const sums = servers.map((server) => keptFiles(cluster, server).map(([name, bytes]) => [name, sha256Of(bytes)]))
     seen = sums
     return sums.every((one) => isDeepStrictEqual(one, sums[0])) ? reports[0]! : null

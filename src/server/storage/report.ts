@@ -17,6 +17,7 @@ import {
   REPORT_CHANNELS,
   type StorageReport,
 } from '../../protocol/storage-tools.ts'
+import { stateOfErasure } from '../../services/storage/erase.ts'
 import { findHeld, type Held, keptAtBase } from './held.ts'
 import type { Site } from './site.ts'
 import type { Storing } from './storing.ts'
@@ -39,7 +40,7 @@ export function reportErasure(found: Erasure | Receipt): ErasureReport {
     erasure: found.n,
     kind: found.kind,
     time: found.time,
-    state: cut === null ? 'hidden' : waiting.length > 0 ? 'cleaning' : 'complete',
+    state: stateOfErasure(found),
     cut,
     lines,
     clean: clean.map(([rank, time]) => ({ rank: rank as Rank, time })),
@@ -128,6 +129,7 @@ export function reportStorage(site: Site, storing: Storing, surveyed: Surveyed |
     ...reportChannels(site, storing, surveyed?.summary ?? null),
     defaultRule: rules.default,
     base: baseOf(storing.bases),
+    agreed: storage.bases.at(-1)?.cut ?? 0,
     cut: pending && {
       cut: pending.cut,
       position: pending.n,

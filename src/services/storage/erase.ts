@@ -4,7 +4,15 @@ import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { orderedService, timedRead } from '../../protocol/own-service.ts'
-import { CUTS_LOG, STORAGE_LIMITS, type Storage, type StorageState, type Subject } from '../../protocol/storage.ts'
+import {
+  CUTS_LOG,
+  type Erasure,
+  type Receipt,
+  STORAGE_LIMITS,
+  type Storage,
+  type StorageState,
+  type Subject,
+} from '../../protocol/storage.ts'
 import { type Forgetful, forget } from '../forget.ts'
 import { whole } from '../schema.ts'
 
@@ -65,7 +73,10 @@ export type ErasureStatus = {
   forgotten: number[]
 }
 
-export function statusOfErasure({ open, receipts }: Storage, n: number): ErasureStatus | null {
+export const stateOfErasure = (found: Erasure | Receipt): ErasureStatus['state'] =>
+  'waiting' in found ? (found.waiting.length > 0 ? 'cleaning' : 'complete') : 'hidden'
+
+function statusOfErasure({ open, receipts }: Storage, n: number): ErasureStatus | null {
   const receipt = receipts.find((one) => one.n === n)
   const found = receipt ?? open.find((one) => one.n === n)
   if (found === undefined) return null
@@ -74,7 +85,7 @@ export function statusOfErasure({ open, receipts }: Storage, n: number): Erasure
     erasure: n,
     kind: found.kind,
     time: found.time,
-    state: receipt === undefined ? 'hidden' : waiting.length > 0 ? 'cleaning' : 'complete',
+    state: stateOfErasure(found),
     lines,
     clean: clean.map(([rank]) => rank),
     clean_at: clean.map(([, time]) => time),

@@ -87,12 +87,14 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'built-in'))
       const range = { key: 'AA==' }
       const before = engine.name === 'etcd' && (await askEtcd<{ header: Data }>(address, 'kv/range', range))
       cluster.kill('server-3', 'SIGSTOP')
-      cpSync(join(cluster.dataDir, 'server-3'), backup, { recursive: true, filter: (path) => !path.includes('lock-') })
       const request = { ...subject, files_only: engine.name === 'rabbitmq' }
-      const { erasure } = await patiently(() => askStorage(peer, 'erase', request, { id: 'erase' }))
+      let erasure = 0
       const receipt = () => patiently(() => askStorage(peer, 'erasure', { erasure }))
       try {
+        erasure = (await patiently(() => askStorage(peer, 'erase', request, { id: 'erase' }))).erasure
         await until(async () => (await receipt()).waiting.join() === '3', 'two servers to be clean')
+        const filter = (path: string): boolean => !path.includes('lock-')
+        cpSync(join(cluster.dataDir, 'server-3'), backup, { recursive: true, filter })
         if (before) {
           const revision = Number(before.header.revision) + 1
           const isCompacted = async () =>

@@ -1,6 +1,6 @@
 /** A user erases that user, on a cluster that logs no texts. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { type Client, connect } from '../../../src/client/client.ts'
@@ -14,6 +14,7 @@ let client: Client
 
 before(async () => {
   cluster = await startCluster({ servers: 3, bots: 0, env: { LOG_TEXTS: '0' } })
+  await cluster.ready
   client = connect({ broker: cluster.config.brokerUrls })
 })
 after(async () => {
@@ -22,7 +23,10 @@ after(async () => {
 })
 
 const logIn = async (user: string) => (await client.call('login', { user, password }, patient)).token!
-const registry = (): string => readFileSync(join(cluster.dataDir, 'server-1', 'registry.json'), 'utf8')
+function registry(): string {
+  const path = join(cluster.dataDir, 'server-1', 'registry.json')
+  return existsSync(path) ? readFileSync(path, 'utf8') : ''
+}
 
 test("only the user's own token erases, and a name without a password cannot be erased", async () => {
   await client.call('login', { user: 'open' }, patient)
