@@ -11,8 +11,8 @@ const LOOK_MS = 200
 /** The server is busy if its event loop works for this share of the time. */
 const BUSY_SHARE = 0.2
 const SPARE_CORES = 0.5
-const LONGEST_REST_MS = 500
-const BUILD_REST = 9
+const LONGEST_REST_MS = 1000
+const BUILD_REST = 19
 const BACKLOG_BYTES = 2 * PACES.piece
 
 /**

@@ -42,7 +42,7 @@ test('the thread is slowed only while the server is busy and no core is idle', (
   assert.equal(paceAt(0, 2), 9)
 })
 
-test('the thread rests in proportion to its work, and for at most half a second', (t) => {
+test('the thread rests in proportion to its work, and for at most a second', (t) => {
   let now = 0
   t.mock.method(performance, 'now', () => now)
   const wait = t.mock.method(Atomics, 'wait', () => 'timed-out')
@@ -59,6 +59,6 @@ test('the thread rests in proportion to its work, and for at most half a second'
   }
   assert.deepEqual(
     wait.mock.calls.map((call) => call.arguments[3]),
-    [180, 500],
+    [180, 1000],
   )
 })
