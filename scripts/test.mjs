@@ -26,6 +26,8 @@ const MINUTE_MS = 60_000
 /** The time limit for one test file. Only a file that hangs reaches it. */
 const LIMIT_MS = { unit: 10 * MINUTE_MS, sim: 20 * MINUTE_MS, e2e: 10 * MINUTE_MS, docker: 20 * MINUTE_MS }
 const QUICK = ['unit', 'sim:seeds', 'e2e:processes']
+/** These files of those suites are too slow for `npm test`, and belong to `not-quick`. */
+const THOROUGH = /unit\/platform\/(store-bytes|archive-interrupted)\.|e2e\/processes\/(bots|clocks)\./
 
 await setup()
 const given = process.argv.slice(2).flatMap((word) => (word === 'quick' ? QUICK : word))
@@ -34,10 +36,12 @@ const options = given.filter((word) => word.startsWith('--'))
 const filters = given.filter((word) => !suites.includes(word) && !options.includes(word) && word !== 'not-quick')
 if (suites.length === 0) stop(`name at least one suite: ${Object.keys(AT_ONCE).join(', ')}`)
 
-const leftOut = given.includes('not-quick') ? QUICK.flatMap(testFiles) : []
-const files = suites.flatMap(testFiles).filter((path) => !leftOut.includes(path))
+const quick = QUICK.flatMap(testFiles)
+const isLeftOut = (path) =>
+  THOROUGH.test(path) ? process.argv.includes('quick') : given.includes('not-quick') && quick.includes(path)
+const files = suites.flatMap(testFiles).filter((path) => !isLeftOut(path))
 if (files.length === 0) stop(`no test file matches ${filters.join(' ')}`)
-const lintFailed = suites.includes('unit') && filters.length === 0 && !lint()
+const lintFailed = suites.includes('unit') && filters.length === 0 && !given.includes('not-quick') && !lint()
 if (files.filter((path) => path.includes(join('test', 'e2e'))).length >= WORTH_BUNDLING) bundle()
 const atOnce = process.argv.includes('quick')
   ? AT_ONCE.unit
