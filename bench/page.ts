@@ -32,6 +32,7 @@ const LABELS: Record<Name, (value: number) => string> = {
   history: (value) => (value === 0 ? 'no events' : `${value} million`),
   bytes: (value) => (value < 1024 ? `${value} bytes` : `${value / 1024} KiB`),
 }
+const ENGINE_TITLES: Record<string, string> = { rabbitmq: 'RabbitMQ stream' }
 const QUIET = 'quiet-page'
 const LIFE = ['memory', 'start', 'idle', 'recover', 'catch-up', 'views']
 const NAMES = Object.keys(LABELS) as Name[]
@@ -215,7 +216,10 @@ function engines(): string {
     const [own, ...others] = rows.filter((row) => row.work === work)
     return [titled(own!), ...others.map(({ value }) => `× ${(value.median / own!.value.median).toFixed(2)}`)]
   })
-  return withRounds(table(['against the built-in engine', ...names], lines), rows)
+  return withRounds(
+    table(['against the built-in engine', ...names.map((name) => ENGINE_TITLES[name] ?? name)], lines),
+    rows,
+  )
 }
 
 /** The page of a quiet channel at each length of the history, from the last run that measured several. */
