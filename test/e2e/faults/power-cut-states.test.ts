@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { linesOf, startCluster } from '../../support/cluster.ts'
 import { contentsIn } from '../../support/files.ts'
 import { random } from '../../support/garbage.ts'
@@ -41,6 +42,11 @@ async function record(t: TestContext): Promise<Recording> {
     if (prefix === 'third-') break
     // Only while no request is under way: otherwise it would be unknown whether that request took effect.
     const starts = hostile.cluster.starts('server-1')
+    if (prefix === 'second-') {
+      // A pause lets the calls that have begun end, so that the trace has their results.
+      hostile.cluster.kill('server-1', 'SIGSTOP')
+      await sleep(300)
+    }
     hostile.cluster.kill('server-1', prefix === 'first-' ? 'SIGTERM' : 'SIGKILL')
     await hostile.cluster.back('server-1', starts)
   }

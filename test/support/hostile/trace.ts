@@ -67,7 +67,8 @@ const SYNC = new RegExp(`^(?:fsync|fdatasync)\\(\\d+<${HEX}>\\) += 0`)
 const SIZE = new RegExp(`^(?:ftruncate\\(\\d+<${HEX}>|truncate\\("${HEX}"), (\\d+)\\) += 0`)
 const RENAME = new RegExp(`^rename\\("${HEX}", "${HEX}"\\) += 0`)
 const UNLINK = new RegExp(`^unlink\\("${HEX}"\\) += 0`)
-const FAILED = /\) += -1 /
+/** A call during which the process was killed has `?` as its result. */
+const FAILED = /\) += (-1 |\?)/
 
 /** Parses a call; null if it failed or does not concern the folder. */
 function readCall(call: string, folder: string, trace: number): Action | null {
