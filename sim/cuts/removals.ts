@@ -110,7 +110,10 @@ export class Removals {
       if (related.some(({ file, line }) => file === SKIPPED && !wereMissing.has(line.n)))
         countFault(world, 'repeat erased')
       // The jobs of a user or a key are found only through their messages. Erasing a repeat leaves the others.
-      const isFindable = !named.some((entry) => this.expired.has(entry.line.n) || this.#erased.has(entry))
+      const earlier = erasures.filter((other) => other.erasure.upTo < erasure.upTo)
+      const wasErased = (entry: Entry): boolean =>
+        this.#erased.has(entry) || (wereMissing.has(entry.line.n) && earlier.some((one) => one.named.includes(entry)))
+      const isFindable = !named.some((entry) => this.expired.has(entry.line.n) || wasErased(entry))
       const isMessage = erasure.subject.kind === 'message' && named[0]!.file !== SKIPPED
       const tells = ({ line }: Entry): boolean =>
         isMessage ? line.log !== 'cuts' : isFindable && line.log === 'queues'
@@ -118,7 +121,7 @@ export class Removals {
       if (telling.some(({ line }) => line.log === 'queues')) countFault(world, 'story of a job erased')
       const isOfMany = erasure.subject.kind === 'user' || erasure.subject.kind === 'key'
       // A real server closes the jobs of an earlier erasure, which is not simulated.
-      const jobs = new Set(named.filter((entry) => isOfMany && !this.#erased.has(entry)).map(({ line }) => line.n))
+      const jobs = new Set(named.filter((entry) => isOfMany && !wasErased(entry)).map(({ line }) => line.n))
       const isResult = (entry: Entry): boolean =>
         entry.line.n <= erasure.upTo && entry.line.body.op === 'finish' && jobsIn(entry).some((job) => jobs.has(job))
       const results = related.filter(isResult)

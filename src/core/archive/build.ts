@@ -64,7 +64,7 @@ export function build(app: Application, shelf: Shelf, options: BuildOptions): Ma
     position,
     snapshot: writeBaseSnapshot(shelf, cut, folded),
     files: Object.fromEntries(files),
-    queues: spansWithLines(sieve, files, gone),
+    queues: spansWithLines(sieve, files, gone, channelsOf(storage.open)),
     erasures: [...counted],
     isErased,
     erasedAt: isErased ? cut : (previous?.erasedAt ?? 0),
@@ -82,7 +82,12 @@ function channelsOf(erasures: readonly Erasure[]): Map<string, number> {
   )
 }
 
-function spansWithLines(sieve: Sieve, files: Map<string, Archived>, gone: Map<string, number>): Manifest['queues'] {
+function spansWithLines(
+  sieve: Sieve,
+  files: Map<string, Archived>,
+  gone: Map<string, number>,
+  erased: Map<string, number>,
+): Manifest['queues'] {
   const file = files.get(QUEUES)
   const first = file?.pieces[0]?.first ?? (file?.head.first || Number.POSITIVE_INFINITY)
   const skipped = files.get('skipped')
@@ -91,8 +96,10 @@ function spansWithLines(sieve: Sieve, files: Map<string, Archived>, gone: Map<st
     [...(skipped?.pieces ?? []), ...(skipped ? [skipped.head] : [])].some(
       ({ last, dead, owners }) => last > since && (dead > 0 || owners.some(([name]) => name === channel)),
     )
+  // More such requests may come until a cut has taken up the erasure of their channel.
   return sieve.spans.all.flatMap(([queue, channel, since, until]): Manifest['queues'] =>
-    since <= (gone.get(channel) ?? 0) || (until !== 0 && until < first && !isSkipped(channel, since))
+    since <= (gone.get(channel) ?? 0) ||
+    (until !== 0 && until < first && !isSkipped(channel, since) && !erased.has(channel))
       ? []
       : [[queue, channel, since, until]],
   )

@@ -172,8 +172,9 @@ function keepUp(k: Keeper, sight: Sight): Task | null {
 
 function voteOn({ staged }: Keeper, { cut, n, now }: Cut, { storage, time }: Sight): Task | null {
   if (staged?.manifest.cut !== cut) return { type: 'build', cut, position: n }
-  // K10: ages count from a time that a majority has seen.
-  if (time < now && limitsOf(storage.rules).some(({ ms }) => ms > 0)) return null
+  // K10: ages count from a time that a majority has seen. An erasure may have taken away a rule that the cut follows.
+  const hasLostRule = storage.open.some((erasure) => erasure.kind === 'channel' && erasure.n > n)
+  if (time < now && (hasLostRule || limitsOf(storage.rules).some(({ ms }) => ms > 0))) return null
   const { isErased, erasures } = staged.manifest
   return { type: 'event', body: { op: 'built', cut, now: time, sha256: staged.sha256, ...(isErased && { erasures }) } }
 }
