@@ -1,4 +1,4 @@
-/** Polling for the views Queues and Storage. Queues calls the same services as any client. */
+/** Polls the cluster for the views Queues and Storage. */
 import { useState } from 'preact/hooks'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { ApiError, call } from '../api.ts'
