@@ -37,7 +37,8 @@ export type Cluster = System & {
 /** The offsets of the health ports of ref and of server-1 from PORTS.health. */
 const REF = 0
 const FIRST_SERVER = 11
-const WAKE_MS = 500
+/** The cluster counts as whole until `ref` has noticed a kill, ms. */
+const NOTICE_MS = 500
 
 /**
  * @param root a compiled checkout of the version
@@ -114,9 +115,9 @@ export async function createCluster(name: string, root: string, servers: number,
       keptDown = struck
       const repair = async (): Promise<void> => {
         keptDown = []
-        for (const pid of running()) process.kill(pid, 'SIGCONT')
-        // A server that was paused believes for a moment that it is still a member.
-        await sleep(WAKE_MS)
+        // A paused server that woke up would make the others more patient, and the next round slower.
+        for (const pid of running()) process.kill(pid, 'SIGKILL')
+        await sleep(NOTICE_MS)
         await becomesWhole()
       }
       return { pids: running(), repair }

@@ -30,7 +30,7 @@ export function feedDeputy(cluster: Cluster, server: SimServer, input: DeputyInp
   }
   const own = { report: () => reportOf(replica), isWorried: () => isWorried(replica) }
   if (deputy.isOld) {
-    const { record: _record, pending: _pending, refused: _refused, ...report } = own.report()
+    const { record: _record, pending: _pending, refused: _refused, slow: _slow, ...report } = own.report()
     return tellRef(cluster, server, { name: server.name, endpoint: deputy.state.endpoint, report })
   }
   const nonce = `${server.name}.${life}.${world.schedule.now}.${deputy.state.issuer.view?.number}`
@@ -41,7 +41,7 @@ export function feedDeputy(cluster: Cluster, server: SimServer, input: DeputyInp
 function carryOut(cluster: Cluster, server: SimServer, effect: DeputyEffect): void {
   const { world } = cluster
   if (effect.type === 'log') {
-    countFault(world, 'view of a deputy')
+    if (effect.text === 'new view') countFault(world, 'view of a deputy')
     return note(world, server.name, `as deputy: ${effect.text} ${JSON.stringify(effect.fields)}`)
   }
   if (effect.type === 'heartbeat') tellRef(cluster, server, naming(world, effect.beat, null, 0))

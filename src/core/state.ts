@@ -277,7 +277,7 @@ export type Urgency = {
 
 /** What `ref` and the log output were last told. */
 export type Told = {
-  /** The ranks that were reported as silent. */
+  /** The ranks that were reported as silent, and which of them as slow. */
   silent: string
   /** How many events of each origin have been ordered since the last line in the log output. */
   ordered: Map<Origin, number>

@@ -39,6 +39,8 @@ export type LogFields = {
   'new view': View & Change & { restarted?: boolean }
   'no majority': { quorum: number; total: number }
   'a majority again': None
+  'the machine is too slow': { rank: Rank }
+  'the usual time-outs again': None
   // Servers
   [text: `${string}; waiting for it to end`]: None
   [text: `${string} is loaded`]: { rank: Rank; instance: string; position: number; ms?: number; offset?: number }

@@ -150,6 +150,8 @@ export type Report = {
   /** The members that keep it waiting, and the joining servers that it hears. */
   silent: Rank[]
   hears: Instance[]
+  /** The silent members that may merely be slow, if there are any. Older versions leave it out. */
+  slow?: Rank[]
   /**
    * Only with LOG_URL: the identity of the log, or an empty text until the server has read it. Such a server knows no
    * views, and is `level` while it takes requests.
@@ -275,7 +277,7 @@ function isReportMessage({ cluster, instance, name, endpoint, report }: Data & F
 /** Reads a report from a heartbeat's data; null if there is none (a course server sends only its name). */
 export function readReport(data: Data): Report | null {
   const { rank, instance, origin, fresh, installed, known, recorded, quorum, position, joining, level } = data
-  const { cluster, silent, hears } = data
+  const { cluster, silent, slow, hears } = data
   if (!isCluster(cluster) || !isRank(rank) || !isInstance(instance)) return null
   if (!(origin === null || isOriginOf(rank, origin))) return null
   if (typeof fresh !== 'boolean' || typeof joining !== 'boolean' || typeof level !== 'boolean') return null
@@ -285,6 +287,7 @@ export function readReport(data: Data): Report | null {
   if (newest === MAX_VIEW || !isViewNumber(recorded) || recorded > newest) return null
   if (!isCount(quorum) || quorum > MAX_RANK || !isCount(position)) return null
   if (!Array.isArray(silent) || !silent.every(isRank) || !Array.isArray(hears) || !hears.every(isInstance)) return null
+  if (slow !== undefined && !(Array.isArray(slow) && slow.every((one) => silent.includes(one)))) return null
   const views = readViews(data, known, recorded)
   if (views === null) return null
   const who = {
@@ -296,7 +299,7 @@ export function readReport(data: Data): Report | null {
     installed,
     ...(isCluster(data.log) && { log: data.log }),
   }
-  return { ...who, known, recorded, quorum, position, joining, level, silent, hears, ...views }
+  return { ...who, known, recorded, quorum, position, joining, level, silent, hears, ...(slow && { slow }), ...views }
 }
 
 /** Reads the optional fields of a report. Its views must be those that `known` and `recorded` name. */

@@ -3,7 +3,7 @@
  * issues views while a quorum has lost `ref` and names it. Nothing here matters for safety: the servers check each view
  * (V1 to V4), however many issuers act at once.
  */
-import type { LogEffect } from '../../protocol/log-messages.ts'
+import type { LogEffect, LogMessage } from '../../protocol/log-messages.ts'
 import { type Beat, type Endpoint, type Instance, MAX_MISSED, type Report, type View } from '../../protocol/replica.ts'
 import { type RefInput, refStep } from './ref.ts'
 import { createRefState, isInCharge, quorumOf, type RefState, ranksOf, reportsOf } from './state.ts'
@@ -16,6 +16,12 @@ const TRUST_MS = 3000
 const CANDIDATE_MS = 500
 /** The time between two heartbeats of a server that has lost `ref`, or that may soon need a view, ms. */
 const HURRY_MS = 100
+/** The issuer's log records that a deputy passes on. */
+const TOLD: readonly string[] = [
+  'new view',
+  'the machine is too slow',
+  'the usual time-outs again',
+] satisfies LogMessage[]
 
 export type Deputy = {
   readonly issuer: RefState
@@ -75,7 +81,7 @@ export function deputyStep(deputy: Deputy, now: number, nonce: string, own: Own,
   const effects: DeputyEffect[] = []
   const decide = (one: RefInput): void => {
     for (const effect of refStep(deputy.issuer, now, nonce, one)) {
-      if (effect.type === 'push' || (effect.type === 'log' && effect.text === 'new view')) effects.push(effect)
+      if (effect.type === 'push' || (effect.type === 'log' && TOLD.includes(effect.text))) effects.push(effect)
     }
   }
   note(deputy, now, input)

@@ -8,6 +8,9 @@
  * Sometimes there is no such majority, for example when two of three members do not hear each other but both hear the
  * third. The order would wait for ever, so a single report is enough if it lasts for 3 s, and one of the two is left
  * out. It comes back when all hear each other.
+ *
+ * The issuer's patience (patience.ts) is added to the 3 s without a heartbeat, and a report of a member that may merely
+ * be slow must last that long before it counts.
  */
 import { type Instance, type Member, type Rank, type Report, sameView, type ViewId } from '../../protocol/replica.ts'
 
@@ -27,15 +30,22 @@ export function hear(before: Heard | undefined, report: Report, now: number): He
   return { report, at: now, silentSince: new Map(report.silent.map((rank) => [rank, known.get(rank) ?? now])) }
 }
 
+/** The longest time for which an instance had reported a member as slow that it no longer reports, ms; or 0. */
+export function endedWait(before: Heard | undefined, { report, at }: Heard): number {
+  if (before === undefined || !sameView(before.report.known, report.known)) return 0
+  const caughtUp = (before.report.slow ?? []).filter((rank) => !report.silent.includes(rank))
+  return Math.max(0, ...caughtUp.map((rank) => at - before.silentSince.get(rank)!))
+}
+
 /**
  * Whether an instance's heartbeats still arrive.
  * @param grace until this time nobody is declared dead, ms
  */
-export const isAlive = (heard: Heard | undefined, now: number, grace: number): boolean =>
-  now < grace || (heard !== undefined && now - heard.at < DEAD_MS)
+export const isAlive = (heard: Heard | undefined, now: number, grace: number, patienceMs: number): boolean =>
+  now < grace || (heard !== undefined && now - heard.at < DEAD_MS + patienceMs)
 
 /** One member reports another as silent, since this time. */
-type Complaint = { from: Member; about: Member; since: number }
+type Complaint = { from: Member; about: Member; since: number; isSlow: boolean }
 
 /**
  * The members to leave out for their silence, worst first.
@@ -47,8 +57,10 @@ export function suspects(
   heard: ReadonlyMap<Instance, Heard>,
   view: ViewId,
   now: number,
+  patienceMs: number,
 ): Member[] {
-  const complaints = readComplaints(members, heard, view, now)
+  const isDue = ({ since, isSlow }: Complaint): boolean => !isSlow || now - since >= patienceMs
+  const complaints = readComplaints(members, heard, view, now).filter(isDue)
   const others = members.length - 1
   const reports = (member: Member): number => complaints.filter(({ from }) => from === member).length
   const reportedBy = (member: Member): number => complaints.filter(({ about }) => about === member).length
@@ -78,7 +90,9 @@ function readComplaints(
     if (said === undefined || !sameView(said.report.known, view) || now - said.at > REPORT_MS) return []
     return members.flatMap((about) => {
       const since = about === from ? undefined : said.silentSince.get(about.rank)
-      return since === undefined ? [] : [{ from, about, since }]
+      return since === undefined
+        ? []
+        : [{ from, about, since, isSlow: said.report.slow?.includes(about.rank) ?? false }]
     })
   })
 }

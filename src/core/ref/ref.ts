@@ -14,6 +14,7 @@ import { noteNews } from './first-view.ts'
 import { followsLog, keepFollowers, wrongEngine } from './followers.ts'
 import { makeView, type NextView } from './make-view.ts'
 import { nextView } from './next-view.ts'
+import { endPatience, growPatience, patienceMs } from './patience.ts'
 import { assignRank, forgetLeases, keepRank, mayBeSame, type RankRequest } from './ranks.ts'
 import {
   countsAt,
@@ -86,6 +87,7 @@ export function pauseOf(state: RefState): number {
 export function refStep(state: RefState, time: number, nonce: string, input: RefInput): RefEffect[] {
   const effects: RefEffect[] = []
   const now = awakeTime(state, time)
+  endPatience(state, now, effects)
   forgetDead(state, now)
   const answer = take(state, now, nonce, input, effects)
   replaceSilent(state, now)
@@ -193,6 +195,7 @@ function takeHeartbeat(
   }
   if (holder !== undefined) state.servers.delete(holder.heard.report.instance)
   register(state, server)
+  growPatience(state, known?.heard, server.heard, effects)
   return {}
 }
 
@@ -306,7 +309,10 @@ function removeRank(state: RefState, rank: Rank): void {
 
 /** Forgets servers that have not been heard for long, so that memory does not grow. */
 function forgetDead(state: RefState, now: number): void {
-  for (const [instance, server] of state.servers) if (now - server.heard.at >= DEAD_MS) state.servers.delete(instance)
+  for (const [instance, { heard }] of state.servers) {
+    const isMember = state.view?.members.some((member) => member.instance === instance)
+    if (now - heard.at >= DEAD_MS + (isMember ? patienceMs(state, now) : 0)) state.servers.delete(instance)
+  }
   for (const [instance, at] of state.left) if (now - at >= DEAD_MS) state.left.delete(instance)
   forgetLeases(state, now)
 }

@@ -65,6 +65,8 @@ export type RefState = {
   /** The instances that said that they are leaving, and when. */
   left: Map<Instance, number>
   failures: Map<Rank, { count: number; at: number }>
+  /** The patience when it last grew, and when that was (patience.ts); null while the usual time-outs hold. */
+  patience: { ms: number; at: number } | null
   /** For the log output: since when members are missing, and at which position they came back. */
   away: Map<Rank, { since: number; position: number | null }>
   isStallTold: boolean
@@ -102,6 +104,7 @@ export function createRefState(persisted: Persisted | null, configured: number, 
     installedBy: new Set(),
     left: new Map(),
     failures: new Map(),
+    patience: null,
     away: new Map(),
     isStallTold: false,
     behind: false,

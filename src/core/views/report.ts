@@ -1,7 +1,7 @@
 /** What a replica reports: its state to `ref`, and to its own process whether it may stop. */
 import type { Report } from '../../protocol/replica.ts'
 import type { Replica } from '../state.ts'
-import { silentPeers } from './silence.ts'
+import { silenceOf } from './silence.ts'
 
 /** The report in each heartbeat. The deputy adds whom this server names. */
 export function reportOf(r: Replica): Report {
@@ -20,7 +20,7 @@ export function reportOf(r: Replica): Report {
     position: r.position,
     joining: r.origin === null,
     level: r.level,
-    silent: silentPeers(r),
+    ...silenceOf(r),
     hears: [...r.hears.keys()].sort(),
     ...(r.installed !== null && { record: r.installed.view }),
     ...(known !== null && known.number !== installed?.number && { pending: known }),

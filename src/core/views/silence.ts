@@ -3,7 +3,7 @@
  * than a second, even if other messages arrive; if it hears nothing from the member; or if the member is so far behind
  * that too many events must be kept for it. A closed connection is reported at once. The issuer decides what follows.
  */
-import type { Instance, Rank } from '../../protocol/replica.ts'
+import type { Instance, Rank, Report } from '../../protocol/replica.ts'
 import type { OtherMember, Replica } from '../state.ts'
 import { nextOrigin } from '../writes/ordering.ts'
 import { eventAt, oldest, roughBytes } from '../writes/origin-events.ts'
@@ -31,9 +31,10 @@ export function takeReach(r: Replica, server: Instance, isReached: boolean): voi
   reportSilence(r)
 }
 
-/** Sends `ref` a report at once if the list of silent members has changed. */
+/** Sends `ref` a report at once if the silent members have changed, or one of them is no longer merely slow. */
 export function reportSilence(r: Replica): void {
-  const silent = silentPeers(r).join(' ')
+  const { silent: ranks, slow } = silenceOf(r)
+  const silent = ranks.map((rank) => (slow?.includes(rank) ? `${rank} (slow)` : rank)).join(' ')
   if (silent === r.told.silent) return
   r.told.silent = silent
   r.effects.push({ type: 'report' })
@@ -47,16 +48,19 @@ export function isWorried(r: Replica): boolean {
   })
 }
 
-/** The members to report as silent. */
-export function silentPeers(r: Replica): Rank[] {
-  if (r.origin === null) return []
+/** The members to report as silent. It may help to wait for the `slow` ones, but not for the others. */
+export function silenceOf(r: Replica): Pick<Report, 'silent' | 'slow'> {
+  if (r.origin === null) return { silent: [] }
   const lagging = lagger(r)
   const silent = [...r.peers.values()].filter((peer) => {
     const waiting = peer.waitingSince !== 0 && r.now - peer.waitingSince > SILENT_MS
     return waiting || peer.isLost || r.now - peer.heardAt > UNHEARD_MS || peer === lagging
   })
-  return silent.map((peer) => peer.member.rank).sort((a, b) => a - b)
+  const slow = silent.filter((peer) => !peer.isLost && peer !== lagging)
+  return slow.length === 0 ? { silent: ranksOf(silent) } : { silent: ranksOf(silent), slow: ranksOf(slow) }
 }
+
+const ranksOf = (peers: readonly OtherMember[]): Rank[] => peers.map(({ member }) => member.rank).sort((a, b) => a - b)
 
 function keepsWaiting(r: Replica, peer: OtherMember, wanted: number): boolean {
   if (r.change !== null) return r.change.phase === 'collect' && peer.flush === null

@@ -147,6 +147,9 @@ export class Story {
       this.#isStalled = false
       return 'there is a majority again: writes go on'
     },
+    'the machine is too slow': ({ rank }) =>
+      `the machine is too slow, or server ${rank} was paused or cut off: it was alive when it was left out, so time-outs grow`,
+    'the usual time-outs again': () => 'the servers answer in time again, and the usual time-outs are back',
     'no direct link: sending through the proxy': (pair, _, who) =>
       tellOfPair(pair, who, 'have no direct link, and talk through the proxy'),
     'sending through the proxy': (pair, _, who) => tellOfPair(pair, who, 'talk through the proxy'),

@@ -1,7 +1,7 @@
 /** What a replica says about itself, to tools and to the health server. */
 
 import type { Replica } from '../../core/replica.ts'
-import { silentPeers } from '../../core/views/silence.ts'
+import { silenceOf } from '../../core/views/silence.ts'
 import { nextOrigin } from '../../core/writes/ordering.ts'
 import { hearsQuorum } from '../../core/writes/requests.ts'
 import type { Readings } from '../../platform/metrics/measure.ts'
@@ -72,7 +72,7 @@ export const conditionOf = (replica: Replica): Condition => ({
   isActive: () => replica.active,
   progress: () => replica.position,
   isWaiting: () => isWaiting(replica),
-  silent: () => silentPeers(replica),
+  silent: () => silenceOf(replica).silent,
   state: () => stateOf(replica),
   detail() {
     const { rank, origin, known, position, clock } = replica
