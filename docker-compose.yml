@@ -52,7 +52,8 @@ x-process: &process
     interval: 5s
     timeout: 4s
     retries: 3
-    start_period: 60s
+    # It ends at the first success. `docker compose up --wait` gives up on a container that takes longer.
+    start_period: 5m
 
 x-environment: &environment
   BIND_HOST: 0.0.0.0
@@ -134,6 +135,7 @@ x-log-key: &log-key
   source: ${LOG_KEY_FILE:-/dev/null}
   target: /tls/key.pem
 
+# No service waits for another to be healthy, because on a busy machine Compose would give up. Each process waits by itself.
 services:
   ref:
     <<: *process
@@ -212,10 +214,7 @@ services:
     <<: *process
     command: [client]
     environment: *environment
-    depends_on:
-      # The broker is healthy when a server is connected to it.
-      broker: { condition: service_healthy }
-      proxy: { condition: service_started }
+    depends_on: [broker, proxy]
     deploy:
       replicas: ${BOTS:-2}
 
@@ -228,9 +227,7 @@ services:
       <<: *environment
       AMQP_URL: amqp://guest:guest@rabbitmq:5672
     networks: *gateways
-    depends_on:
-      broker: { condition: service_started }
-      rabbitmq: { condition: service_healthy }
+    depends_on: [broker, rabbitmq]
 
   rabbitmq:
     image: rabbitmq:4.2-management
@@ -249,7 +246,7 @@ services:
       interval: 10s
       timeout: 20s
       retries: 3
-      start_period: 120s
+      start_period: 5m
 
 volumes:
   keys:

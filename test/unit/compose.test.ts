@@ -46,6 +46,10 @@ test('.env.example lists every variable of docker-compose.yml', () => {
   )
 })
 
+test('no service waits for another to be healthy, so a slow process cannot abort the start', () => {
+  for (const text of [yaml, read('examples/orders/compose.yml')]) assert.doesNotMatch(text, /service_healthy/)
+})
+
 const HOST = {
   COMPOSE_DATA_DIR: './data',
   COMPOSE_HTTP_PORT: '18080',
