@@ -10,7 +10,7 @@ const HANG_MS = 5000
 const program = new Command('npm run fuzz --')
   .description('Feeds decoders random and mutated inputs, and looks for crashes, hangs and growth of memory.')
   .addArgument(new Argument('[targets...]', 'only these').choices(Object.keys(TARGETS)))
-  .option('--minutes <n>', 'the time for all targets together', readCount)
+  .option('--minutes <n>', 'the time for all targets together', readMinutes)
   .option('--inputs <n>', `inputs for each target (default: ${DEFAULT_INPUTS}, or no limit with --minutes)`, readCount)
   .option('--seed <n>', 'the same seed gives the same inputs (default: random)', readCount)
   .parse()
@@ -43,6 +43,12 @@ function show({ name, inputs, accepted, failure }: Result): void {
 
 function readCount(text: string): number {
   if (!/^[1-9]\d{0,14}$/.test(text)) throw new InvalidArgumentError('It must be a whole number above 0.')
+  return Number(text)
+}
+
+function readMinutes(text: string): number {
+  if (!/^\d{1,6}(\.\d+)?$/.test(text) || Number(text) === 0)
+    throw new InvalidArgumentError('It must be a number above 0.')
   return Number(text)
 }
 

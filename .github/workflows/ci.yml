@@ -12,14 +12,19 @@ jobs:
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        # The oldest release that package.json allows, and the one in the Docker image.
+        node: [20, 24]
     steps:
-      - uses: actions/checkout@v4.2.2
+      - uses: actions/checkout@v7.0.1
         with:
           # The test of upgrades builds an earlier commit.
           fetch-depth: 0
-      - uses: actions/setup-node@v4.4.0
+      - uses: actions/setup-node@v7.0.0
         with:
-          node-version: 20
+          node-version: ${{ matrix.node }}
       # The tests of full disks and of several hosts need root, and git refuses a checkout of another user.
       - run: sudo chown -R root .
       - run: sudo env "PATH=$PATH" CI=true .ci/run

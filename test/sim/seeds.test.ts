@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { runSeed } from '../../sim/cluster/cluster.ts'
-import { PROFILE_NAMES } from '../../sim/weather/weather.ts'
 import { check } from './check.ts'
 
 type Kept = { seed: number; profile: string; found: string }
@@ -10,8 +9,6 @@ const kept: Kept[] = JSON.parse(readFileSync(new URL('../../../sim/seeds.json', 
 
 for (const { seed, profile, found } of kept)
   test(`kept seed ${seed} (${profile}): ${found}`, () => check(seed, profile))
-
-for (const profile of PROFILE_NAMES) test(`a seed in the weather "${profile}"`, () => check(1, profile))
 
 test('batches are kept as bytes or declined, also under faults', () => {
   const { failures, faults } = runSeed(1, { profile: 'pauses, batches' })

@@ -7,15 +7,12 @@ import { test } from 'node:test'
 import { startProcess } from '../../support/child.ts'
 import { ENGINES } from '../../support/engines.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 const PROGRAM = join(import.meta.dirname, '..', '..', 'support', 'hosts-main.js')
 
 for (const engine of ENGINES) {
-  const isLeftOut = engine.name === 'rabbitmq' && !process.env.RABBITMQ_HOSTS
-  const skip =
-    (isLeftOut && 'it takes several minutes; RABBITMQ_HOSTS=1 runs it') ||
-    isMissing('namespaces', 'disks') ||
-    engine.isMissing()
+  const skip = (engine.name === 'rabbitmq' && leftToSoak) || isMissing('namespaces', 'disks') || engine.isMissing()
   test(`three hosts on the engine ${engine.name} keep their promises`, { skip }, async (t) => {
     const child = startProcess(['unshare', '--net', process.execPath, PROGRAM, engine.name], process.env)
     const [out, errors, [code]] = await Promise.all([text(child.stdout!), text(child.stderr!), once(child, 'close')])

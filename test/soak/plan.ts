@@ -1,0 +1,57 @@
+/** What a soak does with its time. */
+import { PROFILE_NAMES } from '../../sim/weather/weather.ts'
+import { suiteOf, testFiles } from '../runner/files.ts'
+import { hasSoakTests } from '../runner/tiers.ts'
+
+/** The words after `npm run`. */
+export type Command = readonly string[]
+
+/** A test file, or a part of one. It begins only if so many minutes are left for tests. */
+export type TestStep = { command: Command; minutes: number }
+
+/** A program that takes all cores for as long as it is told. */
+export type Search = { share: number; command(minutes: number, seed: number): Command }
+
+/** The part of the budget that the tests may take. What they do not need goes to the searches. */
+export const TESTS_SHARE = 0.5
+
+/** This file alone would take a quarter of an hour, so each profile is a step. */
+const WEATHER = 'sim/weather'
+const FILE_MINUTES = 3
+const PROFILE_MINUTES = 0.4
+
+/** The tests that CI leaves out. @param seed turns the list, so that short soaks do not always reach the same ones */
+export function testSteps(seed: number): TestStep[] {
+  const turned = <T>(list: readonly T[]): T[] => list.map((_, index) => list[(index + seed) % list.length]!)
+  const files = testFiles().filter((name) => name !== WEATHER && hasSoakTests(name))
+  const script = (name: string): string => (suiteOf(name) === 'docker' ? 'test:docker' : 'test:all')
+  return [
+    ...turned(files).map((name) => ({ command: [script(name), '--', `${name}.test`], minutes: FILE_MINUTES })),
+    ...turned(PROFILE_NAMES).map((profile) => ({
+      command: ['test:all', '--', `${WEATHER}.test`, `--test-name-pattern="${profile}"`],
+      minutes: PROFILE_MINUTES,
+    })),
+  ]
+}
+
+const simulate =
+  (...options: string[]): Search['command'] =>
+  (minutes, seed) => ['sim', '--', '--from', `${seed}`, '--hours', (minutes / 60).toPrecision(3), ...options]
+
+/** The simulator is last, because it keeps to its time most exactly. */
+export const SEARCHES: readonly Search[] = [
+  { share: 4, command: (minutes, seed) => ['chaos', '--', '--seed', `${seed}`, '--minutes', minutes.toFixed(2)] },
+  { share: 1, command: (minutes, seed) => ['fuzz', '--', '--seed', `${seed}`, '--minutes', minutes.toFixed(2)] },
+  { share: 3, command: simulate('--queues') },
+  { share: 3, command: simulate('--cuts') },
+  { share: 6, command: simulate() },
+]
+
+/** The command as a person would type it. */
+export const typed = (command: Command): string =>
+  ['npm run', ...command.map((word) => (/^[\w:./=-]+$/.test(word) ? word : `'${word}'`))].join(' ')
+
+/** The commands for single seeds that the simulator, the fuzzer and their tests print with each failure. */
+export const repeatsIn = (output: string): string[] => [
+  ...new Set(output.match(/npm run (?:sim|fuzz) -- [^\n]*--seed \d+[^\n]*/g)),
+]

@@ -1,0 +1,54 @@
+/** Runs steps within a budget of time, and collects the commands that repeat their failures. */
+import { type Command, repeatsIn, type Search, TESTS_SHARE, type TestStep, typed } from './plan.ts'
+
+export type Soak = {
+  minutes: number
+  seed: number
+  tests: readonly TestStep[]
+  searches: readonly Search[]
+  /** How many tests run at the same time. */
+  atOnce: number
+  /** Once it is aborted, nothing more begins, and a step that ends without a verdict has not failed. */
+  signal: AbortSignal
+  run(command: Command): Promise<{ passed: boolean; output: string }>
+  /** The minutes since the start. */
+  now(): number
+  print(text: string): void
+}
+
+/** A search gets at least this long, even if the budget is used up. */
+const LEAST_MINUTES = 0.05
+
+/** @returns the commands that repeat the failures */
+export async function soak(given: Soak): Promise<string[]> {
+  const { minutes, seed, tests, searches, signal, now, print } = given
+  const repeats: string[] = []
+  const step = async (command: Command): Promise<void> => {
+    const from = now()
+    const { passed, output } = await given.run(command)
+    const named = passed ? [] : repeatsIn(output)
+    if (!passed && signal.aborted && named.length === 0) return print(`- ${typed(command)}: interrupted`)
+    if (!passed) print(output)
+    if (!passed) repeats.push(...(named.length > 0 ? named : [typed(command)]))
+    const seeds = /^\d+ seeds, \d+ failed/m.exec(output) ?? []
+    print(`${passed ? '✔' : '✖'} ${typed(command)} (${[...seeds, `${(now() - from).toFixed(1)} min`].join(', ')})`)
+  }
+
+  const waiting = tests.values()
+  let leftOut = 0
+  const runTests = async (): Promise<void> => {
+    for (const test of waiting) {
+      if (signal.aborted || now() + test.minutes > minutes * TESTS_SHARE) leftOut++
+      else await step(test.command)
+    }
+  }
+  await Promise.all(Array.from({ length: given.atOnce }, runTests))
+  if (leftOut > 0) print(`- no time for ${leftOut} of the ${tests.length} tests that CI leaves out`)
+
+  for (const [index, search] of searches.entries()) {
+    if (signal.aborted) break
+    const shares = searches.slice(index).reduce((sum, { share }) => sum + share, 0)
+    await step(search.command(Math.max(((minutes - now()) * search.share) / shares, LEAST_MINUTES), seed))
+  }
+  return repeats
+}
