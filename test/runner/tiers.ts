@@ -7,21 +7,38 @@ import { DIST, modulesOf, suiteOf } from './files.ts'
 
 export type Tier = 'quick' | 'ci'
 
-/** Unit files that take more than about five seconds. */
+/** Unit files that take more than about three seconds. */
 const SLOW_UNITS: readonly string[] = [
+  'unit/archive/build',
+  'unit/cli/completion',
+  'unit/client/leaks',
+  'unit/client/types',
+  'unit/console/engraving',
   'unit/core/follower',
+  'unit/core/hostile-messages',
+  'unit/core/raw',
   'unit/fuzz/fuzz',
+  'unit/new-log/decide',
   'unit/new-log/interrupted',
+  'unit/platform/archive',
   'unit/platform/archive-interrupted',
   'unit/platform/curve',
+  'unit/platform/files',
+  'unit/platform/guard',
+  'unit/platform/index',
   'unit/platform/layout',
+  'unit/platform/role',
   'unit/platform/store-bytes',
   'unit/platform/store-damage',
+  'unit/platform/store-mixed',
+  'unit/platform/store-services',
   'unit/platform/store-snapshots',
+  'unit/platform/whole',
+  'unit/protocol/payload',
   'unit/ref/ref',
 ]
 /** The quick files of the other suites. */
-const QUICK: readonly string[] = ['e2e/first-job', 'e2e/processes/proxy', 'e2e/processes/ref', 'sim/replay']
+const QUICK: readonly string[] = ['e2e/first-job', 'e2e/processes/proxy', 'e2e/processes/ref', 'sim/trace']
 
 export const LISTED: readonly string[] = [...SLOW_UNITS, ...QUICK]
 

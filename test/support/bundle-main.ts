@@ -1,44 +1,63 @@
 /**
- * Bundles each program of a cluster into one file, for `startCluster`. Node spends half of a process's start on finding
- * and linking hundreds of modules, and the e2e tests start more than a thousand processes.
+ * Bundles each program of a cluster into one script, for `startCluster`, and stores V8's compiled code beside it. Node
+ * spends most of a process's start on finding, linking and compiling hundreds of modules, and the e2e tests start more
+ * than a thousand processes.
  */
-import { readFileSync } from 'node:fs'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild-wasm'
+import { startCluster } from './cluster.ts'
 
 const SOURCE = join(import.meta.dirname, '..', '..', 'src')
-/** Every compilation removes these files, because they have no source (scripts/setup.mjs). */
+/** Every compilation removes the scripts, because they have no source (scripts/setup.mjs). */
 const BUNDLES = join(SOURCE, '..', 'bundles')
 /** The launcher is the last, so if it exists, all do. */
 const PROGRAMS = ['ref', 'broker', 'proxy', 'server', 'client', 'console', 'amqp', 'cluster']
 /** Packages that have binaries, or that few processes load. */
 const NOT_BUNDLED = ['zeromq', 'sodium-native', 'msgpackr', 'amqplib', 'prom-client']
-/** Bundled CommonJS packages need `require` for Node's own modules. */
-const REQUIRE = "const require = (await import('node:module')).createRequire(import.meta.url)"
+const MAIN = `import { runBundle } from '../../test/support/bundle.js'\nawait runBundle(import.meta.dirname)\n`
 
-/** A module finds its files where they are. Only the launcher looks for its programs among the bundles. */
-const keepPlaces: Plugin = {
-  name: 'keep places',
+/** V8 stores compiled code only for a script, which has neither `import` nor `import.meta`. */
+const asScript: Plugin = {
+  name: 'as script',
   setup(build) {
+    build.onResolve({ filter: new RegExp(`^(node:.*|${NOT_BUNDLED.join('|')})$|^[a-z_]+$`) }, ({ path, kind }) => {
+      if (!isBuiltin(path) && !NOT_BUNDLED.includes(path)) return undefined
+      return kind === 'require-call' ? { path, external: true } : { path, namespace: 'required' }
+    })
+    build.onLoad({ filter: /./, namespace: 'required' }, ({ path }) => ({
+      contents: `module.exports = require(${JSON.stringify(path)})`,
+    }))
     build.onLoad({ filter: /\.js$/ }, ({ path }) => {
-      if (!path.startsWith(SOURCE) || path === join(SOURCE, 'cluster', 'child.js')) return undefined
+      if (!path.startsWith(SOURCE)) return undefined
+      // A module finds its files where they are. Only the launcher looks for its programs among the bundles.
+      const place = path === join(SOURCE, 'cluster', 'child.js') ? join(BUNDLES, 'cluster', 'main.js') : path
       const contents = readFileSync(path, 'utf8')
-        .replaceAll('import.meta.dirname', JSON.stringify(dirname(path)))
-        .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(path).href))
+        .replaceAll('import.meta.dirname', JSON.stringify(dirname(place)))
+        .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(place).href))
+        .replaceAll('import.meta.resolve', 'host.resolve')
+        .replaceAll(/\bimport\((?!['"])/g, 'host.load(')
       return { contents }
     })
   },
 }
 
-for (const program of PROGRAMS)
-  await build({
-    entryPoints: [join(SOURCE, program, 'main.js')],
-    outfile: join(BUNDLES, program, 'main.js'),
-    bundle: true,
-    platform: 'node',
-    format: 'esm',
-    external: NOT_BUNDLED,
-    banner: { js: REQUIRE },
-    plugins: [keepPlaces],
-  })
+rmSync(BUNDLES, { recursive: true, force: true })
+await build({
+  entryPoints: Object.fromEntries(PROGRAMS.map((name) => [`${name}/script`, join(SOURCE, name, 'main.js')])),
+  outdir: BUNDLES,
+  bundle: true,
+  platform: 'node',
+  format: 'esm',
+  banner: { js: '(async (require, host) => { "use strict";' },
+  footer: { js: '})' },
+  plugins: [asScript],
+})
+for (const name of PROGRAMS) writeFileSync(join(BUNDLES, name, 'main.js'), MAIN)
+
+// V8 compiles a function when it is first called, so a real cluster makes the code.
+process.env.NODE_TEST_CONTEXT = 'bundling'
+const cluster = await startCluster({ servers: 1, bots: 1, env: { KEEP_COMPILED: '1' } })
+await cluster.ready.finally(() => cluster.stop())

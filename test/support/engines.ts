@@ -32,13 +32,18 @@ export const ENGINES: readonly TestEngine[] = [
   },
 ]
 
-/**
- * Defines the same tests once for each engine. The tests of an engine share one cluster.
- * @param prepare receives that cluster when it is ready, before the tests run
- */
-export function onEachEngine(prepare: (cluster: Cluster) => unknown, define: (engine: TestEngine) => void): void {
+type Setting = {
+  /** Receives an engine's cluster when it is ready, before the tests run. */
+  prepare(cluster: Cluster): unknown
+  /** Why the tests run only on the built-in engine. */
+  skipsLogs?: string | false
+}
+
+/** Defines the same tests once for each engine. The tests of an engine share one cluster. */
+export function onEachEngine({ prepare, skipsLogs = false }: Setting, define: (engine: TestEngine) => void): void {
+  const skipOf = ({ name, isMissing }: TestEngine): string | false => (name !== 'built-in' && skipsLogs) || isMissing()
   for (const engine of ENGINES)
-    suite(`on the engine ${engine.name}`, { skip: engine.isMissing() }, () => {
+    suite(`on the engine ${engine.name}`, { skip: skipOf(engine) }, () => {
       let log: TestLog | undefined
       let cluster: Cluster | undefined
       before(async () => {

@@ -7,6 +7,7 @@ import { plainClient, retrying, startWriter } from '../../support/clients.ts'
 import { type Cluster, linesOf, waitFor } from '../../support/cluster.ts'
 import { onEachEngine } from '../../support/engines.ts'
 import { assertSettled } from '../../support/history.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 type Item = Data & { n: number }
 type Page = { items: Item[]; next: number | null }
@@ -88,7 +89,7 @@ const questions: [what: string, question: Data, log: string, matches: (line: Ite
   ['a user and herself', { user: 'eva', with: 'eva' }, 'messages', ({ src, dst }) => src === 'eva' && dst === 'eva'],
 ]
 
-onEachEngine(prepare, () => {
+onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
   after(() => client?.close(0))
 
   for (const [what, question, log, matches] of questions)

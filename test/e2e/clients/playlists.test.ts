@@ -16,6 +16,7 @@ import { areEqual, type Cluster, type PublicFiles, waitFor } from '../../support
 import { onEachEngine } from '../../support/engines.ts'
 import { random } from '../../support/garbage.ts'
 import { atFullSpeed, nextTurn } from '../../support/pace.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 const CLIENTS = 10
 const SERVERS = ['server-1', 'server-2', 'server-3']
@@ -125,7 +126,7 @@ function prepare(started: Cluster): void {
   cluster = started
 }
 
-onEachEngine(prepare, () => {
+onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
   test('ten clients change playlists while servers are killed, and every answer is correct', async (t) => {
     const clients = Array.from({ length: CLIENTS }, () => connect({ broker: cluster.config.brokerUrls }))
     t.after(() => Promise.all(clients.map((client) => client.close(0))))

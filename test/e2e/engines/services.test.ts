@@ -25,7 +25,7 @@ function prepare(started: Cluster): void {
   clients = [1, 2, 3].map(() => connect({ broker: cluster.config.brokerUrls }))
 }
 
-onEachEngine(prepare, (engine) => {
+onEachEngine({ prepare }, (engine) => {
   after(() => Promise.all(clients.map((client) => client.close(0))))
 
   test('of three clients that ask for the same name at once, exactly one gets it', async () => {

@@ -1,0 +1,25 @@
+/** Runs a script that bundle-main.ts has made. If V8 refuses the compiled code beside it, it compiles the script. */
+import { createRequire } from 'node:module'
+
+const require = createRequire(import.meta.url)
+// An import of Node's own modules would load all their lazy parts.
+const { chmodSync, existsSync, readFileSync, writeFileSync }: typeof import('node:fs') = require('node:fs')
+const { Script }: typeof import('node:vm') = require('node:vm')
+
+export function runBundle(folder: string): Promise<void> {
+  const filename = `${folder}/script.js`
+  const compiled = `${folder}/script.v8`
+  const cachedData = existsSync(compiled) ? readFileSync(compiled) : undefined
+  const script = new Script(readFileSync(filename, 'utf8'), { filename, cachedData })
+  if (process.env.KEEP_COMPILED === '1') {
+    // V8 accepts the code only under the flags with which it was stored, and the next process has not set any yet.
+    require('node:v8').setFlagsFromString = (): void => {}
+    process.on('exit', () => {
+      writeFileSync(compiled, script.createCachedData())
+      // Some programs make their files private, and some tests run them as another user.
+      chmodSync(compiled, 0o644)
+    })
+  }
+  const host = { load: (url: string) => import(url), resolve: (name: string) => import.meta.resolve(name) }
+  return script.runInThisContext()(require, host)
+}
