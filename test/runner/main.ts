@@ -7,10 +7,11 @@
  *   node scripts/test.mjs changed --since=main  what a change affects; by default, the changes since the last commit
  *   node scripts/test.mjs unit --test-name-pattern=seal     other options are passed to `node --test`
  */
+import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { affected, changedPaths } from './changed.ts'
 import { ROOT, SUITES, suiteOf, testFiles } from './files.ts'
-import { runNode, runTests } from './run.ts'
+import { runTests } from './run.ts'
 import { tierOf } from './tiers.ts'
 
 const SINCE = '--since='
@@ -23,12 +24,24 @@ async function main(words: readonly string[]): Promise<void> {
   const names = choose(words).filter((name) => filters.every((filter) => `test/${name}.test.js`.includes(filter)))
   if (names.length === 0) throw new Error(`no test file matches ${filters.join(' ')}`)
   const lints = filters.length === 0 && !words.includes('ci') && names.some((name) => suiteOf(name) === 'unit')
-  const isClean = !lints || (await runNode([BIOME, 'check', '.']))
+  // The linter keeps only one core busy, so it runs beside the tests.
+  const linted = lints ? lint() : null
   const leavesToSoak = ['quick', 'ci', 'changed'].some((word) => words.includes(word))
   const passed = await runTests(names, { options, leavesToSoak })
-  console.log(`\n${names.length} test ${names.length === 1 ? 'file' : 'files'} in ${Math.round(process.uptime())} s`)
+  const { isClean, output } = (await linted) ?? { isClean: true, output: '' }
+  console.log(
+    `\n${output}${names.length} test ${names.length === 1 ? 'file' : 'files'} in ${Math.round(process.uptime())} s`,
+  )
   if (!passed) throw new Error('tests failed; they are listed above')
-  if (!isClean) throw new Error("lint failed; biome's output is at the top")
+  if (!isClean) throw new Error("lint failed; biome's output is above")
+}
+
+function lint(): Promise<{ isClean: boolean; output: string }> {
+  return new Promise((resolve) => {
+    execFile(process.execPath, [BIOME, 'check', '.'], { cwd: ROOT }, (error, out, errors) => {
+      resolve({ isClean: error === null, output: errors + out })
+    })
+  })
 }
 
 function choose(words: readonly string[]): string[] {

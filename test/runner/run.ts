@@ -70,7 +70,7 @@ export async function runTests(names: readonly string[], { options, leavesToSoak
 }
 
 /** @returns whether the program ended with code 0 */
-export async function runNode(words: readonly string[], env: NodeJS.ProcessEnv = process.env): Promise<boolean> {
+async function runNode(words: readonly string[], env: NodeJS.ProcessEnv = process.env): Promise<boolean> {
   const [code] = await once(spawn(process.execPath, words, { cwd: ROOT, env, stdio: 'inherit' }), 'exit')
   return code === 0
 }
