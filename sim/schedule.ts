@@ -8,6 +8,8 @@ export type Schedule = {
   after(delay: number, action: () => void): void
   /** Runs all actions that are planned up to `time`. */
   runUntil(time: number): void
+  /** No further action runs, and the time stands still. */
+  stop(): void
 }
 
 type Planned = { at: number; order: number; action: () => void }
@@ -20,6 +22,7 @@ export function createSchedule(): Schedule {
   let now = 0
   let order = 0
   let done = 0
+  let isStopped = false
   const before = (a: Planned, b: Planned): boolean => (a.at !== b.at ? a.at < b.at : a.order < b.order)
   const push = (item: Planned): void => {
     let at = heap.push(item) - 1
@@ -56,14 +59,17 @@ export function createSchedule(): Schedule {
       push({ at: now + delay, order: order++, action })
     },
     runUntil(time) {
-      while (heap.length > 0 && heap[0]!.at <= time) {
+      while (!isStopped && heap.length > 0 && heap[0]!.at <= time) {
         const item = pop()
         now = item.at
         if (++done > MAX_ACTIONS)
           throw new Error(`message storm: ${MAX_ACTIONS} actions within ${now} ms of virtual time`)
         item.action()
       }
-      now = time
+      if (!isStopped) now = time
+    },
+    stop() {
+      isStopped = true
     },
   }
 }

@@ -117,7 +117,11 @@ function createCluster(world: World, seed: number): Whole {
     queues: null,
     cuts: null,
     servers: Array.from({ length: count }, (_, i) => createServer(world, (i + 1) as Rank, i < weather.servers)),
-    check: createCheck((text) => note(world, 'check', text)),
+    // A run ends at its first failure, so that the last lines of the trace show what led there.
+    check: createCheck((text) => {
+      note(world, 'check', text)
+      world.schedule.stop()
+    }),
     ref: createRef(world, weather.servers, get),
     broker: createBroker(world, get, (identity, body) => {
       const recordArrival = world.recorder?.sent('broker', identity, undefined)
@@ -168,6 +172,10 @@ function createServer({ random, weather }: World, rank: Rank, wanted: boolean): 
 function play(cluster: Whole): number {
   const { world, check, clients, servers } = cluster
   const { schedule, random, weather } = world
+  const survivesUntil = (time: number): boolean => {
+    schedule.runUntil(time)
+    return check.failures.length === 0
+  }
   cluster.ref.start()
   cluster.broker.start()
   for (const server of servers) schedule.after(random.between(0, 300), () => startServer(cluster, server))
@@ -187,21 +195,21 @@ function play(cluster: Whole): number {
   planLoss(cluster)
   issueStale(cluster)
   const troubles = unleash(cluster)
-  schedule.runUntil(weather.rage)
+  if (!survivesUntil(weather.rage)) return -1
   calm(cluster)
   const viewAtCalm = newestView(cluster)
   clients.stop()
-  for (let now = weather.rage; now < weather.rage + CALM_MS && check.failures.length === 0; now += LOOK_MS) {
-    schedule.runUntil(now)
+  for (let now = weather.rage; now < weather.rage + CALM_MS; now += LOOK_MS) {
+    if (!survivesUntil(now)) return -1
     // A late copy of a request still causes work, even if the request was answered long ago.
     const isBusy = clients.busy > 0 || world.underway > 0 || cluster.broker.unanswered > 0
     if (isBusy || !scaled() || !isWhole(cluster) || queues?.isOver() === false || cuts?.isOver() === false) continue
-    schedule.runUntil(now + REST_MS)
+    if (!survivesUntil(now + REST_MS)) return -1
     checkWhole(cluster)
     // Servers that are added and taken away need views of their own.
     if (weather.scaling === 0) checkNoDuel(cluster, viewAtCalm, servers.length)
     if (weather.profile === CLOCKS_PROFILE) {
-      schedule.runUntil(now + REST_MS + SLEW_MS)
+      if (!survivesUntil(now + REST_MS + SLEW_MS)) return -1
       cluster.times.checkTogether()
     }
     cluster.times.checkEvents(check.lines)
@@ -219,7 +227,6 @@ function play(cluster: Whole): number {
     countCopies(world, check.lines)
     return now - weather.rage
   }
-  if (check.failures.length > 0) return -1
   const open = (queues?.describe() ?? '') + (cuts?.describe() ?? '')
   check.fail(`not whole ${CALM_MS} ms after the faults stopped: ${describe(cluster)}${open}`)
   return -1
