@@ -2,6 +2,8 @@
  * Virtual time: a queue of planned actions, as a binary heap. Actions planned for the same time run in the order in which they
  * were planned.
  */
+import { Violation } from './checks/violation.ts'
+
 export type Schedule = {
   readonly now: number
   /** Runs `action` after `delay` ms of virtual time. */
@@ -63,7 +65,7 @@ export function createSchedule(): Schedule {
         const item = pop()
         now = item.at
         if (++done > MAX_ACTIONS)
-          throw new Error(`message storm: ${MAX_ACTIONS} actions within ${now} ms of virtual time`)
+          throw new Violation(`message storm: ${MAX_ACTIONS} actions within ${now} ms of virtual time`)
         item.action()
       }
       if (!isStopped) now = time

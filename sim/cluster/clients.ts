@@ -8,6 +8,7 @@ import { isMap } from '../../src/protocol/envelope.ts'
 import { type ErrorCode, isRetriable } from '../../src/protocol/errors.ts'
 import { CATALOGUE } from '../../src/services/music/tracks.ts'
 import type { Operation } from '../checks/operation.ts'
+import { Violation } from '../checks/violation.ts'
 import { drawCopy, type Message, MOST_IN_BATCH, TEXTS } from '../weather/batches.ts'
 import { carry } from '../weather/network.ts'
 import { countFault } from '../world.ts'
@@ -73,7 +74,7 @@ export function createClients(cluster: () => Cluster): Clients {
     receive(identity, body) {
       const client = clients.get(identity)!
       for (const reply of [decode(body)].flat()) {
-        if (!isMap(reply) || !isMap(reply.data)) throw new Error('a reply is not an envelope')
+        if (!isMap(reply) || !isMap(reply.data)) throw new Violation('a reply is not an envelope')
         client.clock = Math.max(client.clock, reply.data.clock as number)
         client.current?.(reply.id, reply.data)
       }

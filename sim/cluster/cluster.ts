@@ -5,6 +5,7 @@ import { createCheck } from '../checks/check.ts'
 import { countCopies } from '../checks/copies.ts'
 import { checkNoDuel, newestView } from '../checks/duels.ts'
 import { checkOperations } from '../checks/operations.ts'
+import { Violation } from '../checks/violation.ts'
 import { checkWhole, describe, isWhole } from '../checks/whole.ts'
 import { startCuts } from '../cuts/cuts.ts'
 import { type QueueRun, startQueues } from '../queues/queues.ts'
@@ -41,6 +42,8 @@ export type Outcome = {
   seed: number
   weather: Weather
   failures: readonly string[]
+  /** Whether the first failure is an error that was thrown, and not the finding of a check. */
+  crashed: boolean
   /** The last lines of the trace. */
   trace: readonly string[]
   /** The whole trace for ShiViz; empty unless `trace` was set. */
@@ -83,16 +86,19 @@ export function runSeed(seed: number, options: RunOptions = {}): Outcome {
   if (options.trace) world.recorder = recorder
   const { records, moments } = recorder
   let wholeAfterMs = -1
+  let crashed = false
   options.watch?.(cluster)
   try {
     wholeAfterMs = play(cluster)
   } catch (error) {
+    crashed = check.failures.length === 0 && !(error instanceof Violation)
     check.fail(error instanceof Error ? (error.stack ?? error.message) : String(error))
   }
   return {
     seed,
     weather,
     failures: check.failures,
+    crashed,
     trace: world.trace.lines,
     shiviz: world.trace.full,
     recording: { format: 'compasso-simulation-1', seed, profile: nameOf(weather), records, moments },

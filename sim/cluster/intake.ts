@@ -7,6 +7,7 @@ import { type Data, errorReply, readBody } from '../../src/protocol/envelope.ts'
 import { type Park, writePark } from '../../src/protocol/park.ts'
 import { mayPark, restamp, stampClock } from '../../src/protocol/stamp.ts'
 import { isTooEarly, refusedIn } from '../checks/raw.ts'
+import { Violation } from '../checks/violation.ts'
 import { carry } from '../weather/network.ts'
 import { countFault } from '../world.ts'
 import type { Answer } from './effects.ts'
@@ -55,9 +56,9 @@ function decoded(body: Buffer, { server, stamp, now, reply }: Call): ClientReque
   const outcomes = new Map<number, Outcome>()
   return requests.map(({ service, id, data, clock }, index) => {
     const replyTo: ParkingAnswer = (outcome, clock, park) => {
-      if (outcomes.has(index)) throw new Error(`${id} is answered twice`)
+      if (outcomes.has(index)) throw new Violation(`${id} is answered twice`)
       if (service === 'publish' && 'data' in outcome && isTooEarly(server.replica!, id!))
-        throw new Error(`${id} is answered OK before its event is durable`)
+        throw new Violation(`${id} is answered OK before its event is durable`)
       if (outcomes.set(index, outcome).size < requests.length) return
       const time = now()
       const all = requests.map(({ service, id }, i) => ({ service, id, data: dataOf(outcomes.get(i)!, time, clock) }))
@@ -74,12 +75,12 @@ function undecoded({ world }: Cluster, raw: RawBatch, call: Call): RawRequest {
   const refused = pausedUntil <= world.schedule.now && inbox.length === 0 ? refusedIn(replica!, raw) : null
   let isOpen = true
   const close = (): void => {
-    if (!isOpen) throw new Error('a raw batch is answered twice')
+    if (!isOpen) throw new Violation('a raw batch is answered twice')
     isOpen = false
   }
   const replyTo: Answer = (outcome, clock) => {
     close()
-    if (refused !== null) throw new Error(`${refused} was taken in a raw batch although its refusal was held`)
+    if (refused !== null) throw new Violation(`${refused} was taken in a raw batch although its refusal was held`)
     countFault(world, 'data' in outcome ? 'raw batch answered' : 'raw batch failed')
     call.reply(encodeRawReply(raw, dataOf(outcome, call.now(), clock), clock), clock)
   }

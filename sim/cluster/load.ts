@@ -4,6 +4,7 @@
  * - damaged journal: it is discarded, and the server is fresh;
  * - damaged public file, or file of the archive: it is repaired from another server before anything else.
  */
+
 import { moveWindow } from '../../src/core/archive/snapshot.ts'
 import { type JournalRecord, readSegment } from '../../src/core/records/journal.ts'
 import { spans, textOf } from '../../src/core/records/lines.ts'
@@ -12,6 +13,7 @@ import { EMPTY_CHECKPOINT, type Recovery, recover } from '../../src/core/restart
 import { rememberLines } from '../../src/core/restart/remember.ts'
 import { createWindow } from '../../src/core/writes/window.ts'
 import type { Application } from '../../src/protocol/service.ts'
+import { Violation } from '../checks/violation.ts'
 import { showState } from '../checks/whole.ts'
 import { readBase, snapshotOf } from './archive.ts'
 import { type Disk, journalBytes, publicFile, rotate, setAside } from './disk.ts'
@@ -87,7 +89,7 @@ function loadState(
   app.snapshots.restore(bytes, state)
   readState(app, files, { state, position })
   if (showState(state) !== showState(ofAll))
-    throw new Error(`the snapshot at position ${position} and the lines after it differ from a fold of all lines`)
+    throw new Violation(`the snapshot at position ${position} and the lines after it differ from a fold of all lines`)
   return state
 }
 

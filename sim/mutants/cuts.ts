@@ -57,6 +57,5 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     replace: 'false && ',
     profile: 'calm, cuts',
     seeds: 300,
-    caughtBy: 24,
   },
 ]

@@ -33,7 +33,6 @@ export const DISK_MUTANTS: readonly Mutant[] = [
     replace: '',
     profile: 'damaged disks',
     seeds: 300,
-    caughtBy: 18,
   },
   {
     name: 'damage in the journal taken for a torn tail',
@@ -50,6 +49,5 @@ export const DISK_MUTANTS: readonly Mutant[] = [
     replace: 'n === r.position + 1 && findLine(r.tails, n, origin, ordered) !== undefined',
     profile: 'crash points',
     seeds: 100,
-    caughtBy: 5,
   },
 ]

@@ -81,7 +81,6 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
     replace: 'if (false)',
     profile: 'rescaling',
     seeds: 40,
-    caughtBy: 8,
   },
   {
     name: 'V7: a rank is forgotten before all have installed the view',
@@ -98,7 +97,6 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
     replace: 'return false;',
     profile: 'many issuers',
     seeds: 40,
-    caughtBy: 4,
   },
   {
     name: 'V9: ref adopts nothing',

@@ -9,6 +9,4 @@ export type Mutant = {
   profile: string
   /** The number of seeds within which the simulator must find it. */
   seeds: number
-  /** A seed that is known to find it. It is tried first, which saves the search while it still does. */
-  caughtBy?: number
 }

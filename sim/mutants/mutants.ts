@@ -35,7 +35,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '',
     profile: 'blackouts',
     seeds: 300,
-    caughtBy: 14,
   },
   {
     name: 'R8: an ack from another view counts',
@@ -68,7 +67,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'have[origin] = all',
     profile: 'blackouts',
     seeds: 300,
-    caughtBy: 4,
   },
   {
     name: 'answered before a quorum holds it',
@@ -141,7 +139,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: '[flushes.reduce((a, b) => (a.position <= b.position ? a : b)).instance]',
     profile: 'all down',
     seeds: 40,
-    caughtBy: 11,
   },
   {
     name: 'R7 fetch skipped',
@@ -174,7 +171,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'r.installed.view.quorum',
     profile: 'scaling',
     seeds: 40,
-    caughtBy: 6,
   },
   {
     name: 'finished origins are remembered for ever',
@@ -215,7 +211,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'fresh',
     profile: 'old backups',
     seeds: 300,
-    caughtBy: 10,
   },
   {
     name: 'R3: join before the newest view is installed',
@@ -248,7 +243,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: ';',
     profile: 'one at a time',
     seeds: 10,
-    caughtBy: 4,
   },
   {
     name: 'ref tells of a view before it has it on disk',
@@ -297,7 +291,6 @@ export const MUTANTS: readonly Mutant[] = [
     replace: 'if (true)',
     profile: 'slow links',
     seeds: 50,
-    caughtBy: 6,
   },
   {
     name: 'no bound on what lags',

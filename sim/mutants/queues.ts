@@ -19,7 +19,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     replace: '',
     profile: 'pauses, queues',
     seeds: 60,
-    caughtBy: 2,
   },
   {
     name: 'queues: a follow-up ignores its first event',
@@ -28,7 +27,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     replace: 'if (false)',
     profile: 'pauses, queues',
     seeds: 60,
-    caughtBy: 2,
   },
   {
     name: 'queues: a batch, and so a seal, may end inside a chain',
@@ -36,7 +34,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: 'seq < events.held && isFollowUp(',
     replace: 'false && isFollowUp(',
     ...CALM,
-    caughtBy: 2,
   },
   {
     name: 'queues: a load counts although the queue has moved on',
@@ -58,7 +55,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: 'job.before !== null && !queue.settings.serial',
     replace: 'job.before !== null && !(job.before.place === TIMED && job.before.attempt > 0) && !queue.settings.serial',
     ...CALM,
-    caughtBy: 8,
   },
   {
     name: 'queues: a last attempt has company',
@@ -66,7 +62,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: 'job.attempt + 1 >= queue.settings.attempts',
     replace: 'false',
     ...CALM,
-    caughtBy: 3,
   },
   {
     name: 'queues: a load forgets the jobs that it has no room for',
@@ -74,7 +69,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: 'if (!hasRoom(all, queue))',
     replace: 'if (!hasRoom(all, queue)) break; else if (false)',
     ...CALM,
-    caughtBy: 2,
   },
   {
     name: 'queues: the jobs of a lease are not in their order',
@@ -82,7 +76,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: '.jobs.sort((a, b) => a.n - b.n)',
     replace: '.jobs',
     ...CALM,
-    caughtBy: 4,
   },
   {
     name: 'queues: a snapshot forgets the keys of jobs',
@@ -97,7 +90,6 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: 'entries < sizes.entries',
     replace: 'true',
     ...CALM,
-    caughtBy: 2,
   },
   {
     name: 'queues: nobody is woken',

@@ -11,7 +11,6 @@ export const RAW_MUTANTS: readonly Mutant[] = [
     replace: '',
     profile: 'late copies, moody, batches',
     seeds: 40,
-    caughtBy: 8,
   },
   {
     name: 'raw batch: made although the window has an id',
@@ -63,6 +62,5 @@ export const RAW_MUTANTS: readonly Mutant[] = [
     replace: ']',
     profile: 'pauses, batches',
     seeds: 20,
-    caughtBy: 4,
   },
 ]

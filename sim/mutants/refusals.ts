@@ -17,7 +17,6 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
     find: 'if (waiter.seq > held)',
     replace: 'if (false)',
     ...LATE,
-    caughtBy: 9,
   },
   {
     name: 'R10: told before what was made meanwhile is ordered',
@@ -33,7 +32,6 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
     find: 'isRecorded(outcome) ? undefined : ',
     replace: '',
     ...LATE,
-    caughtBy: 14,
   },
   {
     name: 'R10: made all the same where it is held',
@@ -42,7 +40,6 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
     replace: 'if (false)',
     ...LATE,
     seeds: 300,
-    caughtBy: 16,
   },
   {
     name: 'R10: made all the same where it is ordered',
@@ -57,7 +54,6 @@ export const REFUSAL_MUTANTS: readonly Mutant[] = [
     find: 'known === NO_OUTCOME || (isRecorded(known) && event.log !== REFUSALS)',
     replace: 'known === NO_OUTCOME',
     ...LATE,
-    caughtBy: 12,
   },
   {
     name: 'R10: a restart takes it for an outcome like others',

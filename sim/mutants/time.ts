@@ -38,7 +38,6 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     find: 'clock.adjust = afterStep(clock.adjust, goal);',
     replace: '',
     ...clocks,
-    caughtBy: 7,
   },
   {
     name: 'time: a clock that is set steps',
@@ -53,7 +52,6 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     find: 'if (epoch !== clock.epoch)',
     replace: 'if (false)',
     ...clocks,
-    caughtBy: 8,
   },
   {
     name: 'time: measurements outlive a jump of the own clock',
@@ -75,6 +73,5 @@ export const TIME_MUTANTS: readonly Mutant[] = [
     find: '!sameView(message.view, view)',
     replace: 'false',
     ...clocks,
-    caughtBy: 12,
   },
 ]

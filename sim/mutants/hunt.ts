@@ -1,0 +1,77 @@
+/** Searches for a seed in which a check of the simulator catches a mutant. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { fileURLToPath } from 'node:url'
+import type { Mutant } from './mutant.ts'
+import { applyMutant } from './mutants.ts'
+import type { Trial } from './trials.ts'
+
+const root = fileURLToPath(new URL('../../..', import.meta.url))
+const PARTS = ['src/core', 'src/protocol', 'src/services', 'src/broker', 'src/platform', 'sim']
+/**
+ * Nearly all objects of a simulation live for milliseconds, so a large young generation saves copying them. Most
+ * processes end before inlining has repaid its time in the compiler.
+ */
+const NODE_FLAGS = ['--min-semi-space-size=16', '--no-turbo-inlining']
+
+export type Hunt = {
+  /** The seed that a check failed in, or else the first one that crashed; null if all seeds passed. */
+  found: Trial | null
+  /** The number of seeds that were tried. */
+  tried: number
+  cpuMs: number
+}
+
+/** Copies everything that the simulator needs, so that mutants and builds do not disturb each other. */
+export function makeCopy(folder: string): void {
+  const filter = (path: string): boolean => !path.endsWith('.map')
+  for (const part of PARTS) cpSync(join(root, 'dist', part), join(folder, 'dist', part), { recursive: true, filter })
+  cpSync(join(root, 'package.json'), join(folder, 'package.json'))
+  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
+}
+
+/**
+ * Tries the remembered seed, and then the mutant's seeds from 1 on. A crash does not end the search.
+ * @param folder a copy from `makeCopy`, which has the mutant until the search ends
+ */
+export async function hunt(folder: string, mutant: Mutant, remembered = 1): Promise<Hunt> {
+  const path = join(folder, 'dist', 'src', mutant.file)
+  const source = readFileSync(path, 'utf8')
+  const seeds = [...new Set([remembered, ...Array.from({ length: mutant.seeds }, (_, i) => i + 1)])]
+  const trials: Trial[] = []
+  let cpuMs = 0
+  writeFileSync(path, applyMutant(source, mutant))
+  try {
+    while (trials.length < seeds.length && trials.at(-1)?.verdict !== 'caught') {
+      const { loaded, ended, death } = await runTrials(folder, mutant.profile, seeds.slice(trials.length))
+      trials.push(...ended)
+      cpuMs += ended.at(-1)?.cpuMs ?? 0
+      const seed = seeds[trials.length]
+      if (seed !== undefined && trials.at(-1)?.verdict !== 'caught')
+        trials.push({ seed, verdict: 'crashed', why: death, cpuMs: 0 })
+      // A core that cannot be loaded fails in the same way with every seed.
+      if (!loaded) break
+    }
+  } finally {
+    writeFileSync(path, source)
+  }
+  const first = (verdict: Trial['verdict']): Trial | undefined => trials.find((trial) => trial.verdict === verdict)
+  return { found: first('caught') ?? first('crashed') ?? null, tried: trials.length, cpuMs }
+}
+
+/** @returns the seeds that came to an end in one process, and what to say if it died before the others */
+async function runTrials(
+  folder: string,
+  profile: string,
+  seeds: readonly number[],
+): Promise<{ loaded: boolean; ended: Trial[]; death: string }> {
+  const words = [...NODE_FLAGS, join(folder, 'dist/sim/mutants/trials.js'), profile, ...seeds.map(String)]
+  const child = spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'pipe'] })
+  const [output, errors] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'close')])
+  const [greeting, ...lines] = output.split('\n').slice(0, -1)
+  const death = `the process ended with ${child.signalCode ?? `code ${child.exitCode}`}\n${errors}`.trim()
+  return { loaded: greeting !== undefined, ended: lines.map((line): Trial => JSON.parse(line)), death }
+}

@@ -1,0 +1,29 @@
+/**
+ * The process of one mutant. `trials.js PROFILE SEED...` runs the seeds until a check fails. It prints one line when it has
+ * loaded the core, and then a `Trial` for each seed, as a line of JSON.
+ */
+import { writeSync } from 'node:fs'
+import { runSeed } from '../cluster/cluster.ts'
+
+export type Trial = {
+  seed: number
+  verdict: 'passed' | 'crashed' | 'caught'
+  /** The first line of the first failure; empty if the seed passed. */
+  why: string
+  /** How much CPU time the process has used so far. */
+  cpuMs: number
+}
+
+/** Writes at once, because the process may die in the next seed. */
+const print = (line: string): number => writeSync(1, `${line}\n`)
+
+const [profile, ...seeds] = process.argv.slice(2)
+print('loaded')
+for (const seed of seeds.map(Number)) {
+  const { failures, crashed } = runSeed(seed, { profile })
+  const verdict = failures.length === 0 ? 'passed' : crashed ? 'crashed' : 'caught'
+  const { user, system } = process.cpuUsage()
+  const trial: Trial = { seed, verdict, why: failures[0]?.split('\n')[0] ?? '', cpuMs: (user + system) / 1000 }
+  print(JSON.stringify(trial))
+  if (verdict === 'caught') break
+}
