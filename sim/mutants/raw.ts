@@ -28,10 +28,11 @@ export const RAW_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'raw batch: answered when its first event is durable',
-    file: 'core/raw/take.js',
-    find: 'seq: held + count',
-    replace: 'seq: held + 1',
-    ...COPIES,
+    file: 'core/writes/answers.js',
+    find: 'if (waiter.seq > stable)',
+    replace: "if (('keys' in waiter ? waiter.notice.seq : waiter.seq) > stable)",
+    profile: 'calm, batches',
+    seeds: 20,
   },
   {
     name: 'raw batch: a further copy is answered at once',

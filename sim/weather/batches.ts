@@ -8,6 +8,11 @@ import type { Random } from '../random.ts'
 export const MOST_IN_BATCH = 6
 /** The probability that the broker gives a request to the same server as the last one, so that copies meet there. */
 export const SAME_SERVER = 0.3
+/**
+ * The size of a message between servers in calm weather with batches. The events of a batch then travel in several
+ * messages, and become durable one after the other.
+ */
+export const SPLITTING_BYTES = 300
 
 export const TEXTS = ['olá', 'disse "não"', 'uma linha\ne outra\\', '\u0001\u2028 🎵', '']
 

@@ -5,6 +5,7 @@
 import { DEFAULT_OPTIONS, type Options } from '../../src/core/state.ts'
 import type { Sizes } from '../../src/services/queues/types.ts'
 import type { Random } from '../random.ts'
+import { SPLITTING_BYTES } from './batches.ts'
 import { type CutWeather, withCuts } from './cuts.ts'
 import { SERVERS, withQueues } from './queues.ts'
 
@@ -361,6 +362,7 @@ export function drawWeather(seed: number, random: Random, forced?: string, { que
   const { slow = 0, ...rest } = make(random)
   const weather = { ...CALM, profile, moods: 0, batches, servers, think, ...rest, ...(isMoody ? MOODS : {}) }
   if (weather.scaling > 0) weather.servers = 3
+  if (batches && profile === 'calm') weather.options = { ...weather.options, batchBytes: SPLITTING_BYTES }
   const name = (): string =>
     random.pick(['ref', 'broker', ...Array.from({ length: weather.servers }, (_, i) => `s${i + 1}`)])
   const slowLinks = new Set(Array.from({ length: slow }, () => `${name()}>${name()}`))
