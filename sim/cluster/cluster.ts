@@ -20,7 +20,7 @@ import { MOODY_SERVICES } from '../weather/moods.ts'
 import { scale } from '../weather/scale.ts'
 import { issueStale } from '../weather/stale-issuer.ts'
 import { drawWeather, nameOf, type Weather } from '../weather/weather.ts'
-import { createWorld, note, type World } from '../world.ts'
+import { countFault, createWorld, note, type World } from '../world.ts'
 import { createBroker } from './broker.ts'
 import { createClients } from './clients.ts'
 import { createDisk } from './disk.ts'
@@ -229,7 +229,8 @@ function play(cluster: Whole): number {
       check.fail,
       weather.moods > 0 ? MOODY_SERVICES : [],
     )
-    if (weather.alone.length > 0) checkLatency(clients.operations, troubles, check.lines, check.fail)
+    if (weather.alone.length > 0 && checkLatency(clients.operations, troubles, check.lines, check.fail) > 0)
+      countFault(world, 'latency judged')
     countCopies(world, check.lines)
     return now - weather.rage
   }

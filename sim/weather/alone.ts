@@ -17,8 +17,10 @@ const SLOWEST_MS = 5000
 /** This long after a server has lost its link to `ref`, publishing takes at most SLOWER times as long as usual, ms. */
 const SETTLED_MS = 5000
 const SLOWER = 2
-/** The fewest publications from which a usual time can be calculated. */
-const ENOUGH = 20
+/** The fewest batches from which a time is calculated. A single publication counts as a batch. */
+const ENOUGH = 10
+/** The batches during a cut are divided into this many stretches of time, of which most must be slow. */
+const STRETCHES = 5
 const LOOK_MS = 100
 /** How long everything is healthy between two faults, ms. */
 const REST_MS = [1000, 4000] as const
@@ -73,32 +75,58 @@ const isWell = (cluster: Cluster): boolean =>
     return !wanted || (replica?.active === true && replica.installed?.view.nonce === view?.nonce)
   })
 
-/** Checks how long publications took. */
+/** Checks how long publications took. @returns how many cuts from `ref` had enough batches to be judged */
 export function checkLatency(
   operations: readonly Operation[],
   troubles: readonly Trouble[],
   lines: ReadonlyMap<number, ParsedLine>,
   fail: (what: string) => void,
-): void {
+): number {
   // A refusal is answered only after it is ordered, so it waits for the broken server, and its batch with it.
   const refused = new Set([...lines.values()].filter(({ log }) => log === REFUSALS).map(({ id }) => id))
   const published = operations.filter(({ id, batch = [id], service, answeredAt }) => {
     return service === 'publish' && !batch.some((one) => refused.has(one)) && answeredAt > 0
   })
-  const latency = ({ invokedAt, answeredAt }: Operation): number => answeredAt - invokedAt
   for (const one of published)
     if (latency(one) > SLOWEST_MS) fail(`${one.id} waited ${latency(one)} ms although a quorum was always healthy`)
   const isUsual = ({ invokedAt, answeredAt }: Operation): boolean =>
     troubles.every(({ from, well }) => answeredAt < from || (well > 0 && invokedAt > well))
-  const usual = published.filter(isUsual)
+  const batches = lastOfEachBatch(published)
+  const usual = batches.filter(isUsual).map(latency)
+  let judged = 0
   for (const { kind, from, until } of troubles) {
     const lasts = ({ invokedAt, answeredAt }: Operation): boolean =>
       invokedAt > from + SETTLED_MS && (until === 0 || answeredAt < until)
-    const settled = published.filter(lasts)
-    // The slower publishing is, the fewer publications there are, so even one counts.
-    if (kind !== 'cut from ref' || usual.length < ENOUGH || settled.length === 0) continue
-    const [now, before] = [settled, usual].map((some) => some.reduce((sum, one) => sum + latency(one), 0) / some.length)
-    if (now! > SLOWER * before!)
-      fail(`while a server is cut off from ref, publishing takes ${now!.toFixed()} ms instead of ${before!.toFixed()}`)
+    const settled = batches.filter(lasts).map(latency)
+    if (kind !== 'cut from ref' || usual.length < ENOUGH || settled.length < ENOUGH) continue
+    judged++
+    const [now, before] = [medianOfMeans(settled), median(usual)]
+    if (now > SLOWER * before)
+      fail(`while a server is cut off from ref, publishing takes ${now.toFixed()} ms instead of ${before.toFixed()}`)
   }
+  return judged
+}
+
+const latency = ({ invokedAt, answeredAt }: Operation): number => answeredAt - invokedAt
+
+/** The publications of a batch wait together, so only the one that was answered last is a sample. */
+function lastOfEachBatch(operations: readonly Operation[]): Operation[] {
+  const lasts = new Map<string, Operation>()
+  for (const one of operations) {
+    const key = one.batch?.[0] ?? one.id
+    if (one.answeredAt > (lasts.get(key)?.answeredAt ?? 0)) lasts.set(key, one)
+  }
+  return [...lasts.values()]
+}
+
+const median = (values: readonly number[]): number => values.toSorted((a, b) => a - b)[values.length >> 1]!
+
+/**
+ * One or two slow batches do not move this value, but a slow server does. A plain median would miss that server, because it
+ * gets only a minority of the batches.
+ */
+function medianOfMeans(values: readonly number[]): number {
+  const startOf = (stretch: number): number => Math.floor((stretch * values.length) / STRETCHES)
+  const stretches = Array.from({ length: STRETCHES }, (_, i) => values.slice(startOf(i), startOf(i + 1)))
+  return median(stretches.map((some) => some.reduce((sum, value) => sum + value, 0) / some.length))
 }
