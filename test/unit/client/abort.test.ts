@@ -8,42 +8,59 @@ import { type Answer, fakeBroker } from './fake-broker.ts'
 
 const ok: Answer = ({ data }) => ({ status: 'OK', value: data.value })
 
-test('an aborted call rejects at once with the reason, at any stage, and other calls continue', async () => {
-  const broker = await fakeBroker(({ data }) => (data.value === 'never' ? null : { status: 'OK', value: data.value }))
-  const client = connect({ broker: broker.url })
-  const reason = new Error('enough')
-  const before = AbortSignal.abort(reason)
-  await assert.rejects(client.call('double', { value: 1 }, { signal: before }), reason)
-  const mine = new AbortController()
-  const sameTurn = client.call('double', { value: 2 }, { signal: mine.signal })
-  mine.abort(reason)
-  await assert.rejects(sameTurn, reason)
-  const later = new AbortController()
-  const waiting = client.call('double', { value: 'never' }, { signal: later.signal, deadlineMs: Infinity })
-  await waitFor(() => broker.bodies.length > 0, 'the request')
-  assert.equal((await client.call('double', { value: 3 }, { signal: later.signal })).value, 3)
-  assert.equal(getEventListeners(later.signal, 'abort').length, 1, 'one for those that wait')
-  later.abort(reason)
-  await assert.rejects(waiting, reason)
-  assert.equal(getEventListeners(later.signal, 'abort').length, 0)
-  const sent = broker.bodies.flat().map(({ data }) => data.value)
-  assert.deepEqual([sent.includes(1), sent.includes(2), sent.includes('never')], [false, false, true])
-  // Nothing waits, so closing takes no time.
-  await client.close(60_000)
-  broker.close()
-})
+const GRACE_MS = 60_000
+/** A test with these options fails if `close` waits until its grace is over. */
+const WITHIN_GRACE = { timeout: GRACE_MS / 2 }
 
-test('close resolves as soon as the last call is aborted', async () => {
+test(
+  'an aborted call rejects at once with the reason, at any stage, and other calls continue',
+  WITHIN_GRACE,
+  async (t) => {
+    const broker = await fakeBroker(({ data }) => (data.value === 'never' ? null : { status: 'OK', value: data.value }))
+    t.after(() => broker.close())
+    const client = connect({ broker: broker.url })
+    const reason = new Error('enough')
+    const before = AbortSignal.abort(reason)
+    await assert.rejects(client.call('double', { value: 1 }, { signal: before }), reason)
+    const mine = new AbortController()
+    const sameTurn = client.call('double', { value: 2 }, { signal: mine.signal })
+    mine.abort(reason)
+    await assert.rejects(sameTurn, reason)
+    const later = new AbortController()
+    const waiting = client.call('double', { value: 'never' }, { signal: later.signal, deadlineMs: Infinity })
+    await waitFor(() => broker.bodies.length > 0, 'the request')
+    assert.equal((await client.call('double', { value: 3 }, { signal: later.signal })).value, 3)
+    assert.equal(getEventListeners(later.signal, 'abort').length, 1, 'one for those that wait')
+    later.abort(reason)
+    await assert.rejects(waiting, reason)
+    assert.equal(getEventListeners(later.signal, 'abort').length, 0)
+    const sent = broker.bodies.flat().map(({ data }) => data.value)
+    assert.deepEqual([sent.includes(1), sent.includes(2), sent.includes('never')], [false, false, true])
+    // Nothing waits, so closing takes no time.
+    await client.close(GRACE_MS)
+  },
+)
+
+test('close resolves as soon as the last call is aborted', WITHIN_GRACE, async (t) => {
   const broker = await fakeBroker(() => null)
+  t.after(() => broker.close())
   const client = connect({ broker: broker.url })
-  const mine = new AbortController()
-  const waiting = Promise.allSettled(
-    Array.from({ length: 50 }, (_, value) => client.call('double', { value }, { signal: mine.signal })),
-  )
-  const closed = client.close(60_000)
-  mine.abort()
-  await Promise.all([waiting, closed])
-  broker.close()
+  const [most, last] = [new AbortController(), new AbortController()]
+  // The calls have no deadline, so only an abort ends them.
+  const call = (value: number, { signal }: AbortController): Promise<void> =>
+    assert.rejects(client.call('double', { value }, { signal, deadlineMs: Infinity }), { name: 'AbortError' })
+  const waiting = Array.from({ length: 49 }, (_, value) => call(value, most))
+  const lastWaiting = call(49, last)
+  let isClosed = false
+  const closed = client.close(GRACE_MS).then(() => {
+    isClosed = true
+  })
+  most.abort()
+  await Promise.all(waiting)
+  await waitFor(() => broker.bodies.length > 0, 'the last call to be sent')
+  assert.equal(isClosed, false, 'one call still waits')
+  last.abort()
+  await Promise.all([lastWaiting, closed])
 })
 
 test('a deadline may be infinite, but must be a number', async () => {
