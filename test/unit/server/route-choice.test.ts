@@ -177,6 +177,22 @@ test('as the only route, the proxy is used from the start, and reports a killed 
   assert.deepEqual(world.lost, ['b'])
 })
 
+test('a server that is reached through the proxy may stand still for as long as one that is reached directly', () => {
+  for (const how of ['only route', 'silent cut', 'closed']) {
+    const { world, run, close, routed } = start({ isOnlyRoute: how === 'only route' })
+    world.isCut = [true, true]
+    if (how === 'closed') for (const own of [0, 1]) close(own)
+    run(1000)
+    assert.deepEqual(routed(), [1, 1], how)
+    world.pausedUntil[1] = world.now + 2500
+    run(4000)
+    assert.deepEqual(world.lost, [], how)
+    world.pausedUntil[1] = world.now + 5000
+    run(4000)
+    assert.deepEqual(world.lost, ['b'], how)
+  }
+})
+
 test('a server that leaves one proxy is not lost while it answers through another', () => {
   const { world, choices, run } = start({ isOnlyRoute: true })
   choices[0]!.left(NAMES[1]!, world.now)

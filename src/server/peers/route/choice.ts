@@ -29,10 +29,15 @@ const LEASE_MS = 1000
 /** A link must be out of doubt for this long before the proxy is given up. */
 const CALM_MS = 1000
 /**
- * So many calls may go unanswered. They take as long as the core's patience, so a busy server is not left out sooner.
- * Calls are counted instead of time, because this server may be the one that stood still.
+ * So many calls may go unanswered after a connection has closed. Calls are counted instead of time, because this server
+ * may be the one that stood still.
  */
 const MAX_UNANSWERED = 4
+/**
+ * The same while the proxy is in use. That takes as long as a silent connection stays open, so until then the server
+ * counts as slow, and the issuer's patience applies on either route.
+ */
+const MAX_UNANSWERED_IN_USE = 14
 const NEVER = Number.POSITIVE_INFINITY
 
 export type ChoiceOptions = {
@@ -192,7 +197,8 @@ export class Choice {
       else this.#pingIfQuiet(link, now)
     }
     const hasDirectFailed = link.isClosed || (isInDoubt && link.isNeeded)
-    const hasProxyFailed = link.absentAt.size >= this.#proxies || link.unanswered > MAX_UNANSWERED
+    const maxUnanswered = link.isNeeded ? MAX_UNANSWERED_IN_USE : MAX_UNANSWERED
+    const hasProxyFailed = link.absentAt.size >= this.#proxies || link.unanswered > maxUnanswered
     if (hasDirectFailed && hasProxyFailed) {
       link.isNeeded = false
       link.answers = 0
