@@ -207,6 +207,7 @@ export const MESSAGES: Targets = {
           joining: false,
           level: true,
           silent: [2],
+          slow: [2],
           hears: ['j'],
         },
       },

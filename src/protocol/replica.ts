@@ -287,7 +287,7 @@ export function readReport(data: Data): Report | null {
   if (newest === MAX_VIEW || !isViewNumber(recorded) || recorded > newest) return null
   if (!isCount(quorum) || quorum > MAX_RANK || !isCount(position)) return null
   if (!Array.isArray(silent) || !silent.every(isRank) || !Array.isArray(hears) || !hears.every(isInstance)) return null
-  if (slow !== undefined && !(Array.isArray(slow) && slow.every((one) => silent.includes(one)))) return null
+  if (slow !== undefined && !isAmong(slow, new Set(silent))) return null
   const views = readViews(data, known, recorded)
   if (views === null) return null
   const who = {
@@ -301,6 +301,9 @@ export function readReport(data: Data): Report | null {
   }
   return { ...who, known, recorded, quorum, position, joining, level, silent, hears, ...(slow && { slow }), ...views }
 }
+
+const isAmong = (value: unknown, ranks: ReadonlySet<Rank>): value is Rank[] =>
+  Array.isArray(value) && value.length <= ranks.size && value.every((one) => ranks.has(one))
 
 /** Reads the optional fields of a report. Its views must be those that `known` and `recorded` name. */
 function readViews(data: Data, known: ViewId | null, recorded: number): Partial<Report> | null {

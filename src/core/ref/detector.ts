@@ -31,9 +31,9 @@ export function hear(before: Heard | undefined, report: Report, now: number): He
 }
 
 /** The longest time for which an instance had reported a member as slow that it no longer reports, ms; or 0. */
-export function endedWait(before: Heard | undefined, { report, at }: Heard): number {
+export function endedWait(before: Heard | undefined, { report, at, silentSince }: Heard): number {
   if (before === undefined || !sameView(before.report.known, report.known)) return 0
-  const caughtUp = (before.report.slow ?? []).filter((rank) => !report.silent.includes(rank))
+  const caughtUp = (before.report.slow ?? []).filter((rank) => !silentSince.has(rank))
   return Math.max(0, ...caughtUp.map((rank) => at - before.silentSince.get(rank)!))
 }
 

@@ -7,7 +7,7 @@
  */
 import type { Member, Rank } from '../../protocol/replica.ts'
 import { isAgainst, objectors } from './adopt.ts'
-import { isAlive, suspects } from './detector.ts'
+import { DEAD_MS, isAlive, suspects } from './detector.ts'
 import { firstView } from './first-view.ts'
 import { allowsDeputies, byRank, countsFor, makeView, memberOf, type NextView } from './make-view.ts'
 import { patienceMs } from './patience.ts'
@@ -22,7 +22,7 @@ const LONGEST_DELAY_MS = 10_000
  * @param nonce random text for this view
  */
 export function nextView(state: RefState, now: number, nonce: string): NextView | null {
-  const asking = [...state.servers.values()].filter((server) => server.heard.at + 3000 > now)
+  const asking = [...state.servers.values()].filter((server) => server.heard.at + DEAD_MS > now)
   if (state.view === null || state.behind) return firstView(state, asking, now, nonce)
   const heard = new Map([...state.servers].map(([instance, server]) => [instance, server.heard]))
   const alive = state.view.members.filter((member) => !state.left.has(member.instance) && isHere(state, member, now))

@@ -6,7 +6,8 @@
  * - The patience never exceeds LIMIT_MS, and ends by itself once no member keeps the others waiting.
  * - It does not delay a report of a closed connection, or of a member that lags too far.
  *
- * It follows from the heartbeats alone, so `ref` and each deputy have about the same without telling each other.
+ * It follows from the heartbeats alone, so `ref` and each deputy have about the same without telling each other. It
+ * is not stored: an issuer that restarts begins without any.
  */
 import { type LogEffect, told } from '../../protocol/log-messages.ts'
 import type { Report } from '../../protocol/replica.ts'
@@ -33,6 +34,7 @@ export const patienceMs = ({ patience }: RefState, now: number): number =>
 export function growPatience(state: RefState, before: Heard | undefined, heard: Heard, effects: Effects): void {
   const { report, at } = heard
   const present = patienceMs(state, at)
+  // Without an earlier report, the server was silent for so long that it was forgotten, or this issuer is new.
   const isMistake = wasLeftOut(report) && !before?.report.joining
   if (state.patience === null && !isMistake) return
   if (state.patience === null && isInCharge(state))
