@@ -1,6 +1,6 @@
 /**
- * test.mjs loads this into every test file. If a file hangs, or still runs a minute after its last test, this prints what keeps
- * the process alive. Otherwise the only trace would be "test timed out", up to twenty minutes later.
+ * test/runner/run.ts loads this into every test file. If a file hangs, or still runs a minute after its last test, this prints
+ * what keeps the process alive. Otherwise the only trace would be "test timed out", up to twenty minutes later.
  */
 import { after } from 'node:test'
 import { isMainThread } from 'node:worker_threads'
@@ -20,6 +20,8 @@ function say(what) {
 // The test runner and worker threads load this file too, but only the main thread of a test file may report.
 if (process.env.NODE_TEST_CONTEXT !== undefined && isMainThread) {
   setTimeout(() => say('hangs'), Number(process.env.TEST_LIMIT_MS) - GRACE_MS).unref()
+  // Node 24 applies the runner's time limit to each test, and would never end a file that hangs outside of one.
+  setTimeout(() => process.exit(1), Number(process.env.TEST_LIMIT_MS) + GRACE_MS).unref()
   after(() => {
     const end = () => {
       say('left something open')

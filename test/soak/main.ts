@@ -31,7 +31,7 @@ const repeats = await soak({
   seed,
   tests: testSteps(seed),
   searches: SEARCHES,
-  atOnce: Math.min(availableParallelism(), 3),
+  atOnce: availableParallelism(),
   signal: stop.signal,
   run,
   now: () => process.uptime() / 60,

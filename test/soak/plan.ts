@@ -1,13 +1,19 @@
 /** What a soak does with its time. */
 import { PROFILE_NAMES } from '../../sim/weather/weather.ts'
-import { suiteOf, testFiles } from '../runner/files.ts'
+import { testFiles } from '../runner/files.ts'
 import { hasSoakTests } from '../runner/tiers.ts'
 
 /** The words after `npm run`. */
 export type Command = readonly string[]
 
-/** A test file, or a part of one. It begins only if so many minutes are left for tests. */
-export type TestStep = { command: Command; minutes: number }
+/** A test file, or a part of one. */
+export type TestStep = {
+  command: Command
+  /** It begins only if this much time is left for tests. */
+  minutes: number
+  /** Real clusters under load would starve each other. */
+  isAlone?: boolean
+}
 
 /** A program that takes all cores for as long as it is told. */
 export type Search = { share: number; command(minutes: number, seed: number): Command }
@@ -24,9 +30,12 @@ const PROFILE_MINUTES = 0.4
 export function testSteps(seed: number): TestStep[] {
   const turned = <T>(list: readonly T[]): T[] => list.map((_, index) => list[(index + seed) % list.length]!)
   const files = testFiles().filter((name) => name !== WEATHER && hasSoakTests(name))
-  const script = (name: string): string => (suiteOf(name) === 'docker' ? 'test:docker' : 'test:all')
   return [
-    ...turned(files).map((name) => ({ command: [script(name), '--', `${name}.test`], minutes: FILE_MINUTES })),
+    ...turned(files).map((name) => ({
+      command: ['test:all', '--', `${name}.test`],
+      minutes: FILE_MINUTES,
+      isAlone: true,
+    })),
     ...turned(PROFILE_NAMES).map((profile) => ({
       command: ['test:all', '--', `${WEATHER}.test`, `--test-name-pattern="${profile}"`],
       minutes: PROFILE_MINUTES,
@@ -55,3 +64,10 @@ export const typed = (command: Command): string =>
 export const repeatsIn = (output: string): string[] => [
   ...new Set(output.match(/npm run (?:sim|fuzz) -- [^\n]*--seed \d+[^\n]*/g)),
 ]
+
+/**
+ * Whether a step that was interrupted had found a failure by then. Chaos still gives its verdict, and Node's runner has
+ * printed each failed test with its time.
+ */
+export const hasFailure = (output: string): boolean =>
+  repeatsIn(output).length > 0 || /^verdict: NOT CLEAN|^ *✖ (?!.*\.test\.js).*\([\d.]+ms\)$/m.test(output)

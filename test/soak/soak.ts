@@ -1,12 +1,12 @@
 /** Runs steps within a budget of time, and collects the commands that repeat their failures. */
-import { type Command, repeatsIn, type Search, TESTS_SHARE, type TestStep, typed } from './plan.ts'
+import { type Command, hasFailure, repeatsIn, type Search, TESTS_SHARE, type TestStep, typed } from './plan.ts'
 
 export type Soak = {
   minutes: number
   seed: number
   tests: readonly TestStep[]
   searches: readonly Search[]
-  /** How many tests run at the same time. */
+  /** How many tests of the simulator run at the same time. */
   atOnce: number
   /** Once it is aborted, nothing more begins, and a step that ends without a verdict has not failed. */
   signal: AbortSignal
@@ -27,22 +27,23 @@ export async function soak(given: Soak): Promise<string[]> {
     const from = now()
     const { passed, output } = await given.run(command)
     const named = passed ? [] : repeatsIn(output)
-    if (!passed && signal.aborted && named.length === 0) return print(`- ${typed(command)}: interrupted`)
+    if (!passed && signal.aborted && !hasFailure(output)) return print(`- ${typed(command)}: interrupted`)
     if (!passed) print(output)
     if (!passed) repeats.push(...(named.length > 0 ? named : [typed(command)]))
     const seeds = /^\d+ seeds, \d+ failed/m.exec(output) ?? []
     print(`${passed ? '✔' : '✖'} ${typed(command)} (${[...seeds, `${(now() - from).toFixed(1)} min`].join(', ')})`)
   }
 
-  const waiting = tests.values()
   let leftOut = 0
-  const runTests = async (): Promise<void> => {
+  const runTests = async (waiting: Iterable<TestStep>): Promise<void> => {
     for (const test of waiting) {
       if (signal.aborted || now() + test.minutes > minutes * TESTS_SHARE) leftOut++
       else await step(test.command)
     }
   }
-  await Promise.all(Array.from({ length: given.atOnce }, runTests))
+  await runTests(tests.filter(({ isAlone }) => isAlone))
+  const others = tests.filter(({ isAlone }) => !isAlone).values()
+  await Promise.all(Array.from({ length: given.atOnce }, () => runTests(others)))
   if (leftOut > 0) print(`- no time for ${leftOut} of the ${tests.length} tests that CI leaves out`)
 
   for (const [index, search] of searches.entries()) {

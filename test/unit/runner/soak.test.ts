@@ -62,6 +62,17 @@ test('an interrupted soak begins nothing more, and keeps the failures so far', a
   assert.deepEqual([ran, repeats], [['a 4', 'b 4'], ['npm run a 4']])
 })
 
+test('a step that had failed when it was interrupted counts as a failure', async () => {
+  for (const output of ['verdict: NOT CLEAN; data, log and histories are in /somewhere', '  ✖ a test (12.5ms)']) {
+    const stop = new AbortController()
+    const { printed, repeats } = await runSoak({ signal: stop.signal }, () => {
+      stop.abort()
+      return output
+    })
+    assert.deepEqual([printed[0], repeats], [output, ['npm run a 4']])
+  }
+})
+
 test('another seed gives the same tests in another order, with a step for each weather', () => {
   const [one, other] = [1, 2].map((seed) => testSteps(seed).map(({ command }) => typed(command))) as [
     string[],
