@@ -1,7 +1,7 @@
 /**
- * Bundles each program of a cluster into one script, for `startCluster`, and stores V8's compiled code beside it. Node
- * spends most of a process's start on finding, linking and compiling hundreds of modules, and the e2e tests start more
- * than a thousand processes.
+ * Bundles each program into one script, for `startCluster` and `startCommand`, and stores V8's compiled code beside it.
+ * Node spends most of a process's start on finding, linking and compiling hundreds of modules, and the e2e tests start
+ * more than a thousand processes.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
@@ -9,12 +9,12 @@ import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild-wasm'
 import { startCluster } from './cluster.ts'
+import { compasso } from './command.ts'
 
 const SOURCE = join(import.meta.dirname, '..', '..', 'src')
 /** Every compilation removes the scripts, because they have no source (scripts/setup.mjs). */
 const BUNDLES = join(SOURCE, '..', 'bundles')
-/** The launcher is the last, so if it exists, all do. */
-const PROGRAMS = ['ref', 'broker', 'proxy', 'server', 'client', 'console', 'amqp', 'cluster']
+const PROGRAMS = ['ref', 'broker', 'proxy', 'server', 'client', 'console', 'amqp', 'cluster', 'cli']
 /** Packages that have binaries, or that few processes load. */
 const NOT_BUNDLED = ['zeromq', 'sodium-native', 'msgpackr', 'amqplib', 'prom-client']
 const MAIN = `import { runBundle } from '../../test/support/bundle.js'\nawait runBundle(import.meta.dirname)\n`
@@ -60,4 +60,9 @@ for (const name of PROGRAMS) writeFileSync(join(BUNDLES, name, 'main.js'), MAIN)
 // V8 compiles a function when it is first called, so a real cluster makes the code.
 process.env.NODE_TEST_CONTEXT = 'bundling'
 const cluster = await startCluster({ servers: 1, bots: 1, env: { KEEP_COMPILED: '1' } })
-await cluster.ready.finally(() => cluster.stop())
+try {
+  await cluster.ready
+  await compasso(['channels'], { PORT_OFFSET: String(cluster.portOffset), KEEP_COMPILED: '1' })
+} finally {
+  await cluster.stop()
+}

@@ -11,9 +11,10 @@ export function runBundle(folder: string): Promise<void> {
   const compiled = `${folder}/script.v8`
   const cachedData = existsSync(compiled) ? readFileSync(compiled) : undefined
   const script = new Script(readFileSync(filename, 'utf8'), { filename, cachedData })
+  // The programs tune V8 for a long life. In a test, that costs a quarter of all CPU time for optimizing code that soon
+  // ends. Besides, V8 accepts compiled code only under the flags with which it was stored.
+  require('node:v8').setFlagsFromString = (): void => {}
   if (process.env.KEEP_COMPILED === '1') {
-    // V8 accepts the code only under the flags with which it was stored, and the next process has not set any yet.
-    require('node:v8').setFlagsFromString = (): void => {}
     process.on('exit', () => {
       writeFileSync(compiled, script.createCachedData())
       // Some programs make their files private, and some tests run them as another user.

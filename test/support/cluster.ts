@@ -76,7 +76,7 @@ export type Cluster = {
 }
 
 const LAUNCHER = join(import.meta.dirname, '..', '..', 'src', 'cluster', 'main.js')
-/** It starts sooner. scripts/test.mjs has bundle-main.ts make it before a long run. */
+/** It starts sooner. The runner has bundle-main.ts make it before a long run. */
 const BUNDLED = join(import.meta.dirname, '..', '..', 'bundles', 'cluster', 'main.js')
 const READY_LIMIT_MS = 60_000
 const STOP_LIMIT_MS = 10_000

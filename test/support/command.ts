@@ -1,10 +1,13 @@
 /** Runs the command `compasso` as a process, as a person would, and collects its output and exit code. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { waitFor } from './wait.ts'
 
 export const PROGRAM = join(import.meta.dirname, '..', '..', '..', 'bin', 'compasso.mjs')
+/** It starts sooner. The runner has bundle-main.ts make it before a long run. */
+const BUNDLED = join(import.meta.dirname, '..', '..', 'bundles', 'cli', 'main.js')
 
 /** On a busy machine any command may say these lines, so `Ended` leaves them out. `printed` sees them. */
 const SLOW = /^compasso: (no answer yet|this answer is stale): .*\n/gm
@@ -22,7 +25,9 @@ export type Running = {
 /** Starts the command, without colours, and without the variable CI of the test run, which would change its output. */
 export function startCommand(args: readonly string[], env: Readonly<Record<string, string>> = {}): Running {
   const { CI: _, ...inherited } = process.env
-  const child = spawn(process.execPath, [PROGRAM, ...args], {
+  // Plug-ins may import packages, and must share them with the command.
+  const program = env.SERVICES_DIR === undefined && existsSync(BUNDLED) ? BUNDLED : PROGRAM
+  const child = spawn(process.execPath, [program, ...args], {
     env: { ...inherited, NO_COLOR: '1', ...env },
     timeout: 120_000,
   })

@@ -23,6 +23,7 @@ import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { freeOffset } from '../../support/ports.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 const root = join(import.meta.dirname, '..', '..', '..', '..')
 const run = promisify(execFile)
@@ -50,7 +51,7 @@ before(async () => {
     await run('git', ['init', '--quiet', folder])
     writeFileSync(join(folder, 'package.json'), '{"private":true,"type":"module"}')
   }
-  await Promise.all([installFromFile(), installFromGit()])
+  await Promise.all([installFromFile(), leftToSoak || installFromGit()])
   cluster = await startCluster({ asShipped: true })
   await cluster.ready
 })
@@ -164,8 +165,9 @@ test('the example in the README runs on its own', async (t) => {
 test('require() gives the library, or advice if Node cannot require an ES module', async () => {
   const code =
     "try { console.log(typeof require('compasso-cluster').connect) } catch (error) { console.log(error.message) }"
+  const cwd = leftToSoak ? project : fromGit
   const load = async (...flags: string[]): Promise<string> =>
-    (await run(process.execPath, [...flags, '--input-type=commonjs', '-e', code], { cwd: fromGit })).stdout
+    (await run(process.execPath, [...flags, '--input-type=commonjs', '-e', code], { cwd })).stdout
   const canRequire = 'require_module' in process.features && process.features.require_module === true
   if (canRequire) assert.equal(await load(), 'function\n')
   const advice = await (canRequire ? load('--no-experimental-require-module') : load())
@@ -189,7 +191,9 @@ const WAYS = [
 ]
 
 for (const { way, cwd, command, links } of WAYS)
-  test(`installed ${way}, it starts a cluster, gives hints that work, and keeps its data out of git`, async (t) => {
+  test(`installed ${way}, it starts a cluster, gives hints that work, and keeps its data out of git`, {
+    skip: cwd === fromGit && leftToSoak,
+  }, async (t) => {
     const size = { REPLICAS: '1', BOTS: '0' }
     const offset = await freeOffset(size)
     // npx too runs the command with its links in PATH.

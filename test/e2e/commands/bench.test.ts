@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import type { Row } from '../../../bench/report.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 const program = join(import.meta.dirname, '../../../bench/main.js')
 const WORKS = ['publish', 'sum-1', 'fanout-3', 'memory', 'recover']
@@ -38,7 +39,9 @@ test('--json has a row for each workload, with every round', async () => {
   }
 })
 
-test('the works with queues run without a failure, and have what they are compared with', async () => {
+test('the works with queues run without a failure, and have what they are compared with', {
+  skip: leftToSoak,
+}, async () => {
   const args = [program, '--json', '--quick', '--seconds', '1', '--servers', '1', '--work', 'jobs-1,pipeline']
   const { stdout } = await promisify(execFile)(process.execPath, args, { maxBuffer: 1 << 24 })
   const { filesAreEqual, rows } = JSON.parse(stdout) as { filesAreEqual: boolean; rows: Row[] }

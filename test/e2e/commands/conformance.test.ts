@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { type Cluster, startCluster } from '../../support/cluster.ts'
 import { compasso } from '../../support/command.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { startSpoiler } from '../../support/spoiler.ts'
 import { FULL_FAULTS, oftenUnavailable } from '../../support/spoiler-faults.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
@@ -142,7 +143,7 @@ const FAULTS: Record<string, { failed: string[]; skipped?: string[] }> = {
 }
 
 // Some tests mostly wait for messages that never come, so several run at the same time.
-suite('servers that break a rule', { skip, concurrency: 3 }, () => {
+suite('servers that break a rule', { skip: leftToSoak || skip, concurrency: 3 }, () => {
   test('the report at the full level is complete, although some requests kill the server', async (t) => {
     const [broker, proxy] = await student(t)
     const result = await report(broker, '--proxy', proxy)
@@ -195,7 +196,7 @@ test('a broker that sometimes answers "unavailable" breaks no rule', async (t) =
   assert.deepEqual(idsOf(await report(spoiler.url), 'failed'), [])
 })
 
-suite('brokers that break one rule of the full level', { concurrency: 3 }, () => {
+suite('brokers that break one rule of the full level', { skip: leftToSoak, concurrency: 3 }, () => {
   for (const [name, { fault, failed, skipped = [] }] of Object.entries(FULL_FAULTS)) {
     test(`exactly the broken rules fail: ${name}`, async (t) => {
       const spoiler = await startSpoiler(cluster.config.brokerUrls[0]!, fault)

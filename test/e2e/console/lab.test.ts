@@ -10,6 +10,7 @@ import type { ChallengeState } from '../../../src/protocol/console/lab.ts'
 import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
 import { useLab } from '../../support/lab.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 const press = (page: Page, name: string | RegExp) => page.getByRole('button', { name }).press('Enter')
 
@@ -87,7 +88,7 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
   /** Together these lessons show every kind of element. */
   const LOOKED_AT = [2, 10]
 
-  test('each lesson is passed only with the right prediction', async (t) => {
+  test('each lesson is passed only with the right prediction', { skip: leftToSoak }, async (t) => {
     const page = await openConsole(t, browser, cluster, 'lab/1')
     for (const [index, answer] of ANSWERS.entries()) {
       const lesson = index + 1

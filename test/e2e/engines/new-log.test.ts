@@ -19,6 +19,7 @@ import { assertOrder, orderedLines } from '../../support/history.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { answer, connectTo, unpackData } from '../../support/old-data.ts'
 import { freeOffset, freePorts } from '../../support/ports.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const EVENTS = Number(process.env.MOVE_EVENTS ?? 2000)
@@ -134,7 +135,7 @@ test('a killed cluster moves to three etcd nodes with TLS, and the server that w
 })
 
 test('a cluster moves to RabbitMQ, from there to etcd, and survives the loss of that', {
-  skip: skip || rabbitmq.isMissing(),
+  skip: leftToSoak || skip || rabbitmq.isMissing(),
 }, async (t) => {
   const { dataDir, start, newLog } = await newPlace(t, { ACCESS: 'keys' })
   const known = unpackData('format-4-killed', dataDir)

@@ -12,6 +12,7 @@ import { ENGINES, type TestLog } from '../../support/engines.ts'
 import { askEtcd, startEtcd } from '../../support/etcd.ts'
 import { createDisks } from '../../support/hostile/disks.ts'
 import { isMissing, tool } from '../../support/hostile/tools.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { filesBelow, patiently, peerOf, tracesIn, untilSame } from '../../support/storage.ts'
 
 const SERVERS = ['server-1', 'server-2', 'server-3']
@@ -28,7 +29,7 @@ const keep = (cluster: Cluster, channel: string, bytes: number): Promise<unknown
   patiently(async () => askStorage(await peerOf(cluster, 'server-1'), 'keep', { channel, bytes }))
 
 for (const engine of ENGINES.filter(({ name }) => name !== 'built-in'))
-  suite(`on ${engine.name}`, { skip: engine.isMissing() }, () => {
+  suite(`on ${engine.name}`, { skip: (engine.name === 'rabbitmq' && leftToSoak) || engine.isMissing() }, () => {
     let log: TestLog
     let cluster: Cluster
     let backup: string

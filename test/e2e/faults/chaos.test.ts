@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { type TestContext, test } from 'node:test'
+import { leftToSoak } from '../../support/soak.ts'
 import { waitFor } from '../../support/wait.ts'
 
 const PROGRAM = join(import.meta.dirname, '..', '..', '..', 'chaos', 'main.js')
@@ -18,7 +19,7 @@ function chaos(t: TestContext, ...words: string[]) {
   return { child, lines, text: () => lines.join('\n'), code: async () => (await closed)[0] }
 }
 
-test('a short chaos run with several kinds of faults passes', async (t) => {
+test('a short chaos run with several kinds of faults passes', { skip: leftToSoak }, async (t) => {
   const run = chaos(
     t,
     '--minutes',

@@ -8,6 +8,7 @@ import { plainClient, prepareChat, startWriter, type Writer } from '../../suppor
 import { type Cluster, startCluster } from '../../support/cluster.ts'
 import { assertSettled, type Operation } from '../../support/history.ts'
 import { startPythonPublisher } from '../../support/python.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { pythonIsMissing } from '../processes/broker-harness.ts'
 
 const SERVERS = ['server-1', 'server-2', 'server-3']
@@ -43,7 +44,7 @@ async function checkAnswers(cluster: Cluster, operations: Operation[], users: st
   assert.ok(longest < WAIT_LIMIT_MS, `the longest wait was ${longest} ms`)
 }
 
-test('plain REQ clients get every answer while servers are killed in turn', async (t) => {
+test('plain REQ clients get every answer while servers are killed in turn', { skip: leftToSoak }, async (t) => {
   const cluster = await startCluster()
   t.after(() => cluster.stop())
   await cluster.ready

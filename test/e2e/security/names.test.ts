@@ -18,6 +18,7 @@ import { ENGINES, type TestLog } from '../../support/engines.ts'
 import { contentsIn } from '../../support/files.ts'
 import { startHostile } from '../../support/hostile/hostile.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const password = 'hush-hush one'
@@ -43,7 +44,9 @@ async function relay(url: string): Promise<string> {
 
 // RabbitMQ has the same engine as etcd.
 for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
-  suite(`on the engine ${engine.name}`, { skip: engine.isMissing() }, () => {
+  suite(`on the engine ${engine.name}`, {
+    skip: (engine.name !== 'built-in' && leftToSoak) || engine.isMissing(),
+  }, () => {
     let log: TestLog
     let cluster: Cluster
     let stranger: Client

@@ -16,6 +16,7 @@ import { readJournal } from '../../../src/platform/journal/load.ts'
 import { readSaved } from '../../../src/platform/store/format.ts'
 import { type Loaded, loadDirectory } from '../../../src/platform/store/load.ts'
 import { createApplication } from '../../../src/services/index.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import {
   copyOf,
   fill,
@@ -138,7 +139,7 @@ function acknowledged({ recovery, journal }: Loaded): Map<string, number> {
   return most
 }
 
-test('a change to any byte of the journal is reported or harmless', async (t) => {
+test('a change to any byte of the journal is reported or harmless', { skip: leftToSoak }, async (t) => {
   const { journal } = savedIn(directory)
   const good = await readJournal(directory, journal)
   assert.equal(good.damage, null)
