@@ -26,7 +26,7 @@ const lessonRests = (): Promise<LessonState> =>
   waitFor(
     async () => {
       const { lesson } = await useLab(cluster)
-      assert.equal(lesson!.failure, null)
+      assert.equal(lesson!.failure, null, JSON.stringify(lesson))
       return ['asking', 'graded'].includes(lesson!.phase) && lesson
     },
     'the lesson',

@@ -11,9 +11,12 @@ const ATTEMPTS = 5
 const RETRY_MS = 200
 
 export function remoteFiles({ roster, logs }: Pick<Watched, 'roster' | 'logs'>, breaker: Breaker): Files {
+  /** `ref` forgets a server that the Lab has cut off, but its port still answers the console. */
+  const lastPeers = new Map<number, string>()
   const peerOf = (server: number): string => {
-    const peer = roster.last.servers.find(({ rank }) => rank === server)?.peer
+    const peer = roster.last.servers.find(({ rank }) => rank === server)?.peer ?? lastPeers.get(server)
     if (!peer) throw new Error(`nobody knows where server ${server} is`)
+    lastPeers.set(server, peer)
     return peer
   }
   const patiently = async <T>(read: () => Promise<T>): Promise<T> => {
