@@ -8,6 +8,8 @@ import { crashServer } from '../../sim/cluster/server.ts'
 
 const BEGIN_MS = 5000
 const EVERY_MS = 4000
+/** A member that nobody waits for is reported after 1.5 s. A tick and some messages come on top. */
+const USUAL_FAILOVER_MS = 1600
 const SEEDS = [1, 2, 3]
 
 type Slow = { withoutRef?: boolean; isIdle?: boolean; stallMs?: number }
@@ -38,8 +40,6 @@ function failover(seed: number, slow: Slow, slowMs: number, atMs: number, fault:
       if (others[0]!.replica!.known!.members.some(({ rank }) => rank === 1)) world.schedule.after(10, look)
       else tookMs = world.schedule.now - BEGIN_MS - atMs
     }
-    // An idle cluster has no order that could wait, and notices a pause later.
-    world.schedule.after(BEGIN_MS + atMs - 1000, () => Object.assign(world.weather, { think: 20 }))
     world.schedule.after(BEGIN_MS + atMs, () => {
       const { instance, active } = victim!.replica!
       assert.ok(active, 'the server is a member when it is struck')
@@ -89,7 +89,7 @@ test('a patient cluster waits longer for a paused server, but less than a reques
 
 test('when the stalls are over, failover becomes as fast as on a cluster that had none', () => {
   for (const seed of SEEDS) {
-    assert.ok(failover(seed, {}, 0, 0, 'pause') < 1500, `seed ${seed}, without stalls`)
-    assert.ok(failover(seed, {}, 24_000, 100_000, 'pause') < 1500, `seed ${seed}, after them`)
+    assert.ok(failover(seed, {}, 0, 0, 'pause') < USUAL_FAILOVER_MS, `seed ${seed}, without stalls`)
+    assert.ok(failover(seed, {}, 24_000, 100_000, 'pause') < USUAL_FAILOVER_MS, `seed ${seed}, after them`)
   }
 })
