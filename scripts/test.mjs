@@ -1,4 +1,4 @@
-/** Compiles this checkout if needed, and runs tests. test/runner/main.ts lists the arguments. */
+/** Compiles this checkout if needed, and runs tests. `--help` lists the arguments. */
 import { setup } from './setup.mjs'
 
 await setup()

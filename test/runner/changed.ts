@@ -1,5 +1,5 @@
 /** Chooses the test files for a change, by their imports. */
-import { execFileSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { basename, join } from 'node:path'
 import { codeOf, DIST, modulesOf, pathOf, ROOT, suiteOf } from './files.ts'
 
@@ -10,10 +10,14 @@ const SAMPLE = 'sim/profiles'
 
 /** The files that differ from a revision, with the new ones. @throws if git does not know the revision */
 export function changedPaths(since: string): string[] {
-  const git = (...words: string[]): string[] =>
-    execFileSync('git', words, { cwd: ROOT, encoding: 'utf8', stdio: 'pipe' }).split('\0').filter(Boolean)
   const changed = git('diff', '-z', '--name-only', '--end-of-options', since, '--')
   return [...changed, ...git('ls-files', '-z', '--others', '--exclude-standard')]
+}
+
+function git(...words: string[]): string[] {
+  const { status, stdout, stderr, error } = spawnSync('git', words, { cwd: ROOT, encoding: 'utf8' })
+  if (status !== 0) throw new Error(`git cannot tell what has changed: ${error?.message ?? stderr.split('\n')[0]}`)
+  return stdout.split('\0').filter(Boolean)
 }
 
 /**

@@ -1,4 +1,4 @@
-/** `npm run soak`: the tests that CI leaves out, and then chaos, the fuzzer and the simulator with new seeds. */
+/** `npm run soak`: the tests that CI leaves out, and then the simulator, the fuzzer and chaos with new seeds. */
 import { spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'
@@ -14,7 +14,7 @@ const MAX_MINUTES = 24 * 60
 const SEEDS = [10_000_000, 2_000_000_000] as const
 
 const { minutes, from } = new Program('npm run soak --')
-  .description('Runs the tests that CI leaves out, and then chaos, the fuzzer and the simulator with new seeds.')
+  .description('Runs the tests that CI leaves out, and then the simulator, the fuzzer and chaos with new seeds.')
   .option('--minutes <n>', 'the time for everything together', readMinutes, DEFAULT_MINUTES)
   .option('--from <seed>', 'the first seed (default: a new one)', readSeed)
   .parse()
@@ -23,7 +23,12 @@ const seed = from ?? randomInt(...SEEDS)
 
 // Ctrl-C reaches the running steps too. This process stays, to list the failures so far.
 const stop = new AbortController()
-process.on('SIGINT', () => stop.abort())
+process.on('SIGINT', () => {
+  console.log(
+    '\nNothing more begins. A run of chaos still gives its verdict, which takes minutes if its cluster is broken.',
+  )
+  stop.abort()
+})
 
 console.log(`a soak of ${minutes} min, from seed ${seed}`)
 const repeats = await soak({

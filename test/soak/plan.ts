@@ -47,12 +47,12 @@ const simulate =
   (...options: string[]): Search['command'] =>
   (minutes, seed) => ['sim', '--', '--from', `${seed}`, '--hours', (minutes / 60).toPrecision(3), ...options]
 
-/** The simulator is last, because it keeps to its time most exactly. */
+/** The simulator is first, because it finds a broken core soonest, and last, because it keeps to its time best. */
 export const SEARCHES: readonly Search[] = [
-  { share: 4, command: (minutes, seed) => ['chaos', '--', '--seed', `${seed}`, '--minutes', minutes.toFixed(2)] },
-  { share: 1, command: (minutes, seed) => ['fuzz', '--', '--seed', `${seed}`, '--minutes', minutes.toFixed(2)] },
   { share: 3, command: simulate('--queues') },
   { share: 3, command: simulate('--cuts') },
+  { share: 1, command: (minutes, seed) => ['fuzz', '--', '--seed', `${seed}`, '--minutes', minutes.toFixed(2)] },
+  { share: 4, command: (minutes, seed) => ['chaos', '--', '--seed', `${seed}`, '--minutes', minutes.toFixed(2)] },
   { share: 6, command: simulate() },
 ]
 

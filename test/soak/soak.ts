@@ -25,13 +25,14 @@ export async function soak(given: Soak): Promise<string[]> {
   const repeats: string[] = []
   const step = async (command: Command): Promise<void> => {
     const from = now()
+    print(`… ${typed(command)}`)
     const { passed, output } = await given.run(command)
     const named = passed ? [] : repeatsIn(output)
     if (!passed && signal.aborted && !hasFailure(output)) return print(`- ${typed(command)}: interrupted`)
     if (!passed) print(output)
     if (!passed) repeats.push(...(named.length > 0 ? named : [typed(command)]))
     const seeds = /^\d+ seeds, \d+ failed/m.exec(output) ?? []
-    print(`${passed ? '✔' : '✖'} ${typed(command)} (${[...seeds, `${(now() - from).toFixed(1)} min`].join(', ')})`)
+    print(`${passed ? '✔' : '✖'} ${typed(command)} (${[...seeds, `took ${(now() - from).toFixed(1)} min`].join(', ')})`)
   }
 
   let leftOut = 0
@@ -44,7 +45,7 @@ export async function soak(given: Soak): Promise<string[]> {
   await runTests(tests.filter(({ isAlone }) => isAlone))
   const others = tests.filter(({ isAlone }) => !isAlone).values()
   await Promise.all(Array.from({ length: given.atOnce }, () => runTests(others)))
-  if (leftOut > 0) print(`- no time for ${leftOut} of the ${tests.length} tests that CI leaves out`)
+  if (leftOut > 0 && !signal.aborted) print(`- no time for ${leftOut} of the ${tests.length} tests that CI leaves out`)
 
   for (const [index, search] of searches.entries()) {
     if (signal.aborted) break

@@ -69,7 +69,7 @@ test('a step that had failed when it was interrupted counts as a failure', async
       stop.abort()
       return output
     })
-    assert.deepEqual([printed[0], repeats], [output, ['npm run a 4']])
+    assert.deepEqual([printed[1], repeats], [output, ['npm run a 4']])
   }
 })
 
