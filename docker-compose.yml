@@ -49,7 +49,8 @@ x-process: &process
         exec 3<>/dev/tcp/127.0.0.1/9100
         && printf 'GET /healthz HTTP/1.0\r\nHost: 127.0.0.1:9100\r\n\r\n' >&3
         && grep -q '^HTTP/1.1 200' <&3
-    interval: 5s
+    # Every check takes CPU time from its container, which matters on a busy machine.
+    interval: 10s
     timeout: 4s
     retries: 3
     # It ends at the first success. `docker compose up --wait` gives up on a container that takes longer.
