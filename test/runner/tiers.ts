@@ -28,6 +28,7 @@ const SLOW_UNITS: readonly string[] = [
   'unit/platform/index',
   'unit/platform/layout',
   'unit/platform/role',
+  'unit/platform/slow-handshake',
   'unit/platform/store-bytes',
   'unit/platform/store-damage',
   'unit/platform/store-mixed',

@@ -38,6 +38,10 @@ export type PeerEvents = {
   onClose(peer: Peer, wasOpen: boolean): void
 }
 
+/**
+ * The time for each of a handshake's few steps. On a busy machine all of them together take longer, and every attempt
+ * that is given up makes it busier.
+ */
 const HANDSHAKE_MS = 5000
 /** After this many seconds without any data, the other side counts as gone. */
 const MAX_SILENT = 3
@@ -144,7 +148,11 @@ export class Peer {
     socket.on('data', (chunk: Buffer) => this.take(chunk))
     socket.on('error', () => {})
     socket.on('close', () => this.#end())
-    this.#handshake = shakeHands({ inlet: this.#inlet, write: (bytes) => socket.write(bytes) }, side)
+    const write = (bytes: Uint8Array): void => {
+      socket.write(bytes)
+      this.#handshakeTimer.refresh()
+    }
+    this.#handshake = shakeHands({ inlet: this.#inlet, write }, side)
     this.#handshake.next()
   }
 
