@@ -25,8 +25,9 @@ export type Running = {
 /** Starts the command, without colours, and without the variable CI of the test run, which would change its output. */
 export function startCommand(args: readonly string[], env: Readonly<Record<string, string>> = {}): Running {
   const { CI: _, ...inherited } = process.env
-  // Plug-ins may import packages, and must share them with the command.
-  const program = env.SERVICES_DIR === undefined && existsSync(BUNDLED) ? BUNDLED : PROGRAM
+  // Plug-ins must share their packages with the command, and NODE_DEBUG is for seeing which modules it loads.
+  const isShipped = env.SERVICES_DIR !== undefined || env.NODE_DEBUG !== undefined
+  const program = isShipped || !existsSync(BUNDLED) ? PROGRAM : BUNDLED
   const child = spawn(process.execPath, [program, ...args], {
     env: { ...inherited, NO_COLOR: '1', ...env },
     timeout: 120_000,
