@@ -24,6 +24,8 @@ const seed = from ?? randomInt(...SEEDS)
 // Ctrl-C reaches the running steps too. This process stays, to list the failures so far.
 const stop = new AbortController()
 process.on('SIGINT', () => {
+  // npm passes the signal on, so one Ctrl-C arrives twice.
+  if (stop.signal.aborted) return
   console.log(
     '\nNothing more begins. A run of chaos still gives its verdict, which takes minutes if its cluster is broken.',
   )
