@@ -17,6 +17,7 @@ import type { Check } from '../cluster/types.ts'
 import { notDurable } from './durable.ts'
 import { addedTooMuch, type Kept, keptOf, overgrown } from './memory.ts'
 import { createQuorums, onTooFewDisks } from './quorums.ts'
+import { createRestarts } from './restarts.ts'
 import { createSeals, notFrozen } from './seals.ts'
 import { createViews } from './views.ts'
 
@@ -95,6 +96,7 @@ export function createCheck(note: (text: string) => void): Check {
     (positions.get(origin) ?? []).findLastIndex((n) => n <= position) + 1
   const seals = createSeals(orderedOf)
   const views = createViews(orderedOf)
+  const takenBack = createRestarts(() => lines.size)
 
   return {
     failures,
@@ -114,7 +116,7 @@ export function createCheck(note: (text: string) => void): Check {
       clocks.set(instance, clock)
       const broken = quorums.stepped(replica) ?? views.stepped(replica, effects) ?? seals.stepped(replica)
       if (broken !== null) fail(broken)
-      const taken = notFrozen(replica) ?? notDurable(replica, effects)
+      const taken = notFrozen(replica) ?? notDurable(replica, effects) ?? takenBack(replica, effects)
       if (taken !== null) fail(`server ${rank} ${taken}`)
       const added = addedTooMuch(replica, kept.get(instance))
       kept.set(instance, keptOf(replica))

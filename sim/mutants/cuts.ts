@@ -3,6 +3,22 @@ import type { Mutant } from './mutant.ts'
 
 export const CUT_MUTANTS: readonly Mutant[] = [
   {
+    name: 'restart: a write before the recovered events are ordered',
+    file: 'core/views/view-change.js',
+    find: 'r.resumesAt = r.clock;',
+    replace: '',
+    profile: 'all down, cuts',
+    seeds: 100,
+  },
+  {
+    name: 'restart: a checkpoint while a view is being recorded',
+    file: 'core/writes/checkpoint.js',
+    find: " && r.change?.phase !== 'record'",
+    replace: '',
+    profile: 'all down, cuts',
+    seeds: 100,
+  },
+  {
     name: 'K5: snapshot without the id window',
     file: 'core/archive/snapshot.js',
     find: 'const window = showWindow(r.window);',

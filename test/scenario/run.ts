@@ -4,8 +4,11 @@
  *
  * Commands: `start N` · `start N, S with another service` · `request S service {json} as id` · `view N: 1 2 …` (as ref would issue it) · `down S` · `up S` ·
  * `hold A>B` (its messages wait; A may be `ref`) · `release A>B` · `stall S` (its fsyncs do not end) · `stall checkpoints of S` ·
- * `resume S` · `wait ms` · `files`
+ * `resume S` · `wait ms` · `files` · `power cut` (all servers start again from their journals) ·
+ * `purge S` (its keeper asks for a checkpoint) · `resume checkpoints of S`
  */
+
+import { makeGroup, readSegment } from '../../src/core/records/journal.ts'
 import { createReplica, type Replica, step } from '../../src/core/replica.ts'
 import { recover } from '../../src/core/restart/recovery.ts'
 import type { Effect, Input, Outcome } from '../../src/core/types.ts'
@@ -23,8 +26,14 @@ import { createApplication, NO_HOST } from '../../src/services/index.ts'
 import type { Kit } from '../../src/services/kit.ts'
 import { emptyFound } from '../support/empty-disk.ts'
 
-/** `journal`: all that it committed, a group for each time. */
-type Server = { rank: number; replica: Replica | null; files: Map<string, string>; journal: Uint8Array[][] }
+/** `journal`: all that it committed, a group for each time. `durable`: what is left of that after its last checkpoint. */
+type Server = {
+  rank: number
+  replica: Replica | null
+  files: Map<string, string>
+  journal: Uint8Array[][]
+  durable: { position: number; groups: Uint8Array[][] }
+}
 type Sent = { from: number; to: number; message: ReplicaMessage }
 
 /** Runs all commands; returns the scenario with what really happened. */
@@ -96,11 +105,13 @@ export function createWorld(overtake: (message: ReplicaMessage) => ReplicaMessag
     }
     if (effect.type === 'commit') {
       server.journal.push(effect.records)
+      server.durable.groups.push(effect.records)
       const committed: Input = { type: 'committed', commitId: effect.commitId }
       if (stalled.has(rank)) stalled.get(rank)!.push(committed)
       else feed(server, committed)
     }
     if (effect.type === 'checkpoint') {
+      server.durable = { position: effect.checkpoint.position, groups: [effect.carry] }
       const checkpointed: Input = { type: 'checkpointed', commitId: effect.commitId }
       if (stalledCheckpoints.has(rank)) stalledCheckpoints.get(rank)!.push(checkpointed)
       else feed(server, checkpointed)
@@ -150,11 +161,21 @@ export function createWorld(overtake: (message: ReplicaMessage) => ReplicaMessag
       deliver()
     }
   }
-  const start = (rank: number, modules: Module[] = []): Server => {
+  const start = (rank: number, modules: Module[] = [], groups: Uint8Array[][] = []): Server => {
     const app = createApplication(NO_HOST, modules)
-    const { restored } = recover(app, emptyFound(app, 1000))
-    const instance = `instance-${rank}` as Instance
-    return { rank, replica: createReplica(rank as Rank, instance, app, restored), files: new Map(), journal: [] }
+    const { records } = readSegment(Buffer.concat(groups.map((group, index) => makeGroup(group, index + 1, 1))), 1)
+    const { restored } = recover(app, { ...emptyFound(app, 1000), journal: records })
+    const replica = createReplica(rank as Rank, `instance-${rank}` as Instance, app, restored)
+    return { rank, replica, files: new Map(), journal: [...groups], durable: { position: 0, groups } }
+  }
+  const cutPower = (): void => {
+    view = null
+    for (const { rank, durable } of servers.values()) {
+      if (durable.position > 0) throw new Error('a scenario cannot start a server from a checkpoint with lines')
+      servers.set(rank, start(rank, [], durable.groups))
+      const { installed, position } = servers.get(rank)!.replica!
+      happened.push(`server ${rank} starts at position ${position}, and has installed view ${installed?.view.number}`)
+    }
   }
   const issue = (number: number, ranks: number[]): void => {
     const before = view
@@ -201,6 +222,8 @@ export function createWorld(overtake: (message: ReplicaMessage) => ReplicaMessag
         held.delete(link!)
       },
     ],
+    [/^power cut$/, cutPower],
+    [/^purge (\d+)$/, (rank) => feed(servers.get(Number(rank))!, { type: 'purge' })],
     [/^stall (\d+)$/, (rank) => stalled.set(Number(rank), [])],
     [/^stall checkpoints of (\d+)$/, (rank) => stalledCheckpoints.set(Number(rank), [])],
     [
@@ -208,6 +231,14 @@ export function createWorld(overtake: (message: ReplicaMessage) => ReplicaMessag
       (rank) => {
         const inputs = [stalled, stalledCheckpoints].flatMap((waiting) => waiting.get(Number(rank)) ?? [])
         stalled.delete(Number(rank))
+        stalledCheckpoints.delete(Number(rank))
+        for (const input of inputs) feed(servers.get(Number(rank))!, input)
+      },
+    ],
+    [
+      /^resume checkpoints of (\d+)$/,
+      (rank) => {
+        const inputs = stalledCheckpoints.get(Number(rank)) ?? []
         stalledCheckpoints.delete(Number(rank))
         for (const input of inputs) feed(servers.get(Number(rank))!, input)
       },
