@@ -93,6 +93,7 @@ x-environment: &environment
   LOG_LEVEL: ${LOG_LEVEL:-info}
   LOG_FORMAT: ${LOG_FORMAT:-pretty}
   LOG_TEXTS: ${LOG_TEXTS:-}
+  HOLD_RULES: ${HOLD_RULES:-}
   TZ: ${TZ:-}
   # What this machine sees, for the messages that name it.
   COMPOSE_DATA_DIR: ${DATA_DIR:-./data}

@@ -10,11 +10,13 @@
  * Invariants 2, 3 and 5, about answers, are in operations.ts; the sixth, convergence, is in cluster.ts.
  */
 import { type ParsedLine, parseLine, spans, textOf } from '../../src/core/records/lines.ts'
-import { type Origin, readOrigin } from '../../src/protocol/replica.ts'
+import { LEVELS, RULES_LOG } from '../../src/protocol/levels.ts'
+import { NO_CLUSTER, type Origin, readOrigin } from '../../src/protocol/replica.ts'
 import { liveFiles } from '../cluster/disk.ts'
 import { append, contents, createFile, durable, linesBetween, type SimFile } from '../cluster/file.ts'
 import type { Check } from '../cluster/types.ts'
 import { notDurable } from './durable.ts'
+import { createLevels } from './levels.ts'
 import { addedTooMuch, type Kept, keptOf, overgrown } from './memory.ts'
 import { createQuorums, onTooFewDisks } from './quorums.ts'
 import { createRestarts } from './restarts.ts'
@@ -66,7 +68,7 @@ export function createCheck(note: (text: string) => void): Check {
       places.set(line.n, [log, truthOf(log).length + start, truthOf(log).length + end])
       if (!positions.has(line.origin)) positions.set(line.origin, [])
       positions.get(line.origin)![line.seq - 1] = line.n
-      if (!asked.has(line.id)) fail(`${log} ${line.n}: no client requested ${line.id}`)
+      if (!asked.has(line.id) && log !== RULES_LOG) fail(`${log} ${line.n}: no client requested ${line.id}`)
     }
     if (whole !== bytes.length) fail(`${log}: a write does not end with a line`)
   }
@@ -96,12 +98,16 @@ export function createCheck(note: (text: string) => void): Check {
     (positions.get(origin) ?? []).findLastIndex((n) => n <= position) + 1
   const seals = createSeals(orderedOf)
   const views = createViews(orderedOf)
+  const levels = createLevels()
+  let identity = NO_CLUSTER
   const takenBack = createRestarts(() => lines.size)
 
   return {
     failures,
     lines,
     fail,
+    identity: () => identity,
+    hasPledges: () => levels.pledged > LEVELS.first,
     bytesOf({ n }) {
       const [log, start, end] = places.get(n)!
       return truthOf(log).buffer.subarray(start, end)
@@ -114,9 +120,11 @@ export function createCheck(note: (text: string) => void): Check {
       const { instance, clock } = replica
       if (clock < (clocks.get(instance) ?? 0)) fail(`server ${rank}: its Lamport clock went back to ${clock}`)
       clocks.set(instance, clock)
+      if (replica.position > 0) identity = replica.cluster
       const broken = quorums.stepped(replica) ?? views.stepped(replica, effects) ?? seals.stepped(replica)
       if (broken !== null) fail(broken)
-      const taken = notFrozen(replica) ?? notDurable(replica, effects) ?? takenBack(replica, effects)
+      const taken =
+        notFrozen(replica) ?? notDurable(replica, effects) ?? takenBack(replica, effects) ?? levels.stepped(replica)
       if (taken !== null) fail(`server ${rank} ${taken}`)
       const added = addedTooMuch(replica, kept.get(instance))
       kept.set(instance, keptOf(replica))

@@ -1,5 +1,6 @@
 /** Runs one seed: a whole cluster with its faults, then a calm period in which it must become whole. */
 import type { Recording } from '../../src/protocol/console/recording.ts'
+import { FIRST_OFFER } from '../../src/protocol/levels.ts'
 import type { Rank } from '../../src/protocol/replica.ts'
 import { createCheck } from '../checks/check.ts'
 import { countCopies } from '../checks/copies.ts'
@@ -19,6 +20,7 @@ import { planLoss } from '../weather/losses.ts'
 import { MOODY_SERVICES } from '../weather/moods.ts'
 import { scale } from '../weather/scale.ts'
 import { issueStale } from '../weather/stale-issuer.ts'
+import { isUpgraded, mixVersions, NEWEST } from '../weather/versions.ts'
 import { drawWeather, nameOf, type Weather } from '../weather/weather.ts'
 import { countFault, createWorld, note, type World } from '../world.ts'
 import { createBroker } from './broker.ts'
@@ -65,6 +67,8 @@ export type RunOptions = {
   queues?: boolean | undefined
   /** Gives the seed rules and erasures, whatever its profile. */
   cuts?: boolean | undefined
+  /** Gives the seed an upgrade, whatever its profile. */
+  mixed?: boolean | undefined
   /** How long the faults last, virtual ms, instead of the profile's own value. */
   rage?: number
   /** Keep the whole trace. */
@@ -151,6 +155,7 @@ function createServer({ random, weather }: World, rank: Rank, wanted: boolean): 
   return {
     name: `s${rank}`,
     rank,
+    version: weather.mixed ? FIRST_OFFER : NEWEST,
     disk: createDisk(),
     backup: null,
     life: 0,
@@ -200,6 +205,7 @@ function play(cluster: Whole): number {
   crowd(cluster)
   planLoss(cluster)
   issueStale(cluster)
+  if (weather.mixed) mixVersions(cluster)
   const troubles = unleash(cluster)
   if (!survivesUntil(weather.rage)) return -1
   calm(cluster)
@@ -212,6 +218,7 @@ function play(cluster: Whole): number {
     if (isBusy || !scaled() || !isWhole(cluster) || queues?.isOver() === false || cuts?.isOver() === false) continue
     if (!survivesUntil(now + REST_MS)) return -1
     checkWhole(cluster)
+    if (!isUpgraded(cluster)) check.fail('U5: all servers have the newest version, but not its level')
     // Servers that are added and taken away need views of their own.
     if (weather.scaling === 0) checkNoDuel(cluster, viewAtCalm, servers.length)
     if (weather.profile === CLOCKS_PROFILE) {
@@ -229,7 +236,12 @@ function play(cluster: Whole): number {
       check.fail,
       weather.moods > 0 ? MOODY_SERVICES : [],
     )
-    if (weather.alone.length > 0 && checkLatency(clients.operations, troubles, check.lines, check.fail) > 0)
+    // During an upgrade, no fault comes alone.
+    if (
+      weather.alone.length > 0 &&
+      !weather.mixed &&
+      checkLatency(clients.operations, troubles, check.lines, check.fail) > 0
+    )
       countFault(world, 'latency judged')
     countCopies(world, check.lines)
     return now - weather.rage

@@ -1,6 +1,7 @@
 /** A simulated data directory: a server's files, and what can happen to them while the server is down. */
 import { makeGroup, readSegment } from '../../src/core/records/journal.ts'
 import type { Checkpoint } from '../../src/core/types.ts'
+import { LEVELS } from '../../src/protocol/levels.ts'
 import type { Random } from '../random.ts'
 import { append, checksum, cloneFile, contents, createFile, damage, losePower, type SimFile, sync } from './file.ts'
 
@@ -35,6 +36,8 @@ export type Disk = {
   free: Buffer[]
   aside: Buffer[]
   isUnclean: boolean
+  /** The level of rules in the marker. */
+  pledged: number
   /** For the checks: the cut with which its server has last reported this disk as clean. */
   cleanAt: number
 }
@@ -52,6 +55,7 @@ export function createDisk(): Disk {
     free: [],
     aside: [],
     isUnclean: false,
+    pledged: LEVELS.first,
     cleanAt: 0,
   }
   rotate(disk, [])

@@ -21,6 +21,7 @@ import {
 } from '../../src/protocol/replica.ts'
 import { checkpointStall } from '../weather/half-installed.ts'
 import { carry } from '../weather/network.ts'
+import { stopForLevel, takePledge } from '../weather/versions.ts'
 import { countFault, note } from '../world.ts'
 import { feedDeputy } from './deputy.ts'
 import { liveFiles, markFiles, publicFile, release, rotate, syncGroup, type Written, writeGroup } from './disk.ts'
@@ -65,7 +66,10 @@ export function carryOut(cluster: Cluster, server: SimServer, effect: Effect): v
       return server.keeper!.carryOut(effect)
     case 'reply':
       return (effect.replyTo as Answer)(effect.outcome, server.replica!.clock)
+    case 'pledge':
+      return takePledge(cluster, server, effect.level)
     case 'stop':
+      if (stopForLevel(cluster, server, effect.why)) return
       return cluster.check.fail(`${server.name} wants to stop: ${effect.why}`)
     case 'report':
       return feedDeputy(cluster, server, { type: 'beat' })

@@ -11,6 +11,7 @@ import { type FoldFrom, foldedLogs, foldFiles } from '../../src/core/restart/fol
 import { EMPTY_CHECKPOINT, type Recovery, recover } from '../../src/core/restart/recovery.ts'
 import { rememberLines } from '../../src/core/restart/remember.ts'
 import { createWindow } from '../../src/core/writes/window.ts'
+import { inCluster } from '../../src/protocol/levels.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { Violation } from '../checks/violation.ts'
 import { showState } from '../checks/whole.ts'
@@ -41,7 +42,10 @@ export function loadDisk(app: Application, disk: Disk, windowPositions: number):
   }
   const base = readBase(disk)
   const snapshot = base && snapshotOf(app, disk.archive, base.manifest, windowPositions)
-  const from = { state: snapshot?.state ?? app.create(), position: base?.manifest.position ?? 0 }
+  const from = {
+    state: snapshot?.state ?? inCluster(app.create(), checkpoint.cluster),
+    position: base?.manifest.position ?? 0,
+  }
   const window = snapshot?.window ?? createWindow(windowPositions)
   moveWindow(window, from.position, checkpoint.position)
   const heads = new Map<string, Uint8Array>()

@@ -2,12 +2,14 @@
 import { createRawReader } from '../../src/core/raw/batch.ts'
 import { createReplica, step } from '../../src/core/replica.ts'
 import type { Effect, Input } from '../../src/core/types.ts'
+import { levelOf } from '../../src/protocol/levels.ts'
 import { countOf, type Instance, NO_CLUSTER } from '../../src/protocol/replica.ts'
 import { createApplication } from '../../src/services/index.ts'
 import { withOperator } from '../cuts/plan.ts'
 import { createDesk } from '../queues/desk.ts'
 import { withSizes } from '../queues/plan.ts'
 import { withMoods } from '../weather/moods.ts'
+import { checkMarker } from '../weather/versions.ts'
 import { countFault, note, type World } from '../world.ts'
 import { completeSwitch } from './archive.ts'
 import { closeConnections, feedDeputy, startDeputy } from './deputy.ts'
@@ -44,9 +46,13 @@ export function startServer(cluster: Cluster, server: SimServer): void {
 
 function run(cluster: Cluster, server: SimServer): void {
   const { world } = cluster
-  const app = withMoods(withOperator(withSizes(createApplication(), world.weather.queues), world.weather), world)
+  checkMarker(cluster, server)
+  const version = { ...createApplication(), rules: server.version }
+  const app = withMoods(withOperator(withSizes(version, world.weather.queues), world.weather), world)
   const { recovery, damaged } = loadDisk(app, server.disk, world.weather.options.windowPositions)
-  const { restored } = recovery
+  const restored = { ...recovery.restored, pledged: server.disk.pledged }
+  if (levelOf(restored.state) > restored.pledged)
+    cluster.check.fail(`U2: ${server.name} has a level without its marker`)
   if (damaged !== null) note(world, server.name, `${damaged} is damaged: data that cannot be trusted is set aside`)
   cluster.check.recovered(server.rank, server.spoiled, damaged)
   server.spoiled = null
@@ -124,6 +130,7 @@ export function feed(cluster: Cluster, server: SimServer, input: Input): void {
     if (server.life !== life) return
     cluster.carryOut(server, effect)
   }
+  if (server.life !== life) return
   server.keeper?.stepDone()
   server.desk?.stepDone(effects)
   work(world, server, inputs)

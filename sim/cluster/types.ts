@@ -7,6 +7,7 @@ import type { Persisted, RefState } from '../../src/core/ref/state.ts'
 import type { Replica } from '../../src/core/replica.ts'
 import type { ClientRequest, Effect, Input, Outcome } from '../../src/core/types.ts'
 import type { Late } from '../../src/core/writes/late.ts'
+import type { Offer } from '../../src/protocol/levels.ts'
 import type { Park } from '../../src/protocol/park.ts'
 import type { Beat, Instance, Rank, ReplicaMessage, View } from '../../src/protocol/replica.ts'
 import type { World } from '../world.ts'
@@ -16,6 +17,8 @@ import type { SimFile } from './file.ts'
 export type SimServer = {
   name: string
   rank: Rank
+  /** The version with which it starts. */
+  version: Offer
   disk: Disk
   /** A copy of the disk from an earlier stop, and the newest view that was installed then. */
   backup: { disk: Disk; installed: number } | null
@@ -128,6 +131,10 @@ export type Check = {
   told(servers: readonly SimServer[], replica: Replica, seq: number): void
   complained(rank: number, text: string): void
   asked(id: string): void
+  /** That of the cluster, once it has a line. */
+  identity(): string
+  /** Whether any server has ever pledged a level after the first. */
+  hasPledges(): boolean
   fail(what: string): void
   finish(): void
   /** Every line that any server ever wrote, by position. */

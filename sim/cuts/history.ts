@@ -4,6 +4,7 @@
  */
 import { type ParsedLine, SKIPPED } from '../../src/core/records/lines.ts'
 import type { Ordering } from '../../src/core/writes/ordering.ts'
+import { inCluster } from '../../src/protocol/levels.ts'
 import { type Origin, readOrigin } from '../../src/protocol/replica.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import type { Proposal, Rule, Subject } from '../../src/protocol/storage.ts'
@@ -81,6 +82,7 @@ export class History {
     const { check, world } = this.#cluster
     while (check.lines.has(this.entries.length + 1)) {
       const line = check.lines.get(this.entries.length + 1)!
+      if (line.n === 1) inCluster(this.state, check.identity())
       const bytes = check.bytesOf(line)
       const file = line.skipped === null ? line.log : SKIPPED
       this.entries.push({ line, file, channel: this.#channelOf(line), bytes, at: world.schedule.now })

@@ -3,6 +3,7 @@ import type { Local } from '../../src/core/archive/keeper.ts'
 import { archivedOf, filesOf, type Manifest, manifestName } from '../../src/core/archive/manifest.ts'
 import { hiddenBy } from '../../src/protocol/erasure.ts'
 import { readDigest } from '../../src/protocol/hash.ts'
+import { inCluster } from '../../src/protocol/levels.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { createApplication, type State } from '../../src/services/index.ts'
 import { snapshotOf } from '../cluster/archive.ts'
@@ -104,6 +105,7 @@ export class Judge {
     let { fold } = this.history
     if (fold.position !== position) {
       fold = createFold(this.#app, world.weather.options.windowPositions)
+      inCluster(fold.state, replica!.cluster)
       for (const { line, bytes } of this.history.entries.slice(0, position)) foldLine(fold, line, bytes)
     }
     const wrong = difference(summarise(replica!), summarise(fold))

@@ -88,7 +88,14 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
       return end(false)
     }
     const { windowPositions } = weather.options
-    const options = { previous: base?.manifest ?? null, cut, position, own: ownLogs(replica.app), windowPositions }
+    const options = {
+      cluster: replica.cluster,
+      previous: base?.manifest ?? null,
+      cut,
+      position,
+      own: ownLogs(replica.app),
+      windowPositions,
+    }
     const shelf = createShelf(disk, staging)
     const share: typeof shelf.share = (path, name, bytes) => {
       const isWhole = !path.startsWith('archive/') && !shelf.read(path, bytes, bytes + 1).length

@@ -33,7 +33,7 @@ export class Oracle {
     const { world, check } = cluster
     this.hasExpired = (n, position) => cluster.cuts?.hasExpired(n, position) ?? false
     this.hasLostStory = (job) => cluster.cuts?.hasLostStory(job) ?? false
-    this.#witness = createWitness(world.weather.queues!, (line) => check.bytesOf(line))
+    this.#witness = createWitness(world.weather.queues!, check)
     this.#judge = {
       fail: (what) => check.fail(`${what} (at ${this.position})`),
       count: (kind) => countFault(world, kind),

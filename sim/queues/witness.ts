@@ -4,24 +4,26 @@
  */
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import { foldWatched } from '../../src/core/writes/applying.ts'
+import { inCluster } from '../../src/protocol/levels.ts'
 import { readOrigin } from '../../src/protocol/replica.ts'
 import { createApplication, type State } from '../../src/services/index.ts'
 import { PUBLICATIONS } from '../../src/services/queues/feed.ts'
 import { readQueues, showQueues } from '../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../src/services/queues/types.ts'
+import type { Check } from '../cluster/types.ts'
 import { withSizes } from './plan.ts'
 
 const SNAPSHOT_EVERY = 97
 
 export type Witness = { state: State; follow(line: ParsedLine): void }
 
-/** @param bytesOf gives a publication as it is in the files */
-export function createWitness(sizes: Sizes, bytesOf: (line: ParsedLine) => Buffer): Witness {
+export function createWitness(sizes: Sizes, { bytesOf, identity }: Check): Witness {
   const app = withSizes(createApplication(), sizes)
   const state = app.create()
   return {
     state,
     follow(line) {
+      if (line.n === 1) inCluster(state, identity())
       if (line.n % SNAPSHOT_EVERY === 0) state.queues = readQueues(Buffer.concat(showQueues(state.queues)))
       if (line.skipped !== null) return
       if (line.log !== PUBLICATIONS) return void app.folds.get(line.log)?.apply?.(line, state)

@@ -28,6 +28,8 @@ export type Weather = {
   queues: Sizes | null
   /** Null if nobody asks for deletion (cuts.ts). */
   cuts: CutWeather | null
+  /** Whether the servers are upgraded and taken back (versions.ts). */
+  mixed: boolean
   servers: number
   clients: number
   /** How many of them only publish. Other clients also wait for the order, and make no events while it stands still. */
@@ -87,6 +89,7 @@ export type Weather = {
 const CALM: Omit<Weather, 'profile' | 'moods' | 'batches' | 'servers' | 'slowLinks'> = {
   queues: null,
   cuts: null,
+  mixed: false,
   clients: 3,
   publishers: 0,
   rage: 30_000,
@@ -332,22 +335,34 @@ const BATCH_SEEDS = 3
 /** Appended after that: a shorter time of the same weather, with queues and their workers. */
 const QUEUES = ', queues'
 const QUEUE_SEEDS = 5
-/** Appended last: a shorter time of the same weather, with rules and erasures. No seed has this by itself. */
+/** Appended after that: a shorter time of the same weather, with rules and erasures. No seed has this by itself. */
 const CUTS = ', cuts'
+/** Appended last: the same weather, with servers of two versions. No seed has this by itself. */
+const MIXED = ', mixed'
 
 const profileOf = (name: string): string =>
-  [MOODY, BATCHES, QUEUES, CUTS].reduce((rest, one) => rest.replace(one, ''), name)
+  [MOODY, BATCHES, QUEUES, CUTS, MIXED].reduce((rest, one) => rest.replace(one, ''), name)
 export const isProfile = (name: string): boolean => PROFILE_NAMES.includes(profileOf(name))
-export const nameOf = ({ profile, moods, batches, queues, cuts }: Weather): string =>
-  profile + (moods > 0 ? MOODY : '') + (batches ? BATCHES : '') + (queues ? QUEUES : '') + (cuts ? CUTS : '')
+export const nameOf = ({ profile, moods, batches, queues, cuts, mixed }: Weather): string =>
+  profile +
+  (moods > 0 ? MOODY : '') +
+  (batches ? BATCHES : '') +
+  (queues ? QUEUES : '') +
+  (cuts ? CUTS : '') +
+  (mixed ? MIXED : '')
 
-type Extras = { queues?: boolean | undefined; cuts?: boolean | undefined }
+type Extras = Partial<Record<'queues' | 'cuts' | 'mixed', boolean | undefined>>
 
 /**
  * @param forced a name as `nameOf` gives it: a kept seed then has the same weather even after profiles are added
  * @param extras what the seed has in any case
  */
-export function drawWeather(seed: number, random: Random, forced?: string, { queues, cuts }: Extras = {}): Weather {
+export function drawWeather(
+  seed: number,
+  random: Random,
+  forced?: string,
+  { queues, cuts, mixed }: Extras = {},
+): Weather {
   const drawn = random.pick(PROFILE_NAMES)
   const isMoody = forced === undefined ? seed % MOODY_SEEDS === 0 : forced.includes(MOODY)
   const batches = forced === undefined ? seed % BATCH_SEEDS === 0 : forced.includes(BATCHES)
@@ -361,6 +376,7 @@ export function drawWeather(seed: number, random: Random, forced?: string, { que
   const think = random.pick([10, 60, 200])
   const { slow = 0, ...rest } = make(random)
   const weather = { ...CALM, profile, moods: 0, batches, servers, think, ...rest, ...(isMoody ? MOODS : {}) }
+  weather.mixed = mixed === true || forced?.includes(MIXED) === true
   if (weather.scaling > 0) weather.servers = 3
   if (batches && profile === 'calm') weather.options = { ...weather.options, batchBytes: SPLITTING_BYTES }
   const name = (): string =>

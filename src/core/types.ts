@@ -9,6 +9,7 @@
  *   `checkpointed`. The new journal begins with `carry`. There is one at a time.
  * - `rebase` durably replaces the checkpoint and the public files by the staged base, keeps the journal, and answers
  *   `rebased`. Until then there is no `write` and no `checkpoint`.
+ * - `pledge` closes the directory to versions that do not know a level of rules. That is durable before the next effect.
  * - `stop` ends this server with a line that says why: going on would break a promise.
  * - `broadcast` and `send` may lose, repeat, delay and reorder messages.
  */
@@ -79,6 +80,7 @@ export type Effect =
   | { type: 'write'; log: string; lines: Uint8Array; first: Position; last: Position }
   | ({ type: 'checkpoint'; commitId: number; checkpoint: Checkpoint; carry: Uint8Array[] } & Occasion)
   | { type: 'rebase' }
+  | { type: 'pledge'; level: number }
   | { type: 'reply'; replyTo: unknown; outcome: Outcome }
   /** `replyTo` is that of the request, if its client still waits. */
   | { type: 'notify'; event: Notice; origin: Origin; replyTo: unknown }

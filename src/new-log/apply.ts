@@ -12,7 +12,8 @@ import { privateFolder } from '../platform/disk/private-folder.ts'
 import { checkFiles, closeFiles } from '../platform/files/check.ts'
 import { publicPath } from '../platform/files/files.ts'
 import { FOLLOWER_FILE, followerPath, planPath, SAVED_FILE } from '../platform/store/format.ts'
-import { putMarker } from '../platform/store/layout.ts'
+import { pledgeOf, putMarker } from '../platform/store/marker.ts'
+import { atLevel } from '../protocol/writes.ts'
 import { saveState, stateFile } from '../ref/state-file.ts'
 import { showSaved } from '../server/log-engine/directory.ts'
 import { giveBase, openArchive } from './give-base.ts'
@@ -29,7 +30,8 @@ const OF_BUILTIN = /^(?:journal-\d+\.(?:wal|free)|(?:journal\.free|server\.json|
  */
 export async function applyPlan(dataDir: string, plan: Plan, first: Entry, writes: readonly string[]): Promise<void> {
   await savePlan(dataDir, plan)
-  const checkpoint = checkpointAt(plan, first, writes)
+  const level = Math.max(...plan.servers.map(({ rank }) => pledgeOf(join(dataDir, `server-${rank}`))))
+  const checkpoint = checkpointAt(plan, first, atLevel(writes, level))
   const files = Object.fromEntries(Object.entries(plan.files).map(([log, { bytes, sums }]) => [log, { bytes, sums }]))
   const { base } = plan
   const donor = join(dataDir, `server-${plan.donor}`)
@@ -44,7 +46,7 @@ export async function applyPlan(dataDir: string, plan: Plan, first: Entry, write
     if (damaged.length > 0)
       throw new StartError(`in ${directory}, ${damaged[0]!.text}. Put the file back, and run the command again`)
     await replaceFile(followerPath(directory), showSaved({ checkpoint, ...(base && { base }), files, stopped: true }))
-    await putMarker(directory, FOLLOWER_FILE)
+    putMarker(directory, FOLLOWER_FILE, level)
     await removeBuiltin(directory)
   }
   const { ranks, names, withDisks } = plan.ref

@@ -4,6 +4,7 @@
  */
 import type { Data } from './envelope.ts'
 import type { FaultKind } from './faults.ts'
+import type { RulesStatus } from './levels.ts'
 import type { Rank } from './replica.ts'
 
 type None = Record<never, never>
@@ -62,6 +63,7 @@ export type LogFields = {
   said: Chat & { id: unknown; event_clock: number }
   'said more': { messages: number }
   'the disk has room again': { directory: string; freeBytes: number }
+  'level of rules': { rules: RulesStatus }
   'began an erasure': { erasure: number; kind: string }
   'built a cut': Numbers<'cut' | 'position' | 'ms'>
   'fetched a cut': Numbers<'cut' | 'position' | 'bytes' | 'ms'>

@@ -34,7 +34,8 @@ type Reading<Request, State, Reply> = {
   read(request: Request, state: State, now: number): { data: Reply } | { refusal: Refusal }
 }
 
-type Named<Name, S> = { name: Name; summary: string; schema: S }
+/** `since` is the level of rules that has added the service. Until that is in force, the service is `unavailable`. */
+type Named<Name, S> = { name: Name; summary: string; schema: S; since?: number }
 
 const OK = { status: 'OK' } as const
 

@@ -3,6 +3,7 @@
  * `{service: type, data}`. This file defines what each `data` contains, and refuses anything else.
  */
 import { type Data, isMap } from './envelope.ts'
+import { isOfferOrNone, type Offer } from './levels.ts'
 import { isLogName } from './names.ts'
 
 export type Rank = number & { readonly brand: 'rank' }
@@ -33,7 +34,7 @@ export type Basis = {
   /** For each rank, the newest view that its disk is known to have installed. */
   marks?: Record<string, number>
 }
-/** A cluster's identity: a random text, made with its first view and never changed. */
+/** A cluster's identity: a random text with its first level of rules, made with its first view and never changed. */
 export type Cluster = string
 /** The identity on an empty disk, and in data from before clusters had one. */
 export const NO_CLUSTER: Cluster = ''
@@ -46,8 +47,8 @@ export type Installed = { view: View; position: Position; seals: Seqs }
  */
 export type Runs = [log: string, count: number][]
 
-/** The sender's write services, each described by a text. Servers that differ must not be in one view. */
-type Writes = readonly string[]
+/** What decides whether the sender fits into a view: see writes.ts and levels.ts. Older versions leave `rules` out. */
+export type Fit = { writes: readonly string[]; rules?: Offer }
 
 /** The sender of a message: its cluster, rank and instance, and its clock. */
 export type From = { cluster: Cluster; rank: Rank; instance: Instance; clock: number }
@@ -85,9 +86,8 @@ export type FlushMessage = From & {
   position: Position
   ordered: Seqs
   have: Seqs
-  writes: Writes
-}
-export type HelloMessage = From & { type: 'hello'; writes: Writes }
+} & Fit
+export type HelloMessage = From & { type: 'hello' } & Fit
 export type FetchMessage = From & { type: 'fetch'; origin: Origin; from: number; to: number }
 export type CopyMessage = From & { type: 'copy'; from: Position; to: Position | null; view: number }
 /**
@@ -103,8 +103,7 @@ export type CopiedMessage = From & {
   files: [log: string, lines: Uint8Array][]
   /** Only if `from` is before the sender's base: the position of that base. There are no lines then. */
   base?: Position
-  writes: Writes
-}
+} & Fit
 /**
  * The receiver has mentioned a view that the sender does not know. The sender asks for it, because `ref` may be out of
  * reach.
@@ -152,6 +151,8 @@ export type Report = {
   hears: Instance[]
   /** The silent members that may merely be slow, if there are any. Older versions leave it out. */
   slow?: Rank[]
+  /** Decides with which level of rules a new cluster begins. Older versions leave it out. */
+  rules?: Offer
   /**
    * Only with LOG_URL: the identity of the log, or an empty text until the server has read it. Such a server knows no
    * views, and is `level` while it takes requests.
@@ -217,7 +218,7 @@ const CHECKS: ReadonlyMap<unknown, (data: Data & From) => boolean> = new Map([
   ['events', isEvents],
   ['ack', isAck],
   ['flush', isFlush],
-  ['hello', ({ writes }) => isWrites(writes)],
+  ['hello', ({ writes, rules }) => isFit(writes, rules)],
   ['fetch', ({ origin, from, to }) => isOrigin(origin) && isCount(from) && isCount(to)],
   ['copy', ({ from, to, view }) => isCount(from) && (to === null || isCount(to)) && isViewNumber(view)],
   ['copied', isCopied],
@@ -254,14 +255,14 @@ function isAck({ rank, clock, origin, view, known, made, have, held, ordered, di
   return ask === null || (isCount(ask) && ask <= clock)
 }
 
-function isFlush({ view, installed, position, ordered, have, writes }: Data): boolean {
-  if (!isWrites(writes) || !isViewId(view) || !isCount(position) || !isSeqs(ordered) || !isSeqs(have)) return false
+function isFlush({ view, installed, position, ordered, have, writes, rules }: Data): boolean {
+  if (!isFit(writes, rules) || !isViewId(view) || !isCount(position) || !isSeqs(ordered) || !isSeqs(have)) return false
   return installed === null || isInstalled(installed)
 }
 
-function isCopied({ from, to, position, view, files, writes, base }: Data): boolean {
+function isCopied({ from, to, position, view, files, writes, rules, base }: Data): boolean {
   if (base !== undefined && !isCount(base)) return false
-  if (!isWrites(writes) || !isCount(from) || !isCount(to) || !isCount(position) || !isViewNumber(view)) return false
+  if (!isFit(writes, rules) || !isCount(from) || !isCount(to) || !isCount(position) || !isViewNumber(view)) return false
   if (to < from || !Array.isArray(files) || files.length > MAX_FILES) return false
   for (const file of files) {
     if (!Array.isArray(file) || !isLogName(file[0]) || !(file[1] instanceof Uint8Array)) return false
@@ -277,7 +278,7 @@ function isReportMessage({ cluster, instance, name, endpoint, report }: Data & F
 /** Reads a report from a heartbeat's data; null if there is none (a course server sends only its name). */
 export function readReport(data: Data): Report | null {
   const { rank, instance, origin, fresh, installed, known, recorded, quorum, position, joining, level } = data
-  const { cluster, silent, slow, hears } = data
+  const { cluster, silent, slow, hears, rules } = data
   if (!isCluster(cluster) || !isRank(rank) || !isInstance(instance)) return null
   if (!(origin === null || isOriginOf(rank, origin))) return null
   if (typeof fresh !== 'boolean' || typeof joining !== 'boolean' || typeof level !== 'boolean') return null
@@ -289,7 +290,7 @@ export function readReport(data: Data): Report | null {
   if (!Array.isArray(silent) || !silent.every(isRank) || !Array.isArray(hears) || !hears.every(isInstance)) return null
   if (slow !== undefined && !isAmong(slow, new Set(silent))) return null
   const views = readViews(data, known, recorded)
-  if (views === null) return null
+  if (views === null || !isOfferOrNone(rules)) return null
   const who = {
     cluster,
     rank,
@@ -298,6 +299,7 @@ export function readReport(data: Data): Report | null {
     fresh,
     installed,
     ...(isCluster(data.log) && { log: data.log }),
+    ...(rules && { rules }),
   }
   return { ...who, known, recorded, quorum, position, joining, level, silent, hears, ...(slow && { slow }), ...views }
 }
@@ -385,8 +387,8 @@ export const isCount = (value: unknown): value is number =>
 
 const isDigest = (value: unknown): value is string => typeof value === 'string' && /^[0-9a-f]{16}$/.test(value)
 
-const isWrites = (value: unknown): value is Writes =>
-  Array.isArray(value) && value.every((one) => typeof one === 'string')
+const isFit = (writes: unknown, rules: unknown): boolean =>
+  Array.isArray(writes) && writes.every((one) => typeof one === 'string') && isOfferOrNone(rules)
 
 function isSeqs(value: unknown): value is Seqs {
   if (!isMap(value)) return false

@@ -5,6 +5,7 @@
 import { closest } from './closest.ts'
 import type { Data } from './envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from './errors.ts'
+import type { Offer } from './levels.ts'
 import { isInternal } from './names.ts'
 import type { Snapshots } from './snapshot.ts'
 import type { Forgetting } from './storage.ts'
@@ -253,10 +254,12 @@ export type Application<State = unknown> = {
   /** The public files, in a fixed order. The core adds `skipped`. */
   logs: readonly string[]
   /**
-   * The version of the rules and the write services, each described by a text. Servers that differ in them would get
-   * different states and files, so they are never in one view.
+   * The write services of the first level and of plug-ins, each described by a text (writes.ts). Servers that differ in
+   * them would get different states and files, so they are never in one view.
    */
   writes: readonly string[]
+  /** @internal */
+  rules: Offer
   /** For each log, the write service whose `apply` changes the state. The lines of other logs are never parsed. */
   folds: ReadonlyMap<string, WriteService<State>>
   watch?: Watch<State> | undefined
@@ -279,16 +282,4 @@ export function unknownService({ services, plugins }: Application, name: string)
   const guess = meant === undefined ? '' : ` (did you mean ${meant}?)`
   const hint = meant === undefined && plugins === 0 && /^[\w.]{1,16}$/.test(name) ? '; see SERVICES_DIR' : ''
   return refuse('unknown_service', `unknown service ${quote(name)}${guess}; there are ${names.join(', ')}${hint}`)
-}
-
-/** Says how this server's write services differ from those of the server with this rank. */
-export function describeWrites(app: Application, rank: number, writes: readonly string[]): string {
-  const lacks = writes.filter((one) => !app.writes.includes(one))
-  const extra = app.writes.filter((one) => !writes.includes(one))
-  const parts = [
-    ...(lacks.length > 0 ? [`missing ${lacks.join(', ')}`] : []),
-    ...(extra.length > 0 ? [`additional ${extra.join(', ')}`] : []),
-  ]
-  const why = `this server's write services differ from server-${rank}'s: ${parts.join('; ')}`
-  return `${why}; all servers need the same version and the same files in SERVICES_DIR`
 }

@@ -2,6 +2,8 @@
 
 /** A state at one moment. The state may go on changing while the pieces are taken. */
 export type Capture = {
+  /** The format of the bytes, which follows from the level of rules in the state. */
+  format: number
   /** The bytes. Each piece is made when it is asked for, which takes about a millisecond. */
   pieces: Iterable<Uint8Array>
   /** Must be called when no more pieces are needed. Until then, the state keeps the old values of what changes. */
@@ -9,7 +11,7 @@ export type Capture = {
 }
 
 export type Snapshots<State = unknown> = {
-  /** The format of the bytes. */
+  /** The newest format. `restore` reads all formats up to it. */
   format: number
   /** The rules and write services that made the state. With others, the same lines might give another state. */
   rules: readonly string[]

@@ -2,6 +2,7 @@
 import { type FileChange, readChanges } from './changes.ts'
 import { type ClockStatus, readClockStatus } from './clock-status.ts'
 import { type Data, isMap, readClock } from './envelope.ts'
+import type { RulesStatus } from './levels.ts'
 import {
   type Cluster,
   type Endpoint,
@@ -51,6 +52,8 @@ export type ServerStatus = Partial<Outlook> & {
   throughProxy?: Rank[]
   /** The last cut to which it has switched its files. A server without one lacks the field. */
   base?: BaseReport
+  /** Only a member has this, and none of a version that knows only the first level. */
+  rules?: RulesStatus | undefined
 }
 
 /** A status with what the peer port adds to it. */

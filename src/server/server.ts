@@ -35,6 +35,7 @@ import type { Engine, ServerParts } from './engine.ts'
 import { listenForFaults } from './faults.ts'
 import { followInstances } from './instances.ts'
 import { followOrders } from './lab-orders.ts'
+import { logLevels } from './levels.ts'
 import { serverReadings } from './metrics.ts'
 import { createFileService } from './peers/file-service.ts'
 import { createInspection } from './peers/inspection.ts'
@@ -69,9 +70,8 @@ export async function startServer({
   keepHeapSmall()
   const { name } = config
   const host = describeHost(name)
-  const app = (await loadServices(config.servicesDir, (modules) =>
-    withInternal(createApplication(host, modules)),
-  )) as Application
+  const loaded = await loadServices(config.servicesDir, (modules) => withInternal(createApplication(host, modules)))
+  const app = { ...loaded, rules: { ...loaded.rules, holds: config.holdRules } } as Application
   for (const why of app.switchedOff ?? []) logger.warn(why)
   const instance = `${name}-${randomBytes(8).toString('hex')}` as Instance
   let lamport = { clock: 0 }
@@ -222,6 +222,7 @@ export async function startServer({
     publisher.close()
     await peers.close()
   })
+  onStop(logLevels(logger, running))
   await lock.moveInside()
 }
 

@@ -1,8 +1,11 @@
 /** All services that come with Compasso. To add one, write its file and add it to this list. */
+
+import { LEVELS, type LevelState, NEWEST_LEVEL } from '../protocol/levels.ts'
 import { isInternal } from '../protocol/names.ts'
 import type { Module } from '../protocol/plugin.ts'
 import type { Application, Host, Service, Watch, WriteService } from '../protocol/service.ts'
 import { createStorage, type StorageState } from '../protocol/storage.ts'
+import { levelEntry } from '../protocol/writes.ts'
 import { account, storeHash } from './chat/account.ts'
 import { channel } from './chat/channel.ts'
 import { channels } from './chat/channels.ts'
@@ -21,6 +24,7 @@ import { mean } from './compute/mean.ts'
 import { search } from './compute/search.ts'
 import { sum } from './compute/sum.ts'
 import { guard } from './guard.ts'
+import { fromItsLevel, raiseLevel, sinceOf } from './levels.ts'
 import { catalog } from './music/catalog.ts'
 import { play } from './music/play.ts'
 import { addToPlaylist } from './music/playlist-add.ts'
@@ -98,6 +102,7 @@ export type Group = { name: string; services: readonly Service<State>[]; watch?:
 const OPTIONAL: readonly Group[] = [QUEUES, { name: 'workers by name', services: [serve, listServed] }, STORAGE]
 
 export type State = ChatState &
+  LevelState &
   MusicState &
   ServedState &
   StorageState & {
@@ -124,7 +129,10 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
   )
   const groups = OPTIONAL.filter((group) => clashOf(group, guarded) === null)
   const others = [...fixed, ...groups.flatMap((group) => (group === STORAGE ? [] : group.services))]
-  const own = groups.includes(STORAGE) ? [...others.map(unlessClosed), ...STORAGE.services] : others.map(withoutRules)
+  const chosen = groups.includes(STORAGE)
+    ? [...others.map(unlessClosed), ...STORAGE.services]
+    : others.map(withoutRules)
+  const own: Service<State>[] = [...chosen.map(fromItsLevel), raiseLevel]
   const all = [...own, ...guarded]
   const services = new Map(all.map((service): [string, Service<State>] => [service.name, service]))
   for (const [alias, service] of Object.entries(ALIASES)) services.set(alias, services.get(service.name)!)
@@ -132,7 +140,9 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
   const internal = own.filter(({ name }) => isInternal(name))
   for (const { name } of internal) services.delete(name)
   const folding = all.filter(isWriter).filter((service) => service.apply !== undefined)
-  const rules = [`rules ${RULES}`, ...own.filter(isWriter).map(describeWriter)].sort()
+  // The level says which later services a server has, so this list never changes.
+  const first = chosen.filter(isWriter).filter((service) => sinceOf(service) === LEVELS.first)
+  const rules = [levelEntry(LEVELS.first), ...first.map(describeWriter)].sort()
   return {
     services,
     host,
@@ -144,9 +154,11 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
     logs: logsOf(all),
     folds: new Map(folding.map((service) => [service.log, service])),
     writes: [...rules, ...plugins.flatMap(describeWriters)].sort(),
+    rules: { knows: NEWEST_LEVEL, holds: false },
     snapshots: { format: SNAPSHOT_FORMAT, rules, capture: captureState, restore: restoreState },
     forgetting: groups.includes(STORAGE) ? { storage: ({ storage }) => storage, holds: holdsOf } : undefined,
     create: () => ({
+      level: LEVELS.first,
       ...createChat(),
       ...createMusic(),
       ...createServed(),
@@ -176,14 +188,6 @@ function clashOf(group: Group, ofPlugins: readonly Service<State>[]): string | n
 const isWriter = (service: Service<State>): service is WriteService<State> => 'log' in service
 const logsOf = (services: readonly Service<State>[]): string[] =>
   [...new Set(services.filter(isWriter).map(({ log }) => log))].sort()
-
-/**
- * The version of the rules on which all servers of a view must agree. Raise it when an event has a different effect
- * than before, when a request is accepted that used to be refused (or the reverse), or when a message between servers
- * changes its meaning. Servers with different versions are never in the same view, so the cluster can then not be
- * upgraded one server at a time.
- */
-export const RULES = 6
 
 const describeWriter = ({ name, log }: { name: string; log: string }): string => `${name} (${log}.jsonl)`
 

@@ -1,9 +1,10 @@
 /**
  * The built-in services' state as bytes. The fields follow each other in the order of `FIELDS`. Each is a row of
- * pieces, with four bytes of length (little-endian) before each, and ends with a length of 0. The last field is left
- * out while it has no pieces.
+ * pieces, with four bytes of length (little-endian) before each, and ends with a length of 0. In format 1, the last field
+ * is left out while it has no pieces.
  */
 
+import { LEVELS, type LevelState } from '../protocol/levels.ts'
 import type { Capture } from '../protocol/snapshot.ts'
 import type { StorageState } from '../protocol/storage.ts'
 import type { ChatState } from './chat/state.ts'
@@ -15,13 +16,18 @@ import { type Codec, encoded, list, map, names, playlists, profiles, small, spel
 import { readStorage, showStorage } from './storage/snapshot.ts'
 
 /**
- * Raise this when the bytes of a state change, and keep a reader for the old format: a private snapshot of another
- * format is ignored, but that of a base (core/archive/snapshot.ts) cannot be made again.
+ * U4: the format follows the level in force, so that servers of different releases make the same bytes. Each format has
+ * the fields up to `last`. None is ever removed, because the snapshot of a base cannot be made again.
  */
-export const SNAPSHOT_FORMAT = 1
+const FORMATS: readonly { since: number; last: keyof OwnState }[] = [
+  { since: LEVELS.first, last: 'storage' },
+  { since: LEVELS.safeDeletion, last: 'level' },
+]
+
+export const SNAPSHOT_FORMAT = FORMATS.length
 
 /** The state without that of plug-ins. */
-export type OwnState = ChatState & MusicState & ServedState & StorageState & { queues: Queues }
+export type OwnState = ChatState & LevelState & MusicState & ServedState & StorageState & { queues: Queues }
 
 const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   users: speltNames,
@@ -39,27 +45,34 @@ const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   queues: encoded(showQueues, readQueues),
   served: list(),
   storage: encoded(showStorage, readStorage),
+  level: small(),
 }
 
 export const SNAPSHOT_FIELDS = Object.keys(FIELDS) as (keyof OwnState)[]
 
 const LENGTH_BYTES = 4
 
+const formatOf = ({ level }: LevelState): number => FORMATS.findLastIndex(({ since }) => since <= level) + 1
+
+const fieldsOf = (state: LevelState): (keyof OwnState)[] =>
+  SNAPSHOT_FIELDS.slice(0, SNAPSHOT_FIELDS.indexOf(FORMATS[formatOf(state) - 1]!.last) + 1)
+
 export function captureState(state: OwnState): Capture {
   const releases: (() => void)[] = []
   const show = <Field extends keyof OwnState>(field: Field): Iterable<Uint8Array> =>
     FIELDS[field].show(state[field], (release) => releases.push(release))
   return {
-    pieces: framed(SNAPSHOT_FIELDS.map(show)),
+    format: formatOf(state),
+    pieces: framed(fieldsOf(state).map(show), formatOf(state) === 1),
     release() {
       for (const release of releases) release()
     },
   }
 }
 
-function* framed(fields: readonly Iterable<Uint8Array>[]): Generator<Uint8Array> {
+function* framed(fields: readonly Iterable<Uint8Array>[], mayEndEarly: boolean): Generator<Uint8Array> {
   for (const pieces of fields) {
-    if (pieces === fields.at(-1) && Array.isArray(pieces) && pieces.length === 0) return
+    if (mayEndEarly && pieces === fields.at(-1) && Array.isArray(pieces) && pieces.length === 0) return
     for (const piece of pieces) {
       const frame = Buffer.allocUnsafe(LENGTH_BYTES + piece.length)
       frame.set(piece, frame.writeUInt32LE(piece.length))
@@ -92,6 +105,11 @@ export function restoreState(shown: Uint8Array, state: OwnState): void {
     for (let piece = next(); piece.length > 0; piece = next()) pieces.push(piece)
     state[field] = FIELDS[field].read(pieces, state[field])
   }
-  for (const field of SNAPSHOT_FIELDS) if (field !== 'storage' || at < bytes.length) read(field)
+  for (const field of SNAPSHOT_FIELDS) {
+    // Format 1 ends before one of these. In later formats, the level says which fields follow.
+    const isThere = field === 'storage' || field === 'level' ? at < bytes.length : fieldsOf(state).includes(field)
+    if (!isThere) break
+    read(field)
+  }
   if (at < bytes.length) throw new Error('there are bytes after the state')
 }

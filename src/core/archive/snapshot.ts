@@ -3,7 +3,8 @@
  * the state without that of plug-ins. The lines before it may be gone, so every later version must read it.
  */
 import { readDigest, showDigest } from '../../protocol/hash.ts'
-import { NO_CLUSTER, type Origin, type Seqs } from '../../protocol/replica.ts'
+import { inCluster } from '../../protocol/levels.ts'
+import { type Cluster, NO_CLUSTER, type Origin, type Seqs } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
 import { readCopied } from '../records/copied.ts'
 import { EMPTY_CHECKPOINT } from '../restart/recovery.ts'
@@ -36,7 +37,7 @@ export function readBaseSnapshot(app: Application, shown: Uint8Array, windowPosi
   const bytes = asBuffer(shown)
   const start = bytes.indexOf(NEWLINE) + 1
   const { formats, checkpoint, windowBytes } = JSON.parse(bytes.toString('utf8', 0, start)) as Head
-  if (formats.state !== app.snapshots.format || formats.window !== WINDOW_FORMAT)
+  if (!(formats.state <= app.snapshots.format) || formats.window !== WINDOW_FORMAT)
     throw new Error(`the snapshot has the formats ${JSON.stringify(formats)}, which this version does not know`)
   const window = readWindow(windowPositions, bytes.subarray(start, start + windowBytes))
   if (window === null) throw new Error('the snapshot has an id window of another size')
@@ -51,6 +52,7 @@ export function moveWindow(window: Window, from: number, to: number): void {
 }
 
 export type FoldOptions = {
+  cluster: Cluster
   previous: Manifest | null
   position: number
   /** Compasso's own logs. Those of plug-ins are neither applied nor changed. */
@@ -65,7 +67,11 @@ export function foldUpTo(whole: Application, shelf: Shelf, options: FoldOptions)
   const stored = previous && shelf.read(`${ARCHIVE}/${snapshotName(previous.cut)}`, 0, previous.snapshot.bytes)
   const { checkpoint, state, window } =
     stored === null
-      ? { checkpoint: EMPTY_CHECKPOINT, state: app.create(), window: createWindow(windowPositions) }
+      ? {
+          checkpoint: EMPTY_CHECKPOINT,
+          state: inCluster(app.create(), options.cluster),
+          window: createWindow(windowPositions),
+        }
       : readBaseSnapshot(app, stored, windowPositions)
   const past = new Map(Object.entries(checkpoint.ordered)) as Map<Origin, number>
   const { clock, digest } = checkpoint
@@ -98,12 +104,12 @@ export function foldUpTo(whole: Application, shelf: Shelf, options: FoldOptions)
 
 export function writeBaseSnapshot(shelf: Shelf, cut: number, r: Ordering): Stated {
   const window = showWindow(r.window)
+  const capture = r.app.snapshots.capture(r.state)
   const head: Head = {
-    formats: { state: r.app.snapshots.format, window: WINDOW_FORMAT },
+    formats: { state: capture.format, window: WINDOW_FORMAT },
     checkpoint: { position: r.position, ordered: orderedSeqs(r), digest: showDigest(r.digest), clock: r.clock },
     windowBytes: window.reduce((sum, { length }) => sum + length, 0),
   }
-  const capture = r.app.snapshots.capture(r.state)
   const summer = new Summer()
   for (const pieces of [[Buffer.from(`${JSON.stringify(head)}\n`)], window, capture.pieces])
     for (const piece of pieces) {

@@ -2,11 +2,14 @@
  * What a follower appends: a probe until it has read the whole log, then a join, then one batch after the other. It
  * repeats each record until that comes back. Events that are made in the meantime form the next batch.
  */
+
+import { LEVELS } from '../../protocol/levels.ts'
 import type { Runs } from '../../protocol/replica.ts'
 import { tick } from '../lamport.ts'
 import { addRun } from '../records/journal.ts'
 import { isFollowUp } from '../writes/chains.ts'
 import { hasSameWrites } from './fold.ts'
+import { neededFor, writesOf } from './levels.ts'
 import { type Content, makeRecord } from './record.ts'
 import { type Follower, LONG_AGO } from './state.ts'
 
@@ -28,11 +31,13 @@ export function appendIfDue(f: Follower): void {
   }
   if (f.connection === null || f.now - f.appendedAt < AGAIN_MS) return
   if (!f.connection.isChecked || !mayJoin(f)) append(f, { type: 'probe' })
-  else if (f.origin === null) append(f, { type: 'join', after: f.ledger.joins, writes: f.app.writes })
+  else if (f.origin === null) append(f, { type: 'join', after: f.ledger.joins, writes: writesOf(f) })
   else if (f.batch !== null) {
     const logs: Runs = []
     for (const { log } of f.batch.events) addRun(logs, log)
-    append(f, { type: 'batch', number: f.batches, logs }, f.batch.events.map(({ line }) => line).join(''))
+    const needs = neededFor(f, f.batch.events)
+    const content = { type: 'batch', number: f.batches, logs, ...(needs > LEVELS.first && { needs }) } as const
+    append(f, content, f.batch.events.map(({ line }) => line).join(''))
   }
 }
 
@@ -54,6 +59,7 @@ function append(f: Follower, content: Content, lines = ''): void {
   f.clock = tick(f.clock)
   f.appendedAt = f.now
   const { cluster, rank, session, clock, saved } = f
-  const record = makeRecord({ cluster, rank, session, attempt: ++f.attempts, clock, saved }, content, lines)
+  const sender = { cluster, rank, session, attempt: ++f.attempts, clock, saved, rules: f.app.rules }
+  const record = makeRecord(sender, content, lines)
   f.effects.push({ type: 'append', record, clock, hasEvents: lines !== '' })
 }

@@ -1,14 +1,16 @@
 /** The fold: what a record of this cluster does to ledger, state, id window and public files (L1, L2, L3). */
 import { isUtf8 } from 'node:buffer'
 import { mixDigest } from '../../protocol/hash.ts'
+import { describeUnknownLevel, FIRST_OFFER, levelOf } from '../../protocol/levels.ts'
 import { makeOrigin } from '../../protocol/replica.ts'
-import { describeWrites } from '../../protocol/service.ts'
+import { areEqual, describeWrites } from '../../protocol/writes.ts'
 import { merge } from '../lamport.ts'
 import { createEventReader, type HeldEvent, idOf } from '../records/event.ts'
 import { addLine, createLineWriter, DUPLICATE, SKIPPED } from '../records/lines.ts'
 import { foldEvent } from '../writes/applying.ts'
 import { advance, findId, NO_OUTCOME, outcomeOfFirst } from '../writes/window.ts'
 import { requireNothingHeld, writeLines } from './held.ts'
+import { foldRise, writesOf } from './levels.ts'
 import type { LogRecord } from './record.ts'
 import { resumeDeferred, settle } from './requests.ts'
 import { end, type Follower, LONG_AGO, type Member } from './state.ts'
@@ -17,10 +19,7 @@ type Join = Extract<LogRecord, { type: 'join' }>
 type Batch = Extract<LogRecord, { type: 'batch' }>
 type Event = { held: HeldEvent; seq: number }
 
-export const areSame = (a: readonly string[], b: readonly string[]): boolean =>
-  a.length === b.length && a.every((one, index) => one === b[index])
-
-export const hasSameWrites = (f: Follower): boolean => areSame(f.app.writes, f.ledger.writes)
+export const hasSameWrites = (f: Follower): boolean => areEqual(writesOf(f), f.ledger.writes)
 
 const stopDifferent = (f: Follower, rank: number): void => end(f, 'stop', describeWrites(f.app, rank, f.ledger.writes))
 
@@ -54,10 +53,11 @@ export function foldRecord(f: Follower, record: LogRecord): void {
   }
 }
 
-function foldJoin(f: Follower, { rank, session, after, writes, saved }: Join): void {
+function foldJoin(f: Follower, { rank, session, after, writes, saved, rules = FIRST_OFFER }: Join): void {
   const { ledger } = f
   if (after !== ledger.joins) return
-  if (!areSame(writes, ledger.writes)) ledger.members = {}
+  f.offers.set(rank, rules)
+  if (!areEqual(writes, ledger.writes)) ledger.members = {}
   ledger.writes = writes
   const origin = makeOrigin(rank, ++ledger.joins)
   ledger.members[rank] = { session, origin, batches: 0, events: 0, saved, heard: ledger.last.offset + 1 }
@@ -73,6 +73,9 @@ function foldJoin(f: Follower, { rank, session, after, writes, saved }: Join): v
 function foldBatch(f: Follower, batch: Batch): void {
   const member = f.ledger.members[batch.rank]
   if (member?.session !== batch.session || batch.number !== member.batches + 1) return
+  const { needs = 0, rules = FIRST_OFFER } = batch
+  if (needs > f.app.rules.knows) return end(f, 'stop', describeUnknownLevel(needs, f.app.rules.knows))
+  f.offers.set(batch.rank, rules)
   if (!hasSameWrites(f)) {
     if (f.isLevel) return stopDifferent(f, batch.rank)
     if (batch.logs.length > 0)
@@ -93,6 +96,7 @@ function foldBatch(f: Follower, batch: Batch): void {
   member.events += events.length
   member.saved = batch.saved
   member.heard = f.ledger.last.offset + 1
+  const level = levelOf(f.state)
   for (let index = 0; index < events.length; index++) {
     const own = isOwn ? f.batch?.events[index] : undefined
     const replyTo = own && f.waiters.get(own.id)?.replyTos[0]
@@ -100,6 +104,7 @@ function foldBatch(f: Follower, batch: Batch): void {
     if (hasEffect && own?.service.publication !== undefined)
       f.effects.push({ type: 'notify', event: own, origin: member.origin, replyTo })
   }
+  if (levelOf(f.state) > level) foldRise(f)
   writeLines(f)
   if (!isOwn) return
   f.currentAt = f.batch?.madeAt ?? f.currentAt

@@ -3,6 +3,7 @@
 import { readDigest, showDigest } from '../../protocol/hash.ts'
 import type { Cluster } from '../../protocol/replica.ts'
 import { appendIfDue } from './appending.ts'
+import { raiseIfDue } from './levels.ts'
 import { takeEntry, watchSilence } from './reading.ts'
 import { expireRequests, takeRequest } from './requests.ts'
 import {
@@ -64,6 +65,8 @@ export function createFollower(
     currentAt: LONG_AGO,
     isLevel: false,
     origin: null,
+    roster: { ranks: [], live: [] },
+    offers: new Map(),
     untold: new Map(),
     batch: null,
     batches: 0,
@@ -114,6 +117,9 @@ function take(f: Follower, input: FollowerInput): void {
     case 'disconnected':
       f.connection = null
       return
+    case 'roster':
+      f.roster = input.roster
+      return raiseIfDue(f)
     case 'checkpointed':
       f.saved = input.offset
       return

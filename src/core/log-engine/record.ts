@@ -1,5 +1,6 @@
 /** The records of the log: one line of JSON, and in a batch the lines of its events after it. */
 import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
+import { isLevel, isOfferOrNone, type Offer } from '../../protocol/levels.ts'
 import {
   type Cluster,
   isCluster,
@@ -11,8 +12,12 @@ import {
   type Runs,
 } from '../../protocol/replica.ts'
 
-/** Probes and joins are the same in every format. A new format needs new `writes`, so that it cannot join older servers. */
-const RECORD_FORMAT = 1
+/**
+ * Probes and joins are the same in every format. Format 2 is that of a batch with `needs`, so that a version which knows
+ * only the first level of rules stops before it.
+ */
+const RECORD_FORMAT = 2
+const PLAIN_FORMAT = 1
 
 export type Sender = {
   cluster: Cluster
@@ -24,6 +29,8 @@ export type Sender = {
   clock: number
   /** The offset of the sender's last fsynced checkpoint (L6). */
   saved: number
+  /** Older versions leave it out. */
+  rules?: Offer
 }
 
 export type Content =
@@ -31,8 +38,11 @@ export type Content =
   | { type: 'probe' }
   /** Asks for a new origin. `after` is the number of joins that the sender has seen. */
   | { type: 'join'; after: number; writes: readonly string[] }
-  /** Events, or none. `number` counts the batches of a session from 1. */
-  | { type: 'batch'; number: number; logs: Runs }
+  /**
+   * Events, or none. `number` counts the batches of a session from 1. `needs` is the level of rules that a reader must
+   * know, unless that is the first.
+   */
+  | { type: 'batch'; number: number; logs: Runs; needs?: number }
   /**
    * The first entry of a log that `compasso new-log` has begun. It stands for all events up to `position`, which only
    * the servers' files have. Versions that do not know this type take it for another program's entry, and stop.
@@ -41,8 +51,10 @@ export type Content =
 
 export type LogRecord = Sender & (Content | { type: 'newer' }) & { lines: Buffer }
 
-export const makeRecord = (sender: Sender, content: Content, lines: string): Buffer =>
-  Buffer.from(`${JSON.stringify({ compasso: RECORD_FORMAT, ...sender, ...content })}\n${lines}`)
+export function makeRecord(sender: Sender, content: Content, lines: string): Buffer {
+  const compasso = 'needs' in content ? RECORD_FORMAT : PLAIN_FORMAT
+  return Buffer.from(`${JSON.stringify({ compasso, ...sender, ...content })}\n${lines}`)
+}
 
 /** @returns null if the bytes are not a record; the type `newer` if a newer version wrote it */
 export function readRecord(bytes: Buffer): LogRecord | null {
@@ -55,10 +67,15 @@ export function readRecord(bytes: Buffer): LogRecord | null {
   return head as LogRecord
 }
 
-const isSender = ({ cluster, rank, session, attempt, clock, saved }: Data): boolean =>
-  isCluster(cluster) && isRank(rank) && isInstance(session) && [attempt, clock, saved].every(isCount)
+const isSender = ({ cluster, rank, session, attempt, clock, saved, rules }: Data): boolean =>
+  isCluster(cluster) &&
+  isRank(rank) &&
+  isInstance(session) &&
+  [attempt, clock, saved].every(isCount) &&
+  isOfferOrNone(rules)
 
-function isContent({ type, after, writes, number, logs, position, digest }: Data): boolean {
+function isContent({ type, after, writes, number, logs, needs, position, digest }: Data): boolean {
+  if (needs !== undefined && !isLevel(needs)) return false
   if (type === 'join') return isCount(after) && Array.isArray(writes) && writes.every((one) => typeof one === 'string')
   if (type === 'batch') return isCount(number) && Array.isArray(logs) && (logs.length === 0 || isRuns(logs))
   if (type === 'start') return isCount(position) && typeof digest === 'string'

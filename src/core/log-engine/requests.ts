@@ -68,7 +68,7 @@ function addFollowUps(f: Follower, cause: Write, followUps: readonly FollowUp[])
     queueEvent(f, { id: prefix + index, service }, log, body)
 }
 
-function queueEvent(f: Follower, { id, service }: Pick<Write, 'id' | 'service'>, log: string, body: Data): void {
+export function queueEvent(f: Follower, { id, service }: Pick<Write, 'id' | 'service'>, log: string, body: Data): void {
   f.clock = tick(f.clock)
   const { clock, time } = f
   const seq = ++f.events

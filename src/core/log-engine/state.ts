@@ -2,6 +2,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import type { Refusal } from '../../protocol/errors.ts'
 import type { Digest } from '../../protocol/hash.ts'
+import type { Offer } from '../../protocol/levels.ts'
 import type { Cluster, Origin, Position, Rank } from '../../protocol/replica.ts'
 import type { Application, ReadService, WriteService } from '../../protocol/service.ts'
 import type { LogEngineState } from '../../protocol/status.ts'
@@ -26,7 +27,7 @@ export type Ledger = {
   bytes: number
   joins: number
   members: Record<number, Member>
-  /** The members' write services. */
+  /** The members' write services, and the level of rules in force. */
   writes: readonly string[]
   /** Up to two places, `keptBytes` apart. The log is trimmed at the older of two. */
   milestones: (Place & { bytes: number })[]
@@ -37,17 +38,21 @@ export type Ledger = {
 /** With the public files, this is all that a server needs to read on. It is valid for every server of the cluster. */
 export type FollowerCheckpoint = { cluster: Cluster; position: Position; digest: string; clock: number; ledger: Ledger }
 
+/** What ref says: the ranks that count, and those whose servers run. */
+export type Roster = { ranks: readonly number[]; live: readonly number[] }
+
 export type FollowerInput =
   | { type: 'requests'; requests: ClientRequest[]; time: number; agreed?: number }
   | Extract<Input, { type: 'drain' | 'tick' }>
   /** There is a new connection. It begins at the last folded entry if the log has that one. */
   | { type: 'connected' }
   | { type: 'disconnected' }
+  | { type: 'roster'; roster: Roster }
   | { type: 'entry'; entry: Entry }
   | { type: 'checkpointed'; offset: number }
 
 export type FollowerEffect =
-  | Extract<Effect, { type: 'notify' | 'stop' | 'complain' }>
+  | Extract<Effect, { type: 'notify' | 'stop' | 'complain' | 'pledge' }>
   /** A query may read up to `position`. Later lines of this step are not in the files yet. */
   | (Extract<Effect, { type: 'reply' }> & { position: Position })
   /** For the trace: a record of another server has carried a clock, and this server's clock is now `clock`. */
@@ -111,6 +116,9 @@ export type Follower = {
   isLevel: boolean
   /** Null until this server has joined. */
   origin: Origin | null
+  roster: Roster
+  /** By rank, what the members have offered in the records that this session has read. */
+  readonly offers: Map<number, Offer>
   /** For the log output, which empties it: how many events of each origin were folded. */
   readonly untold: Map<Origin, number>
   /** The batch that is on its way, and when it was made. There is one at a time. */

@@ -1,4 +1,6 @@
 /** Makes a view of given members: what it builds on (V5), and which members keep their origins (V6). */
+
+import { commonLevel, LEVELS, makeCluster } from '../../protocol/levels.ts'
 import { type Basis, type Member, makeOrigin, type Rank, readOrigin, type View } from '../../protocol/replica.ts'
 import { needsNewOrigins } from './adopt.ts'
 import { isFresh, isOld, markOf, quorumOf, type RefState, type Registered, ranksOf, reportsOf } from './state.ts'
@@ -23,8 +25,15 @@ export function makeView(
   const placed = members.map((member) => (basis.after === undefined ? member : place(state, member, number)))
   const sorted = placed.sort((a, b) => a.rank - b.rank)
   const reported = members.map(({ instance }) => state.servers.get(instance)?.heard.report.cluster)
-  const cluster = state.cluster || reported.find((one) => one) || nonce
+  const cluster = state.cluster || reported.find((one) => one) || newCluster(state, nonce)
   return { view: { number, nonce, cluster, quorum: quorumOf(ranks.length), members: sorted, ...basis }, ranks }
+}
+
+/** Data from before clusters had an identity was written at the first level of rules, or earlier. */
+export function newCluster(state: RefState, nonce: string): string {
+  const reports = reportsOf(state)
+  const isNew = state.view === null && reports.every(({ known, position }) => known === null && position === 0)
+  return makeCluster(nonce, isNew ? commonLevel(reports.map(({ rules }) => rules ?? null)) : LEVELS.first)
 }
 
 /** The view that switches the deputies off still has `after`, because one of them may be issuing a rival. */

@@ -15,6 +15,7 @@
  */
 import { readCode } from '../../protocol/errors.ts'
 import { readDigest, showDigest } from '../../protocol/hash.ts'
+import { inCluster } from '../../protocol/levels.ts'
 import { NO_CLUSTER, type Origin } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
 import { viewOf } from '../records/bytes.ts'
@@ -90,7 +91,10 @@ export function recover(app: Application, { checkpoint, state, window, tails, jo
     if (record.type === 'events') hold(r, record)
     else if (record.type === 'copied') absorb(r, record)
     else if (record.type === 'installed') installed = record.installed
-    else if (record.view.number >= (known?.number ?? 0)) known = record.view
+    else if (record.view.number >= (known?.number ?? 0)) {
+      known = record.view
+      inCluster(state, known.cluster)
+    }
   }
   orderWhile(r, r.tails.last, (n, { origin, ordered }) => findLine(r.tails, n, origin, ordered) !== undefined)
   const ordered = orderedSeqs(r)

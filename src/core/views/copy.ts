@@ -5,12 +5,14 @@
  * a power cut.
  */
 import type { CopiedMessage, CopyMessage, Instance, Origin, Position, ReplicaMessage } from '../../protocol/replica.ts'
+import { levelIn } from '../../protocol/writes.ts'
 import { type CopiedLine, readCopied } from '../records/copied.ts'
 import { copiedRecord } from '../records/journal.ts'
 import { SKIPPED } from '../records/lines.ts'
 import { journal, type Replica, stamp } from '../state.ts'
 import { checkpointIfDue } from '../writes/checkpoint.ts'
 import { absorbLine, absorbPlain } from '../writes/ordering.ts'
+import { fitOf, pledge } from './levels.ts'
 import { stopIfDifferent } from './sameness.ts'
 import { hearOfView } from './view-change.ts'
 
@@ -67,7 +69,7 @@ export function makeCopied(
   lines: Pick<CopiedMessage, 'to' | 'files' | 'base'>,
   view: number,
 ): ReplicaMessage {
-  return stamp(r, { type: 'copied', from, ...lines, position: r.position, view, writes: r.app.writes })
+  return stamp(r, { type: 'copied', from, ...lines, position: r.position, view, ...fitOf(r) })
 }
 
 /** Takes copied lines if they continue the order. */
@@ -81,6 +83,7 @@ function takePiece(r: Replica, message: CopiedMessage): void {
   const to = wantedUpTo(r)
   if (to === undefined || message.from !== r.position || r.journal.isRebasing) return
   if (!stopIfDifferent(r, message)) return
+  pledge(r, levelIn(message.writes))
   if (message.base !== undefined) {
     r.copying.base = Math.max(r.copying.base, message.base)
     return
@@ -140,5 +143,5 @@ function absorbReceived(r: Replica): void {
 export function sayHello(r: Replica): void {
   if (r.origin !== null || !r.level || r.now - r.helloAt < HELLO_MS) return
   r.helloAt = r.now
-  r.effects.push({ type: 'broadcast', message: stamp(r, { type: 'hello', writes: r.app.writes }) })
+  r.effects.push({ type: 'broadcast', message: stamp(r, { type: 'hello', ...fitOf(r) }) })
 }

@@ -20,6 +20,7 @@ export function reportOf(r: Replica): Report {
     position: r.position,
     joining: r.origin === null,
     level: r.level,
+    rules: r.app.rules,
     ...silenceOf(r),
     hears: [...r.hears.keys()].sort(),
     ...(r.installed !== null && { record: r.installed.view }),

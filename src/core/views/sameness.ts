@@ -7,15 +7,18 @@
  * differs, so `ref` never admits it. It stops itself when it copies its first lines. If a view begins with servers that
  * differ, the flushes show it before anything is installed. Those that differ from most stop, and the others go on in a
  * view without them.
+ *
+ * The same holds for a server that does not know a level of rules which another one has pledged (levels.ts).
  */
-import { type CopiedMessage, type FlushMessage, type HelloMessage, readOrigin } from '../../protocol/replica.ts'
-import { describeWrites } from '../../protocol/service.ts'
+
+import { LEVELS } from '../../protocol/levels.ts'
+import { type CopiedMessage, type Fit, type FlushMessage, readOrigin } from '../../protocol/replica.ts'
+import { areEqual, atLevel, canFollow, describeWrites, levelIn } from '../../protocol/writes.ts'
 import { type Replica, say } from '../state.ts'
+import { offerIn } from './levels.ts'
 
-export const isSame = (r: Replica, { writes }: CopiedMessage | HelloMessage | FlushMessage): boolean =>
-  keyOf(writes) === keyOf(r.app.writes)
-
-const keyOf = (writes: readonly string[]): string => writes.join('\n')
+export const isSame = (r: Replica, other: Fit): boolean =>
+  canFollow(r.app, other.writes) && offerIn(other).knows >= r.pledged
 
 /**
  * Stops this server if the one that it copies from has other write services.
@@ -32,15 +35,22 @@ export function stopIfDifferent(r: Replica, message: CopiedMessage): boolean {
  * most, it stops.
  */
 export function areSame(r: Replica): boolean {
-  const flushes = [r.flush!, ...[...r.peers.values()].map((peer) => peer.flush!)]
+  const flushes = comparable([r.flush!, ...[...r.peers.values()].map((peer) => peer.flush!)])
   const right = chooseRight(r, flushes)
-  if (!isSame(r, right)) stop(r, right.rank, right.writes)
-  const others = flushes.filter((flush) => keyOf(flush.writes) !== keyOf(right.writes))
-  if (others.length > 0 && isSame(r, right))
+  const others = flushes.filter((flush) => !areEqual(flush.writes, right.writes))
+  if (others.some(({ rank }) => rank === r.rank)) stop(r, right.rank, right.writes)
+  else if (others.length > 0)
     say(r, 'warn', 'another server has different write services; going on without it', {
       ranks: others.map(({ rank }) => rank),
     })
   return others.length === 0
+}
+
+/** Different pledges are no difference if every member knows all of them. */
+function comparable(flushes: readonly FlushMessage[]): readonly FlushMessage[] {
+  const needed = Math.max(...flushes.map(({ writes }) => levelIn(writes)))
+  if (flushes.some((flush) => offerIn(flush).knows < needed)) return flushes
+  return flushes.map((flush) => ({ ...flush, writes: atLevel(flush.writes, LEVELS.first) }))
 }
 
 /**
@@ -54,8 +64,7 @@ function chooseRight(r: Replica, flushes: readonly FlushMessage[]): FlushMessage
   }
   const old = flushes.filter(isOld)
   const candidates = (old.length > 0 ? old : [...flushes]).sort((a, b) => a.rank - b.rank)
-  const like = (one: FlushMessage): number =>
-    candidates.filter((other) => keyOf(other.writes) === keyOf(one.writes)).length
+  const like = (one: FlushMessage): number => candidates.filter((other) => areEqual(other.writes, one.writes)).length
   return candidates.reduce((best, one) => (like(one) > like(best) ? one : best))
 }
 

@@ -94,6 +94,8 @@ export type Config = {
   logFormat: 'pretty' | 'json'
   /** Whether the log output may have the texts of messages. */
   logTexts: boolean
+  /** Whether a server keeps the level of rules from rising. */
+  holdRules: boolean
 }
 
 /** An invalid value. The message is one line: the variable, what is allowed, and its value. */
@@ -318,6 +320,7 @@ const VARIABLES = {
   LOG_LEVEL: oneOf('debug, info, warn or error', ['debug', 'info', 'warn', 'error'], 'info', { warning: 'warn' }),
   LOG_FORMAT: oneOf('pretty or json', ['pretty', 'json'], undefined),
   LOG_TEXTS: flag('1'),
+  HOLD_RULES: flag('0'),
 }
 
 type Given = { [Name in keyof typeof VARIABLES]: ReturnType<(typeof VARIABLES)[Name]> }
@@ -398,6 +401,7 @@ function assemble(given: Given): Config {
     logLevel: given.LOG_LEVEL,
     logFormat: given.LOG_FORMAT ?? (process.stdout.isTTY ? 'pretty' : 'json'),
     logTexts: given.LOG_TEXTS === '1',
+    holdRules: given.HOLD_RULES === '1',
   }
 }
 

@@ -6,6 +6,7 @@
 
 import type { LogLevel, Sentence } from '../../protocol/console/summary.ts'
 import type { FaultKind } from '../../protocol/faults.ts'
+import { describeRules } from '../../protocol/levels.ts'
 import type { Cause } from '../../protocol/log-messages.ts'
 import { OwnStory } from './own-story.ts'
 import type { LogRecord, Told } from './phrases.ts'
@@ -75,6 +76,7 @@ export class Story {
   #aboutRef: string | null = null
   /** The last cut that was told. Each server switches to it. */
   #cut = 0
+  #rules = ''
   #events = 0
   #toldAt = Number.NEGATIVE_INFINITY
 
@@ -158,6 +160,12 @@ export class Story {
     said: (record, columns) => (this.#isNew(record.id) ? tellMessage(record, columns) : []),
     'said more': ({ messages }) => `… and ${more(messages)}`,
     replicated: (record, _, who) => this.#tellReplicated(record, String(who)),
+    'level of rules': ({ rules }) => {
+      const text = `rules: ${describeRules(rules)}`
+      if (text === this.#rules) return []
+      this.#rules = text
+      return text
+    },
     'began an erasure': ({ erasure, kind }) =>
       `erasure ${erasure} has begun: no read returns the lines of that ${kind}`,
     'switched to a cut': ({ cut, position, bytes }) => {

@@ -14,7 +14,7 @@
  *     const start = await readBase(app, archive)                   // the same
  *     const files = new PublicFiles(options, archive)
  *     const window = await windowAt(files.readable(), position, start)
- *     const folded = await loadState(directory, app, files.readable(), position, start)
+ *     const folded = await loadState(directory, app, files.readable(), checkpoint, start)
  *     const bases = await Bases.start(options, archive, files, await startSnapshots(options, files, folded))
  *     const guard = options.guard(files, archive)
  */

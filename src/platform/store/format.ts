@@ -17,9 +17,10 @@ import type { Claim } from '../journal/segments.ts'
 /**
  * Format 2 added the cluster's identity. Format 3 has checksums of the public files' blocks instead of a digest of each
  * file. Format 4 has the folder `private` (layout.ts). Format 5 has `base`, and is written only with one.
+ * Format 6 is that of a marker (marker.ts).
  */
 export const FORMAT = 5
-/** The format of a checkpoint without a base, and of the marker. */
+/** The format of a checkpoint without a base, and of a marker at the first level of rules. */
 export const PLAIN_FORMAT = 4
 
 export type Saved = {

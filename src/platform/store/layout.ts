@@ -2,8 +2,7 @@
  * Gives a server's directory its layout, with either engine. At the top are the public files, `archive/` and the
  * marker, which are the same on all servers. The rest is in `private/`. Formats 1 to 3 are flat: all is at the top.
  *
- * The marker has the name of the engine's checkpoint (`server.json` or `log.json`), and states only the format. So a
- * version that knows only flat directories refuses this one as newer.
+ * A version that knows only flat directories takes the marker (marker.ts) for a newer checkpoint, and refuses it.
  *
  * Whenever a kill or a power cut interrupts the work, these rules hold:
  * 1. While the checkpoint is at the top, the flat directory is whole, and it alone counts. Whatever `private/` holds
@@ -14,22 +13,18 @@
  *    the top after that is from another time.
  * 5. Files from another time are set aside, never mixed with the others. Only files without data are deleted.
  */
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { replaceFile, retryWhenFull, syncPath } from '../disk/atomic.ts'
-import { readChecked, showChecked } from '../disk/checked-json.ts'
+import { readChecked } from '../disk/checked-json.ts'
 import { DamageError, reading } from '../disk/damage.ts'
 import { privateFolder } from '../disk/private-folder.ts'
 import { segmentPath } from '../journal/segments.ts'
 import type { Logger } from '../logger/logger.ts'
 import { asideName, isAside, movablePaths, moveAside } from './aside.ts'
 import { type CheckpointFile, FOLLOWER_FILE, PLAIN_FORMAT, refuseNewer, SAVED_FILE } from './format.ts'
-
-const MARKER = showChecked({
-  format: PLAIN_FORMAT,
-  note: 'The *.jsonl files are public. All other data is in private/.',
-})
+import { hasMarker, putMarker, readMarker, refuseUnknownLevel } from './marker.ts'
 
 const FLAT_SEGMENT = /^journal-(\d+)\.jsonl$/
 const FLAT_OTHERS: ReadonlySet<string> = new Set(['window', 'cluster.json', 'suspect'])
@@ -38,15 +33,6 @@ const FLAT_WITHOUT_DATA =
   /^(?:journal-\d+\.free|(?:journal\.free|(?:server|log|cluster)\.json|window|suspect)\.new|[a-z_]+\.jsonl\.mended)$/
 
 export type LayoutOptions = { directory: string; logger: Logger; onFull(): void }
-
-/** Whether a directory has the marker of an engine. */
-export function hasMarker(directory: string, file: CheckpointFile): boolean {
-  try {
-    return readFileSync(join(directory, file), 'utf8') === MARKER
-  } catch {
-    return false
-  }
-}
 
 /** Whether an engine has used a directory, in either layout. A start that was refused leaves only the marker. */
 export function hasCheckpoint(directory: string, file: CheckpointFile): boolean {
@@ -83,19 +69,11 @@ export function arrange(options: LayoutOptions, file: CheckpointFile): Promise<v
     const other = file === SAVED_FILE ? FOLLOWER_FILE : SAVED_FILE
     if (hasMarker(directory, other) && !hasCheckpoint(directory, other)) await rm(join(directory, other))
     if (wasFlat) await takeCheckpoint(options, file)
-    if ((await readStated(directory, file))?.text !== MARKER) await putMarker(directory, file)
+    putMarker(directory, file)
     await moveRest(options, isMoved)
     // A process that was killed may have left moves that are not durable.
     for (const folder of [inside, directory]) await syncPath(folder)
   }, onFull)
-}
-
-/** Writes the marker of an engine, durably. */
-export async function putMarker(directory: string, file: CheckpointFile): Promise<void> {
-  const written = join(privateFolder(directory), 'marker')
-  await replaceFile(written, MARKER)
-  await rename(written, join(directory, file))
-  await syncPath(directory)
 }
 
 /** Rules 1 and 2. */
@@ -170,6 +148,8 @@ async function readStated(folder: string, file: CheckpointFile): Promise<{ text:
     if (error instanceof DamageError || code === undefined || code === 'ENOENT') return null
     throw error
   }
-  refuseNewer(stated.format, path)
+  const level = readMarker(stated.text)
+  if (level === null) refuseNewer(stated.format, path)
+  else refuseUnknownLevel(folder, level)
   return stated
 }

@@ -133,7 +133,7 @@ async function recoverFrom(
     const tail = (): Promise<Buffer> => readRange(handle.fd, bytes, size)
     tails.set(log, await reading(`${log}.jsonl, bytes ${bytes} to ${size}`, tail))
   }
-  const folded = await loadState(directory, app, readable, checkpoint.position, base)
+  const folded = await loadState(directory, app, readable, checkpoint, base)
   const found = { checkpoint, state: folded.state, window, tails, journal: journal.records }
   const recovery = believing('the journal', () => recover(app, found))
   for (const [log, { sums }] of files) sums.update(tails.get(log)!.subarray(0, recovery.keep.get(log) ?? 0))

@@ -104,7 +104,7 @@ export async function readSnapshot(
   const { head, body } = splitSnapshot(bytes)
   const { format, position } = head
   const { snapshots } = app
-  if (format !== snapshots.format) throw new Error(`it has format ${format}, not ${snapshots.format}`)
+  if (!(format <= snapshots.format)) throw new Error(`it has format ${format}, not ${snapshots.format}`)
   if (!isDeepStrictEqual(head.rules, snapshots.rules)) throw new Error('it was made with other rules or services')
   if (!(position <= upTo)) throw new Error(`its position ${position} is ahead of the checkpoint at ${upTo}`)
   const found = await headOf(app, files, position)

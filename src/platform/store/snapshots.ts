@@ -12,7 +12,9 @@
 import { archivedOf, type Manifest } from '../../core/archive/manifest.ts'
 import type { Snapshot } from '../../core/archive/snapshot.ts'
 import type { FoldFrom } from '../../core/restart/fold.ts'
+import type { Checkpoint } from '../../core/types.ts'
 import { isWatched } from '../../core/writes/applying.ts'
+import { inCluster } from '../../protocol/levels.ts'
 import { type Application, firstLine } from '../../protocol/service.ts'
 import type { Capture } from '../../protocol/snapshot.ts'
 import type { PublicFiles } from '../files/files.ts'
@@ -52,16 +54,19 @@ export async function loadState(
   directory: string,
   app: Application,
   files: readonly Readable[],
-  position: number,
+  { cluster, position }: Pick<Checkpoint, 'cluster' | 'position'>,
   base: Snapshot | null = null,
 ): Promise<Folded> {
   const lengths = new Map(files.map(({ log, length }) => [log, length]))
   const folded: Folded = { state: null, snapshot: null, ignored: null, read: 0, lengths }
-  let from: FoldFrom | undefined = base === null ? undefined : { state: base.state, position: base.checkpoint.position }
+  let from: FoldFrom = {
+    state: base?.state ?? inCluster(app.create(), cluster),
+    position: base?.checkpoint.position ?? 0,
+  }
   let covered: Head['files'] = {}
   try {
     const found = await readSnapshot(directory, app, files, position)
-    if (found !== null && found.head.position >= (from?.position ?? 0)) {
+    if (found !== null && found.head.position >= from.position) {
       const { head, body } = found
       const state = app.create()
       app.snapshots.restore(body, state)
@@ -142,9 +147,9 @@ export async function startSnapshots(
     capture?.release()
     capture = null
   }
-  const write = async (position: number, { pieces }: Capture, signal: AbortSignal): Promise<void> => {
+  const write = async (position: number, { format, pieces }: Capture, signal: AbortSignal): Promise<void> => {
     const head = await headOf(app, files.readable(), position)
-    size = await writeSnapshot(directory, head, pieces, signal)
+    size = await writeSnapshot(directory, { ...head, format }, pieces, signal)
     logger.info({ position, bytes: size }, 'wrote a snapshot')
   }
   return {

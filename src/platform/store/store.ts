@@ -23,8 +23,9 @@ import type { WriterOptions } from '../journal/writer.ts'
 import type { Logger } from '../logger/logger.ts'
 import type { Bases, Entered } from './bases.ts'
 import type { Changes } from './changes.ts'
-import { FORMAT, PLAIN_FORMAT, type Saved, savedPath } from './format.ts'
+import { FORMAT, PLAIN_FORMAT, SAVED_FILE, type Saved, savedPath } from './format.ts'
 import type { Guard } from './guard.ts'
+import { putMarker } from './marker.ts'
 import type { RepairSource } from './mend.ts'
 import type { Snapshotter } from './snapshots.ts'
 import { keepWindow } from './window.ts'
@@ -78,6 +79,11 @@ export class Store {
    */
   commit(records: readonly Uint8Array[], done: () => void): boolean {
     return this.#journal.append(records, done)
+  }
+
+  /** Closes the directory to versions that do not know a level of rules. That is durable when this returns. */
+  pledge(level: number): void {
+    putMarker(this.#options.directory, SAVED_FILE, level)
   }
 
   /** Appends whole lines to a public file. */

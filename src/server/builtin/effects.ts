@@ -96,6 +96,9 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
           options.onSwitched()
         })
         return null
+      case 'pledge':
+        store.pledge(effect.level)
+        return null
       case 'reply':
         outcomes.reply(effect, replica.position)
         return null

@@ -4,7 +4,6 @@
  * its live files match (complete.ts). So an interrupted copy goes on at the next start, and checksums verify every byte.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { areSame } from '../../core/log-engine/fold.ts'
 import type { FollowerCheckpoint } from '../../core/log-engine/state.ts'
 import type { BaseId } from '../../platform/archive/archive.ts'
 import { assemble, fetchListing, type Supply } from '../../platform/archive/assemble.ts'
@@ -12,8 +11,9 @@ import { logsToMove } from '../../platform/archive/fetch.ts'
 import { stagedLivePath } from '../../platform/archive/places.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { FOLLOWER_FILE } from '../../platform/store/format.ts'
-import { type Application, describeWrites, firstLine } from '../../protocol/service.ts'
+import { type Application, firstLine } from '../../protocol/service.ts'
 import { readServerStatus } from '../../protocol/status.ts'
+import { canFollow, describeWrites, levelIn } from '../../protocol/writes.ts'
 import type { ServerContext } from '../context.ts'
 import type { PeerLink } from '../ref/asking.ts'
 import { connectForFiles, createRepairSource, type Server } from '../ref/mending.ts'
@@ -90,7 +90,7 @@ function isFurther({ app, own }: Copier, { checkpoint }: Saved, status: ReturnTy
   if (![ledger.identity, ''].includes(own.ledger.identity)) return false
   // With other services than a running member, this server would copy for ever.
   const isMember = Object.values(ledger.members).some(({ origin }) => origin === status?.origin)
-  if (isMember && !areSame(app.writes, ledger.writes))
+  if ((isMember && !canFollow(app, ledger.writes)) || levelIn(ledger.writes) > app.rules.knows)
     throw new StartError(describeWrites(app, Number(status?.rank), ledger.writes))
   return true
 }

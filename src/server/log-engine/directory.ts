@@ -18,10 +18,13 @@ import { Bases } from '../../platform/store/bases.ts'
 import { BASE, FOLLOWER_FILE, followerPath } from '../../platform/store/format.ts'
 import { arrange, isFlat, type LayoutOptions } from '../../platform/store/layout.ts'
 import { windowAt } from '../../platform/store/load.ts'
+import { putMarker } from '../../platform/store/marker.ts'
 import { loadState, startSnapshots } from '../../platform/store/snapshots.ts'
 import type { StoreOptions } from '../../platform/store/store.ts'
+import { firstLevelOf } from '../../protocol/levels.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, type Origin } from '../../protocol/replica.ts'
+import { levelIn } from '../../protocol/writes.ts'
 
 /**
  * The format of the checkpoint, which servers also give each other. The marker has the directory's format. Format 2 has
@@ -114,8 +117,13 @@ export async function readSavedFile(path: string): Promise<Saved | null> {
   }
 }
 
+/** The checkpoint may be another server's, or the first of a cluster, so its level of rules may be new here (U2). */
 export const save = ({ directory, onFull }: StoreOptions, saved: Saved): Promise<void> =>
-  retryWhenFull(() => replaceFile(followerPath(directory), showSaved(saved)), onFull)
+  retryWhenFull(async () => {
+    const { cluster, ledger } = saved.checkpoint
+    putMarker(directory, FOLLOWER_FILE, Math.max(firstLevelOf(cluster), levelIn(ledger.writes)))
+    await replaceFile(followerPath(directory), showSaved(saved))
+  }, onFull)
 
 export type Directory = {
   readonly files: PublicFiles
@@ -171,7 +179,7 @@ export async function openDirectory(
   await syncPath(disk.directory)
   const { position } = saved.checkpoint
   const window = await windowAt(files.readable(), position, start)
-  const folded = await loadState(disk.directory, app, files.readable(), position, start)
+  const folded = await loadState(disk.directory, app, files.readable(), saved.checkpoint, start)
   const snapshots = await startSnapshots(disk, files, folded)
   const bases = await Bases.start(disk, archive, files, snapshots)
 

@@ -47,7 +47,7 @@ export type Registration = {
 /** @param known the cluster that the directory belongs to, if any */
 export function register(
   { name, instance }: ServerContext,
-  { rank, ref, endpoint, disk, config, fatal }: ServerParts,
+  { app, rank, ref, endpoint, disk, config, fatal }: ServerParts,
   known: Cluster,
   progress: () => Pick<Report, 'position' | 'level' | 'log'>,
 ): Registration {
@@ -59,7 +59,7 @@ export function register(
   let ranks = [rank]
   let onNamed: (cluster: Cluster) => void
   const report = (): void => {
-    const own: Report = { ...NO_VIEWS, ...progress(), cluster, rank, instance }
+    const own: Report = { ...NO_VIEWS, ...progress(), cluster, rank, instance, rules: app.rules }
     ref.tell('heartbeat', { user: name, ...own, endpoint })
   }
   const stopBeating = everySecond(report)

@@ -6,6 +6,8 @@ import { type Follower, type FollowerEffect, type FollowerInput, stateOf } from 
 import { quorumOf } from '../../core/ref/state.ts'
 import type { LogAddress } from '../../platform/config/log-url.ts'
 import { trace } from '../../platform/logger/trace.ts'
+import { FOLLOWER_FILE } from '../../platform/store/format.ts'
+import { putMarker } from '../../platform/store/marker.ts'
 import type { State } from '../../services/index.ts'
 import { createOutcomes } from '../clients/outcomes.ts'
 import type { ServerContext } from '../context.ts'
@@ -94,6 +96,8 @@ export function startSession(context: ServerContext, parts: ServerParts, options
           .checkpoint(effect.checkpoint)
           .then(() => steps.post({ type: 'checkpointed', offset }), disk.onFailure)
       }
+      case 'pledge':
+        return putMarker(disk.directory, FOLLOWER_FILE, effect.level)
       case 'reply':
         return outcomes.reply(effect, effect.position)
       case 'notify':
@@ -127,7 +131,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
       },
     },
   )
-  const ticker = setInterval(() => steps.post({ type: 'tick' }), TICK_MS)
+  const ticker = setInterval(() => steps.post({ type: 'roster', roster: options.ranks() }), TICK_MS)
 
   /**
    * A disk that counts as full has a reserve, with which the server reads on, so that a rule and its cut can make room.

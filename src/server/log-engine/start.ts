@@ -1,6 +1,7 @@
 /** Starts the log engine, whose servers follow a log on etcd or RabbitMQ. src/core/log-engine has its rules. */
 
 import { checkpointOf, firstCheckpoint } from '../../core/log-engine/follower.ts'
+import { rulesOf } from '../../core/log-engine/levels.ts'
 import { stateOf } from '../../core/log-engine/state.ts'
 import { followWall } from '../../core/time/physical.ts'
 import { everySecond } from '../../platform/base/every-second.ts'
@@ -184,6 +185,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
         unordered: (follower?.queue.length ?? 0) + (follower?.batch?.events.length ?? 0),
         waiting: follower?.waiters.size ?? 0,
         time: null,
+        rules: follower && rulesOf(follower),
         memory: process.memoryUsage().rss,
       }
     },

@@ -45,7 +45,7 @@ async function build(
   const begun = bases.sight
   const rest = (): number => restOfBuild(state.storage, begun, bases.sight.grown, site.space.isFull)
   try {
-    const options = { cut, position, own: ownLogs(site.app) }
+    const options = { cluster: site.engine.status().cluster!, cut, position, own: ownLogs(site.app) }
     const built = await runInThread(bases, { type: 'build', plan: await bases.planBuild(cut), options }, rest, signal)
     site.context.logger.tell('info', 'built a cut', { cut, position, ms: Math.round(performance.now() - from) })
     return built

@@ -5,6 +5,7 @@ import { archivedOf, filesOf, type Manifest, manifestName } from '../../../src/c
 import { type Shelf, Summer } from '../../../src/core/archive/shelf.ts'
 import { readHead } from '../../../src/core/records/head.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { inCluster, makeCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { createApplication } from '../../../src/services/index.ts'
 
 export const HOUR = 3_600_000
@@ -20,6 +21,12 @@ export class History {
   time = 1_800_000_000_000
   /** The bytes of pieces that the last cut has written. */
   written = 0
+  readonly cluster: string
+
+  constructor(level = NEWEST_LEVEL) {
+    this.cluster = makeCluster('c', level)
+    inCluster(this.state, this.cluster)
+  }
 
   add(log: string, body: Data, id = `id-${this.all.length + 1}`): number {
     const n = this.all.length + 1
@@ -57,7 +64,14 @@ export class History {
     const cut = this.state.storage.cuts + 1
     const usual = { ranks: [1], known: this.all.length, room: 1 << 30, piece: 2000, eager: true }
     const position = this.event('cut', { cut, after: this.base?.cut ?? 0, ...usual, ...terms })
-    const options = { previous: this.base, cut, position, own: ownLogs(this.app), windowPositions: WINDOW }
+    const options = {
+      cluster: this.cluster,
+      previous: this.base,
+      cut,
+      position,
+      own: ownLogs(this.app),
+      windowPositions: WINDOW,
+    }
     const [staged, again] = [new Map<string, Buffer>(), new Map<string, Buffer>()]
     build(this.app, this.shelf(again), options)
     // Later lines make no difference.

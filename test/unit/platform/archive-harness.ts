@@ -43,7 +43,14 @@ export type Built = BaseId & { manifest: Manifest }
 export async function buildCut(server: Server, cut: number, position: number): Promise<Built> {
   const { app } = server.replica
   const plan = await server.store.bases.planBuild(cut)
-  const options = { previous: plan.previous, cut, position, own: ownLogs(app), windowPositions: WINDOW_POSITIONS }
+  const options = {
+    cluster: '',
+    previous: plan.previous,
+    cut,
+    position,
+    own: ownLogs(app),
+    windowPositions: WINDOW_POSITIONS,
+  }
   const manifest = withShelf(plan, (shelf) => build(app, shelf, options))
   return { cut, sha256: sha256Of(showManifest(manifest)), manifest }
 }

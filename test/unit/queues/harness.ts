@@ -4,6 +4,7 @@ import { makeLine } from '../../../src/core/records/lines.ts'
 import { foldEvent } from '../../../src/core/writes/applying.ts'
 import { createWindow } from '../../../src/core/writes/window.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { prepareWrite, replyMaker, runRead } from '../../../src/protocol/own-service.ts'
 import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
 import { type Application, checkRequest } from '../../../src/protocol/service.ts'
@@ -14,8 +15,8 @@ import type { Sizes } from '../../../src/services/queues/types.ts'
 export const app = withInternal(createApplication()) as Application
 export const START = 1_800_000_000_000
 
-export function createBench(sizes: Partial<Sizes> = {}) {
-  const state = { ...(app.create() as State), queues: createQueues({ ...SIZES, ...sizes }) }
+export function createBench(sizes: Partial<Sizes> = {}, level = NEWEST_LEVEL) {
+  const state = { ...(app.create() as State), level, queues: createQueues({ ...SIZES, ...sizes }) }
   const r = { app, state, window: createWindow(16), position: 0 }
   const bench = { state, now: START, apply, call, propose, cut, lines: [] as string[] }
 

@@ -1,42 +1,46 @@
 /**
- * Versions that decide differently must have different `RULES`, or they would be let into one view and their files would differ.
- * What the services decide is therefore kept here as digests.
+ * At each level of rules, every version must decide alike, or servers in one view would get different files. What the
+ * services decide is therefore kept here as digests. Those of a released level never change.
  */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { WINDOW_POSITIONS } from '../../../src/core/writes/window.ts'
 import { isMap } from '../../../src/protocol/envelope.ts'
+import { LEVELS } from '../../../src/protocol/levels.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 import { createMethods } from '../../../src/rpc/methods.ts'
-import { createApplication, RULES } from '../../../src/services/index.ts'
+import { createApplication } from '../../../src/services/index.ts'
 import { SIZES } from '../../../src/services/queues/snapshot.ts'
 import { stateBytes } from '../../../src/services/snapshot.ts'
 import { createBench } from '../queues/harness.ts'
 
 const app = createApplication()
 
-test('the decisions of the services match the digests recorded for RULES', () => {
+const KNOWN: Record<number, object> = {
+  6: { effects: '51dd030515c06833', erasures: 'b3930fb3b7726bd1' },
+  7: { effects: '51dd030515c06833', erasures: '89fb80d99b9e7ac7' },
+}
+const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
+
+for (const level of Object.values(LEVELS))
+  test(`the decisions of the services match the digests recorded for level ${level}`, () => {
+    assert.deepEqual({ effects: digest(effects(level)), erasures: digest(erasures(level)) }, KNOWN[level], CHANGED)
+  })
+
+test('the limits, the requests and the list of write services are those that other versions expect', () => {
   const { idLength, pluginEventBytes } = LIMITS
-  const rules = {
-    version: RULES,
-    idLength,
-    pluginEventBytes,
-    window: WINDOW_POSITIONS,
-    requests: digest(requests()),
-    effects: digest(effects()),
-    erasures: digest(erasures()),
-  }
-  const known = {
-    version: 6,
-    idLength: 64,
-    pluginEventBytes: 131_072,
-    window: 1_000_000,
-    requests: '433e8d6e5373a861',
-    effects: '51dd030515c06833',
-    erasures: 'b3930fb3b7726bd1',
-  }
-  assert.deepEqual(rules, known, 'the rules have changed: raise RULES in src/services/index.ts, and note them here')
+  assert.deepEqual(
+    { idLength, pluginEventBytes, window: WINDOW_POSITIONS, requests: digest(requests()), writes: digest(app.writes) },
+    {
+      idLength: 64,
+      pluginEventBytes: 131_072,
+      window: 1_000_000,
+      requests: '433e8d6e5373a861',
+      writes: '5e9b02bd5efb76ee',
+    },
+    CHANGED,
+  )
 })
 
 const digest = (value: unknown): string => createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16)
@@ -55,8 +59,8 @@ function requests(): unknown {
 }
 
 /** The outcome of many events, and what can be read afterwards. */
-function effects(): unknown {
-  const state = app.create()
+function effects(level: number): unknown {
+  const state = { ...app.create(), level }
   const outcomes: unknown[] = []
   const logs = new Set<string>()
   let clock = 0
@@ -86,8 +90,8 @@ function effects(): unknown {
   apply('profiles', { user: 'ana', about: 'x', city: 'y', genre: 'samba' })
   apply('profiles', { user: 'ana', about: null, city: 'z' })
   for (const name of ['resize', 'resize', 'Resize']) apply('services', { name, summary: '', schema: null })
-  logs.add('queues').add('cuts')
-  outcomes.push(queues())
+  logs.add('queues').add('cuts').add('_rules')
+  outcomes.push(queues(level))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
@@ -97,8 +101,8 @@ function effects(): unknown {
 }
 
 /** Which jobs each `take` gets. The files do not name them, so every later version must choose the same. */
-function queues(): unknown {
-  const bench = createBench({ ready: 6, tail: 100 })
+function queues(level: number): unknown {
+  const bench = createBench({ ready: 6, tail: 100 }, level)
   const taken: unknown[] = []
   bench.call('queue.set', { queue: 'a', attempts: 3 })
   bench.call('queue.set', { queue: 'b', channel: 'a', serial: true })
@@ -119,8 +123,8 @@ function queues(): unknown {
 }
 
 /** The state after rules, erasures and a cut. All servers must make the same snapshot of it. */
-function erasures(): unknown {
-  const { call, cut, state } = createBench({ ready: 4, tail: 3 })
+function erasures(level: number): unknown {
+  const { call, cut, state } = createBench({ ready: 4, tail: 3 }, level)
   for (const user of ['ana', 'Zoé']) call('login', { user })
   for (const queue of ['a', 'b']) call('queue.set', { queue, keep_ms: 3_600_000 })
   const add = (i: number) =>

@@ -16,6 +16,7 @@ import { describePresence, isLocal, type Presence, probe } from '../../cluster/p
 import { describeStandstill, lacksMajority, readStatus, type Status, stateOf } from '../status/read.ts'
 import { checkOwnClock, checkServerClock } from './clocks.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
+import { checkRules } from './rules.ts'
 
 /** @returns the findings, and which of broker, proxy, ref and gateway can be reached */
 export async function probeAll(config: Config): Promise<{ present: ReadonlySet<string>; findings: Finding[] }> {
@@ -88,7 +89,7 @@ async function askServers(
   try {
     const status = await readStatus(config)
     const clocks = status.rows.flatMap((row) => row.status?.time ?? [])
-    return { servers: checkServers(status), clocks }
+    return { servers: [...checkServers(status), ...checkRules(status.rows)], clocks }
   } catch (error) {
     if (error instanceof Failure && !present.has('ref')) {
       const next = 'start ref; if servers are running, set HEALTH_ADDRESSES to their health ports'

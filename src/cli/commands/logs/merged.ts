@@ -5,6 +5,7 @@
  */
 import { stampOf } from '../../../platform/files/folder.ts'
 import { keepPayloads } from '../../../platform/files/item.ts'
+import { RULES_LOG } from '../../../protocol/levels.ts'
 import { PASSWORDS_LOG } from '../../../protocol/names.ts'
 import { damageAt, type Line, linesIn, maySwitchCause, parseEvent } from './lines.ts'
 import { type LogFile, type Longest, longestFiles } from './longest.ts'
@@ -109,7 +110,7 @@ export async function mergeEvents(
   return mergeLines(current, onBytes, ({ text, log, path, number }) => {
     const event = parseEvent(text)
     if (event === null) throw damageAt(path, number)
-    if (log === SKIPPED || log === PASSWORDS_LOG || isRemoved(log, event, text)) return undefined
+    if (log === SKIPPED || log === PASSWORDS_LOG || log === RULES_LOG || isRemoved(log, event, text)) return undefined
     keepPayloads(event, text, log)
     const { n, ...rest } = event
     // If the event has a field `log`, that one stays.

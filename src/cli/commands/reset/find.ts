@@ -8,7 +8,7 @@ import { ARCHIVE, isArchiveName } from '../../../core/archive/manifest.ts'
 import { serversIn } from '../../../platform/files/compare.ts'
 import { parseClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { FOLLOWER_FILE, SAVED_FILE } from '../../../platform/store/format.ts'
-import { hasMarker } from '../../../platform/store/layout.ts'
+import { hasMarker } from '../../../platform/store/marker.ts'
 
 export type Folder = {
   path: string

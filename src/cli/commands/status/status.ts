@@ -1,6 +1,7 @@
 /** `compasso status`: shows all servers with their state and position. */
 import type { Command } from 'commander'
 import { type Config, loadConfig } from '../../../platform/config/config.ts'
+import { describeRules } from '../../../protocol/levels.ts'
 import type { RefStatus } from '../../../protocol/status.ts'
 import { readInterval } from '../../cluster/numbers.ts'
 import { print, printJson, tableOf } from '../../terminal/output.ts'
@@ -17,6 +18,7 @@ import {
   stateOf,
 } from './read.ts'
 import { describeRoutes } from './routes.ts'
+import { rulesAmong } from './rules.ts'
 import { describeWorkers, readWorkers, type WorkerCounts } from './workers.ts'
 
 type Options = { watch?: number | true; json?: true }
@@ -36,6 +38,7 @@ States:
   down         is not running
 
 "behind" is the number of events that the server still has to order to reach the highest position.
+A line says which level of rules is in force, and during an upgrade what the next one waits for: see docs/upgrades.md.
 Servers talk to each other directly, unless a line says that they use the proxy.
 A line counts the workers of each name, if there are workers by name.
 A last line counts refused keys, failed logins and similar events, if there were any: see docs/security.md.
@@ -90,7 +93,17 @@ function asJson(refUrl: string, { ref, rows, isRefAway = false, security, worker
     behind: status === null ? null : most - status.position,
   }))
   const stalled = describeStandstill(rows)?.isEverywhere ?? false
-  return { ref: refUrl, refAway: isRefAway, stalled, view: ref.view, total: ref.total, servers, security, workers }
+  return {
+    ref: refUrl,
+    refAway: isRefAway,
+    stalled,
+    view: ref.view,
+    total: ref.total,
+    rules: rulesAmong(rows),
+    servers,
+    security,
+    workers,
+  }
 }
 
 /** Enough digits to see whether two digests differ. --json has all. */
@@ -118,11 +131,13 @@ export function describeStatus(refUrl: string, { ref, rows, isRefAway, security,
     lacksMajority(ref) && `no majority: writes wait until ${ref.view?.quorum} of ${ref.total} servers are there`,
     describeStandstill(rows)?.text,
   ].filter((line) => typeof line === 'string')
+  const rules = rulesAmong(rows)
   const head = `ref ${refUrl}${isRefAway ? ' is away; the servers say' : ''}: ${summary(ref)}`
   return [
     head,
     ...tableOf(HEAD, cells),
     ...troubles,
+    ...(rules === null ? [] : [`rules: ${describeRules(rules)}`]),
     ...describeRoutes(rows),
     ...describeWorkers(workers),
     ...describeAudit(security),

@@ -1,0 +1,9 @@
+/** Finds out which level of rules is in force. */
+import type { RulesStatus } from '../../../protocol/levels.ts'
+import type { Row } from './read.ts'
+
+/** What the server with the newest version says; null if no member says anything, as none of an old version does. */
+export function rulesAmong(rows: readonly Row[]): RulesStatus | null {
+  const all = rows.flatMap(({ status }) => status?.rules ?? [])
+  return all.sort((a, b) => b.knows - a.knows || b.level - a.level || a.away.length - b.away.length)[0] ?? null
+}

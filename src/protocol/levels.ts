@@ -1,0 +1,94 @@
+/**
+ * Levels of rules. The *rules* are all that servers must do alike: what an event does, what a cut builds, and what
+ * their messages mean. One level is in force at each position, and a release knows all levels up to its newest. So
+ * servers of different releases work together until all have the newer one. docs/upgrades.md has the invariants U1 to
+ * U5, and CONTRIBUTING.md the recipe for a new level.
+ */
+import { isMap } from './envelope.ts'
+
+export const LEVELS = {
+  /** Servers with earlier rules cannot work with any others. */
+  first: 6,
+  /** K13 to K15 of docs/storage.md. */
+  safeDeletion: 7,
+} as const
+
+export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))
+
+/** The public file of the events that raise the level. No plug-in can have this name. */
+export const RULES_LOG = '_rules'
+export const RAISE_LEVEL = '(rules)'
+
+export type LevelState = { level: number }
+
+export const levelOf = (state: unknown): number => (state as LevelState).level
+
+/** The newest level that a server knows, and whether it has HOLD_RULES. */
+export type Offer = { knows: number; holds: boolean }
+
+/** Stands for a server that states no offer. */
+export const FIRST_OFFER: Offer = { knows: LEVELS.first, holds: false }
+
+const MAX_LEVEL = 9999
+
+export const isLevel = (value: unknown): value is number =>
+  typeof value === 'number' && Number.isInteger(value) && value >= LEVELS.first && value <= MAX_LEVEL
+
+export const isOfferOrNone = (value: unknown): value is Offer | undefined =>
+  value === undefined || (isMap(value) && isLevel(value.knows) && typeof value.holds === 'boolean')
+
+/** For each rank that counts, its server's offer; null while that server is away. */
+export type Offers = ReadonlyMap<number, Offer | null>
+
+/** U3: the highest level to which all these servers agree. */
+export function commonLevel(offers: Iterable<Offer | null>): number {
+  const levels = [...offers].map((offer) => (offer === null || offer.holds ? LEVELS.first : offer.knows))
+  return levels.length === 0 ? LEVELS.first : Math.min(...levels)
+}
+
+/** The level in force on a server, the newest that it knows, and the ranks for which the next level waits. */
+export type RulesStatus = { level: number; knows: number } & Record<'older' | 'holding' | 'away', number[]>
+
+export function rulesStatusOf(level: number, { knows }: Offer, offers: Offers): RulesStatus {
+  const ranks = (hinders: (offer: Offer | null) => boolean): number[] =>
+    level < knows ? [...offers].flatMap(([rank, offer]) => (hinders(offer) ? rank : [])).sort((a, b) => a - b) : []
+  return {
+    level,
+    knows,
+    older: ranks((offer) => offer !== null && offer.knows <= level),
+    holding: ranks((offer) => offer?.holds === true),
+    away: ranks((offer) => offer === null),
+  }
+}
+
+export function describeRules({ level, knows, older, holding, away }: RulesStatus): string {
+  if (level >= knows) return `level ${level} is in force`
+  const clause = (ranks: readonly number[], one: string, many: string): string[] =>
+    ranks.length === 0 ? [] : [ranks.length === 1 ? `server ${ranks[0]} ${one}` : `servers ${ranks.join(', ')} ${many}`]
+  const reasons = [
+    ...clause(older, 'has an older version', 'have an older version'),
+    ...clause(holding, 'has HOLD_RULES=1', 'have HOLD_RULES=1'),
+    ...clause(away, 'is away', 'are away'),
+  ]
+  const waits = reasons.length === 0 ? 'waits until ref and all servers agree' : `waits: ${reasons.join('; ')}`
+  return `level ${level} is in force, and level ${level + 1} ${waits}`
+}
+
+/**
+ * A new cluster begins at the level of its servers without an event, so that position 1 is its first write. Its
+ * identity ends in that level, because every server, checkpoint and log has the identity before it has any line.
+ */
+export const makeCluster = (nonce: string, level: number): string =>
+  level > LEVELS.first ? `${nonce}-r${level}` : nonce
+
+export const firstLevelOf = (cluster: string): number => Number(/-r(\d{1,4})$/.exec(cluster)?.[1] ?? LEVELS.first)
+
+/** Gives a state the level with which its cluster began, unless it has a higher one. */
+export function inCluster<State>(state: State, cluster: string): State {
+  const levelled = state as LevelState
+  levelled.level = Math.max(levelled.level, firstLevelOf(cluster))
+  return state
+}
+
+export const describeUnknownLevel = (level: number, knows: number): string =>
+  `the cluster needs level ${level} of the rules, and this version knows levels up to ${knows}; upgrade this server`
