@@ -1,17 +1,20 @@
 /** K11: after the faults, and when all jobs are done, the files must shrink to what the rules keep. */
-import type { Rule } from '../../src/protocol/storage.ts'
+import { type Rule, STORAGE_LIMITS } from '../../src/protocol/storage.ts'
 import { type History, ruleOfChannel } from './history.ts'
 import { ownerOf, type Removals } from './removals.ts'
 
 /** A cut is due when a limit by size is exceeded by a quarter. */
 const SLACK = 1.25
 
+/** Whether a line gets so old in a run. The ages that programs can ask for are too long. */
+const passes = (ms: number): boolean => ms > 0 && ms < STORAGE_LIMITS.leastMs
+
 /** @returns what is still too much, or null */
 export function excessOf({ entries, rules }: History, { expired, missing }: Removals): string | null {
   const sizes = new Map<string, number>()
   const grow = (what: string, bytes: number): number => sizes.set(what, (sizes.get(what) ?? 0) + bytes).get(what)!
   const exceeds = (what: string, rule: Rule | undefined, bytes: number): boolean =>
-    rule !== undefined && (rule.ms > 0 || (rule.bytes > 0 && grow(what, bytes) > SLACK * rule.bytes))
+    rule !== undefined && (passes(rule.ms) || (rule.bytes > 0 && grow(what, bytes) > SLACK * rule.bytes))
   const surplus = new Map<string, number>()
   for (const entry of entries) {
     const { line, file, bytes } = entry

@@ -14,6 +14,7 @@ import { Judge } from './judge.ts'
 import { startKeeper } from './keeper.ts'
 import { startOperator } from './operator.ts'
 import { SKEW_MS } from './plan.ts'
+import { startStranger } from './stranger.ts'
 import { jobsIn } from './subjects.ts'
 
 const GUESTS = 2
@@ -30,6 +31,7 @@ export function startCuts(cluster: Cluster): CutRun {
   const callers = createCallers(cluster)
   const guests: Guest[] = []
   for (let i = 0; i < GUESTS; i++) guests.push(startGuest(world, callers, guests))
+  const stranger = startStranger(world, callers, guests)
   const operator = startOperator(cluster, judge, guests)
   const wanted = (): SimServer[] => servers.filter((server) => server.wanted)
 
@@ -39,7 +41,10 @@ export function startCuts(cluster: Cluster): CutRun {
   const lies = new Map<number, number>()
   const lie = (): void => {
     if (!world.raging) return
-    for (let i = 0; i < liars; i++) lies.set((firstLiar + i) % weather.servers, random.pick(LIES_MS))
+    // K14: servers on one machine share their lie.
+    const shared = liars === weather.servers ? random.pick(LIES_MS) : null
+    if (shared !== null) countFault(world, 'all clocks wrong')
+    for (let i = 0; i < liars; i++) lies.set((firstLiar + i) % weather.servers, shared ?? random.pick(LIES_MS))
     schedule.after(LIE_LASTS_MS, lie)
   }
   lie()
@@ -49,7 +54,8 @@ export function startCuts(cluster: Cluster): CutRun {
   const whyOpen = (): string | null => {
     history.catchUp()
     const { pending, open, receipts, bases } = history.state.storage
-    if (operator.isBusy || callers.busy > 0 || guests.some(({ isDone }) => !isDone)) return 'a request has no answer'
+    if (operator.isBusy || callers.busy > 0 || [...guests, stranger].some(({ isDone }) => !isDone))
+      return 'a request has no answer'
     if (pending !== null) return `cut ${pending.cut} is not agreed`
     if (open.length > 0) return `erasure ${open[0]!.n} is open`
     const late = wanted().find(({ rank, keeper }) => {

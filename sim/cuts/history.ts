@@ -4,11 +4,12 @@
  */
 import { type ParsedLine, SKIPPED } from '../../src/core/records/lines.ts'
 import type { Ordering } from '../../src/core/writes/ordering.ts'
-import { inCluster } from '../../src/protocol/levels.ts'
+import { inCluster, LEVELS } from '../../src/protocol/levels.ts'
 import { type Origin, readOrigin } from '../../src/protocol/replica.ts'
 import type { Application } from '../../src/protocol/service.ts'
-import type { Proposal, Rule, Subject } from '../../src/protocol/storage.ts'
+import { type Own, type Proposal, type Rule, ruleOf, type Subject } from '../../src/protocol/storage.ts'
 import type { State } from '../../src/services/index.ts'
+import { EPOCH_MS } from '../cluster/machine.ts'
 import type { Cluster, SimServer } from '../cluster/types.ts'
 import { countFault } from '../world.ts'
 import { createFold, foldLine, type Summary, summarise } from './fold.ts'
@@ -26,8 +27,11 @@ export type RuleBook = ReadonlyMap<string, Rule>
 export type Proposed = Proposal & {
   n: number
   rules: RuleBook
-  /** The position of the first cut that was agreed since there are rules; Infinity if there is none. */
+  /** Whether K13 to K15 hold, which the first level of rules does not promise. */
+  isSafe: boolean
+  /** Lines up to this position have only their own time. The first rule was set at a time that was `aheadMs` wrong. */
   dated: number
+  aheadMs: number
   erasures: Erased[]
   /** For each channel with queues, how far all of them have loaded it; and the lines that open jobs need. */
   loaded: Map<string, number>
@@ -39,8 +43,12 @@ export type Proposed = Proposal & {
 
 export const isRuled = (rules: RuleBook): boolean => [...rules.values()].some(({ ms, bytes }) => ms + bytes > 0)
 
-export const ruleOfChannel = (rules: RuleBook, channel: string): Rule | undefined =>
-  rules.get(`channel ${channel}`) ?? rules.get('default')
+export function ruleOfChannel(rules: RuleBook, channel: string): Rule | undefined {
+  const [own, other] = [rules.get(`channel ${channel}`), rules.get('default')]
+  return own === undefined || (own.yields && other !== undefined && ageOf(other) > own.ms) ? other : own
+}
+
+const ageOf = (rule: Rule | null | undefined): number => rule?.ms || Number.POSITIVE_INFINITY
 
 export class History {
   /** By position − 1. */
@@ -56,6 +64,9 @@ export class History {
   readonly #madeAt = new Map<Origin, number[]>()
   #dated = Number.POSITIVE_INFINITY
   #ruledAt = 0
+  #aheadMs = 0
+  /** For each user, the position of the last hash that has given the name a password; 0 at the first level. */
+  readonly #claimedAt = new Map<unknown, number>()
   /** The last erasure that a cut has taken up. */
   #takenUp = 0
 
@@ -67,6 +78,10 @@ export class History {
 
   get state(): State {
     return this.fold.state as State
+  }
+
+  get isSafe(): boolean {
+    return this.state.level >= LEVELS.safeDeletion
   }
 
   stepped({ replica }: SimServer): void {
@@ -91,7 +106,9 @@ export class History {
       const { pending } = this.state.storage
       foldLine(this.fold, line, bytes)
       if (file === 'cuts') this.#note(line)
+      else this.#noteStranger(line)
       const hasEnded = pending !== null && pending !== this.state.storage.pending
+      if (hasEnded && file !== 'cuts' && this.isSafe) check.fail(`K13: ${line.id} cancels cut ${pending.cut}`)
       if (hasEnded && this.cuts.get(pending.cut)!.agreed === null)
         countFault(world, line.body.op === 'cut' ? 'cut replaced' : 'cut given up')
     }
@@ -104,15 +121,43 @@ export class History {
     return String(channel ?? queue)
   }
 
-  #note({ n, origin, body }: ParsedLine): void {
+  #beginRule(n: number, now: unknown): void {
+    if (isRuled(this.rules)) return
+    this.#dated = this.isSafe ? n : Number.POSITIVE_INFINITY
+    this.#aheadMs = this.isSafe ? Math.max(0, Number(now) - EPOCH_MS - this.#cluster.world.schedule.now) : 0
+  }
+
+  #noteStranger({ n, id, log, skipped, body }: ParsedLine): void {
+    const { check, world } = this.#cluster
+    if (log === 'queues' && skipped === 'unavailable') countFault(world, 'queue refused during a cut')
+    if (skipped !== null) return
+    if (log === 'passwords' && body.replaces === null && this.state.passwords.get(body.user as string) === body.hash)
+      this.#claimedAt.set(body.user, this.isSafe ? n : 0)
+    if (body.keep_ms === undefined) return
+    this.#beginRule(n, body.now)
+    this.rules.set(`channel ${body.queue}`, {
+      ms: Number(body.keep_ms),
+      bytes: 0,
+      ...(this.isSafe && { yields: true }),
+    })
+    const other = this.rules.get('default')
+    if (this.isSafe && other && ageOf(ruleOf(this.state.storage.rules, body.queue as string)) < ageOf(other))
+      check.fail(`K13: ${id} has made a channel keep less than the default`)
+  }
+
+  #note({ n, id, origin, seq, body }: ParsedLine): void {
     if (body.op === 'keep') {
       const target = body.default ? 'default' : body.file ? `file ${body.file}` : `channel ${body.channel}`
-      if (!isRuled(this.rules)) this.#dated = Number.POSITIVE_INFINITY
+      this.#beginRule(n, body.now)
       if (body.unset) this.rules.delete(target)
       else this.rules.set(target, { ms: Number(body.ms ?? 0), bytes: Number(body.bytes ?? 0) })
       this.#ruledAt = n
     } else if (body.op === 'erase') {
       const { op: _, now: __, ...subject } = body
+      const [claimedAt, own] = [this.#claimedAt.get(body.user) ?? 0, body.own as Own | undefined]
+      const knewClaim = claimedAt > 0 && (this.#madeAt.get(origin)?.[seq - 1] ?? 0) >= claimedAt
+      if (!id.startsWith('order-') && knewClaim && (own?.since ?? 0) < claimedAt)
+        this.#cluster.check.fail(`K13: ${id} erases lines from before the password at ${claimedAt}`)
       this.erasures.push({ n, subject: subject as Subject, upTo: 0, removedBy: 0, texts: [] })
       if (subject.kind === 'channel') this.rules.delete(`channel ${subject.channel}`)
     } else if (body.op === 'cut' && this.state.storage.pending?.n === n) this.#propose(n, body as Proposal)
@@ -136,6 +181,8 @@ export class History {
     this.cuts.set(proposal.cut, {
       ...proposal,
       ...facts,
+      isSafe: this.isSafe,
+      aheadMs: this.#aheadMs,
       summary: summarise(this.fold),
       votes: new Map(),
       agreed: null,

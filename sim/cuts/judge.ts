@@ -25,6 +25,8 @@ export class Judge {
   /** The first build of each cut, and the bytes of every file that an archive may have. */
   readonly #builds = new Map<number, Local>()
   readonly #files = new Map<string, Buffer>()
+  /** The cut of the last receipt that is complete. */
+  #completeAt = 0
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster
@@ -121,6 +123,21 @@ export class Judge {
     for (const { n, subject, upTo } of due) {
       if (hides?.('publications', subject.kind === 'message' ? subject.message : n, subject) === undefined)
         this.#cluster.check.fail(`K8: ${name} shows the lines of erasure ${n} (up to ${upTo}) at base ${cut}`)
+    }
+  }
+
+  /** K15: once a receipt is complete, none of its servers has a trace, whichever disk it has by then. */
+  checkReceipts(): void {
+    const { servers, world } = this.#cluster
+    const { cut = 0, clean = [] } =
+      this.history.state.storage.receipts.findLast(({ waiting }) => waiting.length === 0) ?? {}
+    // No erasure reaches a backup.
+    if (!this.history.cuts.get(cut)?.isSafe || world.faults.has('old backup')) return
+    if (cut > this.#completeAt) countFault(world, 'receipt complete')
+    this.#completeAt = cut
+    for (const server of servers) {
+      const isCovered = clean.some(([rank]) => rank === server.rank)
+      if (isCovered && server.disk.cleanAt < cut) this.checkClean(server, cut)
     }
   }
 

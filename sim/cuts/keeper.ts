@@ -67,6 +67,9 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
       rank: server.rank,
       ranks: view?.ranks ?? live,
       live,
+      instances: view?.members.map(({ rank, instance }) => [rank, instance]) ?? [],
+      isJoining: cluster.servers.some((one) => one.replica?.origin === null),
+      level: state.level,
       storage: state.storage,
       position: replica.position,
       canWrite: replica.active && !replica.requests.draining,
@@ -144,6 +147,7 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
     if (weather.queues !== null) state.queues.swept = lastUserErasure(state.storage)
     const task = nextTask(keeper, see())
     judge.checkHidden(server, base?.manifest.cut ?? 0)
+    judge.checkReceipts()
     if (task === null) return
     note(
       world,

@@ -1,6 +1,6 @@
 /**
  * Compares each agreed base with the full history. A line may be missing, or below a floor, only if a rule or an erasure
- * allows it (K2), by true times (K10) and sizes; never if a queue needs it (K6), and never without a reader being told (K7).
+ * allows it (K2), by true times (K10, K14) and sizes; never if a queue needs it (K6), and never without a reader being told (K7).
  */
 import { archivedOf, type Manifest } from '../../src/core/archive/manifest.ts'
 import { SKIPPED, spans } from '../../src/core/records/lines.ts'
@@ -10,7 +10,8 @@ import type { Cluster } from '../cluster/types.ts'
 import { countFault } from '../world.ts'
 import { type Entry, isRuled, type Proposed, ruleOfChannel } from './history.ts'
 import { SKEW_MS } from './plan.ts'
-import { jobsIn, linesOf } from './subjects.ts'
+import { doubtfulResults } from './results.ts'
+import { isByUser, jobsIn, linesOf } from './subjects.ts'
 import { textsOf } from './traces.ts'
 
 /** The files whose lines expire with their channel. */
@@ -28,6 +29,7 @@ export class Removals {
   /** The lines of the erasures that earlier cuts have completed. */
   readonly #erased = new Set<Entry>()
   readonly #cluster: Cluster
+  #previous: Manifest | null = null
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster
@@ -42,16 +44,16 @@ export class Removals {
     const fail = (invariant: string, { file, line }: Entry, what: string): void =>
       check.fail(`${invariant}: after cut ${cut.cut}, line ${line.n} of ${file} ${what}`)
     const erasures = cut.erasures.map((erasure) => ({ erasure, ...linesOf(erasure, entries) }))
-    const erased = new Set(erasures.flatMap(({ named, related }) => [...named, ...related]))
-    // The result of a job whose message has expired, or was erased earlier, may be anybody's.
-    const isGone = (job: number): boolean => (this.expired.has(job) || this.missing.has(job)) && !cut.needed.has(job)
-    for (const { subject, upTo } of cut.erasures)
-      for (const entry of entries) {
-        const mayOwn = subject.kind === 'user' || (subject.kind === 'key' && subject.channel === entry.channel)
-        if (!mayOwn || entry.line.n > upTo || entry.line.body.op !== 'finish') continue
-        if (jobsIn(entry).some(isGone)) erased.add(entry)
-      }
     const mustGo = new Set(erasures.flatMap(({ named }) => named))
+    // K13: a user removes no line that also tells of somebody else's job.
+    for (const one of erasures.filter(({ erasure }) => isByUser(erasure)))
+      one.related = one.related.filter((entry) => jobsIn(entry).every((job) => mustGo.has(entries[job - 1]!)))
+    const isGone = (job: number): boolean => this.missing.has(job) || (this.expired.has(job) && !cut.needed.has(job))
+    const past = { cut, previous: this.#previous, entries, isGone }
+    this.#previous = manifest
+    const erased = new Set(
+      erasures.flatMap(({ erasure, named, related }) => [...named, ...related, ...doubtfulResults(erasure, past)]),
+    )
     const byFile = new Map<string, Entry[]>([['publications', []]])
     for (const entry of entries) byFile.get(entry.file)?.push(entry) ?? byFile.set(entry.file, [entry])
     const wereMissing = new Set(this.missing)
@@ -105,7 +107,9 @@ export class Removals {
     if (erasures.length > 0 && !manifest.isErased) countFault(world, 'erasure in several cuts')
     for (const { erasure, named, related } of manifest.isErased ? erasures : []) {
       Object.assign(erasure, { removedBy: cut.cut, texts: textsOf(named) })
-      countFault(world, `${erasure.subject.kind} erased`)
+      countFault(world, isByUser(erasure) ? 'own lines erased' : `${erasure.subject.kind} erased`)
+      const kept = manifest.kept?.find(([n]) => n === erasure.n)?.[1] ?? 0
+      if (kept > 0) countFault(world, 'line of another kept')
       if (named.some(({ line }) => line.n > erasure.n)) countFault(world, 'line written after its erasure')
       if (related.some(({ file, line }) => file === SKIPPED && !wereMissing.has(line.n)))
         countFault(world, 'repeat erased')
@@ -125,7 +129,12 @@ export class Removals {
       const isResult = (entry: Entry): boolean =>
         entry.line.n <= erasure.upTo && entry.line.body.op === 'finish' && jobsIn(entry).some((job) => jobs.has(job))
       const results = related.filter(isResult)
-      for (const entry of [...named, ...telling, ...results])
+      // A user cannot prove to own a job whose message is gone. The receipt counts its result.
+      const isProven = (entry: Entry): boolean =>
+        !isByUser(erasure) || !jobsIn(entry).some((job) => wereMissing.has(job))
+      if (kept === 0 && results.some((entry) => !this.missing.has(entry.line.n)))
+        check.fail(`K8: erasure ${erasure.n} has left a result, and its receipt does not say so`)
+      for (const entry of [...named, ...[...telling, ...results].filter(isProven)])
         if (!this.missing.has(entry.line.n)) fail('K8', entry, 'is left of an erasure')
     }
     if (manifest.isErased) for (const entry of erased) this.#erased.add(entry)
@@ -156,13 +165,17 @@ export class Removals {
   /** @param sizes the bytes of the lines that are left in the file, by channel; `null` for all */
   #reason(cut: Proposed, entry: Entry, sizes: ReadonlyMap<string | null, number>): string | null {
     const { file, line, at } = entry
+    const { weather } = this.#cluster.world
     const owner = ownerOf(entry)
     // The time of an honest server dates the cut, and another one has seen the time from which the age counts.
     const now = cut.agreed!.at + 2 * SKEW_MS
     const byAge = (rule: Rule | undefined): string | null => {
       if (!rule?.ms) return null
-      if (now - at >= rule.ms) return 'age'
-      return line.n <= cut.dated && EPOCH_MS + now - line.time >= rule.ms ? 'its own time' : null
+      // K14: if all wall clocks are wrong, only the drift of a monotonic clock can hasten a line's end.
+      const drift = weather.cuts!.liars === weather.servers ? weather.drift : 0
+      if ((now - at) * (1 + drift) >= rule.ms) return 'age'
+      const aheadMs = drift > 0 ? cut.aheadMs + drift * now : 0
+      return line.n <= cut.dated && EPOCH_MS + now + aheadMs - line.time >= rule.ms ? 'its own time' : null
     }
     const bySize = (rule: Rule | undefined, key: string | null): string | null =>
       rule?.bytes && sizes.get(key)! > rule.bytes ? 'size' : null

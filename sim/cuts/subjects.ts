@@ -3,11 +3,17 @@ import { SKIPPED } from '../../src/core/records/lines.ts'
 import type { Subject } from '../../src/protocol/storage.ts'
 import type { Entry, Erased } from './history.ts'
 
-export function names(subject: Subject, { line: { n, body }, channel }: Entry): boolean {
+export function names(subject: Subject, { line: { n, log, body }, channel }: Entry): boolean {
   if (subject.kind === 'message') return n === subject.message
+  if (subject.kind === 'user' && subject.own !== undefined) {
+    const first = log === 'logins' || log === 'passwords' ? subject.own.from : subject.own.since + 1
+    return n >= first && (body.user === subject.user || body.src === subject.user)
+  }
   if (subject.kind === 'user') return [body.user, body.src, body.dst].includes(subject.user)
   return channel === subject.channel && (subject.kind === 'channel' || body.key === subject.key)
 }
+
+export const isByUser = ({ subject }: Erased): boolean => subject.kind === 'user' && subject.own !== undefined
 
 export function jobsIn({ line: { log, body } }: Entry): number[] {
   if (log !== 'queues') return []

@@ -2,7 +2,7 @@
 import { type Disk, journalBytes, storedBytes } from '../cluster/disk.ts'
 import { countFault, type World } from '../world.ts'
 import type { Entry, Erased } from './history.ts'
-import { names } from './subjects.ts'
+import { isByUser, names } from './subjects.ts'
 
 const TEXT = /"(?:message|payload|note|about)":"([\w.-]+)/g
 
@@ -40,7 +40,10 @@ export function findTrace(world: World, { entries, erasures }: Past, disk: Disk,
     const mayStay = (entry: Entry): boolean => {
       const { line } = entry
       return (
-        line.n > upTo || (line.body.op === 'erase' ? line.n !== n : subject.kind === 'key' && !names(subject, entry))
+        line.n > upTo ||
+        (line.body.op === 'erase'
+          ? line.n !== n
+          : (subject.kind === 'key' || isByUser(erasure)) && !names(subject, entry))
       )
     }
     if (found !== undefined && !entries.some((entry) => mayStay(entry) && entry.bytes.includes(name)))

@@ -5,6 +5,7 @@
 import { CUT_MUTANTS } from './cuts.ts'
 import { DISK_MUTANTS } from './disk.ts'
 import { ISSUER_MUTANTS } from './issuers.ts'
+import { LEVEL_MUTANTS } from './levels.ts'
 import type { Mutant } from './mutant.ts'
 import { QUEUE_MUTANTS } from './queues.ts'
 import { RAW_MUTANTS } from './raw.ts'
@@ -305,6 +306,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RAW_MUTANTS,
   ...DISK_MUTANTS,
   ...CUT_MUTANTS,
+  ...LEVEL_MUTANTS,
   ...TIME_MUTANTS,
   ...QUEUE_MUTANTS,
 ]

@@ -1,5 +1,5 @@
 /** How the weather differs when it has cuts. */
-import type { Paces } from '../../src/core/archive/keeper.ts'
+import type { Paces } from '../../src/core/archive/timing.ts'
 import type { Options } from '../../src/core/state.ts'
 import type { Random } from '../random.ts'
 
@@ -9,7 +9,7 @@ export type CutWeather = {
   room: number
   /** The share of the operator's orders that are erasures. The others are rules. */
   erasing: number
-  /** How many servers have a wrong time while the faults last. They are a minority. */
+  /** How many servers have a wrong time while the faults last. The first level of rules bears only a minority. */
   liars: number
   /** The probability that a process dies before a step of a switch, a rebase or a purge. */
   strikes: number
@@ -17,6 +17,7 @@ export type CutWeather = {
 
 type Changed = Record<'rage' | 'servers' | 'clients' | 'publishers' | 'think', number> & {
   queues: unknown
+  mixed: boolean
   options: Options
   every: Record<string, number>
 }
@@ -36,7 +37,7 @@ export function withCuts<Weather extends Changed>(weather: Weather, random: Rand
     paces: { piece, much: 4000, ...times },
     room: random.pick([400, 2000, 1 << 20, 1 << 20]),
     erasing: random.pick([0, 0.5, 0.5, 0.7, 1]),
-    liars: random.chance(0.3) ? Math.floor((servers - 1) / 2) : 0,
+    liars: random.chance(0.3) ? Math.floor((servers - 1) / 2) : !weather.mixed && random.chance(0.3) ? servers : 0,
     // Some of the other profiles check that no server fails without a cause.
     strikes: KILLING.some((kind) => kind in every) ? random.pick([0, 0.005, 0.02]) : 0,
   }

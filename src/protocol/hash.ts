@@ -60,3 +60,11 @@ export const readDigest = (text: string): Digest => ({
   hi: Number.parseInt(text.slice(0, 8), 16) >>> 0,
   lo: Number.parseInt(text.slice(8, 16), 16) >>> 0,
 })
+
+const scratch: Hash = { hi: 0, lo: 0 }
+
+/** A number of 52 bits for a text. It is never 0. */
+export function hashOf(text: string): number {
+  hashText(text, scratch)
+  return (scratch.hi >>> 12) * 2 ** 32 + scratch.lo + 1
+}

@@ -22,6 +22,8 @@ export type OwnPrepared = { body: Data; followUps?: readonly FollowUp[] } | { da
 /** An event with its position and its maker. */
 export type PlacedEvent = AppliedEvent & { n: number; origin: Origin }
 
+export const positionOf = (event: AppliedEvent<unknown>): number => (event as PlacedEvent).n
+
 type Ordered<Request, State, Reply> = {
   prepare(request: Request, state: State, occasion: Occasion): OwnPrepared
   apply?(event: PlacedEvent, state: State): ErrorCode | null

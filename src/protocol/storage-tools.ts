@@ -62,6 +62,8 @@ export type ErasureReport = {
   /** Both are null while it is `hidden`. */
   cut: number | null
   lines: number | null
+  /** Only after the cut of a user's own erasure: how many lines stay, and need an operator. */
+  kept?: number
   clean: { rank: Rank; time: number }[]
   waiting: Rank[]
   /** Ranks that were forgotten before they were clean. Their directories may still have the lines. */
@@ -91,6 +93,8 @@ export type StorageReport = {
   /** How many more channels have messages or a rule. */
   moreChannels: number
   defaultRule: Rule | null
+  /** Older versions leave it out. */
+  jump?: Jump | null
   base: BaseReport | null
   /** The last cut that is agreed, or 0. It is above that of `base` until this server has switched to it. */
   agreed: number
@@ -98,6 +102,25 @@ export type StorageReport = {
   /** All that are not complete and the newest that are, newest first. */
   erasures: ErasureReport[]
 }
+
+/**
+ * `ahead`: the clocks show so much more time than the servers have measured, and lines wait because of that. `back`:
+ * the last cut has a date so far in the future.
+ */
+export type Jump = { direction: 'ahead' | 'back'; ms: number }
+
+export function describeJump({ direction, ms }: Jump): string {
+  const hours = Math.round(ms / 3_600_000)
+  const length = hours < 48 ? `${hours} h` : `${Math.round(hours / 24)} days`
+  return direction === 'ahead'
+    ? `the clocks have jumped ${length} ahead, or the cluster was stopped for so long; the cut of lines that are too old only by this time waits`
+    : `the clocks have jumped back: the last cut is dated ${length} in the future; no line goes early because of this`
+}
+
+/** Confirms the `time` of a preview. The request for a preview needs no time. */
+export type TimeRequest = { time?: number; preview?: boolean }
+export type TimeReply = { time: number }
+export type TimePreview = TimeReply & Preview & { jump: Jump | null }
 
 /** What a rule is for. */
 export type KeepTarget = { channel: string } | { default: true } | { file: RuledFile }
@@ -151,7 +174,8 @@ export type StorageTools = {
   keep: [KeepRequest, KeepReply]
   erase: [EraseRequest, ErasureReply]
   erasure: [ErasureRequest, ErasureReply]
+  time: [TimeRequest, TimeReply]
   base: [Record<string, never>, BaseReply]
 }
 
-export type StoragePreviews = { keep: KeepPreview; erase: ErasePreview }
+export type StoragePreviews = { keep: KeepPreview; erase: ErasePreview; time: TimePreview }

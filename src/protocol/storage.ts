@@ -1,10 +1,14 @@
 /** What the servers agree on about forgetting: rules, erasures and cuts. docs/storage.md explains them. */
+import type { LevelState } from './levels.ts'
 
 /** The public file of these events. */
 export const CUTS_LOG = 'cuts'
 
-/** How long, and how many bytes of lines, a channel or a file keeps. 0 is no limit. `asked`: by `queue.set`. */
-export type Rule = { ms: number; bytes: number; asked?: true }
+/**
+ * How long, and how many bytes of lines, a channel or a file keeps. 0 is no limit. `asked`: by `queue.set`. `yields`:
+ * the default applies instead, if that may keep a line for longer (K13).
+ */
+export type Rule = { ms: number; bytes: number; asked?: true; yields?: true }
 
 /** The files that can have a rule of their own. */
 export const RULED_FILES = ['messages', 'plays', 'skipped'] as const
@@ -21,6 +25,7 @@ export const STORAGE_LIMITS = {
   rules: 10_000,
   /** With this many rules, programs can add none, so that an operator still can. */
   askedRules: 9000,
+  /** These two count for operators and for users apart. */
   openErasures: 1000,
   receipts: 1000,
   leastMs: 3_600_000,
@@ -35,7 +40,13 @@ export type Subject =
   | { kind: 'message'; message: number; request?: string }
   | { kind: 'key'; channel: string; key: string }
   | { kind: 'channel'; channel: string }
-  | { kind: 'user'; user: string }
+  | { kind: 'user'; user: string; own?: Own }
+
+/**
+ * K13: users erase only what they have written with their password. Those are the logins and hashes from the position
+ * `from` on, and the other lines after `since`.
+ */
+export type Own = { from: number; since: number }
 
 /** An erasure whose lines may still be in the files. Its number `n` is the position of its event. */
 export type Erasure = {
@@ -46,12 +57,18 @@ export type Erasure = {
   subject: Subject | null
   /** Lines up to this position go. It is 0 until a cut has taken the erasure up, and so long the subject is closed. */
   upTo: number
+  /** The user has asked for it, and not an operator. */
+  byUser?: true
 }
 
 /** An erasure whose lines an agreed cut has removed. It names no subject. */
-export type Receipt = Pick<Erasure, 'n' | 'time' | 'kind'> & {
+export type Receipt = Pick<Erasure, 'n' | 'time' | 'kind' | 'byUser'> & {
   cut: number
   lines: number
+  /** Only with `byUser`: how many more lines an operator's erasure would have removed. */
+  kept?: number
+  /** K15: until the receipt is complete, the instance of each rank that has reported itself as clean. */
+  reporters?: Record<number, string>
   /** The ranks that have removed every trace, with the time; that have not; and that were forgotten before they did. */
   clean: [rank: number, time: number][]
   waiting: number[]
@@ -74,7 +91,17 @@ export type Proposal = {
   piece: number
   /** Whether sizes are met exactly, and a piece is rewritten for a single expired line. */
   eager: boolean
+  elapsed?: Elapsed
 }
+
+/**
+ * K14: what the proposer's monotonic clock has measured, ms. `seen` counts from when it saw the calendar's entry at the
+ * position `since`. `ran` counts from when it proposed that entry's cut, if it did, and is `seen` otherwise.
+ */
+export type Elapsed = { since: number; seen: number; ran: number }
+
+/** The lines up to position `n` were written by `time`. `age` says how old they are at least (calendar.ts). */
+export type Dated = [n: number, time: number, age?: number]
 
 /** A cut at position `n` that is not agreed yet. */
 export type Cut = Proposal & { n: number; built: { rank: number; sha256: string; time: number }[] }
@@ -94,14 +121,20 @@ export type Storage = {
   /** The last agreed cuts, oldest first. */
   bases: Base[]
   /** Positions and times of agreed cuts since there are rules. A line is as old as the first of them after it. */
-  calendar: [n: number, time: number][]
+  calendar: Dated[]
+  /** The time at which the calendar's ages held. The first level of rules has no ages. */
+  agedAt?: number
   open: Erasure[]
   receipts: Receipt[]
   /** Erasures that have a receipt, until this server's own files are without their lines. It is in no snapshot. */
   lingering: (Erasure & { cut: number })[]
 }
 
-export type StorageState = { storage: Storage }
+export type StorageState = LevelState & {
+  storage: Storage
+  /** K15: every later event must come from a server that had reached this position. */
+  barrier: number
+}
 
 /** What queues keep from expiring (K6). */
 export type Holds = {
@@ -112,7 +145,11 @@ export type Holds = {
 }
 
 /** How the core finds these in an application's state. */
-export type Forgetting<State = unknown> = { storage(state: State): Storage; holds(state: State): Holds }
+export type Forgetting<State = unknown> = {
+  storage(state: State): Storage
+  holds(state: State): Holds
+  barrier(state: State): number
+}
 
 export const createStorage = (): Storage => ({
   rules: { channels: new Map(), default: null, files: {} },
@@ -129,7 +166,11 @@ export const createStorage = (): Storage => ({
 
 export const isLimit = (rule: Rule | null | undefined): rule is Rule => rule != null && rule.ms + rule.bytes > 0
 
-export const ruleOf = (rules: Rules, channel: string): Rule | null => rules.channels.get(channel) ?? rules.default
+export function ruleOf({ channels, default: other }: Rules, channel: string): Rule | null {
+  const own = channels.get(channel)
+  const isOutweighed = own?.yields && other !== null && (other.ms === 0 || other.ms > own.ms)
+  return own === undefined || isOutweighed ? other : own
+}
 
 /** All rules that remove anything. */
 export const limitsOf = ({ channels, default: other, files }: Rules): Rule[] =>
@@ -138,11 +179,6 @@ export const limitsOf = ({ channels, default: other, files }: Rules): Rule[] =>
 export function hasLimits({ channels, default: other, files }: Rules): boolean {
   for (const rule of channels.values()) if (isLimit(rule)) return true
   return isLimit(other) || Object.values(files).some(isLimit)
-}
-
-/** Call this before a rule is set. After a time without rules, no cuts have dated the lines. */
-export function beginRule(storage: Storage): void {
-  if (!hasLimits(storage.rules)) storage.calendar = []
 }
 
 /** Whether the cut that is under way may remove messages of a channel after a position. It knows no later queue. */

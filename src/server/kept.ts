@@ -2,7 +2,7 @@
 import type { Manifest } from '../core/archive/manifest.ts'
 import type { PublicFiles } from '../platform/files/files.ts'
 import type { Whole } from '../platform/files/whole.ts'
-import { hiddenBy } from '../protocol/erasure.ts'
+import { hiddenBy, withholds } from '../protocol/erasure.ts'
 import type { Application, Query } from '../protocol/service.ts'
 import type { Storage, StorageState } from '../protocol/storage.ts'
 
@@ -14,6 +14,8 @@ export type Kept = {
   query(query: Query, upTo: number): ReturnType<PublicFiles['query']>
   /** The position of the newest erasure; 0 if there is none. What was read before it may be gone. */
   erasedAt(): number
+  /** Whether the recipient of the direct message at a position has erased the account since. */
+  isWithheld(n: number, dst: unknown): boolean
 }
 
 export function createKept(
@@ -28,8 +30,15 @@ export function createKept(
     if (file === null || hidden === null) return file
     return { ...file, isErased: (n, fields) => hidden(log, n, fields) !== undefined }
   }
+  let withheld = { cut: 0, positions: new Set<number>() }
   return {
     readable,
+    isWithheld(n, dst) {
+      const [{ manifest }, { open, lingering }] = [files.archive, state.storage]
+      if (manifest !== null && manifest.cut !== withheld.cut)
+        withheld = { cut: manifest.cut, positions: new Set(manifest.withheld) }
+      return withheld.positions.has(n) || [...open, ...lingering].some((erasure) => withholds(erasure, n, dst))
+    },
     manifest: () => files.archive.manifest,
     query: (query, upTo) => files.query(query, upTo, readable),
     erasedAt: () => newestErasure(state.storage),

@@ -18,13 +18,22 @@ export function forget(state: Forgetful, subject: Subject, now: number): void {
   if (subject.kind === 'message') forgetMessage(state.queues, subject.message, now)
   else if (subject.kind === 'key') forgetKey(state.queues, subject.channel, subject.key, now)
   else if (subject.kind === 'user') {
-    forgetAccount(state, subject.user)
-    forgetMusic(state, subject.user)
+    const { user, own } = subject
+    // K13: what others have made under the name stays.
+    const claim = own && state.claims.get(user)
+    forgetAccount(state, user, claim?.isNew === false)
+    if (!claim?.hasOlderMusic) forgetMusic(state, user)
   } else {
     forgetChannel(state, subject.channel)
     state.channels = state.channels.without(subject.channel)
     state.storage.rules.channels.delete(subject.channel)
   }
+}
+
+/** A cut has taken an erasure up. Servers that did not know of it yet may have brought its subject back. */
+export function forgetAgain(state: Forgetful, subject: Subject, now: number): void {
+  forget(state, subject, now)
+  if (subject.kind === 'user') state.claims.delete(subject.user)
 }
 
 /** K6: after this, no channel's tail has a message that the cut may remove, and that a later queue could get. */
@@ -33,9 +42,9 @@ export function beginCut({ queues }: Forgetful): void {
 }
 
 /** Tokens are signed with the hash, and a new password gets a new salt. So the old tokens never come back. */
-function forgetAccount(state: ChatState, user: string): void {
+function forgetAccount(state: ChatState, user: string, keepsName: boolean): void {
   if (!state.users.has(user)) return
-  state.users = state.users.without(user)
+  if (!keepsName) state.users = state.users.without(user)
   if (state.passwords.delete(user)) state.passwordChanges++
   const skeleton = skeletonOf(user)
   if (state.skeletons.has(skeleton) && !isNeeded(state, skeleton)) state.skeletons = state.skeletons.without(skeleton)

@@ -156,7 +156,9 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
     writes: [...rules, ...plugins.flatMap(describeWriters)].sort(),
     rules: { knows: NEWEST_LEVEL, holds: false },
     snapshots: { format: SNAPSHOT_FORMAT, rules, capture: captureState, restore: restoreState },
-    forgetting: groups.includes(STORAGE) ? { storage: ({ storage }) => storage, holds: holdsOf } : undefined,
+    forgetting: groups.includes(STORAGE)
+      ? { storage: ({ storage }) => storage, holds: holdsOf, barrier: ({ barrier }) => barrier }
+      : undefined,
     create: () => ({
       level: LEVELS.first,
       ...createChat(),
@@ -164,6 +166,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
       ...createServed(),
       queues: createQueues(),
       storage: createStorage(),
+      barrier: 0,
       plugins: Object.fromEntries(plugins.map(({ name, create }): [string, unknown] => [name, create()])),
     }),
   }

@@ -21,7 +21,7 @@ import { readStorage, showStorage } from './storage/snapshot.ts'
  */
 const FORMATS: readonly { since: number; last: keyof OwnState }[] = [
   { since: LEVELS.first, last: 'storage' },
-  { since: LEVELS.safeDeletion, last: 'level' },
+  { since: LEVELS.safeDeletion, last: 'claims' },
 ]
 
 export const SNAPSHOT_FORMAT = FORMATS.length
@@ -46,6 +46,8 @@ const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   served: list(),
   storage: encoded(showStorage, readStorage),
   level: small(),
+  barrier: small(),
+  claims: map(),
 }
 
 export const SNAPSHOT_FIELDS = Object.keys(FIELDS) as (keyof OwnState)[]

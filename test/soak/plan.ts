@@ -50,7 +50,8 @@ const simulate =
 /** The simulator is first, because it finds a broken core soonest, and last, because it keeps to its time best. */
 export const SEARCHES: readonly Search[] = [
   { share: 3, command: simulate('--queues') },
-  { share: 3, command: simulate('--cuts') },
+  { share: 2, command: simulate('--cuts') },
+  { share: 1, command: simulate('--cuts', '--mixed') },
   { share: 1, command: (minutes, seed) => ['fuzz', '--', '--seed', `${seed}`, '--minutes', minutes.toFixed(2)] },
   { share: 4, command: (minutes, seed) => ['chaos', '--', '--seed', `${seed}`, '--minutes', minutes.toFixed(2)] },
   { share: 6, command: simulate() },

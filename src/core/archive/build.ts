@@ -2,8 +2,11 @@
  * Builds the base of a cut. The result depends only on the last base and the lines up to the cut, so all servers get
  * the same bytes (K1), whenever they build and however often.
  */
+
+import { agesAt } from '../../protocol/calendar.ts'
+import { LEVELS, levelOf } from '../../protocol/levels.ts'
 import type { Application } from '../../protocol/service.ts'
-import { type Erasure, hasLimits, isLimit, type Rule, type Rules } from '../../protocol/storage.ts'
+import { type Erasure, hasLimits, isLimit, type Rule, type Rules, ruleOf } from '../../protocol/storage.ts'
 import { bytesByOwner, type Limits, PUBLICATIONS, ruleFor, TOLERANCE } from './expiry.ts'
 import { type Archived, MANIFEST_FORMAT, type Manifest, manifestName, showManifest } from './manifest.ts'
 import { planRewrites } from './plan.ts'
@@ -37,15 +40,16 @@ export function build(app: Application, shelf: Shelf, options: BuildOptions): Ma
   const { previous, cut, position, own } = options
   const folded = foldUpTo(app, shelf, options)
   const storage = app.forgetting!.storage(folded.state)
-  const { pending, rules, calendar } = storage
+  const { pending, rules } = storage
+  const level = levelOf(folded.state)
   if (pending?.cut !== cut || pending.n !== position || pending.after !== (previous?.cut ?? 0))
     throw new Error(`position ${position} is not that of a cut ${cut} after this server's base`)
 
-  const { now, room, piece, eager } = pending
+  const { room, piece, eager } = pending
   const holds = app.forgetting!.holds(folded.state)
-  const limits: Limits = { rules, calendar, holds, now, eager, cutsRule: cutsRuleOf(rules, piece) }
+  const limits: Limits = { ...agesAt(level, storage, pending), rules, holds, eager, cutsRule: cutsRuleOf(rules, piece) }
   const erasures = storage.open.filter(({ upTo }) => upTo > 0)
-  const sieve = new Sieve(shelf, { ...limits, previous, position, own, erasures, open: storage.open })
+  const sieve = new Sieve(shelf, { ...limits, level, previous, position, own, erasures, open: storage.open })
   const sifted = [...sieve.logs.values()]
   const changeable = sifted.filter(({ log }) => own.includes(log))
   const plan = planRewrites({ ...limits, room, piece }, changeable)
@@ -59,7 +63,7 @@ export function build(app: Application, shelf: Shelf, options: BuildOptions): Ma
   const counted = new Map([...sieve.counts, ...(previous?.isErased ? [] : (previous?.erasures ?? []))])
   const ruled = [...files].filter(([log]) => own.includes(log))
   const manifest: Manifest = {
-    format: MANIFEST_FORMAT,
+    format: level < LEVELS.safeDeletion ? 1 : MANIFEST_FORMAT,
     cut,
     position,
     snapshot: writeBaseSnapshot(shelf, cut, folded),
@@ -70,6 +74,11 @@ export function build(app: Application, shelf: Shelf, options: BuildOptions): Ma
     erasedAt: isErased ? cut : (previous?.erasedAt ?? 0),
     next: plan.isWhole ? (isAging(limits, ruled) ? 'aging' : 'settled') : w.hasChanged ? 'more' : 'stuck',
     slack: slackOf(limits, files, piece),
+  }
+  if (manifest.format > 1) {
+    const { shared = [], withheld = [] } = previous ?? {}
+    const authors = sieve.authors.show(manifest.queues.map(([, channel]) => channel))
+    Object.assign(manifest, { authors, kept: [], shared, withheld }, sieve.leftovers?.show(isErased))
   }
   shelf.write(manifestName(cut), showManifest(manifest))
   return manifest
@@ -128,7 +137,7 @@ function slackOf({ rules }: Limits, files: ReadonlyMap<string, Archived>, piece:
   }
   const channels = sizesOf(PUBLICATIONS)
   consider(rules.default, 0)
-  for (const [name, rule] of rules.channels) consider(rule, channels.get(name) ?? 0)
+  for (const name of rules.channels.keys()) consider(ruleOf(rules, name), channels.get(name) ?? 0)
   for (const [name, bytes] of channels) if (name !== '' && !rules.channels.has(name)) consider(rules.default, bytes)
   for (const [log, rule] of Object.entries(rules.files)) consider(rule, sizesOf(log).get('')!)
   return slack

@@ -1,8 +1,10 @@
 /** Which lines the erasures of a cut remove: those that name a subject, their repeats, and what tells of their jobs. */
 import { createMatcher, type Matcher } from '../../protocol/erasure.ts'
+import { hashOf } from '../../protocol/hash.ts'
 import { JOB_LISTS } from '../../protocol/job-query.ts'
 import { CUTS_LOG, type Erasure } from '../../protocol/storage.ts'
 import { parseLine, SKIPPED, textOf } from '../records/lines.ts'
+import type { Shared } from './manifest.ts'
 import { QUEUES } from './queue-spans.ts'
 import type { Line } from './shelf.ts'
 
@@ -19,13 +21,28 @@ export type Jobs = {
   hasQueues(channel: string): boolean
   /** Whether the message of a job has expired and is not needed, so that its line may be gone. */
   isGone(channel: string, n: number): boolean
+  /** Whether such a message may have been a user's. */
+  mayHaveWritten(user: string, channel: string, n: number): boolean
+  /** The results that earlier erasures by users have left. */
+  shared: readonly Shared[]
 }
 
 function jobsIn({ fields }: Line): unknown[] {
   return JOB_LISTS.flatMap((name) => (Array.isArray(fields[name]) ? fields[name].map((one) => one?.n ?? one) : []))
 }
 
+/** A user's erasure as an operator would have ordered it. */
+const widened = (erasure: Erasure): Erasure[] =>
+  erasure.byUser && erasure.subject?.kind === 'user'
+    ? [{ ...erasure, subject: { kind: 'user', user: erasure.subject.user } }]
+    : []
+
+const userOf = ({ subject }: Erasure): number => (subject?.kind === 'user' ? hashOf(subject.user) : 0)
+
 export class Erasing {
+  readonly #matchesWidely: Matcher
+  /** By the position of the line. */
+  readonly #shared = new Map<number, Shared[]>()
   readonly #matches: Matcher
   readonly #erasures: readonly Erasure[]
   readonly #queued: Jobs
@@ -34,6 +51,8 @@ export class Erasing {
 
   constructor(erasures: readonly Erasure[], jobs: Jobs) {
     this.#matches = createMatcher(erasures)
+    this.#matchesWidely = createMatcher(erasures.flatMap(widened))
+    for (const one of jobs.shared) this.#shared.set(one[0], [...(this.#shared.get(one[0]) ?? []), one])
     this.#erasures = erasures
     this.#queued = jobs
     // The line of a message may have expired since its erasure began.
@@ -47,7 +66,7 @@ export class Erasing {
   /** @param owner the line's channel, if it has one */
   find(file: string, line: Line, owner: string): Erasure | undefined {
     const { n, log, fields } = line
-    const named = this.#matches(file, n, log === QUEUES ? { channel: owner } : fields)
+    const named = this.#matches(file, n, log === QUEUES ? { channel: owner } : fields, log)
     if (named !== undefined) {
       if (named.kind === 'message') this.#ids.set(idOf(file, line), named)
       if (named.kind !== 'channel' && this.#queued.hasQueues(owner)) this.#jobs.set(n, named)
@@ -58,15 +77,45 @@ export class Erasing {
     return repeated ?? (log === QUEUES ? this.#ofJobs(line, owner) : undefined)
   }
 
+  /** For a line that stays: the numbers of the users' erasures that would have removed it if they were an operator's. */
+  sparedBy(file: string, line: Line, owner: string): number[] {
+    const { n, log, fields } = line
+    if (log === CUTS_LOG) return []
+    if (log !== QUEUES) {
+      const names = new Set([fields.user, fields.src, fields.dst])
+      return [...names].flatMap((user) => this.#matchesWidely(file, n, { user })?.n ?? [])
+    }
+    if (fields.op !== 'finish') return []
+    const users = this.sharedIn(line).map(([, , user]) => user)
+    const isOf = (erasure: Erasure): boolean => users.includes(userOf(erasure)) || this.#mayOwn(erasure, line, owner)
+    return this.#erasures.filter((erasure) => erasure.byUser && isOf(erasure)).map((erasure) => erasure.n)
+  }
+
+  /** The jobs of a line with results that users have erased, now or earlier. */
+  sharedIn(line: Line): Shared[] {
+    if (line.log !== QUEUES || line.fields.op !== 'finish') return []
+    const earlier = this.#shared.get(line.n) ?? []
+    const isNew = (job: unknown): boolean => !!this.#jobs.get(job)?.byUser && !earlier.some(([, one]) => one === job)
+    const jobs = jobsIn(line).filter(isNew) as number[]
+    return [...earlier, ...jobs.map((job): Shared => [line.n, job, userOf(this.#jobs.get(job)!)])]
+  }
+
   #ofJobs(line: Line, channel: string): Erasure | undefined {
-    const jobs = jobsIn(line)
-    for (const job of jobs) if (this.#jobs.has(job)) return this.#jobs.get(job)
-    // A result can outlive its message. Then nothing says whose it is, so it goes with any user or key.
-    if (line.fields.op !== 'finish' || !jobs.some((job) => this.#queued.isGone(channel, job as number)))
-      return undefined
-    const mayOwn = ({ subject, upTo }: Erasure): boolean =>
-      (upTo === 0 || line.n <= upTo) &&
-      (subject?.kind === 'user' || (subject?.kind === 'key' && subject.channel === channel))
-    return this.#erasures.some(mayOwn) ? PERHAPS : undefined
+    const ofJobs = jobsIn(line).map((job) => this.#jobs.get(job))
+    // K13: a user removes no line that also tells of somebody else's job.
+    const found = ofJobs.find((one) => one && !one.byUser) ?? (ofJobs.includes(undefined) ? undefined : ofJobs[0])
+    if (found !== undefined || line.fields.op !== 'finish') return found
+    const ordered = this.#erasures.filter(({ byUser }) => !byUser)
+    const shared = this.#shared.get(line.n) ?? []
+    const ofUser = ordered.find((erasure) => shared.some(([, , user]) => user === userOf(erasure)))
+    return ofUser ?? (ordered.some((erasure) => this.#mayOwn(erasure, line, channel)) ? PERHAPS : undefined)
+  }
+
+  /** A result can outlive its message. Then it may be of any key of its channel, and of any user who wrote there. */
+  #mayOwn({ subject, upTo }: Erasure, line: Line, channel: string): boolean {
+    if (upTo !== 0 && line.n > upTo) return false
+    const gone = (jobsIn(line) as number[]).filter((job) => this.#queued.isGone(channel, job))
+    if (subject?.kind === 'key') return subject.channel === channel && (gone.length > 0 || this.#shared.has(line.n))
+    return subject?.kind === 'user' && gone.some((job) => this.#queued.mayHaveWritten(subject.user, channel, job))
   }
 }

@@ -2,6 +2,8 @@
  * Raises the floors of one file by the rules. It is asked about the lines that have not expired yet, oldest first. The
  * floor of a channel stops at its first line that stays.
  */
+
+import type { Ages } from '../../protocol/calendar.ts'
 import { CUTS_LOG, type Holds, isLimit, type Rule, type RuledFile, type Rules, ruleOf } from '../../protocol/storage.ts'
 import { DEPENDENT_LOGS } from './erasing.ts'
 import type { Owner, Part } from './manifest.ts'
@@ -11,11 +13,9 @@ export const PUBLICATIONS = 'publications'
 /** The owner of lines without a channel, and the name of the floor for all lines of a file. */
 export const ALL = ''
 
-export type Limits = {
+export type Limits = Ages & {
   rules: Rules
-  calendar: readonly (readonly [n: number, time: number])[]
   holds: Holds
-  now: number
   /** Whether a limit by size is met exactly. Otherwise no part is read for the sake of a small excess. */
   eager: boolean
   /** How much `cuts.jsonl` keeps. Its events count only through the state. */
@@ -38,7 +38,11 @@ type Cursor = {
 }
 
 /** The rule for an owner's lines in a file. A channel's size counts only its publications. */
-export function ruleFor({ rules, cutsRule }: Limits, log: string, owner: string): Rule | null {
+export function ruleFor(
+  { rules, cutsRule }: Pick<Limits, 'rules' | 'cutsRule'>,
+  log: string,
+  owner: string,
+): Rule | null {
   if (owner === ALL) return log === CUTS_LOG ? cutsRule : (rules.files[log as RuledFile] ?? null)
   const rule = ruleOf(rules, owner)
   return log === PUBLICATIONS || rule === null ? rule : { ms: rule.ms, bytes: 0 }
@@ -70,17 +74,17 @@ export class Expiry {
     published: ReadonlyMap<string, number>,
   ) {
     this.#floors = floors
-    const { calendar, holds, now, eager } = limits
+    const { calendar, holds, now, undatedNow, eager } = limits
     for (const n of holds.pinned.get(log) ?? []) this.#firstPinned = Math.min(this.#firstPinned, n)
     for (const [owner, bytes] of bytesByOwner(parts)) {
       const rule = ruleFor(limits, log, owner)
       const followed = DEPENDENT_LOGS.includes(log) && owner !== ALL ? (published.get(owner) ?? 0) : 0
       if (!isLimit(rule) && followed === 0) continue
-      const time = rule?.ms ? now - rule.ms : Number.NEGATIVE_INFINITY
+      const age = rule?.ms || Number.POSITIVE_INFINITY
       this.#cursors.set(owner, {
-        upTo: Math.max(followed, calendar.findLast(([, dated]) => dated <= time)?.[0] ?? 0),
+        upTo: Math.max(followed, calendar.findLast(([, dated]) => dated <= now - age)?.[0] ?? 0),
         undated: calendar[0]?.[0] ?? Number.POSITIVE_INFINITY,
-        time,
+        time: undatedNow - age,
         excess: rule?.bytes ? bytes - rule.bytes : 0,
         tolerated: eager ? 0 : (rule?.bytes ?? 0) * TOLERANCE,
         most: (log === PUBLICATIONS ? holds.loaded.get(owner) : undefined) ?? Number.POSITIVE_INFINITY,

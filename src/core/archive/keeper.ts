@@ -3,8 +3,11 @@
  * asks `nextTask` several times a second and after each task, carries the task out, and calls `endTask`.
  */
 import type { Data } from '../../protocol/envelope.ts'
-import { type Cut, hasLimits, limitsOf, type Proposal, type Storage } from '../../protocol/storage.ts'
+import { LEVELS } from '../../protocol/levels.ts'
+import { type Cut, type Erasure, hasLimits, limitsOf, type Proposal, type Storage } from '../../protocol/storage.ts'
 import type { Manifest } from './manifest.ts'
+import { createStopwatch, followCalendar, readStopwatch, type Stopwatch } from './stopwatch.ts'
+import { causeOfCut, PACES, type Paces, type Situation, type Timing } from './timing.ts'
 
 /** A base in `archive/` or in the staging folder, with the SHA-256 of its manifest. */
 export type Local = { manifest: Manifest; sha256: string }
@@ -19,15 +22,17 @@ export type Task =
   /** The data of a request to the service `(cut)`. */
   | { type: 'event'; body: Data }
 
-export type Sight = {
-  /** A monotonic time, and the time on which the servers agree, ms. */
-  now: number
-  time: number
+export type Sight = Situation & {
+  /** The level of rules in force. */
+  level: number
   rank: number
   /** The ranks that count for a majority, and those that take requests now. */
   ranks: readonly number[]
   live: readonly number[]
-  storage: Storage
+  /** The processes of the live ranks. */
+  instances: [rank: number, instance: string][]
+  /** Whether a server runs that is no member yet. */
+  isJoining: boolean
   position: number
   /** Whether this server is a member that orders events. A full disk does not hinder it. */
   canWrite: boolean
@@ -36,54 +41,31 @@ export type Sight = {
   base: Local | null
   /** Whether `private/unclean` exists. */
   isUnclean: boolean
-  /** The bytes that the live files have after the base, without `cuts.jsonl`. */
-  grown: number
-  free: number
-  isFull: boolean
+
   /** @returns a function that says whether every server that can write has the state that this one has now */
   track(): () => boolean
 }
 
-/** Sizes in bytes and times in ms. The simulator uses small ones. */
-export const PACES = {
-  piece: 32 << 20,
-  /** The least time between two cuts, and that after fewer than `much` bytes, or after a cut that had no room. */
-  pause: 1000,
-  quietPause: 10_000,
-  much: 4 << 20,
-  stuckPause: 60_000,
-  /** The time between two cuts for the sake of ages. */
-  calendar: 3_600_000,
-  /** A cut that is not agreed after this time is replaced. It doubles each time. */
-  patience: 30_000,
-  /** How long each server leaves a cut that is due to the one before it. */
-  turn: 3000,
-  /** The pause after a task has failed. It doubles up to `stuckPause`. */
-  retry: 250,
-}
-export type Paces = typeof PACES
-
-export type Keeper = {
-  readonly paces: Paces
+export type Keeper = Timing & {
+  readonly stopwatch: Stopwatch
   task: Task | null
   taskAt: number
   /** What the staging folder has. A base that was fetched is agreed. */
   staged: (Local & { isFetched: boolean }) | null
   /** The cut that could not be built here. */
   unbuilt: number
-  buildMs: number
   failures: number
   restsUntil: number
-  /** Every server that can write has ordered `known`. `barrier` waits until that holds for a later position. */
-  known: number
+  /** Waits until `known` can move on to a later position. */
   barrier: { position: number; isPassed(): boolean } | null
-  /** The last cut and base that were seen, and since when; and since when the next cut has been due. */
-  seen: { text: string; at: number }
+  /** Since when the next cut has been due. */
   dueAt: number | null
 }
 
 export const createKeeper = (paces: Paces = PACES): Keeper => ({
   paces,
+  stopwatch: createStopwatch(),
+  joining: null,
   task: null,
   taskAt: 0,
   staged: null,
@@ -107,6 +89,8 @@ export function nextTask(k: Keeper, sight: Sight): Task | null {
   const own = base?.manifest.cut ?? 0
   const text = `${storage.cuts} ${storage.bases.at(-1)?.cut}`
   if (text !== k.seen.text) Object.assign(k, { seen: { text, at: now }, dueAt: null })
+  k.joining = sight.isJoining ? (k.joining ?? { at: now, cuts: storage.cuts }) : null
+  followCalendar(k.stopwatch, storage, now)
   if (storage.lingering.some(({ cut }) => cut <= own))
     storage.lingering = storage.lingering.filter(({ cut }) => cut > own)
   if (k.task !== null || now < k.restsUntil) return null
@@ -160,8 +144,10 @@ function keepUp(k: Keeper, sight: Sight): Task | null {
   if (!canWrite) return null
   if (sight.isUnclean) return { type: 'purge' }
   const isWrong = (waiting: readonly number[]): boolean => waiting.some((one) => one === rank || !ranks.includes(one))
-  if (ranks.includes(rank) && receipts.some(({ waiting }) => isWrong(waiting)))
-    return { type: 'event', body: { op: 'clean', cut: storage.bases.at(-1)!.cut, now: time, ranks: [...ranks] } }
+  if (ranks.includes(rank) && receipts.some(({ waiting }) => isWrong(waiting))) {
+    const body = { op: 'clean', cut: storage.bases.at(-1)!.cut, now: time, ranks: [...ranks] }
+    return { type: 'event', body: sight.level < LEVELS.safeDeletion ? body : { ...body, instances: sight.instances } }
+  }
   const proposal = proposalOf(k, sight)
   const isReported = pending?.built.some((one) => one.rank === rank)
   const vote = pending === null || isReported ? null : voteOn(k, pending, sight)
@@ -170,20 +156,25 @@ function keepUp(k: Keeper, sight: Sight): Task | null {
   return proposal && { type: 'event', body: { op: 'cut', ...proposal } }
 }
 
-function voteOn({ staged }: Keeper, { cut, n, now }: Cut, { storage, time }: Sight): Task | null {
+function voteOn({ staged }: Keeper, { cut, n, now }: Cut, { storage, time, level }: Sight): Task | null {
   if (staged?.manifest.cut !== cut) return { type: 'build', cut, position: n }
   // K10: ages count from a time that a majority has seen. An erasure may have taken away a rule that the cut follows.
   const hasLostRule = storage.open.some((erasure) => erasure.kind === 'channel' && erasure.n > n)
-  if (time < now && (hasLostRule || limitsOf(storage.rules).some(({ ms }) => ms > 0))) return null
-  const { isErased, erasures } = staged.manifest
-  return { type: 'event', body: { op: 'built', cut, now: time, sha256: staged.sha256, ...(isErased && { erasures }) } }
+  const makesAges = level >= LEVELS.safeDeletion && storage.agedAt === undefined && hasLimits(storage.rules)
+  if (time < now && (hasLostRule || makesAges || limitsOf(storage.rules).some(({ ms }) => ms > 0))) return null
+  const { isErased, erasures, kept } = staged.manifest
+  return {
+    type: 'event',
+    body: { op: 'built', cut, now: time, sha256: staged.sha256, ...(isErased && { erasures, kept }) },
+  }
 }
 
 /** Any server may propose. The lowest rank goes first, and after a cut that was not agreed, the next one. */
 function proposalOf(k: Keeper, sight: Sight): Proposal | null {
   const { storage, now, rank, ranks, live, base, isFull } = sight
   passBarrier(k, sight)
-  if (!isDue(k, sight) || !ranks.includes(rank)) {
+  const cause = causeOfCut(k, sight)
+  if (cause === null || !ranks.includes(rank)) {
     k.dueAt = null
     return null
   }
@@ -191,7 +182,11 @@ function proposalOf(k: Keeper, sight: Sight): Proposal | null {
   const misses = storage.misses + Number(storage.pending !== null)
   const order = [...new Set([...live, rank])].sort((a, b) => a - b)
   const place = (order.indexOf(rank) + order.length - (misses % order.length)) % order.length
-  if (now - k.dueAt < place * k.paces.turn) return null
+  const elapsed = readStopwatch(k.stopwatch, now)
+  // A server that has started since the last cut has measured less time than the others, so they go first.
+  const isLast = cause === 'age' && elapsed.seen < k.paces.calendar - k.paces.turn
+  if (now - k.dueAt < (place + (isLast ? order.length : 0)) * k.paces.turn) return null
+  k.stopwatch.proposed = { cut: storage.cuts + 1, time: sight.time, at: now }
   return {
     cut: storage.cuts + 1,
     after: base?.manifest.cut ?? 0,
@@ -202,34 +197,17 @@ function proposalOf(k: Keeper, sight: Sight): Proposal | null {
     room: Math.floor(sight.free / 3 / 2 ** Math.min(misses, 4)),
     piece: k.paces.piece,
     eager: isFull || storage.ruledAt > (base?.manifest.position ?? 0) || base?.manifest.next === 'more',
+    ...(sight.level >= LEVELS.safeDeletion && { elapsed }),
   }
 }
 
 /** K8: a server that does not know of an erasure may still accept its subject's writes. They must precede the cut. */
 function passBarrier(k: Keeper, { storage, position, track }: Sight): void {
-  if (k.barrier === null && storage.open.some(({ n, upTo }) => upTo === 0 && n > k.known))
-    k.barrier = { position, isPassed: track() }
+  // K13: the erasures of a cut end together. So those of users do not join others that need several cuts.
+  const isUnderWay = storage.open.some(({ upTo }) => upTo > 0)
+  const isNext = ({ n, upTo, byUser }: Erasure): boolean => upTo === 0 && n > k.known && !(byUser && isUnderWay)
+  if (k.barrier === null && storage.open.some(isNext)) k.barrier = { position, isPassed: track() }
   if (k.barrier === null || !k.barrier.isPassed()) return
   k.known = k.barrier.position
   k.barrier = null
-}
-
-function isDue({ paces, seen, known, buildMs }: Keeper, { storage, now, time, base, grown, isFull }: Sight): boolean {
-  const since = now - seen.at
-  if (storage.pending !== null)
-    return since >= Math.max(Math.min(paces.patience * 2 ** storage.misses, paces.calendar), 3 * buildMs)
-  if (storage.cuts > 0 && since < paces.pause) return false
-  const { next = 'settled', position = 0, slack = 0 } = base?.manifest ?? {}
-  const isRuled = hasLimits(storage.rules)
-  if (storage.open.some(({ n, upTo }) => upTo === 0 && n <= known) || (isRuled && storage.ruledAt > position))
-    return true
-  if (next === 'stuck') return since >= paces.stuckPause
-  if (next === 'more' || storage.open.some(({ upTo }) => upTo > 0)) return true
-  if (!isRuled) return false
-  if (grown > 0 && grown >= slack) return grown >= paces.much || since >= paces.quietPause
-  if (next === 'settled' && grown === 0) return false
-  if (isFull && since >= paces.stuckPause) return true
-  const age = time - (storage.bases.at(-1)?.time ?? 0)
-  // The time of the base may come from a clock that is ahead.
-  return (age < 0 ? since : age) >= paces.calendar
 }

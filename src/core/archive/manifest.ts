@@ -4,7 +4,8 @@
  */
 import type { Data } from '../../protocol/envelope.ts'
 
-export const MANIFEST_FORMAT = 1
+/** Format 2 has `kept`, `authors`, `shared` and `withheld`. The first level of rules writes format 1 (U4). */
+export const MANIFEST_FORMAT = 2
 export const ARCHIVE = 'archive'
 
 /** Some bytes, with their checksums as a checkpoint states them. */
@@ -45,6 +46,12 @@ export type Archived = {
 /** A queue that has lines in `queues.jsonl`, from its first position to its last, which is 0 while it exists. */
 export type QueueSpan = [queue: string, channel: string, since: number, until: number]
 
+/** A filter that has the users of a channel's messages after a position (authors.ts). */
+export type Authored = [channel: string, after: number, filter: string]
+
+/** A line that tells of an erased job, and stays because it tells of other jobs too. `user` is a hash of the name. */
+export type Shared = [line: number, job: number, user: number]
+
 export type Manifest = {
   format: number
   cut: number
@@ -61,6 +68,13 @@ export type Manifest = {
   next: 'more' | 'stuck' | 'aging' | 'settled'
   /** After so many more bytes, a limit by size may be exceeded by a quarter. */
   slack: number
+  /** For each erasure by a user, the number of lines that only an operator may erase. */
+  kept?: [n: number, lines: number][]
+  /** For the channels of `queues`. */
+  authors?: Authored[]
+  shared?: Shared[]
+  /** The positions of the direct messages that are withheld (protocol/erasure.ts). */
+  withheld?: number[]
 }
 
 export const emptyPart = (): Part => ({
@@ -106,8 +120,8 @@ export const showManifest = (manifest: Manifest): Buffer => Buffer.from(`${JSON.
 /** Reads bytes whose SHA-256 the caller has checked. @throws if a newer version wrote them */
 export function readManifest(bytes: Uint8Array): Manifest {
   const value = JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString()) as Data
-  if (value.format !== MANIFEST_FORMAT)
-    throw new Error(`the manifest has format ${value.format}, and this version knows format ${MANIFEST_FORMAT}`)
+  if (!(Number(value.format) <= MANIFEST_FORMAT))
+    throw new Error(`the manifest has format ${value.format}, and this version knows formats up to ${MANIFEST_FORMAT}`)
   const manifest = value as Manifest
   const wrong = [...filesOf(manifest).keys()].find((name) => !isArchiveName(name))
   if (wrong !== undefined) throw new Error('the manifest names a file that cannot be in the archive')

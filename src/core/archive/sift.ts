@@ -1,7 +1,11 @@
 /** Finds out, for each piece and live file, which of its lines stay. It reads only those that may have changed. */
+
+import { LEVELS } from '../../protocol/levels.ts'
 import { CUTS_LOG, type Erasure } from '../../protocol/storage.ts'
+import { Authors } from './authors.ts'
 import { DEPENDENT_LOGS, Erasing, PERHAPS } from './erasing.ts'
 import { ALL, Expiry, type Limits, PUBLICATIONS } from './expiry.ts'
+import { Leftovers } from './leftovers.ts'
 import { ARCHIVE, archivedOf, type Manifest, type Owner, type Part } from './manifest.ts'
 import { QUEUES, QueueSpans } from './queue-spans.ts'
 import { chunksOf, chunksUpTo, type Line, lastPosition, linesIn, positionAt, type Shelf, Summer } from './shelf.ts'
@@ -18,6 +22,8 @@ export type SiftedLog = {
 }
 
 export type SiftOptions = Limits & {
+  /** The level of rules at `position`. */
+  level: number
   previous: Manifest | null
   position: number
   own: readonly string[]
@@ -71,6 +77,9 @@ export class Sieve {
   readonly spans: QueueSpans
   /** How many lines each erasure has in the files. */
   readonly counts = new Map<number, number>()
+  /** Null without erasures. */
+  leftovers: Leftovers | null = null
+  readonly authors: Authors
   /** For each file and owner, the bytes and lines that have expired in this sifting. */
   readonly expired = new Map<string, Tally>()
   readonly #shelf: Shelf
@@ -81,6 +90,7 @@ export class Sieve {
     const { previous, own, erasures } = options
     this.#shelf = shelf
     this.#options = options
+    this.authors = new Authors(previous)
     this.spans = new QueueSpans(previous?.queues ?? [], options.open ?? erasures)
     // A line may depend on those of the files before it.
     const order = (log: string): number => DEPENDENT_LOGS.indexOf(log)
@@ -117,7 +127,9 @@ export class Sieve {
       last = lastPosition(chunk)
       for (const line of own.includes(log) ? linesIn(log, chunk) : []) {
         if (log === QUEUES) this.spans.note(line)
-        tally.add(line, this.ownerOf(log, line), 'stays')
+        const owner = this.ownerOf(log, line)
+        if (log === PUBLICATIONS) this.authors.note(owner, line.fields.user)
+        tally.add(line, owner, 'stays')
       }
     }
     // Servers differ in which empty files they have.
@@ -130,19 +142,24 @@ export class Sieve {
 
   /** An erasure trusts no summary: it reads every line. */
   #erase(files: readonly SiftedLog[]): void {
-    const { erasures, holds, previous } = this.#options
+    const { erasures, holds, previous, level } = this.#options
     const floors = new Map(archivedOf(previous, PUBLICATIONS).floors)
     const channels = new Set(this.spans.all.map(([, channel]) => channel))
     this.#erasing = new Erasing(erasures, {
       hasQueues: (channel) => channels.has(channel),
       isGone: (channel, n) => n <= (floors.get(channel) ?? 0) && !holds.pinned.get(PUBLICATIONS)?.has(n),
+      mayHaveWritten: (user, channel, n) =>
+        level < LEVELS.safeDeletion || this.authors.mayHaveWritten(user, channel, n),
+      shared: previous?.shared ?? [],
     })
     for (const { n } of erasures) this.counts.set(n, 0)
+    this.leftovers = new Leftovers(this.#erasing, erasures, previous)
     for (const file of files)
       for (const sifted of file.parts)
-        this.#measure(file, sifted, (line, _, verdict) => {
+        this.#measure(file, sifted, (line, owner, verdict) => {
           if (typeof verdict !== 'string' && verdict !== PERHAPS && line.log !== CUTS_LOG)
             this.counts.set(verdict.n, this.counts.get(verdict.n)! + 1)
+          this.leftovers!.note(file.log, line, owner, typeof verdict !== 'string')
           return verdict
         })
   }

@@ -36,7 +36,8 @@ export function appendIfDue(f: Follower): void {
     const logs: Runs = []
     for (const { log } of f.batch.events) addRun(logs, log)
     const needs = neededFor(f, f.batch.events)
-    const content = { type: 'batch', number: f.batches, logs, ...(needs > LEVELS.first && { needs }) } as const
+    const made = f.batch.events[0]?.position
+    const content = { type: 'batch', number: f.batches, logs, made, ...(needs > LEVELS.first && { needs }) } as const
     append(f, content, f.batch.events.map(({ line }) => line).join(''))
   }
 }

@@ -13,6 +13,7 @@ import { requireNothingHeld, writeLines } from './held.ts'
 import { foldRise, writesOf } from './levels.ts'
 import type { LogRecord } from './record.ts'
 import { resumeDeferred, settle } from './requests.ts'
+import { dropOwnEvents, isStale } from './stale.ts'
 import { end, type Follower, LONG_AGO, type Member } from './state.ts'
 
 type Join = Extract<LogRecord, { type: 'join' }>
@@ -82,7 +83,9 @@ function foldBatch(f: Follower, batch: Batch): void {
       return end(f, 'behind', 'the next events were made by another version or with other services')
   }
   const isOwn = batch.session === f.session
-  const events = readEvents(batch, member)
+  const isDropped = isStale(f, batch)
+  if (isDropped && isOwn) dropOwnEvents(f, member)
+  const events = isDropped ? [] : readEvents(batch, member)
   if (events === null) {
     if (isOwn) return end(f, 'stop', 'this server has made an event that no server can read; its batch has no effect')
     return void f.effects.push({

@@ -40,9 +40,9 @@ export type Content =
   | { type: 'join'; after: number; writes: readonly string[] }
   /**
    * Events, or none. `number` counts the batches of a session from 1. `needs` is the level of rules that a reader must
-   * know, unless that is the first.
+   * know, unless that is the first. `made` is the sender's position when it made the first event (L11).
    */
-  | { type: 'batch'; number: number; logs: Runs; needs?: number }
+  | { type: 'batch'; number: number; logs: Runs; needs?: number; made?: number | undefined }
   /**
    * The first entry of a log that `compasso new-log` has begun. It stands for all events up to `position`, which only
    * the servers' files have. Versions that do not know this type take it for another program's entry, and stop.
@@ -74,8 +74,8 @@ const isSender = ({ cluster, rank, session, attempt, clock, saved, rules }: Data
   [attempt, clock, saved].every(isCount) &&
   isOfferOrNone(rules)
 
-function isContent({ type, after, writes, number, logs, needs, position, digest }: Data): boolean {
-  if (needs !== undefined && !isLevel(needs)) return false
+function isContent({ type, after, writes, number, logs, needs, made, position, digest }: Data): boolean {
+  if ((needs !== undefined && !isLevel(needs)) || (made !== undefined && !isCount(made))) return false
   if (type === 'join') return isCount(after) && Array.isArray(writes) && writes.every((one) => typeof one === 'string')
   if (type === 'batch') return isCount(number) && Array.isArray(logs) && (logs.length === 0 || isRuns(logs))
   if (type === 'start') return isCount(position) && typeof digest === 'string'

@@ -74,7 +74,7 @@ export function queueEvent(f: Follower, { id, service }: Pick<Write, 'id' | 'ser
   const seq = ++f.events
   const line = makeLine({ clock, origin: f.origin!, seq, id, time }, body)
   const bytes = Buffer.byteLength(line)
-  f.queue.push({ service, body, id, seq, time, clock, log, line, bytes })
+  f.queue.push({ service, body, id, seq, time, clock, log, line, bytes, position: f.position })
   f.queuedBytes += bytes
 }
 

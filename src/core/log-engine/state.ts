@@ -84,7 +84,8 @@ export type Write = Asked<WriteService<unknown>>
 export type Deferred = Asked<ReadService<unknown> | WriteService<unknown>> & { batch: number }
 /** The clients that wait for the outcome of an id. */
 export type Waiter = { write: Write; replyTos: unknown[]; refusal: Refusal | null }
-export type OwnEvent = Notice & { log: string; line: string; bytes: number }
+/** `position` is that of the state from which the event was made. */
+export type OwnEvent = Notice & { log: string; line: string; bytes: number; position: Position }
 
 export type Follower = {
   readonly app: Application

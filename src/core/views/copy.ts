@@ -12,6 +12,7 @@ import { SKIPPED } from '../records/lines.ts'
 import { journal, type Replica, stamp } from '../state.ts'
 import { checkpointIfDue } from '../writes/checkpoint.ts'
 import { absorbLine, absorbPlain } from '../writes/ordering.ts'
+import { hearsQuorum } from '../writes/requests.ts'
 import { fitOf, pledge } from './levels.ts'
 import { stopIfDifferent } from './sameness.ts'
 import { hearOfView } from './view-change.ts'
@@ -55,11 +56,23 @@ export function wantedUpTo(r: Replica): number | null | undefined {
  * Answers a request for lines. A member that does not know the newest view gets no lines, only the number of that view.
  */
 export function answerCopy(r: Replica, copy: CopyMessage): void {
+  if (copy.to === null && mustWait(r, copy)) return
   const view = r.known?.number ?? 0
   const newer = copy.to !== null && view > copy.view
   const upTo = newer ? copy.from : Math.min(copy.to ?? r.position, r.position)
   if (copy.from > upTo && copy.to !== null) return
   r.effects.push({ type: 'copy', to: copy.instance, from: copy.from, upTo: Math.max(copy.from, upTo), view })
+}
+
+/**
+ * K15: a joining server may have been clean before it lost its disk. It gets no lines that an agreed cut has erased.
+ * While an erasure is open, it also waits for the view without its earlier process, so that its receipt asks it again.
+ */
+function mustWait(r: Replica, { rank, instance, from }: CopyMessage): boolean {
+  const { lingering = [], open = [] } = r.app.forgetting?.storage(r.state) ?? {}
+  if (lingering.some(({ upTo }) => from < upTo)) return true
+  const isSuccessor = (r.peers.get(rank)?.member.instance ?? instance) !== instance
+  return isSuccessor && open.length > 0 && r.active && hearsQuorum(r)
 }
 
 /** The message with the lines that a `copy` effect asked for; or, if `from` is before the base, with that and none. */

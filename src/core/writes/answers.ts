@@ -8,7 +8,7 @@ import type { WriteService } from '../../protocol/service.ts'
 import { forgetOrdered } from '../raw/waiters.ts'
 import type { RawWaiter, Replica, Waiter } from '../state.ts'
 import type { Outcome } from '../types.ts'
-import { codeOf, findId, isRecorded, positionOfId, SUCCESS } from './window.ts'
+import { codeOf, findId, isRecorded, NO_OUTCOME, positionOfId, SUCCESS } from './window.ts'
 
 export const UNAVAILABLE = (why: string): Outcome => ({ refusal: refuse('unavailable', `${why}; try again`) })
 
@@ -103,6 +103,7 @@ export function outcomeOf(
   outcome: number,
   { id, service, request }: Pick<Waiter, 'id' | 'service' | 'request'>,
 ): Outcome {
+  if (outcome === NO_OUTCOME) return UNAVAILABLE('old messages are being removed just now')
   if (outcome !== SUCCESS) return { refusal: refusalOf(codeOf(outcome) ?? 'internal', service, request) }
   const makeReply = replyMaker(service)
   if (makeReply === undefined) return { data: service.success }

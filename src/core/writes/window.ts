@@ -180,6 +180,8 @@ function remove(window: Window, slot: number): void {
  */
 export function outcomeOfFirst(log: string, code: ErrorCode | null): number {
   if (code === null) return SUCCESS
+  // Such an event came during a cut. Its id stays free for the client's retry.
+  if (code === 'unavailable' && log === 'queues') return NO_OUTCOME
   return log === REFUSALS ? recorded(refusalOutcome(code)) : refusalOutcome(code)
 }
 

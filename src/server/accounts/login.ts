@@ -77,7 +77,7 @@ export function createLogin(
     const isSet = !isOwnersChange && (await matches(hash, wanted))
     if (!(isOwnersChange || isSet || hash === null || isOperator)) throw wrong
     const made = isSet || wanted === null ? null : await hashing.hash(wanted, isOperator)
-    await ask(engine, request, login.name, { user }, request.id)
+    await ask(engine, request, login.name, { user, claim: hash === null && made !== null }, request.id)
     if (!isSet) {
       await ask(engine, request, STORE_HASH, { user, hash: made, replaces: hash }, changeId(request, user))
       hash = currentHash()
@@ -89,6 +89,8 @@ export function createLogin(
     }
     await spread(request)
     if (hash === null) return login.success
+    if (state().claims.get(user)?.confirmed === 0)
+      await ask(engine, request, STORE_HASH, { user, hash, replaces: hash })
     const expires = Date.now() + TOKEN_MS
     return { ...login.success, token: tokens.make(user, hash, expires), expires }
   }

@@ -4,14 +4,28 @@ import { MESSAGES_LOG, PASSWORDS_LOG } from '../../protocol/names.ts'
 import type { ReplicaMessage } from '../../protocol/replica.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
 import type { ChatState } from '../../services/chat/state.ts'
+import type { Kept } from '../kept.ts'
 
 /** Clients that know nothing of passwords show this in place of the text. */
 const WITHHELD = '(private: to read it, give your name a password and log in)'
+const FOR_ERASED = '(private: its recipient has erased the account, so only its sender can read it, with a password)'
 
 /** A direct message as everybody may see it. */
 export function withoutPrivateText(map: Data, { passwords }: ChatState): Data {
   const isPrivate = passwords.has(map.src as string) || passwords.has(map.dst as string)
   return isPrivate ? { ...map, message: WITHHELD, private: true } : map
+}
+
+/** A stored direct message as a reader may see it. @param reader one of its two users, if a token has proved that */
+export function asReadBy(
+  reader: string | undefined,
+  item: Data,
+  state: ChatState,
+  kept: Pick<Kept, 'isWithheld'>,
+): Data {
+  if (reader !== item.src && kept.isWithheld(item.n as number, item.dst))
+    return { ...item, message: FOR_ERASED, private: true }
+  return reader === undefined ? withoutPrivateText(item, state) : item
 }
 
 /** An event of `cuts.jsonl` may name what is being erased. */

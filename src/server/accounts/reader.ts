@@ -10,8 +10,8 @@ import type { ReplyTo } from '../clients/replies.ts'
 import { UNCERTAIN } from './ask.ts'
 import { checkToken } from './authorise.ts'
 
-/** @param proven receives the queries for direct messages whose reader has shown a token */
-export function createReaderCheck(tokens: Tokens, state: ChatState, proven: WeakSet<Query>) {
+/** @param proven receives the queries for direct messages whose reader has shown a token, with that reader */
+export function createReaderCheck(tokens: Tokens, state: ChatState, proven: WeakMap<Query, string>) {
   return ({ batch, index }: ReplyTo, outcome: Outcome): Outcome => {
     if (batch.raw) return outcome
     const { service, data } = batch.requests[index]!
@@ -27,7 +27,7 @@ export function createReaderCheck(tokens: Tokens, state: ChatState, proven: Weak
     if (typeof reader !== 'string' || !state.passwords.has(reader)) return outcome
     const refusal = checkToken(tokens, state, reader, data.token)
     if (refusal !== null) return { refusal }
-    proven.add(outcome.query)
+    proven.set(outcome.query, reader)
     return outcome
   }
 }

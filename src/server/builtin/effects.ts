@@ -53,7 +53,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
     canWrite: () => replica.active && !replica.requests.draining,
     onRequests: options.onRequests,
   })
-  const outcomes = createOutcomes(context, publisher, state, kept.query, desk)
+  const outcomes = createOutcomes(context, publisher, state, kept, desk)
   const carryOut = (effect: Effect): Input | null => {
     switch (effect.type) {
       case 'broadcast': {

@@ -57,6 +57,8 @@ export type Membership = {
   take(data: Data): void
   /** What ref would answer to `status`, as far as this server knows. */
   roster(): RefStatus
+  /** Whether ref or the deputy hears a server that is no member. */
+  isJoining(): boolean
   stop(): void
 }
 
@@ -139,6 +141,10 @@ export function createMembership({ name, logger, messages }: ServerContext, opti
       if (Array.isArray(data.servers)) servers = data.servers.filter(isMap)
       update([])
       takeView(data.view)
+    },
+    isJoining() {
+      const heard = ref.isAway() ? [...deputy.issuer.servers.keys()] : servers.map(({ instance }) => instance)
+      return heard.some((one) => !replica.known?.members.some(({ instance }) => instance === one))
     },
     roster() {
       const { cluster, known: view } = replica

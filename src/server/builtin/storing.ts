@@ -7,7 +7,7 @@ import type { State } from '../../services/index.ts'
 import type { Storing } from '../storage/storing.ts'
 
 /** `onDone` is for the end of a rebase, and of a checkpoint that switches or purges. */
-export function createStoring(replica: Replica, store: Store, post: (input: Input) => void) {
+export function createStoring(replica: Replica, store: Store, post: (input: Input) => void, isJoining: () => boolean) {
   let onDone = (): void => {}
   const ask = (input: Input): Promise<void> =>
     new Promise((resolve) => {
@@ -22,8 +22,10 @@ export function createStoring(replica: Replica, store: Store, post: (input: Inpu
     canWrite: () => replica.active && !replica.requests.draining,
     isBehind: () => lacksBase(replica),
     ranks() {
-      const live = replica.known?.members.map(({ rank }) => rank) ?? []
-      return { ranks: replica.known?.ranks ?? live, live }
+      const members = replica.known?.members ?? []
+      const live = members.map(({ rank }) => rank)
+      const instances = members.map(({ rank, instance }): [number, string] => [rank, instance])
+      return { ranks: replica.known?.ranks ?? live, live, instances, isJoining: isJoining() }
     },
     switchTo: (position) => ask({ type: 'switch', position }),
     purge: () => ask({ type: 'purge' }),

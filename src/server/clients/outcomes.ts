@@ -10,9 +10,10 @@ import type { Query } from '../../protocol/service.ts'
 import { asMessages, isCourseQuery } from '../../services/chat/course-history.ts'
 import { findOnline, isOnlineQuery } from '../../services/chat/online.ts'
 import type { ChatState } from '../../services/chat/state.ts'
-import { withoutPrivateText } from '../accounts/privacy.ts'
+import { asReadBy, withoutPrivateText } from '../accounts/privacy.ts'
 import { createReaderCheck } from '../accounts/reader.ts'
 import type { ServerContext } from '../context.ts'
+import type { Kept } from '../kept.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
 import type { Desk } from '../queues/desk.ts'
 import { createChat } from './chat-log.ts'
@@ -32,11 +33,12 @@ export function createOutcomes(
   context: ServerContext,
   publisher: Publisher,
   state: ChatState,
-  look: Parameters<typeof createLookups<Query>>[0],
+  kept: Pick<Kept, 'query' | 'isWithheld'>,
   desk: Desk | null = null,
 ): Outcomes {
+  const look: Parameters<typeof createLookups<Query>>[0] = kept.query
   const chat = createChat(context.logger)
-  const proven = new WeakSet<Query>()
+  const proven = new WeakMap<Query, string>()
   const checkReader = createReaderCheck(createTokens(context.clusterKey), state, proven)
   const lookups = createLookups<Query>(async (query, upTo) => {
     if (isOnlineQuery(query)) return findOnline((page) => look(page, upTo), context.time.now())
@@ -46,8 +48,8 @@ export function createOutcomes(
   })
   const lookPrivately: typeof look = async (query, upTo) => {
     const page = await look(query, upTo)
-    if (query.log !== MESSAGES_LOG || proven.has(query)) return page
-    return { ...page, items: (page.items as Data[]).map((item) => withoutPrivateText(item, state)) }
+    if (query.log !== MESSAGES_LOG) return page
+    return { ...page, items: (page.items as Data[]).map((item) => asReadBy(proven.get(query), item, state, kept)) }
   }
   return {
     reply({ replyTo, outcome }, position) {

@@ -68,16 +68,22 @@ export async function findBase(copier: Copier, isExpected: boolean): Promise<Sav
 
 /** @param leastCut L10  @returns also the cuts of the checkpoints that it has seen */
 async function askAround(copier: Copier, leastCut: number): Promise<{ taken: Saved | null; cuts: number[] }> {
-  const cuts: number[] = []
-  for (const { endpoint } of copier.others()) {
-    // A server has one connection of this kind, which fetching needs too.
-    const connect = (): PeerLink => connectForFiles(copier.context, endpoint)
-    const link = connect()
-    const [status, saved] = await Promise.all([link.ask('status', {}, ANSWER_MS), askSaved(link)])
-    link.close()
-    if (saved === null) continue
-    cuts.push(cutOf(saved))
-    if (cutOf(saved) < leastCut || !isFurther(copier, saved, status && readServerStatus(status))) continue
+  const answers = await Promise.all(
+    copier.others().map(async ({ endpoint }) => {
+      // A server has one connection of this kind, which fetching needs too.
+      const connect = (): PeerLink => connectForFiles(copier.context, endpoint)
+      const link = connect()
+      const [status, saved] = await Promise.all([link.ask('status', {}, ANSWER_MS), askSaved(link)])
+      link.close()
+      return saved === null ? [] : { connect, status, saved }
+    }),
+  )
+  const donors = answers.flat()
+  const cuts = donors.map(({ saved }) => cutOf(saved))
+  // K15: an older base may have lines that the newest has erased.
+  const newest = Math.max(leastCut, ...cuts)
+  for (const { connect, status, saved } of donors) {
+    if (cutOf(saved) < newest || !isFurther(copier, saved, status && readServerStatus(status))) continue
     if (await prepare(copier, saved, connect)) return { taken: saved, cuts }
   }
   return { taken: null, cuts }

@@ -74,7 +74,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
     canWrite: () => isFollowing() && !space.isFull,
     onRequests: (requests) => steps.request(requests),
   })
-  const outcomes = createOutcomes(context, publisher, state, kept.query, desk)
+  const outcomes = createOutcomes(context, publisher, state, kept, desk)
   const guard = disk.guard?.(files, bases.archive)
   let connection: Connection | null = null
   let closing: Promise<void> | null = null

@@ -18,6 +18,7 @@ import type { Engine, ServerParts } from '../engine.ts'
 import { createReadiness } from '../readiness.ts'
 import { createRepairSource } from '../ref/mending.ts'
 import { createMark } from '../ref/rank.ts'
+import type { Storing } from '../storage/storing.ts'
 import { completeDirectory, type Lent } from './complete.ts'
 import { findBase, findCheckpoint } from './copy.ts'
 import { type Directory, loadSaved, openDirectory, readableOf, type Saved, save } from './directory.ts'
@@ -105,9 +106,14 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
   })
 
   const { others } = registration
-  const ranks = () => {
-    const roster = registration.roster()
-    return { ranks: roster.ranks, live: roster.servers.map((server) => server.rank) }
+  const ranks: Storing['ranks'] = () => {
+    const { ranks, servers } = registration.roster()
+    return {
+      ranks,
+      live: servers.map((server) => server.rank),
+      instances: servers.map((server) => [server.rank, server.instance ?? '']),
+      isJoining: servers.some(({ member }) => !member),
+    }
   }
 
   // If one of the next three functions fails, its error ends the process.

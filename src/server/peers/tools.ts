@@ -39,7 +39,7 @@ export type StorageTools = {
   base(): BaseReport | null
 }
 
-const ABOUT_STORAGE = ['base', 'erase', 'erasure', 'keep', 'storage']
+const ABOUT_STORAGE = ['base', 'erase', 'erasure', 'keep', 'storage', 'time']
 const OTHERS = ['checksums', 'clock', 'election', 'file', 'line', 'lines', 'list', 'roster', 'status']
 
 export const LOADING = refuse('unavailable', 'this server is still loading its files; ask another one')

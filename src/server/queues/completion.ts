@@ -120,6 +120,7 @@ export function createCompletion(files: Files, state: QueueState): Completion {
       const story: JobStory = { ...seen, history: [] }
       const { n } = story
       if ((await hiddenAmong([n], position)).length > 0) return 'erased'
+      if (files.manifest()?.shared?.some(([, job]) => job === n)) return 'erased'
       if (is === 'unloaded') {
         const anyOf = [{ channel: queue.channel.name }]
         const [item] = (await pageOf({ log: PUBLICATIONS, anyOf, limit: 1, after: n - 1, before: n + 1 }, position))

@@ -12,6 +12,7 @@ import type { Application } from '../../protocol/service.ts'
 import { hasErased } from '../../services/queues/erased.ts'
 import { findQueue, lacksQueue } from '../../services/queues/fields.ts'
 import { isGuess, listJobs, noJob, readJob } from '../../services/queues/reads.ts'
+import { type Keeps, setQueue } from '../../services/queues/set.ts'
 import type { JobStory } from '../../services/queues/story.ts'
 import { nextChange, type Taken, take, unusedId } from '../../services/queues/take.ts'
 import type { Queue, QueueState } from '../../services/queues/types.ts'
@@ -47,6 +48,9 @@ export type DeskOptions = {
   canWrite(): boolean
   onRequests(requests: readonly ClientRequest[]): void
 }
+
+const DEFAULT_APPLIES =
+  "the operator's default applies in place of keep_ms, which may keep less; compasso keep can change that"
 
 export type Desk = {
   /** Takes over the answer to a request if it needs more than the state. @returns whether it has */
@@ -150,6 +154,8 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
     reply(replyTo, outcome) {
       const request = replyTo.batch.requests[replyTo.index]
       const service = request?.service
+      if (service === setQueue.name && 'data' in outcome && (outcome.data.keeps as Keeps | undefined)?.by === 'default')
+        complain(DEFAULT_APPLIES, { queue: request!.data.queue, keep_ms: request!.data.keep_ms })
       if (!('data' in outcome) || (service !== take.name && service !== readJob.name && service !== listJobs.name))
         return false
       const { data, stale = false } = outcome

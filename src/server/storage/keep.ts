@@ -52,5 +52,7 @@ function ruleAlone(rules: Rules, target: KeepTarget, rule: Rule | null): Rules {
   const none = createStorage().rules
   if ('channel' in target) return { ...none, channels: new Map([[target.channel, rule ?? rules.default ?? NO_LIMIT]]) }
   if ('file' in target) return { ...none, files: { [target.file]: rule ?? NO_LIMIT } }
-  return { ...none, default: rule, channels: new Map([...rules.channels.keys()].map((name) => [name, NO_LIMIT])) }
+  // What a program has asked for depends on the default.
+  const channels = new Map([...rules.channels].map(([name, own]) => [name, own.yields ? own : NO_LIMIT]))
+  return { ...none, default: rule, channels }
 }

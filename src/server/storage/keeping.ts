@@ -17,6 +17,7 @@ import { Refused } from '../accounts/ask.ts'
 import type { Site } from './site.ts'
 import type { Storing } from './storing.ts'
 import { runTask } from './tasks.ts'
+import { watchJumps } from './time.ts'
 
 /** The keeper looks this long after a step or a task. An idle core makes a step twice a second. */
 const LOOK_MS = 40
@@ -55,12 +56,14 @@ export function startKeeping(site: Site): Keeping {
   let isLooking = false
   let isStopped = false
   let savesRoom = false
+  const lookForJump = watchJumps(site)
 
   const sightOf = (storing: Storing, free: number): Sight => ({
     now: performance.now(),
     time: context.time.agreed(),
     rank,
     ...storing.ranks(),
+    level: storing.state.level,
     storage: storing.state.storage,
     position: storing.position(),
     canWrite: storing.canWrite(),
@@ -103,6 +106,7 @@ export function startKeeping(site: Site): Keeping {
     // The room that is saved may end the disk's being full. It must not be taken back before the cuts have used it.
     savesRoom = (savesRoom || space.isFull) && isRemoving(storing)
     storing.saveRoom?.(savesRoom)
+    lookForJump(storing)
     const task = nextTask(kept.keeper, sightOf(storing, free))
     if (task === null) return
     const giveUp = new AbortController()

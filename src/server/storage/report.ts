@@ -22,6 +22,7 @@ import { findHeld, type Held, keptAtBase } from './held.ts'
 import type { Site } from './site.ts'
 import type { Storing } from './storing.ts'
 import type { Summary } from './summary.ts'
+import { jumpOf } from './time.ts'
 
 /** How many complete erasures a report has. */
 const COMPLETE = 20
@@ -43,6 +44,7 @@ export function reportErasure(found: Erasure | Receipt): ErasureReport {
     state: stateOfErasure(found),
     cut,
     lines,
+    ...('kept' in found && { kept: found.kept }),
     clean: clean.map(([rank, time]) => ({ rank: rank as Rank, time })),
     waiting: [...waiting] as Rank[],
     forgotten: [...forgotten] as Rank[],
@@ -98,7 +100,7 @@ function reportChannels(site: Site, storing: Storing, summary: Summary | null) {
       lines,
       oldest: lines === 0 ? null : { n, time },
       rule: ruleOf(rules, channel),
-      isDefault: rules.default !== null && !rules.channels.has(channel),
+      isDefault: rules.default !== null && ruleOf(rules, channel) === rules.default,
       floor: floorOf.get(channel) ?? 0,
       heldBy: held.get(channel) ?? null,
     }
@@ -128,6 +130,7 @@ export function reportStorage(site: Site, storing: Storing, surveyed: Surveyed |
     files: reportFiles(site, storing, surveyed?.summary ?? null),
     ...reportChannels(site, storing, surveyed?.summary ?? null),
     defaultRule: rules.default,
+    jump: jumpOf(site, storing),
     base: baseOf(storing.bases),
     agreed: storage.bases.at(-1)?.cut ?? 0,
     cut: pending && {

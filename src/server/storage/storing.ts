@@ -1,7 +1,9 @@
 /** What an engine gives to the parts of this folder, and what they share. */
+
+import type { Sight } from '../../core/archive/keeper.ts'
 import type { Window } from '../../core/writes/window.ts'
 import type { Bases } from '../../platform/store/bases.ts'
-import type { Position, Rank } from '../../protocol/replica.ts'
+import type { Position } from '../../protocol/replica.ts'
 import type { State } from '../../services/index.ts'
 
 /** An open directory with its core. An engine that opens its directory again makes a new one. */
@@ -15,8 +17,8 @@ export type Storing = {
   canWrite(): boolean
   /** Whether it lacks lines that the others no longer give, so that it needs their base. */
   isBehind(): boolean
-  /** The ranks that count for a majority, and those that take requests now. */
-  ranks(): { ranks: readonly Rank[]; live: readonly Rank[] }
+  /** Which servers count, and which run. */
+  ranks(): Pick<Sight, 'ranks' | 'live' | 'instances' | 'isJoining'>
   /**
    * Goes over to the base that `bases` has prepared, and resolves when that is durable. If the base is ahead of the
    * server, this is a rebase.

@@ -1,6 +1,7 @@
 /** Reads the files for the tools, in a thread: what is there, or what a rule or an erasure would remove. */
 import { ownLogs } from '../../core/archive/build.ts'
-import { createStorage, type Erasure, hasLimits, type Rules } from '../../protocol/storage.ts'
+import { agesAtMost } from '../../protocol/calendar.ts'
+import { createStorage, type Erasure, type Rules, type Storage } from '../../protocol/storage.ts'
 import { holdsOf } from '../../services/queues/holds.ts'
 import { Refused } from '../accounts/ask.ts'
 import { LOADING } from '../peers/tools.ts'
@@ -19,7 +20,7 @@ export function storingOf({ engine }: Site): Storing {
   return storing
 }
 
-export type Question = { rules?: Rules; erasures?: Erasure[] }
+export type Question = { rules?: Rules; erasures?: Erasure[]; dates?: Pick<Storage, 'calendar' | 'agedAt'> }
 
 /** @throws if the files cannot be read, or the signal is aborted */
 export function surveyFiles(site: Site, question: Question, signal?: AbortSignal): Promise<Summary> {
@@ -33,9 +34,9 @@ export function surveyFiles(site: Site, question: Question, signal?: AbortSignal
       own: ownLogs(site.app),
       rules,
       erasures,
-      calendar: hasLimits(storage.rules) ? storage.calendar : [],
+      level: state.level,
       holds: holdsOf(state),
-      now: site.context.time.agreed(),
+      ...agesAtMost(state.level, { ...storage, ...question.dates }, site.context.time.agreed()),
     }
     const named = new Set([...storage.rules.channels.keys(), ...queues.channels.keys()])
     const job = { type: 'survey', plan: bases.planSurvey(), options, named } as const

@@ -14,6 +14,7 @@ import { baseOf, reportStorage, type Surveyed } from './report.ts'
 import { type Asked, checkFields } from './requests.ts'
 import { catchUp, type Site } from './site.ts'
 import { storingOf, surveyFiles } from './surveys.ts'
+import { answerTime } from './time.ts'
 
 /** A survey for `storage` is repeated after this time, or after so many times as long as it took. */
 const SURVEY_AGAIN_MS = 3000
@@ -36,7 +37,8 @@ export function createTools(site: Site): (request: Request) => Promise<Data | Re
       if (service === 'base') return answerBase(site)
       if (service === 'storage') return await answerStorage(data)
       if (site.app.forgetting === undefined) return SWITCHED_OFF
-      return await { keep: answerKeep, erase: answerErase, erasure: answerErasure }[service](site, data, asked)
+      const answers = { keep: answerKeep, erase: answerErase, erasure: answerErasure, time: answerTime }
+      return await answers[service](site, data, asked)
     } catch (error) {
       if (error instanceof Refused) return error.refusal
       return refuse('unavailable', `this server cannot read its files now: ${firstLine(error)}`)

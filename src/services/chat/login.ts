@@ -1,9 +1,12 @@
 import { z } from 'zod'
 import { refuse } from '../../protocol/errors.ts'
+import { LEVELS, type LevelState } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { positionOf } from '../../protocol/own-service.ts'
 import { writeService } from '../../protocol/service.ts'
 import { isAscii, skeletonOf } from '../look-alikes.ts'
 import { name } from '../schema.ts'
+import { newClaim } from './claims.ts'
 import type { ChatState } from './state.ts'
 import { checkLook, looksTaken } from './user-names.ts'
 
@@ -37,18 +40,24 @@ export const login = writeService({
   actor: ['user'],
   ack: 'ordered',
   log: 'logins',
-  prepare({ user }, state: ChatState) {
+  prepare({ user, claim }, state: ChatState & LevelState) {
     const isNew = !state.users.has(user)
     if (isNew && state.users.hasTwin(user)) return { refusal: refuse('already_exists', looksTaken(user)) }
     // Only marked events are checked in `apply`, so that the names in older files stay valid. A malformed name
     // comes this far only if it is in such a file (`checkActor`).
     const isChecked = isNew && !isAscii(user) && checkLook(user, state)?.code !== 'bad_request'
-    const body: { user: string; first?: true } = isChecked ? { user, first: true } : { user }
+    const body: { user: string; first?: true; claim?: true } = isChecked ? { user, first: true } : { user }
+    if (claim === true && state.level >= LEVELS.safeDeletion) body.claim = true
     return { body }
   },
-  apply({ body: { user, first } }, state) {
+  apply(event, state) {
+    const { user, first, claim } = event.body
     if (typeof user !== 'string') return 'bad_request'
     if (first === true && checkLook(user, state) !== null) return 'already_exists'
+    if (!state.passwords.has(user) && !state.claims.get(user)?.hash) {
+      if (claim === true) state.claims.set(user, newClaim(positionOf(event), !state.users.has(user)))
+      else state.claims.delete(user)
+    }
     state.users.add(user)
     if (!isAscii(user) && user.length <= LIMITS.nameLength) state.skeletons.add(skeletonOf(user))
     return null

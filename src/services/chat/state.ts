@@ -1,8 +1,9 @@
 /** The users, passwords and channels at a position of the order. Each follows from the public file of its events. */
 import { SpeltNames } from '../look-alikes.ts'
 import { Names } from '../names.ts'
+import type { ClaimState } from './claims.ts'
 
-export type ChatState = {
+export type ChatState = ClaimState & {
   users: SpeltNames
   channels: SpeltNames
   /** Whether a marked event has created a channel; see `markOf`. */
@@ -24,5 +25,6 @@ export const createChat = (): ChatState => ({
   checksChannels: false,
   passwords: new Map(),
   passwordChanges: 0,
+  claims: new Map(),
   skeletons: new Names(),
 })

@@ -4,6 +4,7 @@
  * only tracks of the catalogue are counted. So the state grows with the number of users, not with the number of plays.
  */
 import { LIMITS } from '../../protocol/limits.ts'
+import type { ClaimState } from '../chat/claims.ts'
 import { isPlain, SpeltNames, visible } from '../look-alikes.ts'
 import { Names, Texts } from '../names.ts'
 import { OldValues } from '../old-values.ts'
@@ -44,7 +45,9 @@ export const createMusic = (): MusicState => ({
 
 export const MUSIC_LOGS: readonly string[] = ['playlists', 'profiles', 'plays']
 
-export function noteWriter({ writers }: MusicState, user: unknown): void {
+export function noteWriter({ writers, claims }: MusicState & Partial<ClaimState>, user: unknown): void {
+  const claim = claims?.get(user as string)
+  if (claim?.hasOlderMusic) claims!.set(user as string, { ...claim, hasOlderMusic: false })
   if (typeof user === 'string' && user.length <= LIMITS.nameLength && !isPlain(user)) writers.add(user)
 }
 

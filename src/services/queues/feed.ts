@@ -3,7 +3,7 @@
  * them in the channel's tail, and when that overflows, only in the files. From there, `load` events bring them back.
  */
 import type { ErrorCode } from '../../protocol/errors.ts'
-import { type Hash, hashText } from '../../protocol/hash.ts'
+import { hashOf } from '../../protocol/hash.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Watch, WatchedLine } from '../../protocol/service.ts'
 import { Dedupe } from './dedupe.ts'
@@ -11,14 +11,6 @@ import { addJob, letWait } from './jobs.ts'
 import type { Channel, Message, Queue, QueueState, Queues } from './types.ts'
 
 export const PUBLICATIONS = 'publications'
-
-const hash: Hash = { hi: 0, lo: 0 }
-
-/** 52 bits of a text's hash, and never 0. */
-export function hashOf(text: string): number {
-  hashText(text, hash)
-  return (hash.hi >>> 12) * 2 ** 32 + hash.lo + 1
-}
 
 export const keyOf = (key: unknown): number => (typeof key === 'string' ? hashOf(key) : 0)
 

@@ -1,5 +1,7 @@
 /** What an erasure does to the queues. The state does not know a job's user; for those jobs, see erased.ts. */
-import { forgetDedupes, hashOf, recount, refill } from './feed.ts'
+
+import { hashOf } from '../../protocol/hash.ts'
+import { forgetDedupes, recount, refill } from './feed.ts'
 import { closeJob } from './jobs.ts'
 import { applyDelete } from './manage.ts'
 import type { Channel, Job, Message, Queue, QueueState, Queues } from './types.ts'

@@ -1,12 +1,14 @@
 /** Makes a queue, or changes its settings. */
 import { z } from 'zod'
+import { beginRule } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { isClosed } from '../../protocol/erasure.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { type Occasion, type OwnPrepared, orderedService, prepareWrite } from '../../protocol/own-service.ts'
 import type { Service } from '../../protocol/service.ts'
-import { beginRule, mayExpire, STORAGE_LIMITS } from '../../protocol/storage.ts'
+import { mayExpire, ruleOf, STORAGE_LIMITS } from '../../protocol/storage.ts'
 import { CLOSED } from '../closed.ts'
 import { markOf } from '../look-alikes.ts'
 import { name, optional, shown } from '../schema.ts'
@@ -102,7 +104,26 @@ export const setQueue = orderedService({
     return { body, followUps: [{ log: 'channels', body: { channel, ...markOf(channel), with: id } }] }
   },
   describe,
+  reply(_, { queue, keep_ms }, state): { status: 'OK'; keeps?: Keeps } {
+    const keeps = keep_ms == null ? null : keepsOf(state, queue)
+    return keeps === null ? { status: 'OK' } : { status: 'OK', keeps }
+  },
 })
+
+/** The rule that applies to a queue's channel, and who has set it. 0 is no limit. */
+export type Keeps = { ms: number; bytes: number; by: 'request' | 'operator' | 'default' }
+
+function keepsOf(state: QueueState, queue: string): Keeps | null {
+  const { rules } = state.storage
+  const channel = findQueue(state, queue)?.channel.name
+  const rule = channel === undefined ? null : ruleOf(rules, channel)
+  if (rule === null) return null
+  return {
+    ms: rule.ms,
+    bytes: rule.bytes,
+    by: rule === rules.default ? 'default' : rule.asked ? 'request' : 'operator',
+  }
+}
 
 const NO_RULES = refuse('bad_request', 'keep_ms: rules are switched off, because a plug-in has one of their names')
 
@@ -126,13 +147,18 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   if (from > n) return 'bad_request'
   const { storage } = state
   if (request.keep_ms != null && !storage.rules.channels.has(channel)) {
-    beginRule(storage)
-    storage.rules.channels.set(channel, { ms: request.keep_ms, bytes: 0, asked: true })
+    beginRule(state, n, now)
+    const rule = { ms: request.keep_ms, bytes: 0, asked: true } as const
+    storage.rules.channels.set(channel, state.level < LEVELS.safeDeletion ? rule : { ...rule, yields: true })
   }
   const watched = state.queues.channels.get(channel) ?? { name: channel, queues: [], tail: [], skip: 0, tailAfter: n }
   const loaded = state.channels.has(channel) || watched.queues.length > 0 ? from : n
   // K6: its server did not know of the cut yet. A queue from 0 waits for the cut instead (`mayLoad`).
-  if (loaded > 0 && mayExpire(storage, channel, loaded)) storage.pending = null
+  if (loaded > 0 && mayExpire(storage, channel, loaded)) {
+    // K13: no client cancels a cut. The id stays unused, so the client's retry makes the queue.
+    if (state.level >= LEVELS.safeDeletion) return 'unavailable'
+    storage.pending = null
+  }
   return addQueue(
     state.queues,
     request.queue,

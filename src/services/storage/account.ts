@@ -1,13 +1,21 @@
 /** Lets a user with a password erase that user. */
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { orderedService } from '../../protocol/own-service.ts'
-import { CUTS_LOG, STORAGE_LIMITS, type StorageState } from '../../protocol/storage.ts'
+import { CUTS_LOG, type StorageState } from '../../protocol/storage.ts'
+import { ownLinesOf } from '../chat/claims.ts'
+import type { ChatState } from '../chat/state.ts'
 import { name } from '../schema.ts'
-import { describeErase, eraseEvent } from './erase.ts'
+import { describeErase, eraseEvent, hasRoomFor } from './erase.ts'
 
 /** Unlike other errors, this one never quotes the value. */
 const token = z.string('must be text').nullish().describe("the user's token, from `login`")
+
+/** Only a cut reads all files, so the reply cannot say yet whether there are such lines. */
+const NOTE =
+  'lines from before the password, and those that others have written, stay; the receipt counts them as kept, ' +
+  'and they need an operator: compasso erase --user'
 
 const FULL = refuse('unavailable', describeErase('full'))
 
@@ -22,16 +30,21 @@ const describe = (code: ErrorCode, { user }: { user: string }): string =>
  */
 export const eraseAccount = orderedService({
   name: 'account.erase',
-  summary: 'Erases a user who has a password, with everything that the user has written or received.',
+  summary: 'Erases a user who has a password, with everything that the user has written since it was set.',
   schema: z.object({ user: name('user', "the user's name"), token }),
   actor: ['user'],
   log: CUTS_LOG,
-  prepare({ user, token }, { passwords, storage }: StorageState & { passwords: Map<string, string> }, { now }) {
-    if (token == null || !passwords.has(user))
+  prepare({ user, token }, state: StorageState & ChatState, { now }) {
+    if (token == null || !state.passwords.has(user))
       return { refusal: refuse('unauthorised', describe('unauthorised', { user })) }
-    if (storage.open.length >= STORAGE_LIMITS.openErasures) return { refusal: FULL }
-    return { body: eraseEvent({ kind: 'user', user }, now) }
+    const isLimited = state.level >= LEVELS.safeDeletion
+    if (!hasRoomFor(state.storage, isLimited)) return { refusal: FULL }
+    return { body: eraseEvent({ kind: 'user', user, ...(isLimited && { own: ownLinesOf(state, user) }) }, now) }
   },
   describe,
-  reply: (n) => ({ status: 'OK' as const, erasure: n }),
+  reply: (n, _, { level }) => ({
+    status: 'OK' as const,
+    erasure: n,
+    ...(level >= LEVELS.safeDeletion && { note: NOTE }),
+  }),
 })

@@ -13,6 +13,7 @@ import {
   type StorageState,
   type Subject,
 } from '../../protocol/storage.ts'
+import { ownLinesOf } from '../chat/claims.ts'
 import { type Forgetful, forget } from '../forget.ts'
 import { whole } from '../schema.ts'
 
@@ -24,12 +25,21 @@ const message = z.object({ kind: z.literal('message'), message: position("the me
 const others = [
   z.object({ kind: z.literal('key'), channel: text, key: text }),
   z.object({ kind: z.literal('channel'), channel: text }),
-  z.object({ kind: z.literal('user'), user: text }),
 ] as const
+const user = z.object({ kind: z.literal('user'), user: text })
+const own = z.object({ from: z.int().min(0), since: z.int().min(0) })
 
 /** A subject as a tool names it. */
-export const namedSubject = z.discriminatedUnion('kind', [message, ...others])
-const subject = z.discriminatedUnion('kind', [message.extend({ request: z.string().exactOptional() }), ...others])
+export const namedSubject = z.discriminatedUnion('kind', [message, ...others, user])
+const subject = z.discriminatedUnion('kind', [
+  message.extend({ request: z.string().exactOptional() }),
+  ...others,
+  user.extend({ own: own.exactOptional() }),
+])
+
+/** K13: users cannot use up the room of operators. */
+export const hasRoomFor = ({ open }: Storage, isByUser: boolean): boolean =>
+  open.filter(({ byUser = false }) => byUser === isByUser).length < STORAGE_LIMITS.openErasures
 
 export const describeErase = (code: ErrorCode): string =>
   code === 'full'
@@ -51,8 +61,12 @@ export const erase = orderedService({
 export function applyErase(n: number, now: number, body: Data, state: Forgetful): ErrorCode | null {
   const { data } = subject.safeParse(body)
   if (data === undefined || (data.kind === 'message' && data.message >= n)) return 'bad_request'
-  if (state.storage.open.length >= STORAGE_LIMITS.openErasures) return 'full'
-  state.storage.open.push({ n, time: now, kind: data.kind, subject: data, upTo: 0 })
+  const byUser = data.kind === 'user' && data.own !== undefined
+  // The account may have gone since the token was checked, as it has after another such erasure.
+  if (byUser && !(state.passwords.has(data.user) && ownLinesOf(state, data.user).from === data.own!.from))
+    return 'unauthorised'
+  if (!hasRoomFor(state.storage, byUser)) return 'full'
+  state.storage.open.push({ n, time: now, kind: data.kind, subject: data, upTo: 0, ...(byUser && { byUser }) })
   forget(state, data, now)
   return null
 }
@@ -66,6 +80,8 @@ export type ErasureStatus = {
   /** `hidden` until a cut has removed the lines, and `cleaning` until all servers are clean. */
   state: 'hidden' | 'cleaning' | 'complete'
   lines: number | null
+  /** Only after the cut of a user's own erasure: how many lines stay, and need an operator. */
+  kept?: number
   clean: number[]
   /** When each server of `clean` became so. */
   clean_at: number[]
@@ -87,6 +103,7 @@ function statusOfErasure({ open, receipts }: Storage, n: number): ErasureStatus 
     time: found.time,
     state: stateOfErasure(found),
     lines,
+    ...(receipt?.kept !== undefined && { kept: receipt.kept }),
     clean: clean.map(([rank]) => rank),
     clean_at: clean.map(([, time]) => time),
     waiting: [...waiting],

@@ -5,21 +5,29 @@ import { readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
 import type { Forgetful } from '../forget.ts'
 import { eraseAccount } from './account.ts'
-import { applyBuilt, applyClean, applyCut, cut } from './cuts.ts'
+import { applyBuilt, applyCut, cut } from './cuts.ts'
 import { applyErase, erase, erasure } from './erase.ts'
 import { applyKeep, keep } from './keep.ts'
+import { applyClean } from './receipts.ts'
+import { applyTime, confirmTime } from './time.ts'
 
 /** @internal */
-export const STORAGE = { name: 'rules and erasures', services: [erasure, eraseAccount, keep, erase, { ...cut, apply }] }
+export const STORAGE = {
+  name: 'rules and erasures',
+  services: [erasure, eraseAccount, keep, erase, confirmTime, { ...cut, apply }],
+}
 
 function apply(event: AppliedEvent, state: Forgetful): ErrorCode | null {
   const { n, origin, body, time } = event as PlacedEvent
   const rank = readOrigin(origin)?.rank ?? 0
+  const now = typeof body.now === 'number' ? body.now : time
   switch (body.op) {
+    case 'time':
+      return applyTime(n, now, state)
     case 'keep':
-      return applyKeep(n, body, state)
+      return applyKeep(n, now, body, state)
     case 'erase':
-      return applyErase(n, typeof body.now === 'number' ? body.now : time, body, state)
+      return applyErase(n, now, body, state)
     case 'cut':
       return applyCut(n, body, state)
     case 'built':

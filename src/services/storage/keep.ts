@@ -1,9 +1,10 @@
 /** Sets or removes the rule of a channel or a file, or the default. */
 import { z } from 'zod'
+import { beginRule } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { orderedService } from '../../protocol/own-service.ts'
-import { beginRule, CUTS_LOG, RULED_FILES, STORAGE_LIMITS, type StorageState } from '../../protocol/storage.ts'
+import { CUTS_LOG, RULED_FILES, STORAGE_LIMITS, type StorageState } from '../../protocol/storage.ts'
 import type { SpeltNames } from '../look-alikes.ts'
 import { name, shown } from '../schema.ts'
 
@@ -56,14 +57,14 @@ export const keep = orderedService({
   describe,
 })
 
-export function applyKeep(n: number, body: Data, state: State): ErrorCode | null {
+export function applyKeep(n: number, now: number, body: Data, state: State): ErrorCode | null {
   const { data } = event.safeParse(body)
   const code = data === undefined ? 'bad_request' : check(state, data)
   if (data === undefined || code !== null) return code
   const { channel, file, ms, bytes, unset } = data
   const { storage } = state
   const { rules } = storage
-  beginRule(storage)
+  beginRule(state, n, now)
   if (channel !== undefined) unset ? rules.channels.delete(channel) : rules.channels.set(channel, { ms, bytes })
   else if (file === undefined) rules.default = unset ? null : { ms, bytes }
   else if (unset) delete rules.files[file]

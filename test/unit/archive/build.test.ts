@@ -23,7 +23,15 @@ function newest(history: History, positions: number[], bytes: number): number[] 
 function surveyOf(history: History, rules: Rules) {
   const holds = history.app.forgetting!.holds(history.state)
   const asked = { previous: null, position: history.all.length, own: ownLogs(history.app), erasures: [] }
-  return survey(history.shelf(), { ...asked, rules, calendar: [], holds, now: history.time })
+  return survey(history.shelf(), {
+    ...asked,
+    rules,
+    calendar: [],
+    holds,
+    now: history.time,
+    undatedNow: history.time,
+    level: history.state.level,
+  })
 }
 
 const sorted = (...lists: number[][]): number[] => lists.flat().sort((a, b) => a - b)
@@ -271,11 +279,8 @@ test('a cut that a wrong clock has dated in the future makes no further cut due 
   const history = begin('news')
   history.publish('news', 1)
   history.event('keep', { default: true, ms: HOUR })
-  const base = { manifest: history.cut(), sha256: 'same' }
+  history.cut()
   const keeper = createKeeper()
-  const alone = { rank: 1, ranks: [1], live: [1], canWrite: true, isBehind: false, isUnclean: false, isFull: false }
-  const files = { base, grown: 0, free: 1 << 30, position: history.all.length, storage: history.state.storage }
-  const taskAt = (now: number) =>
-    nextTask(keeper, { ...alone, ...files, now, time: history.time - 9 * HOUR + now, track: () => () => true })?.type
+  const taskAt = (now: number) => nextTask(keeper, history.sight(now, { time: history.time - 9 * HOUR + now }))?.type
   assert.deepEqual([0, HOUR / 2, HOUR].map(taskAt), [undefined, undefined, 'event'])
 })

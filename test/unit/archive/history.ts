@@ -1,11 +1,12 @@
 /** One server's files in memory, with the real services, for the tests of builds. */
 import assert from 'node:assert/strict'
 import { build, ownLogs } from '../../../src/core/archive/build.ts'
+import type { Sight } from '../../../src/core/archive/keeper.ts'
 import { archivedOf, filesOf, type Manifest, manifestName } from '../../../src/core/archive/manifest.ts'
 import { type Shelf, Summer } from '../../../src/core/archive/shelf.ts'
 import { readHead } from '../../../src/core/records/head.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import { inCluster, makeCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
+import { inCluster, LEVELS, makeCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { createApplication } from '../../../src/services/index.ts'
 
 export const HOUR = 3_600_000
@@ -23,7 +24,7 @@ export class History {
   written = 0
   readonly cluster: string
 
-  constructor(level = NEWEST_LEVEL) {
+  constructor(level: number = NEWEST_LEVEL) {
     this.cluster = makeCluster('c', level)
     inCluster(this.state, this.cluster)
   }
@@ -59,11 +60,28 @@ export class History {
     }
   }
 
-  /** Proposes a cut, builds it, agrees on it and switches to it. */
+  /** What the keeper of a lone server sees. */
+  sight(now: number, more: Partial<Sight> = {}): Sight {
+    const alone = { rank: 1, ranks: [1], live: [1], instances: [], isJoining: false, track: () => () => true }
+    const well = { canWrite: true, isBehind: false, isUnclean: false, isFull: false, grown: 0, free: 1 << 30 }
+    const base = this.base && { manifest: this.base, sha256: 'same' }
+    const { storage, level } = this.state
+    return { ...alone, ...well, base, storage, level, position: this.all.length, now, time: this.time, ...more }
+  }
+
+  /** A cut after a server has measured only so much time, whatever `time` shows. */
+  cutAfter(ms: number): Manifest {
+    return this.cut({ elapsed: this.#elapsed(ms) })
+  }
+
+  #elapsed = (ms: number) => ({ since: this.state.storage.calendar.at(-1)?.[0] ?? 0, seen: ms, ran: ms })
+
+  /** Proposes a cut, builds it, agrees on it and switches to it. All the time that `time` shows has really passed. */
   cut(terms: Data = {}): Manifest {
     const cut = this.state.storage.cuts + 1
     const usual = { ranks: [1], known: this.all.length, room: 1 << 30, piece: 2000, eager: true }
-    const position = this.event('cut', { cut, after: this.base?.cut ?? 0, ...usual, ...terms })
+    const measured = this.state.level > LEVELS.first && { elapsed: this.#elapsed(this.time) }
+    const position = this.event('cut', { cut, after: this.base?.cut ?? 0, ...usual, ...measured, ...terms })
     const options = {
       cluster: this.cluster,
       previous: this.base,
@@ -79,7 +97,11 @@ export class History {
     this.written = 0
     const manifest = build(this.app, this.shelf(staged), options)
     assert.deepEqual(staged, again)
-    this.event('built', { cut, sha256: 'same', ...(manifest.isErased && { erasures: manifest.erasures }) })
+    this.event('built', {
+      cut,
+      sha256: 'same',
+      ...(manifest.isErased && { erasures: manifest.erasures, kept: manifest.kept }),
+    })
     this.#switch(manifest, staged)
     return manifest
   }

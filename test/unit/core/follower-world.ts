@@ -8,6 +8,7 @@ import {
   type FollowerCheckpoint,
   type FollowerEffect,
   type FollowerInput,
+  type Roster,
   stateOf,
 } from '../../../src/core/log-engine/state.ts'
 import type { ParsedLine } from '../../../src/core/records/lines.ts'
@@ -45,6 +46,8 @@ export class World {
   now = 0
   isStormy = false
   copies = 0
+  /** The level of rules rises only if this names the servers. */
+  roster: Roster = { ranks: [], live: [] }
 
   constructor(seed: number, keptBytes: number) {
     this.keptBytes = keptBytes
@@ -135,7 +138,7 @@ export class Server {
     const world = this.#world
     if (this.stopped !== null || world.now < this.pausedUntil) return
     if (this.follower.hasEnded) return this.#copy()
-    const inputs: FollowerInput[] = []
+    const inputs: FollowerInput[] = [{ type: 'roster', roster: world.roster }]
     if (this.#saving !== null && !world.strikes(0.8)) {
       this.saved = this.#saving
       this.#saving = null

@@ -55,7 +55,10 @@ function startTwin(keepsBytes: boolean, options: Partial<Options> = {}, arrays: 
       return true
     },
   }
-  const outcomes = createOutcomes(context, publisher as Publisher, replica.state as ChatState, () => assert.fail())
+  const outcomes = createOutcomes(context, publisher as Publisher, replica.state as ChatState, {
+    query: () => assert.fail(),
+    isWithheld: () => assert.fail(),
+  })
 
   const send = (body: Buffer, stamp = 0): void => {
     const index = replies.push(null) - 1

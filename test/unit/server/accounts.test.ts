@@ -19,7 +19,10 @@ const password = 'hush-hush one'
 
 test('account confirms a token only if it is valid when the answer is sent', () => {
   const state = createChat()
-  const outcomes = createOutcomes({ clusterKey } as never, null as never, state, () => assert.fail())
+  const outcomes = createOutcomes({ clusterKey } as never, null as never, state, {
+    query: () => assert.fail(),
+    isWithheld: () => assert.fail(),
+  })
   const confirm = (token: string, stale = false): string => {
     const answers: (Answer | null)[] = [null]
     const batch = { requests: [{ service: 'account', data: { user: 'ana', token } }], answers }

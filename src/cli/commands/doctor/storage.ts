@@ -3,7 +3,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
-import type { StorageReport } from '../../../protocol/storage-tools.ts'
+import { describeJump, type StorageReport } from '../../../protocol/storage-tools.ts'
 import { readRoster, readStatus } from '../status/read.ts'
 import { showProgress } from '../storage/receipt.ts'
 import { type Finding, MAKE_ROOM, warning, wrong } from './finding.ts'
@@ -27,7 +27,7 @@ export async function checkStorage(config: Config, present: ReadonlySet<string>)
 export function storageFindings(reports: readonly StorageReport[], now: number): Finding[] {
   const [furthest] = reports.toSorted((a, b) => b.position - a.position)
   if (furthest === undefined) return []
-  const { channels, cut, erasures } = furthest
+  const { channels, cut, erasures, jump } = furthest
   const command = commandName()
   const full = reports
     .filter(({ diskFull }) => diskFull)
@@ -44,6 +44,10 @@ export function storageFindings(reports: readonly StorageReport[], now: number):
       return warning('storage', `erasure ${one.erasure} is not complete: ${showProgress(one)}`, next)
     })
   const findings = [...full, ...firstOf(held), ...firstOf(open)]
+  if (jump != null) {
+    const next = `correct the servers' clocks; if they are right, run ${command} keep --confirm-time`
+    findings.push(warning('storage', describeJump(jump), next))
+  }
   if (cut === null || now - cut.time < PATIENCE_MS) return findings
   const minutes = Math.floor((now - cut.time) / 60_000)
   const lacking = cut.ranks.filter((rank) => !cut.built.includes(rank))

@@ -2,6 +2,8 @@
  * Finds the lines that are still in the files, but that no reader may get: they have expired, or an erasure names them.
  * A cut removes them later, which never happens while the cluster is stopped.
  */
+
+import { Authors } from '../../../core/archive/authors.ts'
 import { ownLogs } from '../../../core/archive/build.ts'
 import { Erasing, type Jobs } from '../../../core/archive/erasing.ts'
 import { ALL, PUBLICATIONS } from '../../../core/archive/expiry.ts'
@@ -26,9 +28,12 @@ export async function findRemoved(longest: Longest): Promise<IsRemoved> {
   const app = (await import('../../../services/index.ts')).createApplication()
   const erasures = await openErasures(app, longest)
   const floors = new Map(ownLogs(app).map((log) => [log, new Map(archivedOf(manifest, log).floors)]))
+  const authors = new Authors(manifest)
   // A later line may make a queue of any channel.
   const jobs: Jobs = {
     hasQueues: () => true,
+    mayHaveWritten: (user, channel, n) => authors.mayHaveWritten(user, channel, n),
+    shared: manifest?.shared ?? [],
     isGone: (channel, n) => n <= (floors.get(PUBLICATIONS)!.get(channel) ?? 0),
   }
   const erasing = erasures.length === 0 ? null : new Erasing(erasures, jobs)
@@ -54,7 +59,14 @@ async function openErasures(app: Application, longest: Longest): Promise<Erasure
       const event = parseEvent(text)
       if (event?.op === 'erase' && !open.has(n)) {
         const subject = event as unknown as Subject
-        open.set(n, { n, time: Number(event.time), kind: subject.kind, subject, upTo: 0 })
+        open.set(n, {
+          n,
+          time: Number(event.time),
+          kind: subject.kind,
+          subject,
+          upTo: 0,
+          ...('own' in subject && { byUser: true }),
+        })
       }
       for (const erasure of event?.op === 'cut' ? open.values() : [])
         if (erasure.upTo === 0 && erasure.n <= Number(event!.known)) erasure.upTo = n

@@ -9,8 +9,15 @@ import { print, printJson, printTable } from '../../terminal/output.ts'
 import { counted, readAge, readSize, showAmount, showRule } from './amounts.ts'
 import { ifUnknown, reachServers } from './asking.ts'
 import { type Consent, describeRoom, fieldsOf, misuse, once, requireConsent, YES_OPTION } from './consent.ts'
+import { confirmTime } from './time.ts'
 
-export type KeepOptions = Consent & { default?: true; file?: RuledFile; size?: number; unset?: true }
+export type KeepOptions = Consent & {
+  default?: true
+  file?: RuledFile
+  size?: number
+  unset?: true
+  confirmTime?: true
+}
 
 const HELP = `
 Everything is kept until a rule says otherwise. The command says what a rule would remove, and asks. What is removed
@@ -18,6 +25,7 @@ cannot be brought back. Jobs that a queue has not finished always stay. A new ru
 age and its size. Without arguments, the command lists the rules. It needs the cluster's key.
 
 An age has the unit h, d, w or y, and is at least 1h. A size has the unit kB, MB, GB or TB, or KiB, MiB, GiB or TiB.
+Lines age only while servers run, so that a wrong clock removes nothing. After a long stop, --confirm-time counts it too.
 
 Examples:
   ./compasso keep sensors 7d
@@ -27,6 +35,7 @@ Examples:
   ./compasso keep contracts forever           in spite of the default
   ./compasso keep contracts --unset           the default again
   ./compasso keep --file messages 90d         direct messages
+  ./compasso keep --confirm-time
   ./compasso keep
 `
 
@@ -40,10 +49,18 @@ export function addKeep(program: Command): void {
     .option('--default', 'set the rule of all channels that have none of their own')
     .addOption(new Option('--file <name>', 'set the rule of a file').choices(RULED_FILES).argParser(once(readFile)))
     .option('--unset', 'remove the rule')
+    .addOption(
+      new Option('--confirm-time', "confirm that the servers' clocks are right, after a jump or a long stop").conflicts(
+        ['size', 'default', 'file', 'unset'],
+      ),
+    )
     .option(...YES_OPTION)
     .option('--json', 'print JSON')
     .addHelpText('after', HELP)
     .action(async (_channel: unknown, _age: unknown, options: KeepOptions, { args }: Command) => {
+      if (options.confirmTime && args.length > 0)
+        throw misuse('--confirm-time is for all rules, so it takes no channel and no age')
+      if (options.confirmTime) return confirmTime(options)
       const request = readKeep(args, options)
       await (request === null ? list(options) : keep(request, options))
     })

@@ -29,6 +29,11 @@ export function describeReceipt(receipt: ErasureReply, servers: ReadonlyMap<numb
   return [
     `erasure ${erasure} of a ${kind}:${amount} hidden since ${timeOf(time)}`,
     ...[...stands].sort(([a], [b]) => a - b).map(([rank, text]) => `server ${rank}  ${text}`),
+    ...(receipt.kept
+      ? [
+          `kept: ${counted(receipt.kept, 'line')} that others may have written; ${commandName()} erase --user removes them`,
+        ]
+      : []),
     `not covered: ${notCovered.join(', ')}`,
     state === 'complete' ? showProgress(receipt) : `not complete yet; it goes on by itself, and ${again} shows how far`,
   ]

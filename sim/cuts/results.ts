@@ -1,0 +1,30 @@
+/** Which results an erasure may remove although nothing says that they are its subject's. */
+import type { Manifest } from '../../src/core/archive/manifest.ts'
+import { hashOf } from '../../src/protocol/hash.ts'
+import type { Entry, Erased, Proposed } from './history.ts'
+import { isByUser, jobsIn } from './subjects.ts'
+
+/** A manifest tells names apart only by so many bits. */
+const BITS = 1024
+
+export type Past = { cut: Proposed; previous: Manifest | null; entries: readonly Entry[]; isGone(job: number): boolean }
+
+/** The lines that finish a job whose message is gone, and may have been the subject's. Users remove none (K13). */
+export function doubtfulResults(erasure: Erased, { cut, previous, entries, isGone }: Past): Entry[] {
+  const { subject, upTo } = erasure
+  if (isByUser(erasure) || (subject.kind !== 'user' && subject.kind !== 'key')) return []
+  const isAlike = (user: unknown): boolean =>
+    subject.kind === 'user' && typeof user === 'string' && hashOf(user) % BITS === hashOf(subject.user) % BITS
+  const channels = new Set(entries.flatMap(({ line, channel }) => (isAlike(line.body.user) ? [channel] : [])))
+  const mayOwn = (channel: string | null, job: number): boolean => {
+    if (subject.kind === 'key') return subject.channel === channel
+    const unknownUpTo = previous?.authors?.find(([name]) => name === channel)?.[1] ?? previous?.position ?? 0
+    return !cut.isSafe || channels.has(channel) || job <= unknownUpTo
+  }
+  return entries.filter(
+    (entry) =>
+      entry.line.n <= upTo &&
+      entry.line.body.op === 'finish' &&
+      jobsIn(entry).some((job) => isGone(job) && mayOwn(entry.channel, job)),
+  )
+}

@@ -1,0 +1,48 @@
+/**
+ * The stranger has no key, and tries what K13 forbids. It claims the names of guests and erases them, asks for rules,
+ * and makes queues in the middle of a channel. The simulator has no accounts, so it makes a claim's events itself.
+ */
+import type { Data } from '../../src/protocol/envelope.ts'
+import { STORE_HASH } from '../../src/protocol/names.ts'
+import { STORAGE_LIMITS } from '../../src/protocol/storage.ts'
+import type { Callers } from '../queues/callers.ts'
+import type { World } from '../world.ts'
+import { type Guest, LOBBY } from './guests.ts'
+
+const REST_MS = 1200
+/** Between two of its requests, the guests write on. */
+const THINK_MS = 150
+
+type Request = [service: string, data: Data]
+
+export function startStranger(world: World, callers: Callers, guests: readonly Guest[]): { isDone: boolean } {
+  const { random, weather } = world
+  const caller = callers.open('guest')
+  const stranger = { isDone: false }
+  let count = 0
+  const claimAndErase = (user: string, hash: string): Request[] => [
+    ['login', { user, claim: true }],
+    [STORE_HASH, { user, hash, replaces: null }],
+    [STORE_HASH, { user, hash, replaces: hash }],
+    ['publish', { user, channel: LOBBY, message: `text-0-${count}x` }],
+    ['account.erase', { user, token: 'checked' }],
+  ]
+  const draw = (): Request[] => {
+    const name = `stranger-${++count}x`
+    // The ledger of a weather with queues knows only its own.
+    if (weather.queues !== null || random.chance(0.4))
+      return claimAndErase(random.chance(0.8) ? random.pick(guests).names.user : name, `hash-${count}`)
+    const settings = random.chance(0.3) ? { keep_ms: STORAGE_LIMITS.leastMs } : { channel: LOBBY, from: 1 }
+    return [
+      ['queue.set', { queue: name, ...settings }],
+      ['queue.delete', { queue: name }],
+    ]
+  }
+  const send = ([first, ...rest]: Request[]): void => {
+    if (first !== undefined) caller.call(...first, () => caller.after(random.between(0, THINK_MS), () => send(rest)))
+    else if (world.raging) caller.after(random.between(0, REST_MS), () => send(draw()))
+    else stranger.isDone = true
+  }
+  send([])
+  return stranger
+}

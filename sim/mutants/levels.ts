@@ -1,0 +1,42 @@
+/** Mutants of the code that raises the level of rules. (mutants.ts says what a mutant is.) */
+import type { Mutant } from './mutant.ts'
+
+const MIXED = { profile: 'calm, cuts, mixed', seeds: 100 }
+
+export const LEVEL_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'U2: a pledge that is not on the disk',
+    file: 'core/views/levels.js',
+    find: "r.effects.push({ type: 'pledge', level });",
+    replace: '',
+    ...MIXED,
+  },
+  {
+    name: 'U2: a pledge that the others are not told of',
+    file: 'core/views/levels.js',
+    find: 'atLevel(app.writes, pledged)',
+    replace: 'app.writes',
+    ...MIXED,
+  },
+  {
+    name: 'U3: the level rises in spite of HOLD_RULES',
+    file: 'protocol/levels.js',
+    find: 'offer === null || offer.holds',
+    replace: 'offer === null',
+    ...MIXED,
+  },
+  {
+    name: 'U3: the level rises while a server is away',
+    file: 'core/views/levels.js',
+    find: '[...ranks, ...members',
+    replace: '[...members',
+    ...MIXED,
+  },
+  {
+    name: 'U5: the level never rises',
+    file: 'core/replica.js',
+    find: '!isRaiseDue(r)',
+    replace: 'true',
+    ...MIXED,
+  },
+]

@@ -1,0 +1,41 @@
+/** What the erasures of users leave in the files, because others have written it (K13). */
+import { withholds } from '../../protocol/erasure.ts'
+import { MESSAGES_LOG } from '../../protocol/names.ts'
+import type { Erasure } from '../../protocol/storage.ts'
+import type { Erasing } from './erasing.ts'
+import type { Manifest, Shared } from './manifest.ts'
+import type { Line } from './shelf.ts'
+
+/** A cut with erasures reads all lines, so it makes these lists anew, without the lines that have gone meanwhile. */
+export class Leftovers {
+  readonly #erasing: Erasing
+  readonly #byUsers: readonly Erasure[]
+  readonly #wasWithheld: ReadonlySet<number>
+  readonly #kept: Map<number, number>
+  readonly #withheld: number[] = []
+  readonly #shared = { staying: [] as Shared[], going: [] as Shared[] }
+
+  constructor(erasing: Erasing, erasures: readonly Erasure[], previous: Manifest | null) {
+    this.#erasing = erasing
+    this.#byUsers = erasures.filter(({ byUser }) => byUser)
+    this.#wasWithheld = new Set(previous?.withheld)
+    this.#kept = new Map(this.#byUsers.map(({ n }) => [n, 0]))
+  }
+
+  note(file: string, line: Line, owner: string, isErased: boolean): void {
+    const { n, fields } = line
+    for (const one of this.#erasing.sharedIn(line)) this.#shared[isErased ? 'going' : 'staying'].push(one)
+    if (isErased) return
+    const spared = this.#byUsers.length === 0 ? [] : this.#erasing.sparedBy(file, line, owner)
+    for (const erasure of spared) this.#kept.set(erasure, this.#kept.get(erasure)! + 1)
+    if (file !== MESSAGES_LOG) return
+    if (this.#wasWithheld.has(n) || (spared.length > 0 && this.#byUsers.some((one) => withholds(one, n, fields.dst))))
+      this.#withheld.push(n)
+  }
+
+  /** @param isErased whether the cut had the room to remove all erased lines */
+  show(isErased: boolean): Pick<Manifest, 'kept' | 'shared' | 'withheld'> {
+    const { staying, going } = this.#shared
+    return { kept: [...this.#kept], shared: isErased ? staying : [...staying, ...going], withheld: this.#withheld }
+  }
+}

@@ -1,0 +1,90 @@
+/** When the next cut is due. */
+import { hasLimits, type Storage } from '../../protocol/storage.ts'
+import type { Manifest } from './manifest.ts'
+
+/** Sizes in bytes and times in ms. The simulator uses small ones. */
+export const PACES = {
+  piece: 32 << 20,
+  /** The least time between two cuts, and that after fewer than `much` bytes, or after a cut that had no room. */
+  pause: 1000,
+  quietPause: 10_000,
+  much: 4 << 20,
+  stuckPause: 60_000,
+  /** The time between two cuts for the sake of ages. */
+  calendar: 3_600_000,
+  /** A cut that is not agreed after this time is replaced. It doubles each time. */
+  patience: 30_000,
+  /** How long each server leaves a cut that is due to the one before it. */
+  turn: 3000,
+  /** The pause after a task has failed. It doubles up to `stuckPause`. */
+  retry: 250,
+}
+export type Paces = typeof PACES
+
+export type Timing = {
+  readonly paces: Paces
+  buildMs: number
+  /** Every server that can write has ordered this position. */
+  known: number
+  /** The last cut and base that were seen, and since when. */
+  seen: { text: string; at: number }
+  /** While a server joins: since when, and the number of the last cut at that time. */
+  joining: { at: number; cuts: number } | null
+}
+
+export type Situation = {
+  /** A monotonic time, and the time on which the servers agree, ms. */
+  now: number
+  time: number
+  storage: Storage
+  base: { manifest: Manifest } | null
+  /** The bytes that the live files have after the base, without `cuts.jsonl`. */
+  grown: number
+  free: number
+  isFull: boolean
+}
+
+/** `urgent`: an operator waits, or a cut must be replaced. `user`: a user's erasure. The others come from rules. */
+export type Cause = 'urgent' | 'user' | 'size' | 'age'
+
+/** @returns why a cut is due now, or null */
+export function causeOfCut(timing: Timing, situation: Situation): Cause | null {
+  const cause = causeOf(timing, situation)
+  return cause === null || waitsForJoin(timing, situation, cause) ? null : cause
+}
+
+function causeOf({ paces, seen, known, buildMs }: Timing, situation: Situation): Cause | null {
+  const { storage, now, time, base, grown, isFull } = situation
+  const since = now - seen.at
+  const after = (ms: number, cause: Cause): Cause | null => (since >= ms ? cause : null)
+  if (storage.pending !== null)
+    return after(Math.max(Math.min(paces.patience * 2 ** storage.misses, paces.calendar), 3 * buildMs), 'urgent')
+  if (storage.cuts > 0 && since < paces.pause) return null
+  const { next = 'settled', position = 0, slack = 0 } = base?.manifest ?? {}
+  const isRuled = hasLimits(storage.rules)
+  if (isRuled && storage.ruledAt > position) return 'urgent'
+  const erasures = storage.open.filter(({ n, upTo }) => upTo > 0 || n <= known)
+  const cause = erasures.length === 0 ? 'size' : erasures.every(({ byUser }) => byUser) ? 'user' : 'urgent'
+  if (erasures.some(({ upTo }) => upTo === 0)) return cause
+  if (next === 'stuck') return after(paces.stuckPause, cause)
+  if (next === 'more' || erasures.length > 0) return cause
+  if (!isRuled) return null
+  if (grown > 0 && grown >= slack) return after(grown >= paces.much ? 0 : paces.quietPause, 'size')
+  if (next === 'settled' && grown === 0) return null
+  if (isFull && since >= paces.stuckPause) return 'size'
+  // The time of the base may come from a clock that is ahead.
+  return Math.max(since, time - (storage.bases.at(-1)?.time ?? 0)) >= paces.calendar ? 'age' : null
+}
+
+/**
+ * Each cut makes a server that copies begin again with the new base. So cuts wait for it, twice as long each time,
+ * until one pause is long enough. The pauses have limits, because that server may never succeed.
+ */
+function waitsForJoin({ paces, seen, joining }: Timing, situation: Situation, cause: Cause): boolean {
+  const { storage, now, grown, free, isFull } = situation
+  if (joining === null || cause === 'urgent' || isFull || grown > free / 4) return false
+  const factor = 2 ** (storage.cuts - joining.cuts)
+  // A user's name is closed until its cut, so those pauses begin short.
+  if (cause === 'user') return now - seen.at < Math.min(paces.pause * factor, 2 * paces.stuckPause)
+  return now - Math.max(seen.at, joining.at) < Math.min(paces.patience * factor, paces.calendar)
+}

@@ -1,0 +1,45 @@
+/** Cuts wait for a server that joins. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { createKeeper, endTask, nextTask, type Sight } from '../../../src/core/archive/keeper.ts'
+import { History } from './history.ts'
+
+/** The seconds between cuts while a channel with a limit by size is always too large. */
+function pauses(count: number, sight: Partial<Sight>, beforeEach = (_: History) => {}): number[] {
+  const history = new History()
+  history.event('keep', { default: true, bytes: 1000 })
+  history.cut()
+  const keeper = createKeeper()
+  let now = 0
+  return Array.from({ length: count }, () => {
+    const from = now
+    beforeEach(history)
+    while (nextTask(keeper, history.sight(now, { grown: 8 << 20, ...sight })) === null) now += 1000
+    endTask(keeper, now, true)
+    history.event('clean', { cut: history.cut().cut, ranks: [1] })
+    return (now - from) / 1000
+  })
+}
+
+test('while a server joins, each pause between cuts is twice as long, up to an hour', () => {
+  assert.deepEqual(pauses(2, {}), [1, 1])
+  assert.deepEqual(pauses(9, { isJoining: true }), [30, 60, 120, 240, 480, 960, 1920, 3600, 3600])
+})
+
+test("neither a disk that fills nor an operator's erasure waits for a server that joins", () => {
+  assert.deepEqual(pauses(2, { isJoining: true, isFull: true }), [1, 1])
+  assert.deepEqual(pauses(2, { isJoining: true, free: 16 << 20 }), [1, 1])
+  assert.deepEqual(
+    pauses(2, { isJoining: true }, (history) => history.event('erase', { kind: 'user', user: 'ana' })),
+    [1, 1],
+  )
+})
+
+test('users who keep erasing themselves do not keep a server from joining', () => {
+  const erase = (history: History) => {
+    const from = history.add('logins', { user: 'ana', claim: true })
+    const since = history.add('passwords', { user: 'ana', hash: 'h', replaces: null })
+    history.event('erase', { kind: 'user', user: 'ana', own: { from, since } })
+  }
+  assert.deepEqual(pauses(9, { isJoining: true }, erase), [1, 2, 4, 8, 16, 32, 64, 120, 120])
+})
