@@ -30,12 +30,22 @@ async function fillAndCut(cluster: Cluster, client: Client): Promise<Asked> {
   await untilSame(cluster, SERVERS)
   const { erasure } = await askStorage(peer, 'erase', { kind: 'user', user })
   await untilSame(cluster, SERVERS, ({ erasures }) => erasures[0]?.state === 'complete')
+  const { token } = await client.call('login', { user: 'lia', password: 'soon forgotten' })
+  await client.call('message', { src: 'ana', dst: 'lia', message: 'to be withheld' })
+  const own = await client.call('account.erase', { user: 'lia', token })
+  await untilSame(
+    cluster,
+    SERVERS,
+    ({ erasures: [last] }) => last?.erasure === own.erasure && last.state === 'complete',
+  )
   await askStorage(peer, 'keep', { channel, unset: true })
   await untilSame(cluster, SERVERS)
   const further = [
     { service: 'history', data: { channel } },
     { service: 'history', data: { channel, after: 1 } },
     { service: 'erasure', data: { erasure } },
+    { service: 'erasure', data: { erasure: own.erasure } },
+    { service: 'history', data: { user: 'ana', with: 'lia' } },
   ]
   return { reads: [...reads, ...further], writes }
 }

@@ -15,7 +15,9 @@ import { listClientKeys } from '../../src/platform/keys/client-keys.ts'
 import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { formatKeyFile, readKeyFile } from '../../src/platform/keys/key-file.ts'
 import { FORMAT } from '../../src/platform/store/format.ts'
+import { pledgeOf } from '../../src/platform/store/marker.ts'
 import { loadWindow } from '../../src/platform/store/window.ts'
+import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
 import { loadState, saveState } from '../../src/ref/state-file.ts'
 import { loadSaved, readSaved } from '../../src/server/log-engine/directory.ts'
 import { filesOf } from '../support/files.ts'
@@ -91,6 +93,11 @@ test('every format of server.json has a fixture', () => {
   assertCovered('server.json', formats, FORMAT)
 })
 
+test('the marker has a fixture with a level of rules, and one without', () => {
+  const levels = [...fixtures.values()].map((folder) => pledgeOf(join(folder, 'server-1')))
+  assert.ok(levels.includes(6) && levels.includes(7))
+})
+
 test('every format of the manifest has a fixture', () => {
   const manifests = FILES.filter((path) => /^manifest-\d+\.json$/.test(basename(path)))
   const formats = manifests.map((path) => JSON.parse(readFileSync(path, 'utf8')).format)
@@ -143,7 +150,11 @@ test("the records in etcd's data are read, and every format of them has a fixtur
   assert.deepEqual(new Set(records.map((record) => record?.type)), new Set(['probe', 'join', 'batch', 'start']))
   const formatOf = (head: string): number => JSON.parse(head).compasso
   const { cluster, rank, session, attempt, clock, saved } = records[0]!
-  const written = makeRecord({ cluster, rank, session, attempt, clock, saved }, { type: 'probe' }, '')
+  const written = makeRecord(
+    { cluster, rank, session, attempt, clock, saved },
+    { type: 'batch', number: 1, logs: [], needs: NEWEST_LEVEL },
+    '',
+  )
   assertCovered("the log's records", heads.map(formatOf), formatOf(written.toString()))
 })
 

@@ -1,4 +1,4 @@
-/** A follower: a server's core on a log that another cluster replicates. The README states the invariants L1 to L10. */
+/** A follower: a server's core on a log that another cluster replicates. The README states the invariants L1 to L11. */
 
 import { readDigest, showDigest } from '../../protocol/hash.ts'
 import type { Cluster } from '../../protocol/replica.ts'

@@ -1,6 +1,7 @@
 /** Random requests for every built-in service that writes. */
 import type { Random } from '../../../sim/random.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { STORE_HASH } from '../../../src/protocol/names.ts'
 import type { State } from '../../../src/services/index.ts'
 import { CATALOGUE } from '../../../src/services/music/tracks.ts'
@@ -82,6 +83,8 @@ export const RANDOM_WRITES: Record<string, (random: Random, state: State) => Dat
       { kind: 'user', user: random.chance(0.3) ? name(random) : 'nobody' },
     ]),
   'account.erase': (random) => ({ user: random.pick(NAMES.slice(4)), token: 'checked' }),
+  '(rules)': (random, { level }) => ({ level: Math.min(NEWEST_LEVEL, level + Number(random.chance(0.1))) }),
+  '(time)': () => ({ time: 1_700_000_000_000 }),
   '(cut)': (_, { storage: { cuts, open } }) => {
     const terms = { after: 0, now: 1_700_000_000_000, ranks: [1], room: 1, piece: 1, eager: false }
     return { op: 'cut', cut: cuts + 1, known: open.at(-1)?.n ?? 0, ...terms }

@@ -119,16 +119,19 @@ test('a capture is of one moment, however the state changes while its pieces are
   await server.close()
 })
 
-test('the format has a fixture, which this build reads and writes alike', async () => {
-  assert.equal((await readFixture('-storage', [])).users.find('jose\u0301'), 'josé')
+const AFTER_FORMAT_1 = SNAPSHOT_FIELDS.slice(SNAPSHOT_FIELDS.indexOf('storage') + 1)
+
+test('each format has a fixture, which this build reads and writes alike', async () => {
+  assert.equal((await readFixture(1, '-storage', AFTER_FORMAT_1)).users.find('jose\u0301'), 'josé')
+  await readFixture(SNAPSHOT_FORMAT, '-storage', [])
 })
 
 test('the fixture of a cluster without rules and erasures is read and written alike', async () => {
-  assert.equal((await readFixture('', ['storage'])).users.find('josé'), 'jose\u0301')
+  assert.equal((await readFixture(1, '', ['storage', ...AFTER_FORMAT_1])).users.find('josé'), 'jose\u0301')
 })
 
-async function readFixture(kind: string, emptyFields: string[]): Promise<State> {
-  const path = join(import.meta.dirname, '../../../../test/vectors', `snapshot-${SNAPSHOT_FORMAT}${kind}.bin`)
+async function readFixture(format: number, kind: string, emptyFields: string[]): Promise<State> {
+  const path = join(import.meta.dirname, '../../../../test/vectors', `snapshot-${format}${kind}.bin`)
   if (process.env.UPDATE === '1' && !existsSync(path)) {
     const directory = newDirectory()
     const server = await start(directory, OFTEN)
@@ -137,10 +140,10 @@ async function readFixture(kind: string, emptyFields: string[]): Promise<State> 
     copyFileSync(snapshotPath(directory), path)
   }
   const { head, body } = splitSnapshot(readFileSync(path))
-  assert.equal(head.format, SNAPSHOT_FORMAT)
+  assert.equal(head.format, format)
   const [state, empty] = [APP.create(), APP.create()]
   restoreState(body, state)
-  assert.deepEqual(stateBytes(state), body, 'the bytes of a state have changed; raise SNAPSHOT_FORMAT')
+  assert.deepEqual(stateBytes(state), body, 'the bytes of a state have changed; add a format')
   const unused = SNAPSHOT_FIELDS.filter((field) => showState(state[field]) === showState(empty[field]))
   assert.deepEqual(unused, emptyFields)
   return state
