@@ -2,14 +2,13 @@
 import { createRawReader } from '../../src/core/raw/batch.ts'
 import { createReplica, step } from '../../src/core/replica.ts'
 import type { Effect, Input } from '../../src/core/types.ts'
-import { levelOf } from '../../src/protocol/levels.ts'
+import { levelOf, NEWEST_LEVEL, type Offer } from '../../src/protocol/levels.ts'
 import { countOf, type Instance, NO_CLUSTER } from '../../src/protocol/replica.ts'
 import { createApplication } from '../../src/services/index.ts'
 import { withOperator } from '../cuts/plan.ts'
 import { createDesk } from '../queues/desk.ts'
 import { withSizes } from '../queues/plan.ts'
 import { withMoods } from '../weather/moods.ts'
-import { checkMarker } from '../weather/versions.ts'
 import { countFault, note, type World } from '../world.ts'
 import { completeSwitch } from './archive.ts'
 import { closeConnections, feedDeputy, startDeputy } from './deputy.ts'
@@ -17,6 +16,8 @@ import { cutPower } from './disk.ts'
 import { loadDisk } from './load.ts'
 import { findDamagedFile, repairFile } from './repair.ts'
 import { type Cluster, monotonic, type SimServer } from './types.ts'
+
+export const NEWEST: Offer = { knows: NEWEST_LEVEL, holds: false }
 
 const TICK_MS = 50
 const HEARTBEAT_MS = 1000
@@ -46,7 +47,11 @@ export function startServer(cluster: Cluster, server: SimServer): void {
 
 function run(cluster: Cluster, server: SimServer): void {
   const { world } = cluster
-  checkMarker(cluster, server)
+  // A version refuses a folder with a pledge that it does not know. The operator then starts the newest.
+  if (server.disk.pledged > server.version.knows) {
+    countFault(world, 'old version refused by its folder')
+    server.version = NEWEST
+  }
   const version = { ...createApplication(), rules: server.version }
   const app = withMoods(withOperator(withSizes(version, world.weather.queues), world.weather), world)
   const { recovery, damaged } = loadDisk(app, server.disk, world.weather.options.windowPositions)

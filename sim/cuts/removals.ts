@@ -1,6 +1,7 @@
 /**
  * Compares each agreed base with the full history. A line may be missing, or below a floor, only if a rule or an erasure
- * allows it (K2), by true times (K10, K14) and sizes; never if a queue needs it (K6), and never without a reader being told (K7).
+ * allows it (K2), by true times (K10, K14) and sizes; never if a queue needs it (K6), and never without a reader being
+ * told (K7).
  */
 import { archivedOf, type Manifest } from '../../src/core/archive/manifest.ts'
 import { SKIPPED, spans } from '../../src/core/records/lines.ts'

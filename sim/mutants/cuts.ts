@@ -84,7 +84,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K13: a claim that reaches back',
-    file: 'services/chat/claims.js',
+    file: 'services/claims.js',
     find: 'since: confirmed || hash',
     replace: 'since: 0',
     profile: 'calm, cuts',

@@ -3,11 +3,10 @@
  * one at a time, sometimes with HOLD_RULES, and takes some back. After the faults, it finishes the upgrade.
  */
 import { FIRST_OFFER, LEVELS, levelOf, NEWEST_LEVEL, type Offer } from '../../src/protocol/levels.ts'
-import { crashServer, startServer } from '../cluster/server.ts'
+import { crashServer, NEWEST, startServer } from '../cluster/server.ts'
 import type { Cluster, SimServer } from '../cluster/types.ts'
 import { countFault, note } from '../world.ts'
 
-export const NEWEST: Offer = { knows: NEWEST_LEVEL, holds: false }
 const HOLDING: Offer = { ...NEWEST, holds: true }
 /** About so many times, each server is replaced while the faults last. */
 const ROUNDS = 3
@@ -54,13 +53,6 @@ export function mixVersions(cluster: Cluster): void {
   schedule.after(weather.rage - 1, () => {
     for (const server of servers) replace(cluster, server, NEWEST)
   })
-}
-
-/** A version refuses a folder with a pledge that it does not know. The operator then starts the newest. */
-export function checkMarker({ world }: Cluster, server: SimServer): void {
-  if (server.disk.pledged <= server.version.knows) return
-  countFault(world, 'old version refused by its folder')
-  server.version = NEWEST
 }
 
 export function takePledge(cluster: Cluster, server: SimServer, level: number): void {

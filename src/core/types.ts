@@ -9,7 +9,8 @@
  *   `checkpointed`. The new journal begins with `carry`. There is one at a time.
  * - `rebase` durably replaces the checkpoint and the public files by the staged base, keeps the journal, and answers
  *   `rebased`. Until then there is no `write` and no `checkpoint`.
- * - `pledge` closes the directory to versions that do not know a level of rules. That is durable before the next effect.
+ * - `pledge` closes the directory to versions that do not know a level of rules. That is durable before the next
+ *   effect.
  * - `stop` ends this server with a line that says why: going on would break a promise.
  * - `broadcast` and `send` may lose, repeat, delay and reorder messages.
  */

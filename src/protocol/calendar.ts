@@ -73,7 +73,8 @@ function thinned(all: readonly Dated[], ageOf: (entry: Dated) => number): Dated[
   for (let at = 1; at < all.length; at++) {
     const [before, next] = [kept.at(-1)!, all[at + 1]]
     // The times count too, because an operator may confirm a jump between them.
-    if (next === undefined || Math.max(ageOf(before) - ageOf(next), next[1] - before[1]) > ageOf(next) * SHARE) kept.push(all[at]!)
+    if (next === undefined || Math.max(ageOf(before) - ageOf(next), next[1] - before[1]) > ageOf(next) * SHARE)
+      kept.push(all[at]!)
   }
   return kept
 }

@@ -85,8 +85,8 @@ export const firstLevelOf = (cluster: string): number => Number(/-r(\d{1,4})$/.e
 
 /** Gives a state the level with which its cluster began, unless it has a higher one. */
 export function inCluster<State>(state: State, cluster: string): State {
-  const levelled = state as LevelState
-  levelled.level = Math.max(levelled.level, firstLevelOf(cluster))
+  const level = firstLevelOf(cluster)
+  if (level > levelOf(state)) (state as LevelState).level = level
   return state
 }
 

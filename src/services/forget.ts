@@ -22,7 +22,8 @@ export function forget(state: Forgetful, subject: Subject, now: number): void {
     // K13: what others have made under the name stays.
     const claim = own && state.claims.get(user)
     forgetAccount(state, user, claim?.isNew === false)
-    if (!claim?.hasOlderMusic) forgetMusic(state, user)
+    if (claim?.hasMusic !== false) forgetMusic(state, user)
+    if (own === undefined) state.claims.delete(user)
   } else {
     forgetChannel(state, subject.channel)
     state.channels = state.channels.without(subject.channel)

@@ -1,7 +1,7 @@
 /**
  * The built-in services' state as bytes. The fields follow each other in the order of `FIELDS`. Each is a row of
- * pieces, with four bytes of length (little-endian) before each, and ends with a length of 0. In format 1, the last field
- * is left out while it has no pieces.
+ * pieces, with four bytes of length (little-endian) before each, and ends with a length of 0. In format 1, the last
+ * field is left out while it has no pieces.
  */
 
 import { LEVELS, type LevelState } from '../protocol/levels.ts'

@@ -77,7 +77,9 @@ export class Erasing {
     return repeated ?? (log === QUEUES ? this.#ofJobs(line, owner) : undefined)
   }
 
-  /** For a line that stays: the numbers of the users' erasures that would have removed it if they were an operator's. */
+  /**
+   * For a line that stays: the numbers of the users' erasures that would have removed it if they were an operator's.
+   */
   sparedBy(file: string, line: Line, owner: string): number[] {
     const { n, log, fields } = line
     if (log === CUTS_LOG) return []

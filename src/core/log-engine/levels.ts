@@ -1,6 +1,6 @@
 /**
- * How the level of rules rises on a log. Every record has its sender's offer. When all ranks agree, the lowest makes the
- * event. Its batch states the new level, so a server that lacks the level stops before it folds the event.
+ * How the level of rules rises on a log. Every record has its sender's offer. When all ranks agree, the lowest makes
+ * the event. Its batch states the new level, so a server that lacks the level stops before it folds the event.
  */
 import {
   commonLevel,

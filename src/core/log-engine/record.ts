@@ -13,8 +13,8 @@ import {
 } from '../../protocol/replica.ts'
 
 /**
- * Probes and joins are the same in every format. Format 2 is that of a batch with `needs`, so that a version which knows
- * only the first level of rules stops before it.
+ * Probes and joins are the same in every format. Format 2 is that of a batch with `needs`, so that a version which
+ * knows only the first level of rules stops before it.
  */
 const RECORD_FORMAT = 2
 const PLAIN_FORMAT = 1

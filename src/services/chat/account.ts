@@ -4,10 +4,9 @@ import { checkName, PASSWORDS_LOG, STORE_HASH } from '../../protocol/names.ts'
 import { positionOf } from '../../protocol/own-service.ts'
 import { readService, writeService } from '../../protocol/service.ts'
 import type { StorageState } from '../../protocol/storage.ts'
+import { noteHash } from '../claims.ts'
 import { skeletonOf } from '../look-alikes.ts'
-import { hasWritten, type MusicState } from '../music/state.ts'
 import { name } from '../schema.ts'
-import { newClaim } from './claims.ts'
 import type { ChatState } from './state.ts'
 
 const user = name('user', "the user's name")
@@ -21,8 +20,6 @@ export const account = readService({
   read: ({ user }, { passwords }: ChatState) => ({ data: { status: 'sucesso', protected: passwords.has(user) } }),
 })
 
-type State = ChatState & MusicState & StorageState
-
 /** Only the server itself calls this. A hash that replaces itself confirms a claim (claims.ts). */
 export const storeHash = writeService({
   name: STORE_HASH,
@@ -30,14 +27,14 @@ export const storeHash = writeService({
   schema: z.object({ user, hash: z.string().nullable(), replaces: z.string().nullable() }),
   ack: 'ordered',
   log: PASSWORDS_LOG,
-  prepare: (body, _: State) => ({ body }),
+  prepare: (body, _: ChatState & StorageState) => ({ body }),
   apply(event, state) {
     const { user, hash, replaces } = event.body
     if (checkName(user, 'user') !== null || (hash !== null && typeof hash !== 'string')) return 'bad_request'
     // The loser of a race gets no error code: its login looks at the hash that has won.
     if (!state.users.has(user) || (state.passwords.get(user) ?? null) !== replaces) return null
     if (state.level >= LEVELS.safeDeletion) {
-      followClaim(state, positionOf(event), event.body)
+      noteHash(state, positionOf(event), event.body)
       if (hash === replaces) return null
     }
     if (hash === null) state.passwords.delete(user)
@@ -48,15 +45,3 @@ export const storeHash = writeService({
   },
   success: { status: 'sucesso' },
 })
-
-function followClaim(state: State, n: number, change: { user: string; hash: unknown; replaces: unknown }): void {
-  const { user, hash, replaces } = change
-  const { claims } = state
-  const claim = claims.get(user)
-  if (hash === null) claims.delete(user)
-  else if (replaces === null) claims.set(user, { ...(claim?.hash === 0 ? claim : newClaim(n, false)), hash: n })
-  else if (hash === replaces && claim?.confirmed === 0) {
-    claims.set(user, { ...claim, confirmed: n, hasOlderMusic: hasWritten(state, user) })
-    state.barrier = Math.max(state.barrier, claim.hash)
-  }
-}

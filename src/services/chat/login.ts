@@ -4,9 +4,9 @@ import { LEVELS, type LevelState } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { positionOf } from '../../protocol/own-service.ts'
 import { writeService } from '../../protocol/service.ts'
+import { noteLogin } from '../claims.ts'
 import { isAscii, skeletonOf } from '../look-alikes.ts'
 import { name } from '../schema.ts'
-import { newClaim } from './claims.ts'
 import type { ChatState } from './state.ts'
 import { checkLook, looksTaken } from './user-names.ts'
 
@@ -54,10 +54,7 @@ export const login = writeService({
     const { user, first, claim } = event.body
     if (typeof user !== 'string') return 'bad_request'
     if (first === true && checkLook(user, state) !== null) return 'already_exists'
-    if (!state.passwords.has(user) && !state.claims.get(user)?.hash) {
-      if (claim === true) state.claims.set(user, newClaim(positionOf(event), !state.users.has(user)))
-      else state.claims.delete(user)
-    }
+    if (!state.passwords.has(user)) noteLogin(state, user, positionOf(event), claim === true, !state.users.has(user))
     state.users.add(user)
     if (!isAscii(user) && user.length <= LIMITS.nameLength) state.skeletons.add(skeletonOf(user))
     return null

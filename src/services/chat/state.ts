@@ -1,7 +1,8 @@
 /** The users, passwords and channels at a position of the order. Each follows from the public file of its events. */
+
+import type { ClaimState } from '../claims.ts'
 import { SpeltNames } from '../look-alikes.ts'
 import { Names } from '../names.ts'
-import type { ClaimState } from './claims.ts'
 
 export type ChatState = ClaimState & {
   users: SpeltNames

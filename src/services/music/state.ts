@@ -4,7 +4,7 @@
  * only tracks of the catalogue are counted. So the state grows with the number of users, not with the number of plays.
  */
 import { LIMITS } from '../../protocol/limits.ts'
-import type { ClaimState } from '../chat/claims.ts'
+import { type ClaimState, noteMusic } from '../claims.ts'
 import { isPlain, SpeltNames, visible } from '../look-alikes.ts'
 import { Names, Texts } from '../names.ts'
 import { OldValues } from '../old-values.ts'
@@ -45,9 +45,9 @@ export const createMusic = (): MusicState => ({
 
 export const MUSIC_LOGS: readonly string[] = ['playlists', 'profiles', 'plays']
 
-export function noteWriter({ writers, claims }: MusicState & Partial<ClaimState>, user: unknown): void {
-  const claim = claims?.get(user as string)
-  if (claim?.hasOlderMusic) claims!.set(user as string, { ...claim, hasOlderMusic: false })
+export function noteWriter(state: MusicState & Partial<ClaimState>, user: unknown): void {
+  const { writers } = state
+  if (typeof user === 'string') noteMusic(state, user)
   if (typeof user === 'string' && user.length <= LIMITS.nameLength && !isPlain(user)) writers.add(user)
 }
 

@@ -4,8 +4,7 @@ import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { orderedService } from '../../protocol/own-service.ts'
 import { CUTS_LOG, type StorageState } from '../../protocol/storage.ts'
-import { ownLinesOf } from '../chat/claims.ts'
-import type { ChatState } from '../chat/state.ts'
+import { type ClaimState, ownLinesOf } from '../claims.ts'
 import { name } from '../schema.ts'
 import { describeErase, eraseEvent, hasRoomFor } from './erase.ts'
 
@@ -34,7 +33,7 @@ export const eraseAccount = orderedService({
   schema: z.object({ user: name('user', "the user's name"), token }),
   actor: ['user'],
   log: CUTS_LOG,
-  prepare({ user, token }, state: StorageState & ChatState, { now }) {
+  prepare({ user, token }, state: StorageState & ClaimState & { passwords: Map<string, string> }, { now }) {
     if (token == null || !state.passwords.has(user))
       return { refusal: refuse('unauthorised', describe('unauthorised', { user })) }
     const isLimited = state.level >= LEVELS.safeDeletion

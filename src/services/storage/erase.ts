@@ -13,7 +13,7 @@ import {
   type StorageState,
   type Subject,
 } from '../../protocol/storage.ts'
-import { ownLinesOf } from '../chat/claims.ts'
+import { ownLinesOf } from '../claims.ts'
 import { type Forgetful, forget } from '../forget.ts'
 import { whole } from '../schema.ts'
 

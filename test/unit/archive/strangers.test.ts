@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createKeeper, nextTask } from '../../../src/core/archive/keeper.ts'
 import { STORAGE_LIMITS } from '../../../src/protocol/storage.ts'
-import { ownLinesOf } from '../../../src/services/chat/claims.ts'
+import { ownLinesOf } from '../../../src/services/claims.ts'
 import { createBench } from '../queues/harness.ts'
 import { History, HOUR } from './history.ts'
 

@@ -127,10 +127,10 @@ test('a directory of a version that kept the state in registry.json is taken ove
   await again.close()
 })
 
-test('a view change does not read the state, however large it is', async () => {
+test('a view change reads only the level of the state, however large it is', async () => {
   const fail = (): never => assert.fail('the state was looked at')
   // Whether it is a promise is looked at when it comes out of an asynchronous function.
-  const get = (_: object, key: unknown): unknown => (key === 'then' ? undefined : fail())
+  const get = (_: object, key: unknown): unknown => (key === 'then' ? undefined : key === 'level' ? 6 : fail())
   const state = new Proxy({}, { get, ownKeys: fail, has: fail })
   const app = { ...(createApplication() as Application), create: () => state }
   const directory = newDirectory()

@@ -13,6 +13,7 @@ import { isBehind } from '../../../src/services/queues/feed.ts'
 import { loadOf, queryOf } from '../../../src/services/queues/load.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
 import { createBench } from './harness.ts'
+import { LEVELS } from '../../../src/protocol/levels.ts'
 
 const HOUR = 3_600_000
 
@@ -104,6 +105,9 @@ test('a new queue waits for a cut that may remove its jobs, and is not loaded fr
   assert.equal(call('queue.set', exact).code, 'unavailable')
   assert.notEqual(state.storage.pending, null)
   // Its server did not know of the cut yet.
+  assert.equal(apply('queues', { op: 'set', now, ...exact }), 'unavailable')
+  assert.notEqual(state.storage.pending, null)
+  state.level = LEVELS.first
   apply('queues', { op: 'set', now, ...exact })
   assert.equal(state.storage.pending, null)
   const base = cut()
@@ -127,7 +131,7 @@ test('keep_ms gives a rule only to the channel that it creates, and can be repea
   const request = { queue: 'a', channel: 'sensors', keep_ms: 2 * HOUR }
   assert.match(call('queue.set', { ...request, keep_ms: HOUR - 1 }).description, /^keep_ms/)
   assert.equal(call('queue.set', request).status, 'OK')
-  assert.deepEqual([...rules], [['sensors', { ms: 2 * HOUR, bytes: 0, asked: true }]])
+  assert.deepEqual([...rules], [['sensors', { ms: 2 * HOUR, bytes: 0, asked: true, yields: true }]])
   assert.ok(isKeeping(state.storage))
   assert.equal(call('queue.set', request).status, 'OK')
   assert.match(call('queue.set', { ...request, keep_ms: 3 * HOUR }).description, /^keep_ms.*compasso keep$/)

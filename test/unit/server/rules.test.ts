@@ -19,7 +19,7 @@ const app = createApplication()
 
 const KNOWN: Record<number, object> = {
   6: { effects: '51dd030515c06833', erasures: 'b3930fb3b7726bd1' },
-  7: { effects: '51dd030515c06833', erasures: '89fb80d99b9e7ac7' },
+  7: { effects: '51dd030515c06833', erasures: 'bf4df7eb60a3f6d6' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
