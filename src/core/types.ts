@@ -49,7 +49,8 @@ export type Input =
   /** `base` is null if the rebase has failed and changed nothing. */
   | { type: 'rebased'; base: { checkpoint: Checkpoint; state: unknown; window: Window } | null }
   | { type: 'drain' }
-  | { type: 'tick' }
+  /** `time` is for the events that the replica makes without a request. */
+  | { type: 'tick'; time?: number }
 
 export type Outcome = { data: Data; stale?: boolean } | { refusal: Refusal } | { query: Query; stale: boolean }
 

@@ -14,7 +14,7 @@ const ACCOUNT_LOGS: readonly string[] = ['logins', PASSWORDS_LOG]
  */
 export type Matcher = (file: string, n: number, fields: Data, log?: string) => Erasure | undefined
 
-const reaches = ({ upTo }: Erasure, n: number): boolean => upTo === 0 || n <= upTo
+export const reaches = ({ upTo }: Erasure, n: number): boolean => upTo === 0 || n <= upTo
 
 function nameOf(subject: Subject): unknown {
   if (subject.kind === 'message') return subject.message

@@ -1,5 +1,5 @@
 /** Which lines the erasures of a cut remove: those that name a subject, their repeats, and what tells of their jobs. */
-import { createMatcher, type Matcher } from '../../protocol/erasure.ts'
+import { createMatcher, type Matcher, reaches } from '../../protocol/erasure.ts'
 import { hashOf } from '../../protocol/hash.ts'
 import { JOB_LISTS } from '../../protocol/job-query.ts'
 import { CUTS_LOG, type Erasure } from '../../protocol/storage.ts'
@@ -109,13 +109,16 @@ export class Erasing {
     if (found !== undefined || line.fields.op !== 'finish') return found
     const ordered = this.#erasures.filter(({ byUser }) => !byUser)
     const shared = this.#shared.get(line.n) ?? []
-    const ofUser = ordered.find((erasure) => shared.some(([, , user]) => user === userOf(erasure)))
+    const ofUser = ordered.find((erasure) =>
+      shared.some(([, job, user]) => user === userOf(erasure) && reaches(erasure, job)),
+    )
     return ofUser ?? (ordered.some((erasure) => this.#mayOwn(erasure, line, channel)) ? PERHAPS : undefined)
   }
 
   /** A result can outlive its message. Then it may be of any key of its channel, and of any user who wrote there. */
-  #mayOwn({ subject, upTo }: Erasure, line: Line, channel: string): boolean {
-    if (upTo !== 0 && line.n > upTo) return false
+  #mayOwn(erasure: Erasure, line: Line, channel: string): boolean {
+    const { subject } = erasure
+    if (!reaches(erasure, line.n)) return false
     const gone = (jobsIn(line) as number[]).filter((job) => this.#queued.isGone(channel, job))
     if (subject?.kind === 'key') return subject.channel === channel && (gone.length > 0 || this.#shared.has(line.n))
     return subject?.kind === 'user' && gone.some((job) => this.#queued.mayHaveWritten(subject.user, channel, job))

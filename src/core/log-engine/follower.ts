@@ -117,7 +117,8 @@ function take(f: Follower, input: FollowerInput): void {
     case 'disconnected':
       f.connection = null
       return
-    case 'roster':
+    case 'tick':
+      f.time = input.time
       f.roster = input.roster
       return raiseIfDue(f)
     case 'checkpointed':
@@ -126,8 +127,6 @@ function take(f: Follower, input: FollowerInput): void {
     case 'drain':
       // One more batch: when it is back, the files have everything that was acknowledged until now.
       if (f.batch === null) f.appendedAt = LONG_AGO
-      return
-    case 'tick':
       return
   }
 }

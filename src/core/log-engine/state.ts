@@ -43,11 +43,11 @@ export type Roster = { ranks: readonly number[]; live: readonly number[] }
 
 export type FollowerInput =
   | { type: 'requests'; requests: ClientRequest[]; time: number; agreed?: number }
-  | Extract<Input, { type: 'drain' | 'tick' }>
+  | Extract<Input, { type: 'drain' }>
   /** There is a new connection. It begins at the last folded entry if the log has that one. */
   | { type: 'connected' }
   | { type: 'disconnected' }
-  | { type: 'roster'; roster: Roster }
+  | { type: 'tick'; time: number; roster: Roster }
   | { type: 'entry'; entry: Entry }
   | { type: 'checkpointed'; offset: number }
 

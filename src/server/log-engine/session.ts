@@ -131,7 +131,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
       },
     },
   )
-  const ticker = setInterval(() => steps.post({ type: 'roster', roster: options.ranks() }), TICK_MS)
+  const ticker = setInterval(() => steps.post({ type: 'tick', time: time.now(), roster: options.ranks() }), TICK_MS)
 
   /**
    * A disk that counts as full has a reserve, with which the server reads on, so that a rule and its cut can make room.

@@ -64,6 +64,7 @@ test('U3: the level rises when all servers run, know it and do not hold it', () 
   assert.equal(status(), 'level 6 is in force, and level 7 waits: server 3 is away')
   world.roster = ALL
   assert.equal(status(), `level ${NEWEST_LEVEL} is in force`)
+  assert.ok(linesIn(first.files)[0]!.time >= 20_000, 'the event has its time')
   assertUpgraded(world)
 })
 

@@ -138,7 +138,7 @@ export class Server {
     const world = this.#world
     if (this.stopped !== null || world.now < this.pausedUntil) return
     if (this.follower.hasEnded) return this.#copy()
-    const inputs: FollowerInput[] = [{ type: 'roster', roster: world.roster }]
+    const inputs: FollowerInput[] = [{ type: 'tick', time: world.now, roster: world.roster }]
     if (this.#saving !== null && !world.strikes(0.8)) {
       this.saved = this.#saving
       this.#saving = null
