@@ -76,8 +76,11 @@ test('rules and erasures from the command line', async (t) => {
   let kept: unknown[] = []
   await t.test('a rule removes as many lines as it has announced', async () => {
     const { preview } = await json('keep sensors --size 2kB --yes')
-    await waitFor(async () => (await textsOf(cluster, 'sensors')).length === 40 - preview.lines, 'the cut')
-    kept = await textsOf(cluster, 'sensors')
+    // The servers switch one after the other, so a second read might reach one that still has the lines.
+    kept = await waitFor(async () => {
+      const texts = await textsOf(cluster, 'sensors')
+      return texts.length === 40 - preview.lines && texts
+    }, 'the cut')
     assert.ok(preview.lines > 0 && kept.at(-1) === 'reading 40')
     assert.match(await out('keep'), /^channel sensors +at most 2 kB$/m)
   })

@@ -73,3 +73,32 @@ test('an erased user is gone with all jobs, a retry gets the same answer, and th
   await waitFor(() => logIn(user).catch(() => false), 'the name to be free')
   await assert.rejects(client.call('account.erase', { user, token }, patient), { code: 'unauthorised' })
 })
+
+test('what others have written stays, but neither the next owner of the name nor a stranger reads it', async () => {
+  const [user, queue] = ['lia', 'shared']
+  const [token, sender] = [await logIn(user), await logIn('ana')]
+  await client.call('message', { src: 'ana', token: sender, dst: user, message: 'for lia' }, patient)
+  await client.call('message', { src: 'open', dst: user, message: 'for lia' }, patient)
+  await client.call('queue.set', { queue }, patient)
+  const jobs: number[] = []
+  for (const as of [{ user, token }, {}])
+    jobs.push((await client.call('enqueue', { channel: queue, payload: 1, ...as }, patient)).n)
+  const { lease } = await client.call('queue.take', { queue, max: 2, wait_ms: 20_000 }, patient)
+  await client.call('queue.finish', { queue, lease: lease!, done: jobs.map((n) => ({ n, result: 'paid' })) }, patient)
+  const canRead = async (as: { user: string; token?: string }) =>
+    (await client.call('history', as, patient)).items.map(({ message }) => message === 'for lia')
+  const check = async () => {
+    const readers = [{ user }, { user: 'open' }, { user: 'ana', token: sender }]
+    assert.deepEqual(await Promise.all(readers.map(canRead)), [[false, false], [false], [true]])
+    await assert.rejects(client.call('queue.job', { queue, n: jobs[0]! }, patient), { code: 'not_found' })
+    assert.equal((await client.call('queue.job', { queue, n: jobs[1]! }, patient)).result, 'paid')
+  }
+
+  const { erasure } = await client.call('account.erase', { user, token }, patient)
+  await check()
+  const receipt = () => client.call('erasure', { erasure }, patient)
+  await waitFor(async () => (await receipt()).state === 'complete', 'all servers to be clean')
+  await check()
+  assert.equal((await receipt()).kept, 3)
+  assert.deepEqual(await canRead({ user, token: await logIn(user) }), [false, false])
+})

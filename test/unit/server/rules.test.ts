@@ -43,6 +43,16 @@ test('the limits, the requests and the list of write services are those that oth
   )
 })
 
+test('a service of a later level is unavailable until an event has raised the level by one', () => {
+  const { call, state } = createBench({}, LEVELS.first)
+  call('(rules)', { level: LEVELS.first + 2 })
+  const { code, description } = call('(time)', { time: 1 })
+  assert.equal(code, 'unavailable')
+  assert.match(description, /needs level 7 of the rules, and level 6 is in force/)
+  for (const _ of [1, 2]) call('(rules)', { level: LEVELS.first + 1 })
+  assert.deepEqual([state.level, call('(time)', { time: 1 })], [LEVELS.first + 1, { status: 'OK' }])
+})
+
 const digest = (value: unknown): string => createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 16)
 
 /** What the writing services take, without what is said about it. */
