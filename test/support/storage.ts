@@ -78,12 +78,14 @@ export const storedLines = (cluster: Cluster, server: string, log: string): Data
 
 /**
  * Waits until all servers are ready, have the same base and the same bytes, no cut is under way, and `isDone` holds.
+ * @param diverging the only server that may have logged DIVERGED
  * @returns the report of the first server
  */
 export async function untilSame(
   cluster: Cluster,
   servers: readonly string[],
   isDone: (report: StorageReport) => boolean = () => true,
+  diverging?: string,
 ): Promise<StorageReport> {
   let seen: unknown
   const look = async (): Promise<StorageReport | null> => {
@@ -105,6 +107,10 @@ export async function untilSame(
   }
   const tail = (): string => cluster.log().split('\n').slice(-30).join('\n')
   const report = await waitFor(look, () => `equal directories: ${JSON.stringify(seen)}\n${tail()}`, LIMIT_MS)
-  assert.doesNotMatch(cluster.log(), /DIVERGED/)
+  const lines = cluster.log().split('\n')
+  assert.deepEqual(
+    lines.filter((line) => line.includes('DIVERGED') && !line.includes(`"process":"${diverging}"`)),
+    [],
+  )
   return report
 }

@@ -1,0 +1,12 @@
+/** Gives a server a defect: its builds keep erased lines. NODE_OPTIONS loads this module into each of its threads. */
+import { isMainThread } from 'node:worker_threads'
+
+if (!isMainThread) {
+  const { Sieve } = await import('../../../src/core/archive/sift.ts')
+  const { verdictOf } = Sieve.prototype
+  Sieve.prototype.verdictOf = function (...args) {
+    const verdict = verdictOf.apply(this, args)
+    const isErased = typeof verdict === 'object'
+    return isErased ? 'stays' : verdict
+  }
+}
