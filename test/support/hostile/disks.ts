@@ -22,7 +22,9 @@ import { tool } from './tools.ts'
 export type Disks = {
   /** Fills the disk to the last byte. @returns how many bytes were written */
   fill(name: string): Promise<number>
-  /** Deletes the data that `fill` wrote. */
+  /** Fills the disk until only so many bytes are free. */
+  leave(name: string, bytes: number): Promise<void>
+  /** Deletes the data that `fill` or `leave` wrote. */
   free(name: string): void
   /** Simulates a power cut: nothing can be read or written until the disk is mounted again. */
   cutPower(name: string): Promise<void>
@@ -77,6 +79,10 @@ export async function createDisks(images: string, dataDir: string, names: readon
       if (most > 0) await tool('fallocate', '-l', String(most), join(folder, FILLER)).catch(() => {})
       writeUntilFull(join(folder, FILLER))
       return before - freeBytes(folder)
+    },
+    async leave(name, bytes) {
+      const folder = join(dataDir, name)
+      await tool('fallocate', '-l', String(freeBytes(folder) - bytes), join(folder, FILLER))
     },
     free(name) {
       rmSync(join(dataDir, name, FILLER), { force: true })
