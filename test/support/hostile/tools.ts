@@ -4,7 +4,7 @@ import { existsSync, readdirSync } from 'node:fs'
 import { promisify } from 'node:util'
 
 /** A tool, or a feature of the system, that a fault needs. */
-export type Tool = 'strace' | 'faketime' | 'disks' | 'proc' | 'etcd' | 'openssl' | 'namespaces'
+export type Tool = 'strace' | 'faketime' | 'disks' | 'proc' | 'etcd' | 'openssl' | 'namespaces' | 'promtool'
 
 const run = promisify(execFile)
 
@@ -29,6 +29,7 @@ const WHY_NOT: Readonly<Record<Tool, () => string | null>> = {
   disks: () => canRun('mkfs.ext4', '-V') ?? canRun('perl', '-v') ?? notRoot('mounting file systems') ?? noLoop(),
   etcd: () => canRun('etcd', '--version'),
   openssl: () => canRun('openssl', 'version'),
+  promtool: () => canRun('promtool', '--version'),
   namespaces: () => canRun('ip', '-V') ?? canRun('nsenter', '-V') ?? notRoot('creating network namespaces'),
   proc: () => (existsSync('/proc/net/tcp') ? null : 'this system has no /proc/net/tcp'),
 }

@@ -1,0 +1,109 @@
+/** For each alert of docs/operating.md, the situations in which it must fire, and those in which it must not. */
+
+/** Series without the label `job`, and a value for each minute. `1x5` is six times 1, and `0+2x3` is 0 2 4 6. */
+type Series = Record<string, string>
+/** `firesAt` is the first minute in which the alert fires. Without it, the alert never does. */
+export type Case = { when: string; series: Series; firesAt?: number }
+
+/** The same metric of the servers 1, 2 and so on. */
+function servers(metric: string, ...values: string[]): Series {
+  const [name, labels = ''] = metric.split(/[{}]/)
+  return Object.fromEntries(
+    values.map((one, index) => [`compasso_${name}{process="server-${index + 1}",role="server",${labels}}`, one]),
+  )
+}
+const all = (metric: string, values: string): Series => servers(metric, values, values, values)
+
+const jobs = (state: string, queue = 'emails'): string => `jobs{queue="${queue}",state="${state}"}`
+const broker = (kind: string): string => `compasso_broker_messages_total{process="broker",role="broker",kind="${kind}"}`
+const OLDEST = 'job_oldest_seconds{queue="emails"}'
+const DONE = 'jobs_total{queue="emails",outcome="done"}'
+const UNAVAILABLE = 'refusals_total{code="unavailable"}'
+const RUNNING = all('jobs_paused{queue="emails"}', '0x30')
+const PAUSED = all('jobs_paused{queue="emails"}', '1x30')
+const UNATTENDED = { ...RUNNING, ...all(OLDEST, '0+60x30'), ...all(jobs('leased'), '0x30'), ...all(DONE, '7x30') }
+const LIMITED = { ...all('jobs_limit{queue="emails"}', '100x9'), ...all(jobs('waiting'), '50x9') }
+const MEMORY = all('job_entries_limit', '1000x9')
+/** Ages in seconds that pass an hour, and a day, in the third minute. */
+const [PAST_AN_HOUR, PAST_A_DAY] = ['3480+60x9', '86280+60x9']
+
+export const CASES: Readonly<Record<string, readonly Case[]>> = {
+  CompassoProcessMissing: [
+    { when: 'a server is down', series: servers('up', '1x9', '1x9', '1 0x8'), firesAt: 2 },
+    { when: 'a server is not ready', series: { ...all('up', '1x9'), ...servers('ready', '1 0x8') }, firesAt: 2 },
+    { when: 'the console is down', series: { 'up{}': '1 0x8' }, firesAt: 2 },
+    { when: 'a server restarts', series: { 'up{}': '1x9', ...servers('up', '1 0 1x7'), ...all('ready', '1x9') } },
+    { when: 'bots fail', series: { 'compasso_up{role="client"}': '0x9', 'compasso_ready{role="client"}': '0x9' } },
+  ],
+  CompassoOrderStandsStill: [
+    { when: 'one server orders nothing', series: servers('order_stalled_seconds', '0x2', '0 31 91'), firesAt: 1 },
+    { when: 'the order waits for a moment', series: all('order_stalled_seconds', '0 30 0') },
+  ],
+  CompassoRefAway: [
+    { when: 'ref stays away', series: all('ref_away', '0 1x9'), firesAt: 6 },
+    { when: 'ref returns', series: all('ref_away', '0 1x4 0x9') },
+  ],
+  CompassoRefusesRequests: [
+    { when: 'a server keeps refusing', series: servers(UNAVAILABLE, '0+5x9'), firesAt: 4 },
+    { when: 'the broker keeps refusing', series: { [broker('refused')]: '0+5x9' }, firesAt: 4 },
+    { when: 'servers refuse once, and restart later', series: all(UNAVAILABLE, '0 50x9 0x9') },
+    { when: 'clients make mistakes', series: all('refusals_total{code="bad_request"}', '0+5x9') },
+    { when: 'the broker is busy', series: { [broker('refused')]: '3x9', [broker('requests')]: '0+500x9' } },
+  ],
+  CompassoDiskFills: [
+    { when: 'the room lasts for 17 hours', series: servers('disk_free_bytes', '1000000000-1000000x60'), firesAt: 31 },
+    { when: 'the disk stays full', series: servers('disk_free_bytes', '60000000x60'), firesAt: 31 },
+    { when: 'the room lasts for 33 hours', series: servers('disk_free_bytes', '2000000000-1000000x60') },
+    { when: 'a cut takes room for a moment', series: servers('disk_free_bytes', '3e9x59 2e9 3e9x59') },
+  ],
+  CompassoCutNotAgreed: [
+    { when: 'a cut waits', series: all('cut_age_seconds', PAST_AN_HOUR), firesAt: 3 },
+    { when: 'the cut is agreed in time', series: all('cut_age_seconds', '3540 3600 0') },
+    { when: 'one server has missed the agreement', series: servers('cut_age_seconds', '0x9', '0x9', PAST_AN_HOUR) },
+  ],
+  CompassoErasureOpen: [
+    { when: 'a server is down', series: servers('erasure_age_seconds', PAST_A_DAY, PAST_A_DAY), firesAt: 3 },
+    { when: 'the erasure ends in time', series: all('erasure_age_seconds', '86340 86400 0') },
+    { when: 'one server has missed its end', series: servers('erasure_age_seconds', '0x9', '0x9', PAST_A_DAY) },
+  ],
+  CompassoQueueHoldsChannel: [
+    { when: 'a queue stays behind', series: servers('holding_queues', '1x70', '1x70', '0x70'), firesAt: 60 },
+    { when: 'the queue catches up', series: all('holding_queues', '1x59 0x9') },
+    { when: 'only one server says so', series: servers('holding_queues', '0x70', '0x70', '1x70') },
+  ],
+  CompassoDeadJobs: [
+    { when: 'a job is dead', series: servers(jobs('dead'), '0 1x8', '0 1x8', '0x9'), firesAt: 2 },
+    { when: 'it is retried at once', series: { ...all(jobs('dead'), '0 1 0x7'), ...all(jobs('waiting'), '5x9') } },
+    { when: 'only one server says so', series: servers(jobs('dead'), '0x9', '0x9', '4x9') },
+  ],
+  CompassoOldJob: [
+    { when: 'a job waits', series: { ...RUNNING, ...servers(OLDEST, '0+60x30', '0+60x30', '0x30') }, firesAt: 17 },
+    { when: 'the queue is paused', series: { ...PAUSED, ...all(OLDEST, '0+60x30') } },
+    { when: 'only one server says so', series: { ...RUNNING, ...servers(OLDEST, '0x30', '0x30', '9000+60x30') } },
+  ],
+  CompassoJobsWithoutWorker: [
+    { when: 'nobody takes jobs', series: UNATTENDED, firesAt: 4 },
+    {
+      when: 'only another queue has workers',
+      series: {
+        ...UNATTENDED,
+        ...all(jobs('leased', 'orders'), '1x30'),
+        ...all('jobs_total{queue="orders",outcome="done"}', '0+9x30'),
+      },
+      firesAt: 4,
+    },
+    { when: 'a worker has a long job', series: { ...UNATTENDED, ...all(jobs('leased'), '1x30') } },
+    { when: 'jobs are done between the scrapes', series: { ...UNATTENDED, ...all(DONE, '0+9x30') } },
+    { when: 'the queue is paused', series: { ...UNATTENDED, ...PAUSED } },
+    { when: 'the queue is empty', series: { ...UNATTENDED, ...all(OLDEST, '0x30') } },
+  ],
+  CompassoQueueNearLimit: [
+    { when: 'its jobs add up to 81 %', series: { ...LIMITED, ...all(jobs('delayed'), '30 31x8') }, firesAt: 2 },
+    { when: 'only one server says so', series: { ...LIMITED, ...servers(jobs('delayed'), '30x9', '30x9', '50x9') } },
+    { when: 'a long queue has no limit', series: { ...LIMITED, ...all(jobs('waiting', 'orders'), '5000x9') } },
+  ],
+  CompassoJobsFillMemory: [
+    { when: 'jobs take over 80 %', series: { ...MEMORY, ...all('job_entries', '800 801x8') }, firesAt: 2 },
+    { when: 'only one server says so', series: { ...MEMORY, ...servers('job_entries', '800x9', '800x9', '999x9') } },
+  ],
+}
