@@ -11,6 +11,7 @@ import { hasNoBrowser, startBrowser } from '../support/browser.ts'
 import { compasso } from '../support/command.ts'
 import { readEvents } from '../support/events.ts'
 import { areEqual, assertPrefixes, linesOf, type PublicFiles, publicFilesIn, without } from '../support/files.ts'
+import { filesBelow, tracesIn } from '../support/storage.ts'
 import { waitFor } from '../support/wait.ts'
 import { createProject, MINUTE_MS, owner } from './project.ts'
 
@@ -348,6 +349,34 @@ test('down and up again keep all data and the key', async () => {
     for (const [file, bytes] of Object.entries(files))
       assert.ok(look()[server]?.[file]?.subarray(0, bytes.length).equals(bytes), `${server}/${file} was kept`)
   await assertEqualWhenQuiet(5)
+})
+
+// Servers replace their files at different moments, so no test after this one may compare them as prefixes.
+test('a rule by size and an erasure remove their lines from all servers, while bots chat', async (t) => {
+  const inContainer = (...args: string[]): Promise<string> => compose('exec', '-T', 'ref', 'compasso', ...args)
+  const client = connect({ broker: `tcp://127.0.0.1:${env.BROKER_HOST_PORT}` })
+  t.after(() => client.close(0))
+  const patient = { deadlineMs: MINUTE_MS }
+  const send = (user: string, message: string) => client.call('publish', { user, channel: 'notes', message }, patient)
+  const secrets = ['maria-7f3a', 'said-by-her'] as const
+  for (const user of ['ines', secrets[0]]) await client.call('login', { user }, patient)
+  await client.call('channel', { channel: 'notes' }, patient)
+  for (let number = 1; number <= 6; number++) await send('ines', `note-${number}`.padEnd(30_000, '.'))
+  await send(...secrets)
+  assert.notDeepEqual(tracesIn(dataDir, secrets), [])
+
+  assert.match(await inContainer('keep', 'notes', '--size', '100kB', '--yes'), /The rule is set/)
+  const receipt = JSON.parse(await inContainer('erase', '--user', secrets[0], '--yes', '--wait', '120', '--json'))
+  assert.deepEqual([receipt.state, receipt.clean.length], ['complete', 5])
+  assert.deepEqual(tracesIn(dataDir, secrets), [])
+  for (let rank = 1; rank <= 5; rank++) {
+    const files = filesBelow(join(dataDir, `server-${rank}`)).filter(([path]) =>
+      /^(archive\/)?publications\./.test(path),
+    )
+    const notes = files.flatMap(([, bytes]) => bytes.toString().match(/note-\d/g) ?? [])
+    assert.deepEqual(notes.sort(), ['note-4', 'note-5', 'note-6'], `server-${rank}`)
+  }
+  assert.match(await inContainer('verify'), /prefix|identical/)
 })
 
 const reset = (): Promise<string> => compose('run', '--rm', '-T', 'ref', 'compasso', 'reset', '--yes')
