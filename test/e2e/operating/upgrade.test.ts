@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { suite, type TestContext, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { isMap } from '../../../src/protocol/envelope.ts'
 import { prepareChat, retrying, startWriter } from '../../support/clients.ts'
-import { linesOf, startCluster } from '../../support/cluster.ts'
+import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
 import { contentsIn, publicFilesIn } from '../../support/files.ts'
 import { assertHistory, assertSettled } from '../../support/history.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
@@ -17,57 +17,88 @@ import { type Answered, answer, connectTo, KEY_FILE, oldData, resumeEtcd, unpack
 import { untilSame } from '../../support/storage.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
-for (const name of oldData()) {
-  const hasLog = name.endsWith('-etcd')
-  test(`${name}: this build continues with its data`, { skip: hasLog && isMissing('etcd') }, async (t) => {
-    const dataDir = temporaryFolder(t)
-    const known = unpackData(name, dataDir)
-    const before = publicFilesIn(dataDir)
-    const archive = join(dataDir, 'server-1', 'archive')
-    const archived = existsSync(archive) ? contentsIn(archive) : null
-    const etcd = hasLog ? await resumeEtcd(dataDir) : null
-    const env = { LOG_URL: etcd?.url ?? '', ACCESS: existsSync(join(dataDir, KEY_FILE)) ? 'keys' : 'open' }
-    const cluster = await startCluster({ dataDir, env })
-    t.after(() => cluster.stop().finally(() => etcd?.stop()))
-    await cluster.ready
-    const client = connectTo(cluster)
-    t.after(() => client.close(0))
+const isOnLog = (name: string): boolean => name.endsWith('-etcd')
 
-    for (const asked of known.reads) assertSame(await answer(client, asked), asked)
-    // A repeated request gets the same answer as then, and has no effect.
-    for (const asked of known.writes) assertSame(await answer(client, asked), asked)
-    for (const asked of known.reads) assertSame(await answer(client, asked), asked)
+for (const name of oldData().filter((one) => !isOnLog(one)))
+  test(`${name}: this build continues with its data`, (t) => continueWith(t, name, (cluster) => cluster.ready))
 
-    const writer = startWriter({ ask: retrying(client), user: 'new', channel: 'busy' })
-    await writer.more(50)
-    await writer.stop()
-    if (archived === null) await assertSettled(cluster, writer.operations, ['new'])
-    else {
-      // The positions before a base have gaps.
-      await untilSame(cluster, Object.keys(before))
-      assertHistory(writer.operations, new Set(['new']), cluster.publicFiles())
-      assert.deepEqual(contentsIn(archive), archived)
-    }
+// Servers whose write services have changed wait for 20 s before they join a log (L7). These tests share that wait, but
+// take turns for all their work, so that they load the machine no more than one test does.
+suite('on a log', { skip: isMissing('etcd'), concurrency: true }, () => {
+  let last = Promise.resolve()
+  /** Resolves, after all earlier turns, to the function that ends this one. */
+  const takeTurn = (): Promise<() => void> =>
+    new Promise((begin) => {
+      last = last.then(() => new Promise((end) => begin(end)))
+    })
 
-    const after = cluster.publicFiles()
-    assert.deepEqual(Object.keys(after), ['server-1', 'server-2', 'server-3'])
-    for (const [server, files] of Object.entries(before))
-      for (const [file, bytes] of Object.entries(files))
-        assert.ok(after[server]![file]!.subarray(0, bytes.length).equals(bytes), `${server}/${file} begins as it did`)
-    // What `diff` compares in two servers' folders: all that is not a public file is the same, or in `private`.
-    const marker = hasLog ? 'log.json' : 'server.json'
-    for (const server of Object.keys(after)) {
-      const others = readdirSync(join(dataDir, server)).filter(
-        (file) => !/^(?:[a-z_]+\.jsonl$|registry\.json)/.test(file),
-      )
-      assert.deepEqual(others.sort(), [marker, 'private', ...(archived === null ? [] : ['archive'])].sort())
-      assert.deepEqual(readFileSync(join(dataDir, server, marker)), readFileSync(join(dataDir, 'server-1', marker)))
-    }
-    const texts = linesOf(after, 'server-1', 'publications.jsonl').map(({ message }) => message)
-    for (const text of known.last) assert.equal(texts.filter((one) => one === text).length, 1, text)
-    // The folder is removed by the first hook, so no server may be writing to it by then.
-    await cluster.stop()
-  })
+  for (const name of oldData().filter(isOnLog))
+    test(`${name}: this build continues with its data`, async (t) => {
+      let endTurn = await takeTurn()
+      await continueWith(t, name, async (cluster) => {
+        const areLoaded = (): boolean =>
+          cluster.records().filter(({ msg }) => `${msg}`.endsWith('is loaded')).length >= 3
+        await waitFor(areLoaded, () => `the servers to load their data:\n${cluster.log().slice(-4000)}`, 60_000)
+        endTurn()
+        await cluster.ready
+        endTurn = await takeTurn()
+      }).finally(() => endTurn())
+    })
+})
+
+async function continueWith(
+  t: TestContext,
+  name: string,
+  untilReady: (cluster: Cluster) => Promise<void>,
+): Promise<void> {
+  const hasLog = isOnLog(name)
+  const dataDir = temporaryFolder(t)
+  const known = unpackData(name, dataDir)
+  const before = publicFilesIn(dataDir)
+  const archive = join(dataDir, 'server-1', 'archive')
+  const archived = existsSync(archive) ? contentsIn(archive) : null
+  const etcd = hasLog ? await resumeEtcd(dataDir) : null
+  const env = { LOG_URL: etcd?.url ?? '', ACCESS: existsSync(join(dataDir, KEY_FILE)) ? 'keys' : 'open' }
+  const cluster = await startCluster({ dataDir, env })
+  t.after(() => cluster.stop().finally(() => etcd?.stop()))
+  await untilReady(cluster)
+  const client = connectTo(cluster)
+  t.after(() => client.close(0))
+
+  for (const asked of known.reads) assertSame(await answer(client, asked), asked)
+  // A repeated request gets the same answer as then, and has no effect.
+  for (const asked of known.writes) assertSame(await answer(client, asked), asked)
+  for (const asked of known.reads) assertSame(await answer(client, asked), asked)
+
+  const writer = startWriter({ ask: retrying(client), user: 'new', channel: 'busy' })
+  await writer.more(50)
+  await writer.stop()
+  if (archived === null) await assertSettled(cluster, writer.operations, ['new'])
+  else {
+    // The positions before a base have gaps.
+    await untilSame(cluster, Object.keys(before))
+    assertHistory(writer.operations, new Set(['new']), cluster.publicFiles())
+    assert.deepEqual(contentsIn(archive), archived)
+  }
+
+  const after = cluster.publicFiles()
+  assert.deepEqual(Object.keys(after), ['server-1', 'server-2', 'server-3'])
+  for (const [server, files] of Object.entries(before))
+    for (const [file, bytes] of Object.entries(files))
+      assert.ok(after[server]![file]!.subarray(0, bytes.length).equals(bytes), `${server}/${file} begins as it did`)
+  // What `diff` compares in two servers' folders: all that is not a public file is the same, or in `private`.
+  const marker = hasLog ? 'log.json' : 'server.json'
+  for (const server of Object.keys(after)) {
+    const others = readdirSync(join(dataDir, server)).filter(
+      (file) => !/^(?:[a-z_]+\.jsonl$|registry\.json)/.test(file),
+    )
+    assert.deepEqual(others.sort(), [marker, 'private', ...(archived === null ? [] : ['archive'])].sort())
+    assert.deepEqual(readFileSync(join(dataDir, server, marker)), readFileSync(join(dataDir, 'server-1', marker)))
+  }
+  const texts = linesOf(after, 'server-1', 'publications.jsonl').map(({ message }) => message)
+  for (const text of known.last) assert.equal(texts.filter((one) => one === text).length, 1, text)
+  // The folder is removed by the first hook, so no server may be writing to it by then.
+  await cluster.stop()
 }
 
 /** A later build may add fields to an answer, but must not change any. */
