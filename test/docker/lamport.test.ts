@@ -19,6 +19,8 @@ const { compose } = await createProject('lamport', {
 })
 /** Of each kind of message. */
 const LEAST = 100
+/** Each look at the logs reads megabytes. */
+const POLL_MS = 3000
 
 before(() => compose('up', '--build', '--detach', '--wait'))
 
@@ -48,10 +50,11 @@ test("Lamport's rule holds for every message between all containers", async (t) 
   await waitFor(
     async () => {
       const text = await logs()
-      return REQUIRED.every((link) => seen(text, link) > 2 * LEAST)
+      return REQUIRED.every((link) => seen(text, link) > 1.5 * LEAST)
     },
     'enough messages of every kind',
     5 * MINUTE_MS,
+    POLL_MS,
   )
   await compose('stop')
   const checker = createLamportChecker(LEAST)

@@ -68,7 +68,7 @@ export async function createProject(label: string, variables: NodeJS.ProcessEnv 
   async function waitHealthy(service: string): Promise<void> {
     const healthy = async (): Promise<boolean> =>
       (await containers(service)).every(({ Health }) => Health === 'healthy')
-    await waitFor(healthy, `every ${service} to be healthy`, 2 * MINUTE_MS)
+    await waitFor(healthy, `every ${service} to be healthy`, 2 * MINUTE_MS, 500)
   }
 
   after(async () => {
