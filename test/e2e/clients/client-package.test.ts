@@ -68,7 +68,7 @@ async function installFromFile(): Promise<void> {
   const [packed] = JSON.parse(stdout) as [{ filename: string; files: { path: string }[] }]
   files = packed.files.map(({ path }) => path)
   await install(project, join(home, packed.filename))
-  await install(elsewhere, '--global', '--prefix', prefix, join(home, packed.filename))
+  if (!leftToSoak) await install(elsewhere, '--global', '--prefix', prefix, join(home, packed.filename))
 }
 
 /** The repository has the checkout's files as they are, committed or not. It lacks the tests, to compile sooner. */
@@ -192,7 +192,7 @@ const WAYS = [
 
 for (const { way, cwd, command, links } of WAYS)
   test(`installed ${way}, it starts a cluster, gives hints that work, and keeps its data out of git`, {
-    skip: cwd === fromGit && leftToSoak,
+    skip: cwd !== project && leftToSoak,
   }, async (t) => {
     const size = { REPLICAS: '1', BOTS: '0' }
     const offset = await freeOffset(size)

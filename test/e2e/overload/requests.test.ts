@@ -10,6 +10,7 @@ import { startCluster, waitFor } from '../../support/cluster.ts'
 import { type Flood, type FloodPlan, operationsOf, startFlood } from '../../support/flood.ts'
 import { assertSettled } from '../../support/history.ts'
 import { assertPeaks, peaksOf } from '../../support/memory.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 /** From docs/overload.md. */
 const BOUND_MIB = 512
@@ -78,7 +79,7 @@ test('the cluster survives tenfold overload from clients that never slow down or
   t.diagnostic(told)
 })
 
-test('the cluster survives a flood of messages of the largest size', async (t) => {
+test('the cluster survives a flood of messages of the largest size', { skip: leftToSoak }, async (t) => {
   const { okay, told } = await endure([
     { kind: 'library', connections: 4, inFlight: 200, bytes: 65_000, seconds: 3 },
     { kind: 'pipeline', connections: 4, inFlight: 200, bytes: 65_000, seconds: 3 },

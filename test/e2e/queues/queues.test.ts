@@ -7,6 +7,7 @@ import { encode } from '../../../src/protocol/codec.ts'
 import { type Cluster, linesOf, waitFor } from '../../support/cluster.ts'
 import { onEachEngine } from '../../support/engines.ts'
 import { assertSettled } from '../../support/history.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 let cluster: Cluster
 let client: ReturnType<typeof connect>
@@ -39,7 +40,7 @@ const done = (queue: string, { lease, jobs }: { lease: number; jobs: { n: number
 const view = async (name: string) => (await fresh('queues', {})).queues.find(({ queue }: never) => queue === name)
 const payloadsOf = (list: { payload: unknown }[]) => list.map(({ payload }) => payload)
 
-onEachEngine({ prepare }, () => {
+onEachEngine({ prepare, skipsRabbit: leftToSoak }, () => {
   after(() => client.close(0))
 
   test('a waiting worker gets a job, and a waiting caller its result', async () => {

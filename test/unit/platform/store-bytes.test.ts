@@ -182,7 +182,7 @@ test('a missing journal file is reported as damage', async () => {
   }
 })
 
-test('a change to any byte of a public file is reported or harmless', async (t) => {
+test('a change to any byte of a public file is reported or harmless', { skip: leftToSoak }, async (t) => {
   const { text, loaded } = await load(directory)
   const expected = acknowledged(loaded)
   const { files } = savedIn(directory)
