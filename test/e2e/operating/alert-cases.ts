@@ -58,11 +58,21 @@ export const CASES: Readonly<Record<string, readonly Case[]>> = {
   ],
   CompassoCutNotAgreed: [
     { when: 'a cut waits', series: all('cut_age_seconds', PAST_AN_HOUR), firesAt: 3 },
+    {
+      when: 'a server that is behind knows nothing of it',
+      series: servers('cut_age_seconds', PAST_AN_HOUR, PAST_AN_HOUR, '0x9'),
+      firesAt: 3,
+    },
     { when: 'the cut is agreed in time', series: all('cut_age_seconds', '3540 3600 0') },
     { when: 'one server has missed the agreement', series: servers('cut_age_seconds', '0x9', '0x9', PAST_AN_HOUR) },
   ],
   CompassoErasureOpen: [
     { when: 'a server is down', series: servers('erasure_age_seconds', PAST_A_DAY, PAST_A_DAY), firesAt: 3 },
+    {
+      when: 'a server that is behind knows nothing of it',
+      series: servers('erasure_age_seconds', PAST_A_DAY, PAST_A_DAY, '0x9'),
+      firesAt: 3,
+    },
     { when: 'the erasure ends in time', series: all('erasure_age_seconds', '86340 86400 0') },
     { when: 'one server has missed its end', series: servers('erasure_age_seconds', '0x9', '0x9', PAST_A_DAY) },
   ],
