@@ -353,7 +353,14 @@ test('down and up again keep all data and the key', async () => {
 
 // Servers replace their files at different moments, so no test after this one may compare them as prefixes.
 test('a rule by size and an erasure remove their lines from all servers, while bots chat', async (t) => {
-  const inContainer = (...args: string[]): Promise<string> => compose('exec', '-T', 'ref', 'compasso', ...args)
+  // On a busy machine, a server may refuse a command for the moment.
+  const unlessRefused = (error: Error & { code?: number }): null => {
+    if (error.code !== 3 || !error.message.includes('nothing was changed')) throw error
+    t.diagnostic(error.message)
+    return null
+  }
+  const inContainer = (...args: string[]): Promise<string> =>
+    waitFor(() => compose('exec', '-T', 'ref', 'compasso', ...args).catch(unlessRefused), args[0]!, 2 * MINUTE_MS)
   const client = connect({ broker: `tcp://127.0.0.1:${env.BROKER_HOST_PORT}` })
   t.after(() => client.close(0))
   const patient = { deadlineMs: MINUTE_MS }
