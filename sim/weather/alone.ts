@@ -40,7 +40,8 @@ export function troubleAlone(cluster: Cluster, kinds: readonly Planned[], begin:
     const last = troubles.at(-1)
     if (last !== undefined && last.until === 0 && !isBroken(cluster)) last.until = now
     const issued = ref.state?.view?.number ?? view
-    if (last?.kind.startsWith('ref ') && issued !== view) {
+    // An upgrade needs views of its own.
+    if (last?.kind.startsWith('ref ') && issued !== view && !world.weather.mixed) {
       check.fail(`ref issues view ${issued} although only ref itself was at fault (${last.kind})`)
       view = issued
     }
