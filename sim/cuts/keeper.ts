@@ -12,6 +12,7 @@ import {
 } from '../../src/core/archive/keeper.ts'
 import { archivedOf, manifestName } from '../../src/core/archive/manifest.ts'
 import { lacksBase, trackReplication } from '../../src/core/archive/switch.ts'
+import type { Input } from '../../src/core/types.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import type { State } from '../../src/services/index.ts'
 import { lastUserErasure } from '../../src/services/queues/erased.ts'
@@ -21,6 +22,7 @@ import { liveFiles } from '../cluster/disk.ts'
 import type { Answer } from '../cluster/effects.ts'
 import { contents } from '../cluster/file.ts'
 import { type Cluster, monotonic, type SimKeeper, type SimServer } from '../cluster/types.ts'
+import { loseDisk } from '../weather/faults.ts'
 import { countFault, note } from '../world.ts'
 import { fetchBase } from './fetch.ts'
 import type { Judge } from './judge.ts'
@@ -29,6 +31,10 @@ import { purge, rebase, switchBase } from './switch.ts'
 const LOOK_MS = 50
 /** A build takes up to this long. Some are slower than the servers' patience. */
 const BUILD_MS = [30, 30, 30, 30, 30, 150, 150, 900]
+/** The share of switches and purges that are slow, and how long one waits for a view to be recorded, ms. */
+const [SLOW, SLOW_MS] = [0.1, 1500]
+/** In a weather that loses disks, the probability of that just after a server has reported itself as clean. */
+const LOST_WHEN_CLEAN = 0.2
 const AMPLE = 1 << 20
 
 /** @param timeOf the time of a server, as its keeper sees it */
@@ -113,12 +119,27 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
 
   const request = (data: Data): void => {
     if (data.op === 'clean') judge.checkClean(server, data.cut as number)
+    if (data.op === 'clean' && 'lost disk' in weather.every && random.chance(LOST_WHEN_CLEAN))
+      later(LOOK_MS, () => world.raging && loseDisk(cluster, server))
     if (data.op === 'cut' && isFull()) countFault(world, 'cut on a full disk')
     const id = `cut-${replica.instance}-${++events}`
     check.asked(id)
     const replyTo: Answer = (outcome) => later(0, () => end(!('refusal' in outcome)))
     const requests = [{ replyTo, service: cutService.name, id, data, clock: 0, stamp: 0 }]
     cluster.feed(server, { type: 'requests', requests, time: times.now(server), agreed: times.agreed(server) })
+  }
+
+  /** The worst moment for a checkpoint is that in which a view is being recorded. */
+  let slow: Input | null = null
+  const release = (input: Input): void => {
+    if (slow !== input) return
+    slow = null
+    cluster.feed(server, input)
+  }
+  const askReplica = (input: Input): void => {
+    slow = input
+    if (world.raging && random.chance(SLOW)) later(SLOW_MS, () => release(input))
+    else release(input)
   }
 
   const begin = (task: Task): void => {
@@ -133,9 +154,9 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
           end(result)
         })
       case 'switch':
-        return cluster.feed(server, { type: 'switch', position: task.to.manifest.position })
+        return askReplica({ type: 'switch', position: task.to.manifest.position })
       case 'purge':
-        return cluster.feed(server, task)
+        return askReplica(task)
       case 'event':
         return request(task.body)
     }
@@ -172,7 +193,11 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
     get isIdle() {
       return keeper.task === null && keeper.dueAt === null && !disk.isUnclean
     },
-    stepDone: () => judge.history.stepped(server),
+    stepDone() {
+      judge.history.stepped(server)
+      const input = slow
+      if (input !== null && replica.change?.phase === 'record') later(0, () => release(input))
+    },
     carryOut(effect) {
       if (effect.type === 'checkpoint' && effect.purges) {
         countFault(world, 'purge')

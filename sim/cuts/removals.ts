@@ -80,7 +80,9 @@ export class Removals {
           continue
         }
         const isBelow = n <= Math.max(floors.get('') ?? 0, floors.get(owner ?? '') ?? 0)
-        if (!erased.has(entry)) {
+        // A line that an erasure may remove, but does not, can expire meanwhile.
+        const isSpared = isBelow && isThere && erased.has(entry) && !mustGo.has(entry) && !this.expired.has(n)
+        if (!erased.has(entry) || (isSpared && this.#reason(cut, entry, sizes) !== null)) {
           if (isBelow && !this.expired.has(n)) {
             const reason = this.#reason(cut, entry, sizes)
             if (reason === null) fail('K2', entry, 'has expired, although no rule allows it')

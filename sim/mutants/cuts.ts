@@ -15,7 +15,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     file: 'core/writes/checkpoint.js',
     find: " && r.change?.phase !== 'record'",
     replace: '',
-    profile: 'all down, cuts',
+    profile: 'calm, cuts, mixed',
     seeds: 100,
   },
   {
@@ -128,14 +128,6 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     find: 'n === last ? seen : ran',
     replace: 'Infinity',
     profile: 'calm, cuts',
-    seeds: 100,
-  },
-  {
-    name: 'K15: a report outlives its disk',
-    file: 'services/storage/receipts.js',
-    find: 'data.ranks.every(isClean)',
-    replace: 'false',
-    profile: 'calm, cuts, mixed',
     seeds: 100,
   },
 ]

@@ -97,8 +97,11 @@ function missesRank({ servers }: Cluster): boolean {
 }
 
 /** Ends a process and damages its disk, if that disk may lose data. */
-function spoil(cluster: Cluster, spoilDisk: (server: SimServer) => string | null): void {
-  const server = cluster.world.random.pick(wanted(cluster))
+function spoil(
+  cluster: Cluster,
+  spoilDisk: (server: SimServer) => string | null,
+  server = cluster.world.random.pick(wanted(cluster)),
+): void {
   if (!isUp(server) || !maySuspect(cluster, server)) return
   crashServer(cluster, server, false)
   const kind = spoilDisk(server)
@@ -109,6 +112,15 @@ function spoil(cluster: Cluster, spoilDisk: (server: SimServer) => string | null
     server.spoiled = kind
   }
   restartLater(cluster, server)
+}
+
+/** @param chosen by default any server */
+export function loseDisk(cluster: Cluster, chosen?: SimServer): void {
+  const lose = (server: SimServer): string => {
+    server.disk = createDisk()
+    return 'lost disk'
+  }
+  spoil(cluster, lose, chosen)
 }
 
 function cut(
@@ -219,11 +231,7 @@ const FAULTS: Record<Planned, (cluster: Cluster) => void> = {
     server.pausedUntil = world.schedule.now + pause
     note(world, server.name, `is paused until ${server.pausedUntil}`)
   },
-  'lost disk': (cluster) =>
-    spoil(cluster, (server) => {
-      server.disk = createDisk()
-      return 'lost disk'
-    }),
+  'lost disk': loseDisk,
   damage: (cluster) => spoil(cluster, (server) => damageDisk(server.disk, cluster.world.random)),
   'old backup': (cluster) =>
     spoil(cluster, (server) => {

@@ -93,7 +93,7 @@ export function recover(app: Application, { checkpoint, state, window, tails, jo
     else if (record.type === 'installed') installed = record.installed
     else if (record.view.number >= (known?.number ?? 0)) {
       known = record.view
-      inCluster(state, known.cluster)
+      inCluster(state, record.view.cluster)
     }
   }
   orderWhile(r, r.tails.last, (n, { origin, ordered }) => findLine(r.tails, n, origin, ordered) !== undefined)

@@ -1,6 +1,7 @@
 /** A joining server whose disk is slower than the network copies a long history. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { State } from '../../../src/services/index.ts'
 import { PIECE, requestOf, startReplicas } from './replicas.ts'
 
 const POSITIONS = 20 * PIECE
@@ -48,4 +49,18 @@ test('it makes checkpoints on the way, each when all that it has journalled is w
     }
   }
   assert.ok(positions.filter((position) => position < POSITIONS).length >= 3, `at ${positions}`)
+})
+
+test('K15: it gets no lines from a server whose files still have those of an agreed erasure', () => {
+  const { servers, add, pass } = startReplicas(1)
+  const { storage } = servers[0]!.replica.state as State
+  storage.lingering = [
+    { n: 2, time: 0, kind: 'channel', subject: { kind: 'channel', channel: 'samba' }, upTo: 2, cut: 1 },
+  ]
+  const { replica } = add({})
+  pass(1000)
+  assert.equal(replica.position, 0)
+  storage.lingering = []
+  pass(1000)
+  assert.equal(replica.position, 2)
 })
