@@ -1,80 +1,233 @@
-/** Replaces the processes of a running cluster of an earlier build one at a time under load, and takes them back. */
-import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { test } from 'node:test'
-import type { View } from '../../../src/protocol/replica.ts'
-import { readRefStatus } from '../../../src/protocol/status.ts'
-import { createApplication } from '../../../src/services/index.ts'
-import { waitFor } from '../../support/cluster.ts'
-import { isMissing } from '../../support/hostile/tools.ts'
-import { startTrial } from '../../support/hostile/trial.ts'
-import { ask } from '../../support/keys.ts'
-import { buildCommit, lacksCommit } from '../../support/old-build.ts'
-import { assertGoesOnWithout } from '../../support/survivors.ts'
-import { temporaryFolder } from '../../support/temporary.ts'
-
-/** The last commit without deputies. */
-const OLD = '442dab2433f736dba0eb139218fc8ef52b431065'
-/** The order in docs/operating.md. */
-const IN_TURN = ['server-1', 'server-2', 'server-3', 'ref', 'broker', 'proxy']
-
-const skip = isMissing('proc') || lacksCommit(OLD)
-
 /**
- * Servers with different rules never share a view. The rules have grown by services that this test's load does not use,
- * so the old build is told to claim the current ones.
+ * Replaces the processes of a running cluster of the previous release one at a time under load, takes them back, and
+ * replaces them again. The tests of an engine share one cluster, and each goes on from the one before.
  */
-function claimCurrentRules(folder: string): void {
-  const path = join(folder, 'dist', 'src', 'services', 'index.js')
-  const writes = /^( +writes: ).*,$/m
-  const source = readFileSync(path, 'utf8')
-  assert.match(source, writes)
-  writeFileSync(path, source.replace(writes, `$1${JSON.stringify(createApplication().writes)},`))
+import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, before, suite, test } from 'node:test'
+import { describeRules, type RulesStatus } from '../../../src/protocol/levels.ts'
+import type { Cluster } from '../../support/cluster.ts'
+import { compasso } from '../../support/command.ts'
+import { ENGINES, type TestLog } from '../../support/engines.ts'
+import { type Hostile, startHostile } from '../../support/hostile/hostile.ts'
+import { isMissing } from '../../support/hostile/tools.ts'
+import { buildCommit, lacksCommit } from '../../support/old-build.ts'
+import {
+  keepAndCut,
+  recordsOf,
+  reportOf,
+  SERVERS,
+  until,
+  untilDoctorFinds,
+  untilErased,
+  useTool,
+  variablesOf,
+} from '../../support/operator.ts'
+import { connectPatiently, type PatientClient } from '../../support/patient-client.ts'
+import { type Shop, startShop } from '../../support/shop.ts'
+import { leftToSoak } from '../../support/soak.ts'
+import { filesBelow, storedLines, tracesIn } from '../../support/storage.ts'
+
+/** The previous release. It knows only level 6 of the rules. */
+const RELEASE = '676aa337db795d493ba389ec60bb66fc44ca876f'
+const WAITS = 'level 6 is in force, and level 7 waits: '
+const RISEN = 'level 7 is in force'
+/** They follow the servers, as in docs/upgrades.md. */
+const OTHERS = ['ref', 'broker', 'proxy']
+const RULE_BYTES = 20_000
+
+/** The commands in front of Node that choose a version. */
+const NEW: string[] = []
+const HOLDING = ['env', 'HOLD_RULES=1']
+let old: string[]
+
+const oldFolder = mkdtempSync(join(tmpdir(), 'compasso-test-'))
+after(() => rmSync(oldFolder, { recursive: true, force: true }))
+
+let hostile: Hostile
+let cluster: Cluster
+let client: PatientClient
+let shop: Shop
+
+const runsOld = (name: string): boolean =>
+  readFileSync(`/proc/${cluster.pid(name)}/cmdline`, 'utf8').includes(oldFolder)
+const stop = (name: string): Promise<void> => hostile.takeDown(name, async () => cluster.kill(name, 'SIGTERM'))
+
+async function start(name: string, version: string[]): Promise<void> {
+  hostile.prefix(name, version)
+  hostile.bringUp(name)
+  await hostile.whole()
+  assert.equal(runsOld(name), version === old, name)
+  await shop.more()
 }
 
-test('a cluster without deputies is upgraded one process at a time, and taken back', { skip }, async (t) => {
-  const folder = temporaryFolder(t)
-  const old = await buildCommit(OLD, folder)
-  claimCurrentRules(folder)
-  const { hostile, load, finish } = await startTrial(t, {
-    prefixes: Object.fromEntries(IN_TURN.map((name) => [name, old])),
+async function replace(names: readonly string[], version: string[]): Promise<void> {
+  for (const name of names) {
+    await stop(name)
+    await start(name, version)
+  }
+}
+
+/** Makes a cut that every server has built itself. One that had built other bytes would log DIVERGED. */
+async function cutTogether(): Promise<void> {
+  const isBuiltByAll = async (): Promise<boolean> => {
+    await keepAndCut(cluster, { channel: 'sensors', bytes: RULE_BYTES })
+    const { base } = await reportOf(cluster)
+    const builds = recordsOf(cluster, /^built a cut$/).filter(({ cut }) => cut === base!.cut)
+    return SERVERS.every((server) => builds.some(({ process }) => process === server))
+  }
+  await until(cluster, isBuiltByAll, 'a cut that all servers have built')
+  assert.deepEqual(recordsOf(cluster, /DIVERGED/), [])
+}
+
+/** Lets a new user write, and has this server erase that user. */
+async function eraseThrough(server: string, user: string): Promise<void> {
+  await client.call('login', { user })
+  await client.call('publish', { user, channel: 'guests', message: `written by ${user}` })
+  await until(cluster, () => tracesIn(cluster.dataDir, [user]).length > 0, 'the lines to be stored')
+  const { erasure } = await useTool(cluster, 'erase', { kind: 'user', user, files_only: true }, server)
+  await untilErased(cluster, erasure)
+  assert.deepEqual(tracesIn(cluster.dataDir, [user]), [])
+}
+
+async function untilLogSays(text: string): Promise<void> {
+  const last = (): string | undefined => {
+    const record = recordsOf(cluster, /^level of rules$/).findLast(({ process }) => process === 'server-1')
+    return record && describeRules(record.rules as RulesStatus)
+  }
+  await until(
+    cluster,
+    () => last() === text,
+    () => `the log to say "${text}", not "${last()}"`,
+  )
+}
+
+async function untilAllSay(text: string): Promise<void> {
+  await untilLogSays(text)
+  let out = ''
+  const isInStatus = async (): Promise<boolean> => {
+    out = (await compasso(['status'], variablesOf(cluster))).out
+    return out.split('\n').includes(`rules: ${text}`)
+  }
+  const [{ check, state }] = await Promise.all([
+    untilDoctorFinds(cluster, text),
+    until(cluster, isInStatus, () => `status to say "${text}" in\n${out}`),
+  ])
+  assert.deepEqual([check, state], ['rules', text === RISEN ? 'ok' : 'warning'])
+}
+
+/** Waits until a server has given up for this reason. The launcher keeps starting it again. */
+async function untilGivesUp(server: string, why: RegExp): Promise<void> {
+  const hasGivenUp = (): boolean => {
+    const records = cluster.records().filter(({ process, child }) => (child ?? process) === server)
+    const at = records.findIndex((record) => why.test(JSON.stringify(record)))
+    return at >= 0 && records.slice(at).some(({ msg }) => msg === 'ended unexpectedly')
+  }
+  await until(cluster, hasGivenUp, `${server} to give up with ${why}`)
+}
+
+for (const engine of ENGINES) {
+  const skip =
+    (engine.name !== 'built-in' && leftToSoak) || isMissing('proc') || lacksCommit(RELEASE) || engine.isMissing()
+
+  suite(`on the engine ${engine.name}`, { skip }, () => {
+    let log: TestLog | undefined
+
+    before(async () => {
+      old ??= await buildCommit(RELEASE, oldFolder)
+      log = await engine.startLog(1)
+      const names = [...SERVERS, ...OTHERS]
+      hostile = await startHostile({
+        prefixes: Object.fromEntries(names.map((name) => [name, old])),
+        env: { LOG_URL: log.url },
+      })
+      cluster = hostile.cluster
+      assert.deepEqual(names.filter(runsOld), names)
+      client = connectPatiently(cluster)
+      await client.call('channel', { channel: 'guests' })
+      shop = await startShop(cluster, client)
+      await shop.more()
+      await keepAndCut(cluster, { channel: 'orders', bytes: RULE_BYTES })
+    })
+
+    after(async () => {
+      try {
+        await client?.close(0)
+        await hostile?.stop()
+      } finally {
+        await log?.stop()
+      }
+    })
+
+    test('with HOLD_RULES=1, each process is replaced, and mixed versions cut and erase alike', async () => {
+      await replace(['server-1'], HOLDING)
+      await untilAllSay(`${WAITS}servers 2, 3 have an older version; server 1 has HOLD_RULES=1`)
+      await cutTogether()
+      await eraseThrough('server-1', 'erased-by-the-new')
+      await replace(['server-2'], HOLDING)
+      await eraseThrough('server-3', 'erased-by-the-old')
+      await replace(['server-3', ...OTHERS], HOLDING)
+      await cutTogether()
+      await untilLogSays(`${WAITS}servers 1, 2, 3 have HOLD_RULES=1`)
+    })
+
+    test('each process is taken back, and the old version goes on from what the new one has stored', async () => {
+      await replace(['server-1'], old)
+      await cutTogether()
+      await replace(['server-2', 'server-3', ...OTHERS], old)
+    })
+
+    test('without HOLD_RULES, the level rises once the last server is replaced', async () => {
+      await replace(['server-1', 'server-2'], NEW)
+      await untilLogSays(`${WAITS}server 3 has an older version`)
+      await replace(['server-3'], NEW)
+      await untilAllSay(RISEN)
+      await replace(OTHERS, NEW)
+    })
+
+    test('a cut and an erasure work at the new level', async () => {
+      const floor = async (): Promise<number> =>
+        (await reportOf(cluster)).channels.find(({ channel }) => channel === 'sensors')!.floor
+      const { position } = await reportOf(cluster)
+      for (let count = 0; count < 3; count++)
+        await client.call('publish', { user: 'shop', channel: 'sensors', message: '.'.repeat(RULE_BYTES / 2) })
+      await cutTogether()
+      await until(cluster, async () => (await floor()) > position, 'the rule to remove new lines')
+      await eraseThrough('server-2', 'erased-afterwards')
+    })
+
+    test('the old version refuses its folder, does not join with an empty one, and the new one recovers', async () => {
+      const folder = join(cluster.dataDir, 'server-3')
+      const startsOfOthers = (): number[] => ['server-1', 'server-2', ...OTHERS].map(cluster.starts)
+      const starts = startsOfOthers()
+      await stop('server-3')
+      const contents = new Map(filesBelow(folder))
+      hostile.prefix('server-3', old)
+      hostile.bringUp('server-3')
+      await untilGivesUp('server-3', /format 6/)
+      assert.deepEqual(new Map(filesBelow(folder)), contents)
+
+      renameSync(folder, join(hostile.directory, 'lost'))
+      await untilGivesUp('server-3', /rules 7/)
+      assert.deepEqual(tracesIn(folder, ['"level":7']), [])
+      await shop.more()
+
+      await start('server-3', NEW)
+      assert.deepEqual(startsOfOthers(), starts)
+    })
+
+    test('no call has failed, nothing is lost or doubled, and the files are identical', async (t) => {
+      const { entries, jobs } = await shop.finish()
+      assert.deepEqual(
+        storedLines(cluster, 'server-3', '_rules').map(({ level }) => level),
+        [7],
+      )
+      const { code, out, errors } = await compasso(['verify'], variablesOf(cluster))
+      assert.equal(code, 0, out + errors)
+      assert.match(out, /identical/)
+      t.diagnostic(`${entries} entries, ${jobs} jobs, ${(await reportOf(cluster)).agreed} cuts`)
+    })
   })
-  const { cluster } = hostile
-  const runsOld = (name: string): boolean => readFileSync(`/proc/${cluster.pid(name)}/cmdline`, 'utf8').includes(folder)
-  const settledView = async (): Promise<View | null> => {
-    const status = await ask(cluster.config.refUrl, 'status').then(readRefStatus, () => null)
-    return status?.view?.members.length === 3 && status.settled !== false ? status.view : null
-  }
-  const view = (): Promise<View> => waitFor(settledView, 'a view with all servers')
-
-  async function replace(name: string, prefix: string[]): Promise<void> {
-    const starts = cluster.starts(name)
-    hostile.prefix(name, prefix)
-    cluster.kill(name, 'SIGTERM')
-    await cluster.back(name, starts)
-    assert.equal(runsOld(name), prefix === old, name)
-    await hostile.whole()
-    await load.more(5)
-    cluster.assertPrefixes()
-  }
-
-  assert.deepEqual(IN_TURN.filter(runsOld), IN_TURN)
-  for (const name of IN_TURN) {
-    if (runsOld('ref')) assert.equal((await view()).ranks, undefined, 'an old ref keeps the deputies off')
-    await replace(name, [])
-  }
-  await waitFor(async () => (await settledView())?.ranks, 'a view that switches the deputies on')
-
-  const host = ['ref', 'server-1']
-  await Promise.all(host.map((name) => hostile.takeDown(name)))
-  await assertGoesOnWithout('server-1', cluster, load)
-  for (const name of host) hostile.bringUp(name)
-  await hostile.whole()
-
-  for (const name of IN_TURN) {
-    await replace(name, old)
-    assert.equal((await view()).ranks, undefined, `the deputies are off once ${name} is old`)
-  }
-  await finish()
-})
+}

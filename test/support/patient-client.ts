@@ -1,0 +1,29 @@
+/** The client library for tests that must pass on a busy machine. */
+import { type Client, connect, type Data } from '../../src/client/client.ts'
+import type { ReplyOf, RequestOf, ServiceName } from '../../src/client/types.ts'
+import { type Cluster, waitFor } from './cluster.ts'
+import { PATIENCE_MS } from './operator.ts'
+
+/** Connects a client whose calls have a long deadline by default. */
+export function connectPatiently({ config }: Cluster): Omit<Client, 'clock'> {
+  const client = connect({ broker: config.brokerUrls, proxy: config.proxyOutUrls })
+  return {
+    ...client,
+    call: (service, data, options) => client.call(service, data, { deadlineMs: PATIENCE_MS, ...options }),
+  }
+}
+
+export type PatientClient = ReturnType<typeof connectPatiently>
+
+/** Repeats a read until its answer is not stale. A server gives such answers while it hears no quorum. */
+export async function readFresh<Name extends ServiceName>(
+  client: PatientClient,
+  service: Name,
+  data: RequestOf<Name>,
+): Promise<ReplyOf<Name>> {
+  const read = async (): Promise<[ReplyOf<Name>] | false> => {
+    const reply = await client.call(service, data)
+    return (reply as Data).stale !== true && [reply]
+  }
+  return (await waitFor(read, `a fresh answer to ${service}`, PATIENCE_MS))[0]
+}
