@@ -60,7 +60,9 @@ export function dateCut({ storage, level }: StorageState, cut: Cut, times: reado
     return
   }
   const aged = agedBy(storage, cut)
-  const [last = 0, time = 0, age = 0] = aged.at(-1) ?? []
+  // The first rule is of the first level, and has no date. So no line may go by its own time.
+  if (aged.length === 0) aged.push([0, earliest, 0])
+  const [last, time, age] = aged.at(-1)!
   // The first rule has come after the proposal.
   if (last > cut.n) return
   // Dates never go back, so a clock that was behind leaves no time to confirm.

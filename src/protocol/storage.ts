@@ -6,9 +6,10 @@ export const CUTS_LOG = 'cuts'
 
 /**
  * How long, and how many bytes of lines, a channel or a file keeps. 0 is no limit. `asked`: by `queue.set`. `yields`:
- * the default applies instead, if that may keep a line for longer (K13).
+ * the default applies instead, if that may keep a line for longer (K13). It then has `leastMs`, the age that was asked
+ * for, and its size removes no younger message.
  */
-export type Rule = { ms: number; bytes: number; asked?: true; yields?: true }
+export type Rule = { ms: number; bytes: number; asked?: true; yields?: true; leastMs?: number }
 
 /** The files that can have a rule of their own. */
 export const RULED_FILES = ['messages', 'plays', 'skipped'] as const
@@ -169,8 +170,11 @@ export const isLimit = (rule: Rule | null | undefined): rule is Rule => rule != 
 export function ruleOf({ channels, default: other }: Rules, channel: string): Rule | null {
   const own = channels.get(channel)
   const isOutweighed = own?.yields && other !== null && (other.ms === 0 || other.ms > own.ms)
-  return own === undefined || isOutweighed ? other : own
+  return isOutweighed ? { ...other, leastMs: own.ms } : (own ?? other)
 }
+
+export const followsDefault = (rules: Rules, channel: string): boolean =>
+  rules.default !== null && ruleOf(rules, channel) !== rules.channels.get(channel)
 
 /** All rules that remove anything. */
 export const limitsOf = ({ channels, default: other, files }: Rules): Rule[] =>

@@ -1,3 +1,10 @@
+/**
+ * Anybody can write under a name without a password, and anybody can give it one. A *claim* says from where on the
+ * name's lines are certainly its owner's, and those are all that the owner may erase (K13).
+ *
+ * A claim takes three events: a marked login, the hash, and the same hash again. The server makes the third when no
+ * server accepts writes without the password any more, and gives no token before it.
+ */
 import type { Own, StorageState } from '../protocol/storage.ts'
 
 /** It is replaced, and never changed, because a snapshot may be reading it. */
@@ -8,12 +15,15 @@ export type Claim = {
   confirmed: number
   /** Whether that login has created the user. */
   isNew: boolean
-  /** Whether the owner has used the music services. If not, playlists and profile are those of others. */
-  hasMusic: boolean
+  /** What the owner has changed since. The rest is the work of others. */
+  changed: readonly Belonging[]
 }
 
+export const BELONGINGS = ['playlists', 'profile'] as const
+export type Belonging = (typeof BELONGINGS)[number]
+
 export type ClaimState = {
-  /** By user. A password that was set at the first level of rules has no claim. */
+  /** By user. A password that was set at the first level of rules has none until the user erases the account. */
   claims: Map<string, Claim>
 }
 
@@ -22,7 +32,7 @@ const newClaim = (login: number, isNew: boolean): Claim => ({
   hash: 0,
   confirmed: 0,
   isNew,
-  hasMusic: false,
+  changed: [],
 })
 
 /** A name without a password logs in at position `n`. Only the last login before the hash can be its owner's. */
@@ -33,22 +43,30 @@ export function noteLogin({ claims }: ClaimState, user: string, n: number, isMar
   else claims.delete(user)
 }
 
-export type HashChange = { user: string; hash: string | null; replaces: string | null }
+/** `found` is a claim of the first level of rules, which a server has read from its files. */
+type HashChange = {
+  user: string
+  hash: string | null
+  replaces: string | null
+  found?: Omit<Claim, 'confirmed'>
+}
 
-export function noteHash(state: ClaimState & StorageState, n: number, { user, hash, replaces }: HashChange): void {
+export function noteHash(state: ClaimState & StorageState, n: number, change: HashChange): void {
+  const { user, hash, replaces, found } = change
   const { claims } = state
   const claim = claims.get(user)
   if (hash === null) claims.delete(user)
   else if (replaces === null) claims.set(user, { ...(claim?.hash === 0 ? claim : newClaim(n, false)), hash: n })
+  else if (claim === undefined && found != null) claims.set(user, { ...found, confirmed: found.hash })
   else if (hash === replaces && claim?.confirmed === 0) {
-    claims.set(user, { ...claim, confirmed: n, hasMusic: false })
+    claims.set(user, { ...claim, confirmed: n, changed: [] })
     state.barrier = Math.max(state.barrier, claim.hash)
   }
 }
 
-export function noteMusic({ claims }: Partial<ClaimState>, user: string): void {
-  const claim = claims?.get(user)
-  if (claim?.hasMusic === false) claims!.set(user, { ...claim, hasMusic: true })
+export function noteChange({ claims }: ClaimState, user: string, what: Belonging): void {
+  const claim = claims.get(user)
+  if (claim?.changed.includes(what) === false) claims.set(user, { ...claim, changed: [...claim.changed, what] })
 }
 
 export function ownLinesOf({ claims }: ClaimState, user: string): Own {

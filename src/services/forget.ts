@@ -2,6 +2,7 @@
 import { LIMITS } from '../protocol/limits.ts'
 import type { Subject } from '../protocol/storage.ts'
 import type { ChatState } from './chat/state.ts'
+import { BELONGINGS, type Belonging } from './claims.ts'
 import { isAscii, skeletonOf } from './look-alikes.ts'
 import type { MusicState } from './music/state.ts'
 import { trimTail } from './queues/feed.ts'
@@ -22,7 +23,7 @@ export function forget(state: Forgetful, subject: Subject, now: number): void {
     // K13: what others have made under the name stays.
     const claim = own && state.claims.get(user)
     forgetAccount(state, user, claim?.isNew === false)
-    if (claim?.hasMusic !== false) forgetMusic(state, user)
+    forgetMusic(state, user, claim?.changed ?? BELONGINGS)
     if (own === undefined) state.claims.delete(user)
   } else {
     forgetChannel(state, subject.channel)
@@ -61,10 +62,13 @@ function isNeeded({ users, passwords }: ChatState, skeleton: string): boolean {
 }
 
 /** The counts of plays stay, because they name no user. */
-function forgetMusic(state: MusicState, user: string): void {
-  state.playlists.old.keep(user)
-  state.playlists.delete(user)
-  state.playlistsCreated.delete(user)
-  state.profiles = state.profiles.without(user)
-  state.writers = state.writers.without(user)
+function forgetMusic(state: MusicState, user: string, what: readonly Belonging[]): void {
+  if (what.includes('playlists')) {
+    state.playlists.old.keep(user)
+    state.playlists.delete(user)
+    state.playlistsCreated.delete(user)
+  }
+  if (what.includes('profile')) state.profiles = state.profiles.without(user)
+  if (!state.playlistsCreated.has(user) && state.profiles.get(user) === null)
+    state.writers = state.writers.without(user)
 }

@@ -4,11 +4,11 @@
  */
 
 import { agesAt } from '../../protocol/calendar.ts'
-import { LEVELS, levelOf } from '../../protocol/levels.ts'
+import { levelOf } from '../../protocol/levels.ts'
 import type { Application } from '../../protocol/service.ts'
 import { type Erasure, hasLimits, isLimit, type Rule, type Rules, ruleOf } from '../../protocol/storage.ts'
 import { bytesByOwner, type Limits, PUBLICATIONS, ruleFor, TOLERANCE } from './expiry.ts'
-import { type Archived, MANIFEST_FORMAT, type Manifest, manifestName, showManifest } from './manifest.ts'
+import { type Archived, type Manifest, manifestFormatAt, manifestName, showManifest } from './manifest.ts'
 import { planRewrites } from './plan.ts'
 import { QUEUES } from './queue-spans.ts'
 import { type Rewriting, rewriteFile } from './rewrite.ts'
@@ -63,7 +63,7 @@ export function build(app: Application, shelf: Shelf, options: BuildOptions): Ma
   const counted = new Map([...sieve.counts, ...(previous?.isErased ? [] : (previous?.erasures ?? []))])
   const ruled = [...files].filter(([log]) => own.includes(log))
   const manifest: Manifest = {
-    format: level < LEVELS.safeDeletion ? 1 : MANIFEST_FORMAT,
+    format: manifestFormatAt(level),
     cut,
     position,
     snapshot: writeBaseSnapshot(shelf, cut, folded),
@@ -114,13 +114,15 @@ function spansWithLines(
   )
 }
 
+const hasAge = (rule: Rule | null): boolean => isLimit(rule) && rule.ms + (rule.leastMs ?? 0) > 0
+
 /** Whether a later cut may remove a line even if nothing is written until then. */
 function isAging(limits: Limits, files: readonly [string, Archived][]): boolean {
   return files.some(([log, { pieces, head }]) =>
     [...pieces, head].some(
       ({ dead, owners }) =>
         (dead > 0 && log !== 'cuts') ||
-        owners.some(([name]) => ruleFor(limits, log, name)?.ms || ruleFor(limits, log, '')?.ms),
+        owners.some(([name]) => hasAge(ruleFor(limits, log, name)) || hasAge(ruleFor(limits, log, ''))),
     ),
   )
 }

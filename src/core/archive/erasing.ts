@@ -37,7 +37,7 @@ const widened = (erasure: Erasure): Erasure[] =>
     ? [{ ...erasure, subject: { kind: 'user', user: erasure.subject.user } }]
     : []
 
-const userOf = ({ subject }: Erasure): number => (subject?.kind === 'user' ? hashOf(subject.user) : 0)
+export const userOf = ({ subject }: Erasure): number => (subject?.kind === 'user' ? hashOf(subject.user) : 0)
 
 export class Erasing {
   readonly #matchesWidely: Matcher
@@ -110,7 +110,7 @@ export class Erasing {
     const ordered = this.#erasures.filter(({ byUser }) => !byUser)
     const shared = this.#shared.get(line.n) ?? []
     const ofUser = ordered.find((erasure) =>
-      shared.some(([, job, user]) => user === userOf(erasure) && reaches(erasure, job)),
+      shared.some(([, job, user]) => user === userOf(erasure) && reaches(erasure, job || line.n)),
     )
     return ofUser ?? (ordered.some((erasure) => this.#mayOwn(erasure, line, channel)) ? PERHAPS : undefined)
   }

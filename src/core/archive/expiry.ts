@@ -33,7 +33,7 @@ type Cursor = {
   /** By how many bytes the lines exceed the limit by size. */
   excess: number
   tolerated: number
-  /** K6: no line after this position goes. */
+  /** No line after this position goes, because a queue has not loaded it (K6), or a program has asked to keep it. */
   most: number
 }
 
@@ -75,19 +75,21 @@ export class Expiry {
   ) {
     this.#floors = floors
     const { calendar, holds, now, undatedNow, eager } = limits
+    const lastAsOldAs = (age: number): number => calendar.findLast(([, dated]) => dated <= now - age)?.[0] ?? 0
     for (const n of holds.pinned.get(log) ?? []) this.#firstPinned = Math.min(this.#firstPinned, n)
     for (const [owner, bytes] of bytesByOwner(parts)) {
       const rule = ruleFor(limits, log, owner)
       const followed = DEPENDENT_LOGS.includes(log) && owner !== ALL ? (published.get(owner) ?? 0) : 0
       if (!isLimit(rule) && followed === 0) continue
       const age = rule?.ms || Number.POSITIVE_INFINITY
+      const loaded = (log === PUBLICATIONS ? holds.loaded.get(owner) : undefined) ?? Number.POSITIVE_INFINITY
       this.#cursors.set(owner, {
-        upTo: Math.max(followed, calendar.findLast(([, dated]) => dated <= now - age)?.[0] ?? 0),
+        upTo: Math.max(followed, lastAsOldAs(age)),
         undated: calendar[0]?.[0] ?? Number.POSITIVE_INFINITY,
         time: undatedNow - age,
         excess: rule?.bytes ? bytes - rule.bytes : 0,
         tolerated: eager ? 0 : (rule?.bytes ?? 0) * TOLERANCE,
-        most: (log === PUBLICATIONS ? holds.loaded.get(owner) : undefined) ?? Number.POSITIVE_INFINITY,
+        most: rule?.leastMs ? Math.min(loaded, lastAsOldAs(rule.leastMs)) : loaded,
       })
     }
   }

@@ -66,6 +66,7 @@ export const createKeeper = (paces: Paces = PACES): Keeper => ({
   paces,
   stopwatch: createStopwatch(),
   joining: null,
+  startedAt: null,
   task: null,
   taskAt: 0,
   staged: null,
@@ -89,6 +90,7 @@ export function nextTask(k: Keeper, sight: Sight): Task | null {
   const own = base?.manifest.cut ?? 0
   const text = `${storage.cuts} ${storage.bases.at(-1)?.cut}`
   if (text !== k.seen.text) Object.assign(k, { seen: { text, at: now }, dueAt: null })
+  k.startedAt ??= now
   k.joining = sight.isJoining ? (k.joining ?? { at: now, cuts: storage.cuts }) : null
   followCalendar(k.stopwatch, storage, now)
   if (storage.lingering.some(({ cut }) => cut <= own))
@@ -160,6 +162,7 @@ function voteOn({ staged }: Keeper, { cut, n, now }: Cut, { storage, time, level
   if (staged?.manifest.cut !== cut) return { type: 'build', cut, position: n }
   // K10: ages count from a time that a majority has seen. An erasure may have taken away a rule that the cut follows.
   const hasLostRule = storage.open.some((erasure) => erasure.kind === 'channel' && erasure.n > n)
+  // The first cut after the first level takes the calendar's ages from its time, also for later rules.
   const makesAges = level >= LEVELS.safeDeletion && storage.agedAt === undefined && hasLimits(storage.rules)
   if (time < now && (hasLostRule || makesAges || limitsOf(storage.rules).some(({ ms }) => ms > 0))) return null
   const { isErased, erasures, kept } = staged.manifest

@@ -2,8 +2,9 @@
 import { withholds } from '../../protocol/erasure.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
 import type { Erasure } from '../../protocol/storage.ts'
-import type { Erasing } from './erasing.ts'
+import { type Erasing, userOf } from './erasing.ts'
 import type { Manifest, Shared } from './manifest.ts'
+import { QUEUES } from './queue-spans.ts'
 import type { Line } from './shelf.ts'
 
 /** A cut with erasures reads all lines, so it makes these lists anew, without the lines that have gone meanwhile. */
@@ -12,6 +13,8 @@ export class Leftovers {
   readonly #byUsers: readonly Erasure[]
   readonly #wasWithheld: ReadonlySet<number>
   readonly #kept: Map<number, number>
+  /** For each erasure, the last result that it leaves. By this line, an operator's erasure finds the user again. */
+  readonly #lastResults = new Map<number, number>()
   readonly #withheld: number[] = []
   readonly #shared = { staying: [] as Shared[], going: [] as Shared[] }
 
@@ -28,6 +31,7 @@ export class Leftovers {
     if (isErased) return
     const spared = this.#byUsers.length === 0 ? [] : this.#erasing.sparedBy(file, line, owner)
     for (const erasure of spared) this.#kept.set(erasure, this.#kept.get(erasure)! + 1)
+    if (line.log === QUEUES) for (const erasure of spared) this.#lastResults.set(erasure, n)
     if (file !== MESSAGES_LOG) return
     if (this.#wasWithheld.has(n) || (spared.length > 0 && this.#byUsers.some((one) => withholds(one, n, fields.dst))))
       this.#withheld.push(n)
@@ -35,7 +39,13 @@ export class Leftovers {
 
   /** @param isErased whether the cut had the room to remove all erased lines */
   show(isErased: boolean): Pick<Manifest, 'kept' | 'shared' | 'withheld'> {
-    const { staying, going } = this.#shared
+    const { going } = this.#shared
+    const named = new Set(this.#shared.staying.map(([, , user]) => user))
+    const unnamed = this.#byUsers.filter((one) => this.#lastResults.has(one.n) && !named.has(userOf(one)))
+    const staying = [
+      ...this.#shared.staying,
+      ...unnamed.map((one): Shared => [this.#lastResults.get(one.n)!, 0, userOf(one)]),
+    ]
     return { kept: [...this.#kept], shared: isErased ? staying : [...staying, ...going], withheld: this.#withheld }
   }
 }

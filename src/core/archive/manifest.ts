@@ -3,9 +3,13 @@
  * bytes, and agree on their SHA-256.
  */
 import type { Data } from '../../protocol/envelope.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 
-/** Format 2 has `kept`, `authors`, `shared` and `withheld`. The first level of rules writes format 1 (U4). */
-export const MANIFEST_FORMAT = 2
+/** U4: the level of rules from which each format is written. Format 2 has the optional fields of `Manifest`. */
+const FORMATS_SINCE = [LEVELS.first, LEVELS.safeDeletion]
+export const MANIFEST_FORMAT = FORMATS_SINCE.length
+export const manifestFormatAt = (level: number): number => FORMATS_SINCE.findLastIndex((since) => since <= level) + 1
+
 export const ARCHIVE = 'archive'
 
 /** Some bytes, with their checksums as a checkpoint states them. */
@@ -49,7 +53,10 @@ export type QueueSpan = [queue: string, channel: string, since: number, until: n
 /** A filter that has the users of a channel's messages after a position (authors.ts). */
 export type Authored = [channel: string, after: number, filter: string]
 
-/** A line that tells of an erased job, and stays because it tells of other jobs too. `user` is a hash of the name. */
+/**
+ * A line that tells of an erased job, and stays because it tells of other jobs too. `user` is a hash of the name. `job`
+ * is 0 if it is only possible that one of the jobs was that user's.
+ */
 export type Shared = [line: number, job: number, user: number]
 
 export type Manifest = {

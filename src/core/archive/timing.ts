@@ -21,9 +21,14 @@ export const PACES = {
 }
 export type Paces = typeof PACES
 
+/** The first pause between cuts for the sake of ages, as a share of the usual one. */
+const FIRST_SHARE = 1 / 12
+
 export type Timing = {
   readonly paces: Paces
   buildMs: number
+  /** When this server first looked. */
+  startedAt: number | null
   /** Every server that can write has ordered this position. */
   known: number
   /** The last cut and base that were seen, and since when. */
@@ -53,7 +58,7 @@ export function causeOfCut(timing: Timing, situation: Situation): Cause | null {
   return cause === null || waitsForJoin(timing, situation, cause) ? null : cause
 }
 
-function causeOf({ paces, seen, known, buildMs }: Timing, situation: Situation): Cause | null {
+function causeOf({ paces, seen, known, buildMs, startedAt }: Timing, situation: Situation): Cause | null {
   const { storage, now, time, base, grown, isFull } = situation
   const since = now - seen.at
   const after = (ms: number, cause: Cause): Cause | null => (since >= ms ? cause : null)
@@ -72,6 +77,9 @@ function causeOf({ paces, seen, known, buildMs }: Timing, situation: Situation):
   if (grown > 0 && grown >= slack) return after(grown >= paces.much ? 0 : paces.quietPause, 'size')
   if (next === 'settled' && grown === 0) return null
   if (isFull && since >= paces.stuckPause) return 'size'
+  // A stop loses the time since the last cut (K14). So after a start, the pauses begin short and double.
+  const ran = seen.at - (startedAt ?? now)
+  if (ran > 0 && since >= Math.max(paces.calendar * FIRST_SHARE, ran)) return 'age'
   // The time of the base may come from a clock that is ahead.
   return Math.max(since, time - (storage.bases.at(-1)?.time ?? 0)) >= paces.calendar ? 'age' : null
 }

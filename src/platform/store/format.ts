@@ -17,7 +17,7 @@ import type { Claim } from '../journal/segments.ts'
 /**
  * Format 2 added the cluster's identity. Format 3 has checksums of the public files' blocks instead of a digest of each
  * file. Format 4 has the folder `private` (layout.ts). Format 5 has `base`, and is written only with one.
- * Format 6 is that of a marker (marker.ts).
+ * Format 6 is that of a marker (marker.ts), so the next one is 7.
  */
 export const FORMAT = 5
 /** The format of a checkpoint without a base, and of a marker at the first level of rules. */

@@ -7,7 +7,14 @@ import { sumOf } from '../../platform/metrics/histogram.ts'
 import type { Readings } from '../../platform/metrics/measure.ts'
 import type { Bases } from '../../platform/store/bases.ts'
 import type { Rank } from '../../protocol/replica.ts'
-import { type Erasure, type Receipt, type RuledFile, ruleOf, type Storage } from '../../protocol/storage.ts'
+import {
+  type Erasure,
+  followsDefault,
+  type Receipt,
+  type RuledFile,
+  ruleOf,
+  type Storage,
+} from '../../protocol/storage.ts'
 import {
   type BaseReport,
   type ChannelReport,
@@ -100,7 +107,7 @@ function reportChannels(site: Site, storing: Storing, summary: Summary | null) {
       lines,
       oldest: lines === 0 ? null : { n, time },
       rule: ruleOf(rules, channel),
-      isDefault: rules.default !== null && ruleOf(rules, channel) === rules.default,
+      isDefault: followsDefault(rules, channel),
       floor: floorOf.get(channel) ?? 0,
       heldBy: held.get(channel) ?? null,
     }

@@ -4,7 +4,7 @@ import { checkName, PASSWORDS_LOG, STORE_HASH } from '../../protocol/names.ts'
 import { positionOf } from '../../protocol/own-service.ts'
 import { readService, writeService } from '../../protocol/service.ts'
 import type { StorageState } from '../../protocol/storage.ts'
-import { noteHash } from '../claims.ts'
+import { BELONGINGS, noteHash } from '../claims.ts'
 import { skeletonOf } from '../look-alikes.ts'
 import { name } from '../schema.ts'
 import type { ChatState } from './state.ts'
@@ -20,11 +20,18 @@ export const account = readService({
   read: ({ user }, { passwords }: ChatState) => ({ data: { status: 'sucesso', protected: passwords.has(user) } }),
 })
 
+const found = z.object({ login: z.int(), hash: z.int(), isNew: z.boolean(), changed: z.array(z.enum(BELONGINGS)) })
+
 /** Only the server itself calls this. A hash that replaces itself confirms a claim (claims.ts). */
 export const storeHash = writeService({
   name: STORE_HASH,
   summary: "Replaces the hash of a user's password.",
-  schema: z.object({ user, hash: z.string().nullable(), replaces: z.string().nullable() }),
+  schema: z.object({
+    user,
+    hash: z.string().nullable(),
+    replaces: z.string().nullable(),
+    found: found.exactOptional(),
+  }),
   ack: 'ordered',
   log: PASSWORDS_LOG,
   prepare: (body, _: ChatState & StorageState) => ({ body }),

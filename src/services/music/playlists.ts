@@ -6,6 +6,7 @@
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { AppliedEvent, Prepared } from '../../protocol/service.ts'
+import { noteChange } from '../claims.ts'
 import { findAmong, hasTwinAmong, markOf, orTwin } from '../look-alikes.ts'
 import { noted } from './fields.ts'
 import { type MusicState, noteWriter, type Playlist } from './state.ts'
@@ -68,6 +69,7 @@ export function applyPlaylist({ body, time }: AppliedEvent<PlaylistBody>, state:
   if (code !== null) return code
   state.checksPlaylists = checksTwins
   noteWriter(state, user)
+  noteChange(state, user, 'playlists')
   state.playlists.old.keep(user)
   const lists: Map<string, Playlist> = state.playlists.get(body.user) ?? new Map()
   const tracks = lists.get(body.name)?.tracks

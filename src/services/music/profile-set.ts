@@ -1,6 +1,7 @@
 import { z } from 'zod'
 import { LIMITS } from '../../protocol/limits.ts'
 import { writeService } from '../../protocol/service.ts'
+import { noteChange } from '../claims.ts'
 import { oneOf, optionalText } from '../schema.ts'
 import { user } from './fields.ts'
 import { type MusicState, noteWriter, type Profile } from './state.ts'
@@ -30,6 +31,7 @@ export const setProfile = writeService({
     const isOptional = (value: unknown): boolean => value == null || typeof value === 'string'
     if (typeof user !== 'string' || ![about, city, genre].every(isOptional)) return 'bad_request'
     noteWriter(state, user)
+    noteChange(state, user, 'profile')
     const before = profiles.get(user) ?? EMPTY
     profiles.set(user, {
       about: about === undefined ? before.about : about,

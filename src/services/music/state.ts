@@ -4,7 +4,7 @@
  * only tracks of the catalogue are counted. So the state grows with the number of users, not with the number of plays.
  */
 import { LIMITS } from '../../protocol/limits.ts'
-import { type ClaimState, noteMusic } from '../claims.ts'
+import type { ClaimState } from '../claims.ts'
 import { isPlain, SpeltNames, visible } from '../look-alikes.ts'
 import { Names, Texts } from '../names.ts'
 import { OldValues } from '../old-values.ts'
@@ -21,7 +21,7 @@ export type Playlist = {
 
 export type Profile = { about: string | null; city: string | null; genre: string | null; updated: number }
 
-export type MusicState = {
+export type MusicState = ClaimState & {
   playlists: Playlists
   /** User → how many playlists the user has created, including deleted ones. */
   playlistsCreated: Map<string, number>
@@ -34,7 +34,7 @@ export type MusicState = {
   checksPlaylists: boolean
 }
 
-export const createMusic = (): MusicState => ({
+export const createMusic = (): Omit<MusicState, keyof ClaimState> => ({
   playlists: new Playlists(),
   playlistsCreated: new Map(),
   profiles: new Profiles(),
@@ -45,9 +45,7 @@ export const createMusic = (): MusicState => ({
 
 export const MUSIC_LOGS: readonly string[] = ['playlists', 'profiles', 'plays']
 
-export function noteWriter(state: MusicState & Partial<ClaimState>, user: unknown): void {
-  const { writers } = state
-  if (typeof user === 'string') noteMusic(state, user)
+export function noteWriter({ writers }: MusicState, user: unknown): void {
   if (typeof user === 'string' && user.length <= LIMITS.nameLength && !isPlain(user)) writers.add(user)
 }
 

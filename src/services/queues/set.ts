@@ -8,7 +8,7 @@ import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { type Occasion, type OwnPrepared, orderedService, prepareWrite } from '../../protocol/own-service.ts'
 import type { Service } from '../../protocol/service.ts'
-import { mayExpire, ruleOf, STORAGE_LIMITS } from '../../protocol/storage.ts'
+import { followsDefault, mayExpire, ruleOf, STORAGE_LIMITS } from '../../protocol/storage.ts'
 import { CLOSED } from '../closed.ts'
 import { markOf } from '../look-alikes.ts'
 import { name, optional, shown } from '../schema.ts'
@@ -121,7 +121,7 @@ function keepsOf(state: QueueState, queue: string): Keeps | null {
   return {
     ms: rule.ms,
     bytes: rule.bytes,
-    by: rule === rules.default ? 'default' : rule.asked ? 'request' : 'operator',
+    by: followsDefault(rules, channel!) ? 'default' : rule.asked ? 'request' : 'operator',
   }
 }
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findJump } from '../../../src/core/archive/jumps.ts'
+import { createKeeper, endTask, nextTask } from '../../../src/core/archive/keeper.ts'
 import { createStopwatch, followCalendar, readStopwatch } from '../../../src/core/archive/stopwatch.ts'
 import { LEVELS, RULES_LOG } from '../../../src/protocol/levels.ts'
 import { History, HOUR } from './history.ts'
@@ -98,4 +99,23 @@ test('a stopwatch counts from its own proposal, and otherwise from when it sees 
       { since, seen: 600, ran: 600 },
     ],
   )
+})
+
+test('a jump removes nothing if the level has risen between the first rule and the first cut', () => {
+  const { history, orders, pass } = begin(LEVELS.first)
+  history.add(RULES_LOG, { level: LEVELS.safeDeletion })
+  assert.deepEqual([pass(30 * DAY), pass(0)], [orders, orders])
+})
+
+test('a server that runs for less than an hour records most of that time', () => {
+  const { history } = begin()
+  const keeper = createKeeper()
+  for (let now = 0; now < HOUR - 1000; now += 1000, history.time += 1000) {
+    const task = nextTask(keeper, history.sight(now))
+    if (task?.type !== 'event') continue
+    endTask(keeper, now, true)
+    history.cut({ elapsed: task.body.elapsed })
+  }
+  const [, , age = 0] = history.state.storage.calendar[0]!
+  assert.ok(age > HOUR / 2 && age < HOUR, String(age))
 })

@@ -41,6 +41,8 @@ test('whoever claims a name that is in use erases only what was written with the
   direct.push(add('messages', { src: 'rita', dst: 'shop', message: 'after' }))
   add('messages', { src: 'shop', dst: 'rita', message: 'secret' })
   add('publications', { user: 'shop', channel: 'jobs', message: 'secret' })
+  add('plays', { user: 'shop', track: 'a' })
+  add('playlists', { operation: 'create', user: 'shop', name: 'secret' })
   eraseOwn('shop')
   assert.deepEqual(history.cut().withheld, direct.slice(1))
   assert.deepEqual(
@@ -96,9 +98,11 @@ test('the results of expired messages go only if an operator erases a user who h
   history.event('erase', { kind: 'user', user: 'rui' })
   history.cut()
   assert.ok(hasResult(line))
+  const messages = history.stored('publications').length
   history.event('erase', { kind: 'user', user: 'shop' })
   history.cut()
   assert.ok(!hasResult(line))
+  assert.equal(history.state.storage.receipts.at(-1)!.lines, messages + 1, 'the result counts, so that erase finds its user')
 })
 
 test("a program's rule keeps no less than the default, whichever is set first", () => {
@@ -162,4 +166,16 @@ test("a user's erasure does not join an operator's that needs several cuts", () 
   const keeper = createKeeper()
   const [, task] = [0, 1000].map((now) => nextTask(keeper, history.sight(now)))
   assert.ok(task?.type === 'event' && task.body.op === 'cut' && Number(task.body.known) < erasure)
+})
+
+test('the size of the default removes no message that is younger than a program has asked for', () => {
+  const { history, add } = begin()
+  history.event('keep', { default: true, bytes: 200 })
+  add('queues', { op: 'set', queue: 'x', channel: 'ledger', keep_ms: HOUR, now: history.time })
+  add('queues', { op: 'delete', queue: 'x', now: history.time })
+  const entries = history.publish('ledger', 5)
+  assert.deepEqual([history.cut().next, history.stored('publications')], ['aging', entries])
+  history.time += HOUR
+  history.cut()
+  assert.deepEqual(history.stored('publications'), entries.slice(-1))
 })

@@ -1,0 +1,43 @@
+/**
+ * The state has no claim (services/claims.ts) for a password that was set at the first level of rules. Logins and hashes
+ * never expire, so the server finds it in its files, and records it before that user's erasure.
+ */
+import type { ClientRequest } from '../../core/types.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { LEVELS } from '../../protocol/levels.ts'
+import { PASSWORDS_LOG, STORE_HASH } from '../../protocol/names.ts'
+import { login } from '../../services/chat/login.ts'
+import type { Belonging } from '../../services/claims.ts'
+import type { State } from '../../services/index.ts'
+import type { Engine } from '../engine.ts'
+import { ask, Refused, UNCERTAIN } from './ask.ts'
+
+export const lacksClaim = ({ level, passwords, claims }: State, user: string): boolean =>
+  level >= LEVELS.safeDeletion && passwords.has(user) && !claims.has(user)
+
+/** @throws {Refused} */
+export async function recordClaim(engine: Engine, cause: ClientRequest, user: string): Promise<void> {
+  const hash = engine.state()!.passwords.get(user)
+  /** The last line of this user with these fields. */
+  const lastLine = async (log: string, fields: Data, before: number | null): Promise<Data | undefined> => {
+    const query = { log, anyOf: [{ user, ...fields }], limit: 1, before, after: null }
+    const page = await engine
+      .kept()
+      ?.query(query, engine.status().position)
+      .catch(() => null)
+    if (page == null || page.stale) throw new Refused(UNCERTAIN)
+    return page.items[0]
+  }
+  let first = await lastLine(PASSWORDS_LOG, { hash }, null)
+  while (first?.replaces != null) first = await lastLine(PASSWORDS_LOG, { hash: first.replaces }, first.n as number)
+  if (first === undefined) throw new Refused(UNCERTAIN)
+  const own = ((await lastLine(login.log, {}, first.n as number)) ?? first).n as number
+  const changed: Belonging[] = []
+  for (const [what, log] of [
+    ['playlists', 'playlists'],
+    ['profile', 'profiles'],
+  ] as const)
+    if (Number((await lastLine(log, {}, null))?.n) > Number(first.n)) changed.push(what)
+  const found = { login: own, hash: first.n, isNew: (await lastLine(login.log, {}, own)) === undefined, changed }
+  await ask(engine, cause, STORE_HASH, { user, hash, replaces: hash, found })
+}
