@@ -1,17 +1,28 @@
-/** Tokens have the form `user.expiry.signature`. Every process with the cluster's key can check one, and none stores any. */
-import { createHmac, timingSafeEqual } from 'node:crypto'
+/**
+ * Tokens have the form `user.expiry.signature`. Every process with the cluster's key can check one, and none stores any.
+ * A login gives a full token. Workers get a weak one, which acts as the user but cannot erase the user.
+ */
+import { isUtf8 } from 'node:buffer'
+import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 import type { ClusterKey } from './cluster-key.ts'
 
 /** In place of a password's hash: such a token comes from the cluster's operator, and allows replacing the password. */
 export const OPERATOR = 'operator'
 
 const FORM = /^([\w-]{1,256})\.(\d{1,15})\.[\w-]{43}$/
+const SIGNATURE_LENGTH = 43
+/** The signature of a weak token begins with this. That of a full one does so once in 2^66 times. */
+const WEAK = 'for-worker-'
+/** September 2001. A smaller expiry is not in milliseconds. */
+const EARLIEST_EXPIRY = 1e12
 
 export type Tokens = {
   /** @param expires milliseconds since 1970 */
   make(user: string, hash: string, expires: number): string
-  /** Whether the token was made for this user and hash, and has not expired. */
+  /** Whether the token is a full one that was made for this user and hash, and has not expired. */
   isValid(token: unknown, user: string, hash: string): boolean
+  /** Like `isValid`, but the token may also be weak. */
+  mayActAs(token: unknown, user: string, hash: string): boolean
 }
 
 export function createTokens(key: ClusterKey): Tokens {
@@ -20,13 +31,35 @@ export function createTokens(key: ClusterKey): Tokens {
     const claims = `${Buffer.from(user).toString('base64url')}.${expires}`
     return `${claims}.${createHmac('sha256', secret).update(`${claims}.${hash}`).digest('base64url')}`
   }
-  return {
-    make,
-    isValid(token, user, hash) {
-      const expires = readToken(token)?.expires ?? 0
-      return expires > Date.now() && isSameSecret(String(token), make(user, hash, expires))
-    },
+  const mayActAs: Tokens['mayActAs'] = (token, user, hash) => {
+    const expires = readToken(token)?.expires ?? 0
+    if (expires <= Date.now()) return false
+    const full = make(user, hash, expires)
+    return isSameSecret(String(token), isWeak(token) ? weaken(full) : full)
   }
+  return { make, mayActAs, isValid: (token, user, hash) => !isWeak(token) && mayActAs(token, user, hash) }
+}
+
+/** Whether a token says that it is weak. */
+export const isWeak = (token: unknown): boolean =>
+  typeof token === 'string' && token.startsWith(WEAK, token.length - SIGNATURE_LENGTH)
+
+/**
+ * The weak token for a full one. It has the same form and length, and the full one cannot be found from it. Any other
+ * text, also a weak token, is returned unchanged.
+ */
+export function weaken(text: string): string {
+  if (!looksFull(text)) return text
+  const signature = WEAK + createHash('sha256').update(text).digest('base64url')
+  return text.slice(0, -SIGNATURE_LENGTH) + signature.slice(0, SIGNATURE_LENGTH)
+}
+
+/** Whether a login could have given this text. The tokens of other systems often have three parts too. */
+function looksFull(text: string): boolean {
+  const parts = FORM.exec(text)
+  if (parts === null || isWeak(text) || Number(parts[2]) < EARLIEST_EXPIRY) return false
+  const user = Buffer.from(parts[1]!, 'base64url')
+  return isUtf8(user) && user.toString('base64url') === parts[1]
 }
 
 /** What a token says, which may be a lie; null if it is not a token. */

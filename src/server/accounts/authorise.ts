@@ -1,6 +1,6 @@
 /** Checks requests before the engine gets them. A request that is allowed passes at once. */
 import type { ClientRequest, RawRequest } from '../../core/types.ts'
-import { createTokens, type Tokens } from '../../platform/keys/tokens.ts'
+import { createTokens, isWeak, type Tokens } from '../../platform/keys/tokens.ts'
 import { type Data, isAboutPassword } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { checkName, isInternal } from '../../protocol/names.ts'
@@ -21,7 +21,7 @@ import { createLogin } from './login.ts'
 /** Why a request with this token may not act as this user, or null. */
 export function checkToken(tokens: Tokens, { passwords }: ChatState, user: string, token: unknown): Refusal | null {
   const hash = passwords.get(user)
-  if (hash === undefined || tokens.isValid(token, user, hash)) return null
+  if (hash === undefined || tokens.mayActAs(token, user, hash)) return null
   const why = token == null ? 'the request has no token' : 'the token has ended or is not for this user'
   return refuse('unauthorised', `${quote(user)} has a password, and ${why}; log in with the password`)
 }
@@ -31,6 +31,11 @@ export type Authoriser = Pick<Required<Engine>, 'onRequests' | 'onRaw'>
 const STREAM_KEEPS = refuse(
   'bad_request',
   "this cluster's log is a stream of RabbitMQ, which keeps everything, so it cannot erase a user; ask its operator",
+)
+
+const TOO_WEAK = refuse(
+  'unauthorised',
+  'this token was given to a worker, so it cannot erase its user; log in with the password, and use that token',
 )
 
 /** @param isLogKept whether the engine's log keeps every event for good */
@@ -70,7 +75,7 @@ export function createAuthoriser(
       if (erases) {
         // A9.
         if (!state.passwords.has(user)) data.token = null
-        return checkToken(tokens, state, user, data.token)
+        return checkToken(tokens, state, user, data.token) ?? (isWeak(data.token) ? TOO_WEAK : null)
       }
       const refusal =
         checkToken(tokens, state, user, data.token) ??

@@ -18,6 +18,7 @@ import { refuse } from '../../protocol/errors.ts'
 import { type Wakes, writePark, writeWakes } from '../../protocol/park.ts'
 import { envelopes, IN_REQUESTS, type Layout } from '../../protocol/payload/places.ts'
 import { isOfPlugin } from '../../protocol/plugin.ts'
+import { TAKES_WEAK_TOKENS } from '../../protocol/served.ts'
 import { type Application, checkRequest } from '../../protocol/service.ts'
 import {
   isStamp,
@@ -173,6 +174,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
   const openLink = (url: string): Link => {
     const connection: Connection = dial(url, {
       ...withClusterKey(context, url, 'servers'),
+      identity: TAKES_WEAK_TOKENS,
       // A server that is full stops reading for a while. Heartbeats would then cut it off.
       heartbeats: false,
       isOpen,
