@@ -35,6 +35,7 @@ export const SERVED: Targets = {
           asked = route
         },
         toClient: send,
+        weakensTokens: () => true,
         stamp: (write) => write(1),
         timestamp: () => 0,
       })

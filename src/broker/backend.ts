@@ -10,6 +10,7 @@ import type { Gate } from '../platform/net/gates.ts'
 import type { PortLog } from '../platform/net/zmtp/port-log.ts'
 import { listen, type Peer } from '../platform/net/zmtp/zmtp.ts'
 import { isWake } from '../protocol/park.ts'
+import { TAKES_WEAK_TOKENS } from '../protocol/served.ts'
 import { GIVE_UP_MS, NO_WORKER, type Request } from './dispatch.ts'
 import { Stall } from './stall.ts'
 import type { Outlet } from './traffic.ts'
@@ -64,6 +65,12 @@ export async function createBackEnd({
    */
   let waiting: Request[] = []
 
+  let needsFullTokens = false
+  const reviewTokens = (): void => {
+    // If all servers have gone, the same ones are likely to come back.
+    if (workers.length > 0) needsFullTokens = workers.some(({ peer }) => String(peer.identity) !== TAKES_WEAK_TOKENS)
+  }
+
   const next = (except: number, after: Worker | null): Worker | null => {
     const from = after !== null && workers.includes(after) ? workers.indexOf(after) : last
     let best: Worker | null = null
@@ -106,12 +113,14 @@ export async function createBackEnd({
     gathers: true,
     onOpen(peer) {
       workers.push({ number: ++lastNumber, peer, unanswered: 0, isHeard: true, stall: new Stall() })
+      reviewTokens()
       onWorkers(workers.length, workers.length - 1)
       goOn()
     },
     onClose(peer) {
       const index = workers.findIndex((worker) => worker.peer === peer)
       const [closed] = workers.splice(index, 1)
+      reviewTokens()
       onWorkers(workers.length, workers.length + 1)
       onClosed(closed!.number)
     },
@@ -145,6 +154,9 @@ export async function createBackEnd({
     },
     get open() {
       return waiting.length === 0 && workers.length > 0
+    },
+    get needsFullTokens() {
+      return needsFullTokens
     },
     send(request) {
       if (waiting.length > 0 || !give(request)) waiting.push(request)

@@ -31,6 +31,7 @@ import { Dispatch, type DispatchLimits, NO_WORKER, type Request } from './dispat
 import { isFromLibrary, readClient, readWorker, whyNotClient } from './frames.ts'
 import { isSameRoute, Parking } from './parking.ts'
 import { type Connection, Served, type ServedOptions } from './served/served.ts'
+import { bodyWithWeakTokens } from './served/weak-tokens.ts'
 
 /** The part of a back end that `Traffic` uses. */
 export type Outlet = {
@@ -40,6 +41,8 @@ export type Outlet = {
   readonly waiting: number
   /** Whether a request would be sent to a worker at once. */
   readonly open: boolean
+  /** For the main back end: whether one of its servers is too old to accept weak tokens. */
+  readonly needsFullTokens?: boolean
   send(request: Request): void
 }
 
@@ -110,6 +113,7 @@ export class Traffic {
       toServers: (route, body, now) =>
         this.outlets[MAIN]!.send(this.#dispatch.add(MAIN, route, body, requestsIn(body), now)),
       toClient,
+      weakensTokens: () => this.#weakensTokens,
       stamp: (write) => this.#stamp(write),
       timestamp: (now) => wallTime?.() ?? now,
     })
@@ -139,6 +143,10 @@ export class Traffic {
 
   get clock(): number {
     return this.#clock
+  }
+
+  get #weakensTokens(): boolean {
+    return this.outlets[MAIN]!.needsFullTokens !== true
   }
 
   readings(): Readings {
@@ -195,10 +203,11 @@ export class Traffic {
     if (request.attempts === 0) request.wakesSeen = this.parking.wakes
     this.#dispatch.sent(request, now)
     this.#clock = tick(this.#clock)
-    this.#messages?.sent(request.backEnd === MAIN ? 'broker>server' : 'broker>worker', request.body, this.#clock)
+    const body = request.backEnd !== MAIN && this.#weakensTokens ? bodyWithWeakTokens(request.body) : request.body
+    this.#messages?.sent(request.backEnd === MAIN ? 'broker>server' : 'broker>worker', body, this.#clock)
     const stamp = writeStamp(this.#boot, request.number, this.#clock, this.#dispatch.mayReturn(request))
     if (request.backEnd === MAIN) offerParking(stamp, request.mayPark)
-    return [...request.route, stamp, EMPTY, request.body]
+    return [...request.route, stamp, EMPTY, body]
   }
 
   /**

@@ -30,6 +30,7 @@ import { Memory } from './memory.ts'
 import { type Handed, Pool, type Shared } from './pool.ts'
 import { Answers, mayRunAgain, NO_DATA, pollData, refusalData, replyData, workerErrorData } from './replies.ts'
 import { Signs } from './signs.ts'
+import { weakenTokenIn } from './weak-tokens.ts'
 
 /** A connection to the clients' port. */
 export type Connection = {
@@ -56,6 +57,8 @@ export type ServedHost = ServedOptions & {
   /** Sends a body to the servers. Their reply, or the broker's refusal, must be given to `heard`. */
   toServers(route: Buffer[], body: Buffer, now: number): void
   toClient(frames: Uint8Array[]): void
+  /** Whether workers get weak tokens in place of their callers' own. */
+  weakensTokens(): boolean
   /** Counts a reply. @param write makes its body, given its Lamport clock */
   stamp(write: (clock: number) => Buffer): Buffer
   timestamp(now: number): number
@@ -250,6 +253,7 @@ export class Served {
     const request = bytes !== undefined && isMapValue(bytes) ? Buffer.from(bytes) : NO_DATA
     if (request.length > MAX_REQUEST_BYTES) return settle(refusalData(TOO_LARGE, this.#timestamp))
     if (isTooDeep(request)) return settle(refusalData(TOO_DEEP, this.#timestamp))
+    if (this.#host.weakensTokens()) weakenTokenIn(request)
     // With the token in the key, nobody gets another user's reply by choosing the same id.
     const key = id === null ? null : `${service} ${id}\n${typeof data.token === 'string' ? data.token : ''}`
     pool.call({ key, id, request, settle }, now)

@@ -209,6 +209,27 @@ test('a command is a service for call, status, the gateway and the metrics', asy
   await hasWorkers('mirror', 0)
 })
 
+test("a worker acts as its caller, also through a second worker, but cannot take the caller's account", async (t) => {
+  const user = 'rita'
+  const { token: full } = await client.call('login', { user, password: 'a long password' }, PATIENT)
+  const worker = connectTo(t, brokers[0]!)
+  await worker.serve('inner', {}, ({ token }) => ({ token })).ready
+  await worker.serve('outer', {}, ({ token }) => worker.call('inner', { user, token }, PATIENT)).ready
+  const token = (await client.call('outer', { user, token: full }, PATIENT)).token as string
+  assert.equal((await rpc('inner', { user, token: full })).result?.token, token)
+  const call = (service: string, more: Data = {}) => worker.call(service, { user, token, ...more }, PATIENT)
+
+  await assert.rejects(call('account.erase'), { code: 'unauthorised', description: /given to a worker/ })
+  for (const change of [{ new_password: 'another password' }, { release: true }])
+    await assert.rejects(call('login', change), { code: 'unauthorised' })
+  assert.equal((await call('login')).token, undefined)
+
+  await call('message', { src: user, dst: user, message: 'a private note' })
+  assert.match(JSON.stringify(await call('history')), /a private note/)
+  const session = await fetch(`${gateway()}/session`, { headers: { authorization: `Bearer ${token}` } })
+  assert.deepEqual(await session.json(), { user, required: false })
+})
+
 test('after a restart of broker and server, a worker is back, and a name without one is still known', async (t) => {
   const serveAs = (name: string, schema: Data) =>
     connectTo(t, brokers[0]!).serve(name, { summary: 'Same.', schema }, () => name)

@@ -3,6 +3,7 @@ import { type TestContext, test } from 'node:test'
 import { createBackEnd } from '../../../src/broker/backend.ts'
 import { Dispatch } from '../../../src/broker/dispatch.ts'
 import { dial } from '../../../src/platform/net/zmtp/zmtp.ts'
+import { TAKES_WEAK_TOKENS } from '../../../src/protocol/served.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
 import { waitFor } from '../../support/wait.ts'
 import { openPeer } from '../../support/zmtp.ts'
@@ -28,10 +29,15 @@ async function setUp(t: TestContext) {
     return request
   }
   /** A worker that keeps what it gets, and answers when it is told to. */
-  const work = async () => {
+  const work = async (identity = '') => {
     const before = backEnd.workers
     const got: string[] = []
-    const line = dial(url, { heartbeats: false, onMessage: (frames) => got.push(String(frames[0])), onRoom() {} })
+    const line = dial(url, {
+      identity,
+      heartbeats: false,
+      onMessage: (frames) => got.push(String(frames[0])),
+      onRoom() {},
+    })
     t.after(() => line.close())
     await waitFor(() => backEnd.workers > before && line.isOpen, 'the worker')
     return { got, answer: (text: string) => line.send([Buffer.from(text)]), close: () => line.close() }
@@ -123,4 +129,22 @@ test('only the worker that owes a reply while another one answers has stalled', 
   still.answer('done')
   await waitFor(() => replies.length === 2, 'the late answer')
   assert.deepEqual(findStalled(), [])
+})
+
+test('full tokens are needed from when an old server connects until there are only new ones', async (t) => {
+  const { backEnd, work } = await setUp(t)
+  const needsWith = async (servers: number) => {
+    await waitFor(() => backEnd.workers === servers, `${servers} servers`)
+    return backEnd.needsFullTokens
+  }
+  assert.equal(await needsWith(0), false)
+  const replaced = await work()
+  replaced.close()
+  assert.equal(await needsWith(0), true)
+  await work(TAKES_WEAK_TOKENS)
+  assert.equal(await needsWith(1), false)
+  const old = await work()
+  assert.equal(await needsWith(2), true)
+  old.close()
+  assert.equal(await needsWith(1), false)
 })
