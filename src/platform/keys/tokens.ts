@@ -1,6 +1,6 @@
 /**
- * Tokens have the form `user.expiry.signature`. Every process with the cluster's key can check one, and none stores any.
- * A login gives a full token. Workers get a weak one, which acts as the user but cannot erase the user.
+ * Tokens have the form `user.expiry.signature`. Every process with the cluster's key can check one, and none stores
+ * any. A login gives a full token. Workers get a weak one, which acts as the user but cannot erase the user.
  */
 import { isUtf8 } from 'node:buffer'
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'

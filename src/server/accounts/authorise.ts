@@ -17,6 +17,7 @@ import type { Engine } from '../engine.ts'
 import { beginsAtPosition, checkBeginning } from '../queues/beginning.ts'
 import { catchUp, Refused, UNCERTAIN } from './ask.ts'
 import { createLogin } from './login.ts'
+import { lacksClaim, recordClaim } from './older-claims.ts'
 
 /** Why a request with this token may not act as this user, or null. */
 export function checkToken(tokens: Tokens, { passwords }: ChatState, user: string, token: unknown): Refusal | null {
@@ -50,6 +51,12 @@ export function createAuthoriser(
 
   const hasPassword = ({ service, data }: ClientRequest): boolean =>
     isAboutPassword(data) && app.services.get(service)?.name === 'login'
+
+  /** Call this for a request that `check` has allowed. */
+  const needsClaim = ({ service, data }: ClientRequest): boolean =>
+    service === eraseAccount.name &&
+    app.forgetting !== undefined &&
+    lacksClaim(engine.state() as State | null, data.user as string)
 
   /**
    * Also spells the acting user in `data` as the files do, so that the service gets the very name that was checked (A8).
@@ -95,6 +102,7 @@ export function createAuthoriser(
       await caughtUp
       if (hasPassword(request)) return answer(replyTo, { data: await logIn(request) })
       refusal = check(request.service, request.data, engine.state())
+      if (refusal === null && needsClaim(request)) await recordClaim(engine, request, request.data.user as string)
     } catch (error) {
       if (!(error instanceof Refused)) throw error
       // Without workers by name, the state has no say in which services there are.
@@ -121,7 +129,7 @@ export function createAuthoriser(
       // If the state is too old, all requests from the first that needs it wait, and so keep their order.
       const isBehindWaiting = state === null && caughtUp !== undefined
       const mustWait = isBehindWaiting || hasPassword(request)
-      const isAllowed = !mustWait && check(request.service, request.data, state) === null
+      const isAllowed = !mustWait && check(request.service, request.data, state) === null && !needsClaim(request)
       if (isAllowed) passed.push(request)
       else {
         caughtUp ??= catchUp(engine, request)

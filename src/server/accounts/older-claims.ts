@@ -1,6 +1,6 @@
 /**
- * The state has no claim (services/claims.ts) for a password that was set at the first level of rules. Logins and hashes
- * never expire, so the server finds it in its files, and records it before that user's erasure.
+ * The state has no claim (services/claims.ts) for a password that was set at the first level of rules. Logins and
+ * hashes never expire, so the server finds it in its files, and records it before that user's erasure.
  */
 import type { ClientRequest } from '../../core/types.ts'
 import type { Data } from '../../protocol/envelope.ts'
@@ -12,8 +12,8 @@ import type { State } from '../../services/index.ts'
 import type { Engine } from '../engine.ts'
 import { ask, Refused, UNCERTAIN } from './ask.ts'
 
-export const lacksClaim = ({ level, passwords, claims }: State, user: string): boolean =>
-  level >= LEVELS.safeDeletion && passwords.has(user) && !claims.has(user)
+export const lacksClaim = (state: State | null, user: string): boolean =>
+  state !== null && state.level >= LEVELS.safeDeletion && state.passwords.has(user) && !state.claims.has(user)
 
 /** @throws {Refused} */
 export async function recordClaim(engine: Engine, cause: ClientRequest, user: string): Promise<void> {

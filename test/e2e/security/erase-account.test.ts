@@ -6,6 +6,7 @@ import { after, before, test } from 'node:test'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { tracesIn } from '../../support/storage.ts'
+import { temporaryFolder } from '../../support/temporary.ts'
 
 const password = 'hush-hush one'
 const patient = { deadlineMs: 60_000 }
@@ -101,4 +102,46 @@ test('what others have written stays, but neither the next owner of the name nor
   await check()
   assert.equal((await receipt()).kept, 3)
   assert.deepEqual(await canRead({ user, token: await logIn(user) }), [false, false])
+})
+
+test('a password of the first level of rules also erases only what was written with it', async (t) => {
+  const dataDir = temporaryFolder(t)
+  const tokens = new Map<string, string>()
+  const run = async (env: Record<string, string>, work: (own: Client) => Promise<void>) => {
+    const alone = await startCluster({ servers: 1, bots: 0, dataDir, env })
+    const own = connect({ broker: alone.config.brokerUrls, tokens })
+    try {
+      await alone.ready
+      if (env.HOLD_RULES === undefined)
+        await waitFor(() => existsSync(join(dataDir, 'server-1/_rules.jsonl')), 'the rise')
+      await work(own)
+    } finally {
+      await own.close(0)
+      await alone.stop({ keepData: true })
+    }
+  }
+  const users = ['shop', 'quokka']
+  await run({ HOLD_RULES: '1' }, async (own) => {
+    await own.call('channel', { channel: 'orders' }, patient)
+    await own.call('login', { user: 'shop' }, patient)
+    await own.call('publish', { user: 'shop', channel: 'orders', message: 'invoice' }, patient)
+    for (const user of users) {
+      await own.call('login', { user, password }, patient)
+      await own.call('publish', { user, channel: 'orders', message: 'secret' }, patient)
+      await own.call('profile.set', { user, about: 'secret' }, patient)
+      await own.call('login', { user, password, new_password: 'hush-hush two' }, patient)
+    }
+  })
+  await run({}, async (own) => {
+    for (const user of users) {
+      const { erasure } = await own.call('account.erase', { user }, patient)
+      await waitFor(async () => (await own.call('erasure', { erasure }, patient)).state === 'complete', 'the erasure')
+    }
+    const { items } = await own.call('history', { channel: 'orders' }, patient)
+    assert.deepEqual(
+      [items.map(({ message }) => message), (await own.call('users', {}, patient)).users],
+      [['invoice'], ['shop']],
+    )
+  })
+  assert.deepEqual(tracesIn(join(dataDir, 'server-1'), ['quokka', 'secret']), [])
 })
