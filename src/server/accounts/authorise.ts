@@ -1,6 +1,6 @@
 /** Checks requests before the engine gets them. A request that is allowed passes at once. */
 import type { ClientRequest, RawRequest } from '../../core/types.ts'
-import { createTokens, type Tokens } from '../../platform/keys/tokens.ts'
+import { createTokens, isWeak, type Tokens } from '../../platform/keys/tokens.ts'
 import { type Data, isAboutPassword } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { checkName, isInternal } from '../../protocol/names.ts'
@@ -17,11 +17,12 @@ import type { Engine } from '../engine.ts'
 import { beginsAtPosition, checkBeginning } from '../queues/beginning.ts'
 import { catchUp, Refused, UNCERTAIN } from './ask.ts'
 import { createLogin } from './login.ts'
+import { lacksClaim, recordClaim } from './older-claims.ts'
 
 /** Why a request with this token may not act as this user, or null. */
 export function checkToken(tokens: Tokens, { passwords }: ChatState, user: string, token: unknown): Refusal | null {
   const hash = passwords.get(user)
-  if (hash === undefined || tokens.isValid(token, user, hash)) return null
+  if (hash === undefined || tokens.mayActAs(token, user, hash)) return null
   const why = token == null ? 'the request has no token' : 'the token has ended or is not for this user'
   return refuse('unauthorised', `${quote(user)} has a password, and ${why}; log in with the password`)
 }
@@ -31,6 +32,11 @@ export type Authoriser = Pick<Required<Engine>, 'onRequests' | 'onRaw'>
 const STREAM_KEEPS = refuse(
   'bad_request',
   "this cluster's log is a stream of RabbitMQ, which keeps everything, so it cannot erase a user; ask its operator",
+)
+
+const TOO_WEAK = refuse(
+  'unauthorised',
+  'this token was given to a worker, so it cannot erase its user; log in with the password, and use that token',
 )
 
 /** @param isLogKept whether the engine's log keeps every event for good */
@@ -45,6 +51,12 @@ export function createAuthoriser(
 
   const hasPassword = ({ service, data }: ClientRequest): boolean =>
     isAboutPassword(data) && app.services.get(service)?.name === 'login'
+
+  /** Call this for a request that `check` has allowed. */
+  const needsClaim = ({ service, data }: ClientRequest): boolean =>
+    service === eraseAccount.name &&
+    app.forgetting !== undefined &&
+    lacksClaim(engine.state() as State | null, data.user as string)
 
   /**
    * Also spells the acting user in `data` as the files do, so that the service gets the very name that was checked (A8).
@@ -70,7 +82,7 @@ export function createAuthoriser(
       if (erases) {
         // A9.
         if (!state.passwords.has(user)) data.token = null
-        return checkToken(tokens, state, user, data.token)
+        return checkToken(tokens, state, user, data.token) ?? (isWeak(data.token) ? TOO_WEAK : null)
       }
       const refusal =
         checkToken(tokens, state, user, data.token) ??
@@ -90,6 +102,7 @@ export function createAuthoriser(
       await caughtUp
       if (hasPassword(request)) return answer(replyTo, { data: await logIn(request) })
       refusal = check(request.service, request.data, engine.state())
+      if (refusal === null && needsClaim(request)) await recordClaim(engine, request, request.data.user as string)
     } catch (error) {
       if (!(error instanceof Refused)) throw error
       // Without workers by name, the state has no say in which services there are.
@@ -116,7 +129,7 @@ export function createAuthoriser(
       // If the state is too old, all requests from the first that needs it wait, and so keep their order.
       const isBehindWaiting = state === null && caughtUp !== undefined
       const mustWait = isBehindWaiting || hasPassword(request)
-      const isAllowed = !mustWait && check(request.service, request.data, state) === null
+      const isAllowed = !mustWait && check(request.service, request.data, state) === null && !needsClaim(request)
       if (isAllowed) passed.push(request)
       else {
         caughtUp ??= catchUp(engine, request)
