@@ -102,7 +102,11 @@ test('the results of expired messages go only if an operator erases a user who h
   history.event('erase', { kind: 'user', user: 'shop' })
   history.cut()
   assert.ok(!hasResult(line))
-  assert.equal(history.state.storage.receipts.at(-1)!.lines, messages + 1, 'the result counts, so that erase finds its user')
+  assert.equal(
+    history.state.storage.receipts.at(-1)!.lines,
+    messages + 1,
+    'the result counts, so that erase finds its user',
+  )
 })
 
 test("a program's rule keeps no less than the default, whichever is set first", () => {

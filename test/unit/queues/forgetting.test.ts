@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isKeeping } from '../../../src/core/archive/keeper.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { LEVELS } from '../../../src/protocol/levels.ts'
 import { prepareWrite } from '../../../src/protocol/own-service.ts'
 import { STORAGE_LIMITS } from '../../../src/protocol/storage.ts'
 import { checkBeginning } from '../../../src/server/queues/beginning.ts'
@@ -13,7 +14,6 @@ import { isBehind } from '../../../src/services/queues/feed.ts'
 import { loadOf, queryOf } from '../../../src/services/queues/load.ts'
 import type { Sizes } from '../../../src/services/queues/types.ts'
 import { createBench } from './harness.ts'
-import { LEVELS } from '../../../src/protocol/levels.ts'
 
 const HOUR = 3_600_000
 
