@@ -1,5 +1,4 @@
 /** What the servers agree on about forgetting: rules, erasures and cuts. docs/storage.md explains them. */
-import type { LevelState } from './levels.ts'
 
 /** The public file of these events. */
 export const CUTS_LOG = 'cuts'
@@ -131,7 +130,9 @@ export type Storage = {
   lingering: (Erasure & { cut: number })[]
 }
 
-export type StorageState = LevelState & {
+export type StorageState = {
+  /** The level of rules in force (levels.ts). */
+  level: number
   storage: Storage
   /** K15: every later event must come from a server that had reached this position. */
   barrier: number
@@ -188,3 +189,29 @@ export function hasLimits({ channels, default: other, files }: Rules): boolean {
 /** Whether the cut that is under way may remove messages of a channel after a position. It knows no later queue. */
 export const mayExpire = ({ pending, rules }: Storage, channel: string, after: number): boolean =>
   pending !== null && after < pending.n && isLimit(ruleOf(rules, channel))
+
+/**
+ * Since when a name has had its password (services/claims.ts). It is replaced, and never changed, because a snapshot
+ * may be reading it.
+ */
+export type Claim = {
+  /** The positions of the three events; 0 for one that has not come. */
+  login: number
+  hash: number
+  confirmed: number
+  /** Whether that login has created the user. */
+  isNew: boolean
+  /** What the owner has changed since. The rest is the work of others. */
+  changed: readonly Belonging[]
+}
+
+export const BELONGINGS = ['playlists', 'profile'] as const
+export type Belonging = (typeof BELONGINGS)[number]
+
+export type ClaimState = {
+  /** By user. A password that was set at the first level of rules has none until the user erases the account. */
+  claims: Map<string, Claim>
+}
+
+/** The rule that applies to a queue's channel, and who has set it. 0 is no limit. */
+export type Keeps = { ms: number; bytes: number; by: 'request' | 'operator' | 'default' }

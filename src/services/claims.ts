@@ -5,27 +5,7 @@
  * A claim takes three events: a marked login, the hash, and the same hash again. The server makes the third when no
  * server accepts writes without the password any more, and gives no token before it.
  */
-import type { Own, StorageState } from '../protocol/storage.ts'
-
-/** It is replaced, and never changed, because a snapshot may be reading it. */
-export type Claim = {
-  /** The positions of the three events; 0 for one that has not come. */
-  login: number
-  hash: number
-  confirmed: number
-  /** Whether that login has created the user. */
-  isNew: boolean
-  /** What the owner has changed since. The rest is the work of others. */
-  changed: readonly Belonging[]
-}
-
-export const BELONGINGS = ['playlists', 'profile'] as const
-export type Belonging = (typeof BELONGINGS)[number]
-
-export type ClaimState = {
-  /** By user. A password that was set at the first level of rules has none until the user erases the account. */
-  claims: Map<string, Claim>
-}
+import type { Belonging, Claim, ClaimState, Own, StorageState } from '../protocol/storage.ts'
 
 const newClaim = (login: number, isNew: boolean): Claim => ({
   login,

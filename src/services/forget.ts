@@ -1,8 +1,7 @@
 /** Removes the subject of an erasure from the state. The files are the business of a cut (core/archive). */
 import { LIMITS } from '../protocol/limits.ts'
-import type { Subject } from '../protocol/storage.ts'
+import { BELONGINGS, type Belonging, type Subject } from '../protocol/storage.ts'
 import type { ChatState } from './chat/state.ts'
-import { BELONGINGS, type Belonging } from './claims.ts'
 import { isAscii, skeletonOf } from './look-alikes.ts'
 import type { MusicState } from './music/state.ts'
 import { trimTail } from './queues/feed.ts'

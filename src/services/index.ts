@@ -1,6 +1,6 @@
 /** All services that come with Compasso. To add one, write its file and add it to this list. */
 
-import { LEVELS, type LevelState, NEWEST_LEVEL } from '../protocol/levels.ts'
+import { LEVELS, NEWEST_LEVEL } from '../protocol/levels.ts'
 import { isInternal } from '../protocol/names.ts'
 import type { Module } from '../protocol/plugin.ts'
 import type { Application, Host, Service, Watch, WriteService } from '../protocol/service.ts'
@@ -102,7 +102,6 @@ export type Group = { name: string; services: readonly Service<State>[]; watch?:
 const OPTIONAL: readonly Group[] = [QUEUES, { name: 'workers by name', services: [serve, listServed] }, STORAGE]
 
 export type State = ChatState &
-  LevelState &
   MusicState &
   ServedState &
   StorageState & {

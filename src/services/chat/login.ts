@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { refuse } from '../../protocol/errors.ts'
-import { LEVELS, type LevelState } from '../../protocol/levels.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { positionOf } from '../../protocol/own-service.ts'
 import { writeService } from '../../protocol/service.ts'
@@ -40,7 +40,7 @@ export const login = writeService({
   actor: ['user'],
   ack: 'ordered',
   log: 'logins',
-  prepare({ user, claim }, state: ChatState & LevelState) {
+  prepare({ user, claim }, state: ChatState & { level: number }) {
     const isNew = !state.users.has(user)
     if (isNew && state.users.hasTwin(user)) return { refusal: refuse('already_exists', looksTaken(user)) }
     // Only marked events are checked in `apply`, so that the names in older files stay valid. A malformed name

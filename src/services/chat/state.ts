@@ -1,6 +1,6 @@
 /** The users, passwords and channels at a position of the order. Each follows from the public file of its events. */
 
-import type { ClaimState } from '../claims.ts'
+import type { ClaimState } from '../../protocol/storage.ts'
 import { SpeltNames } from '../look-alikes.ts'
 import { Names } from '../names.ts'
 

@@ -4,7 +4,7 @@
  * only tracks of the catalogue are counted. So the state grows with the number of users, not with the number of plays.
  */
 import { LIMITS } from '../../protocol/limits.ts'
-import type { ClaimState } from '../claims.ts'
+import type { ClaimState } from '../../protocol/storage.ts'
 import { isPlain, SpeltNames, visible } from '../look-alikes.ts'
 import { Names, Texts } from '../names.ts'
 import { OldValues } from '../old-values.ts'

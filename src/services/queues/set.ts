@@ -8,7 +8,7 @@ import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { type Occasion, type OwnPrepared, orderedService, prepareWrite } from '../../protocol/own-service.ts'
 import type { Service } from '../../protocol/service.ts'
-import { followsDefault, mayExpire, ruleOf, STORAGE_LIMITS } from '../../protocol/storage.ts'
+import { followsDefault, type Keeps, mayExpire, ruleOf, STORAGE_LIMITS } from '../../protocol/storage.ts'
 import { CLOSED } from '../closed.ts'
 import { markOf } from '../look-alikes.ts'
 import { name, optional, shown } from '../schema.ts'
@@ -109,9 +109,6 @@ export const setQueue = orderedService({
     return keeps === null ? { status: 'OK' } : { status: 'OK', keeps }
   },
 })
-
-/** The rule that applies to a queue's channel, and who has set it. 0 is no limit. */
-export type Keeps = { ms: number; bytes: number; by: 'request' | 'operator' | 'default' }
 
 function keepsOf(state: QueueState, queue: string): Keeps | null {
   const { rules } = state.storage

@@ -126,14 +126,14 @@ test('an erased user is in no read, although the gateway and the console have se
   const first = readEvents(`${base}/events?channel=chat&from=0`)
   t.after(first.close)
   await waitFor(() => first.connections() > 0, 'a stream')
-  for (const user of ['maria', 'rui']) await client.call('login', { user })
-  await client.call('message', { src: 'maria', dst: 'rui', message: 'oi' })
-  for (const user of ['maria', 'rui']) await client.call('publish', { user, channel: 'chat', message: 'oi' })
+  const { token } = await client.call('login', { user: 'maria', password: 'a long password' })
+  await client.call('login', { user: 'rui' })
+  await client.call('message', { src: 'maria', token, dst: 'rui', message: 'oi' })
+  for (const user of ['maria', 'rui']) await client.call('publish', { user, token, channel: 'chat', message: 'oi' })
   await waitFor(() => first.received.length === 2, 'both messages')
   const [erased, last] = first.received.map(({ id }) => id) as [number, number]
   assert.equal((await pastAt(last)).users.count, 2)
 
-  const { token } = await client.call('login', { user: 'maria', password: 'a long password' })
   const { erasure } = await client.call<string>('account.erase', { user: 'maria', token })
   const check = async (): Promise<void> => {
     const second = readEvents(`${base}/events?channel=chat&from=${erased - 1}`)

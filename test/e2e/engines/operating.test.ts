@@ -104,7 +104,7 @@ test('a second cluster, another engine and a truncated log are refused, and the 
   await send(cluster, 'login', [{ user: 'ana' }])
   await assert.rejects(
     (await start(t, url, 1)).ready,
-    /the log belongs to cluster \w+, but this server belongs to cluster/,
+    /the log belongs to cluster \w+-r\d+, but this server belongs to cluster/,
   )
 
   const backup = newFolder()

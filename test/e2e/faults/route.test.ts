@@ -108,7 +108,9 @@ test('servers go on through the proxy while their links are cut', { skip: isMiss
     await call('channel', { channel: 'the-end' })
     await waitFor(() => everything.some(({ body }) => body.includes('the-end')), 'the spectator to catch up')
     await waitFor(() => areEqual(cluster.publicFiles()), 'equal files')
-    const { hash } = JSON.parse(readFileSync(join(cluster.dataDir, 'server-1', 'passwords.jsonl'), 'utf8'))
+    const { hash } = JSON.parse(
+      readFileSync(join(cluster.dataDir, 'server-1', 'passwords.jsonl'), 'utf8').split('\n')[0]!,
+    )
     assert.ok(everything.slice(from).some(isRouted) && hash.length > 20)
     // The load's direct messages were also copied to the restarted server.
     for (const secret of ['segredo', hash, ' writes ']) assert.ok(!everything.some(({ body }) => body.includes(secret)))

@@ -64,6 +64,8 @@ for (const user of ['quokka', 'Quokkã'])
     forget(state, { kind: 'user', user }, 1)
     assert.deepEqual(stateBytes(state), after)
     Object.assign(other.state, { plays: state.plays, passwordChanges: state.passwordChanges })
+    // A claim has positions, and those after the erased user's events differ.
+    other.state.claims.set('zé', state.claims.get('zé')!)
     assert.deepEqual(after, stateBytes(other.state))
     assert.equal(call('users', { after: user }).code, 'unknown_user')
   })
