@@ -13,7 +13,7 @@ export class Leftovers {
   readonly #byUsers: readonly Erasure[]
   readonly #wasWithheld: ReadonlySet<number>
   readonly #kept: Map<number, number>
-  /** For each erasure, the last result that it leaves. By this line, an operator's erasure finds the user again. */
+  /** By a user's hash, the last result that is left. By this line, an operator's erasure finds the user again. */
   readonly #lastResults = new Map<number, number>()
   readonly #withheld: number[] = []
   readonly #shared = { staying: [] as Shared[], going: [] as Shared[] }
@@ -31,7 +31,8 @@ export class Leftovers {
     if (isErased) return
     const spared = this.#byUsers.length === 0 ? [] : this.#erasing.sparedBy(file, line, owner)
     for (const erasure of spared) this.#kept.set(erasure, this.#kept.get(erasure)! + 1)
-    if (line.log === QUEUES) for (const erasure of spared) this.#lastResults.set(erasure, n)
+    if (line.log === QUEUES)
+      for (const one of this.#byUsers) if (spared.includes(one.n)) this.#lastResults.set(userOf(one), n)
     if (file !== MESSAGES_LOG) return
     if (this.#wasWithheld.has(n) || (spared.length > 0 && this.#byUsers.some((one) => withholds(one, n, fields.dst))))
       this.#withheld.push(n)
@@ -41,11 +42,8 @@ export class Leftovers {
   show(isErased: boolean): Pick<Manifest, 'kept' | 'shared' | 'withheld'> {
     const { going } = this.#shared
     const named = new Set(this.#shared.staying.map(([, , user]) => user))
-    const unnamed = this.#byUsers.filter((one) => this.#lastResults.has(one.n) && !named.has(userOf(one)))
-    const staying = [
-      ...this.#shared.staying,
-      ...unnamed.map((one): Shared => [this.#lastResults.get(one.n)!, 0, userOf(one)]),
-    ]
+    const unnamed = [...this.#lastResults].filter(([user]) => !named.has(user))
+    const staying = [...this.#shared.staying, ...unnamed.map(([user, line]): Shared => [line, 0, user])]
     return { kept: [...this.#kept], shared: isErased ? staying : [...staying, ...going], withheld: this.#withheld }
   }
 }
