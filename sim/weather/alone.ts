@@ -48,7 +48,7 @@ export function troubleAlone(cluster: Cluster, kinds: readonly Planned[], begin:
     if (!isWell(cluster)) return
     if (last !== undefined && last.well === 0) {
       last.well = now
-      if (last.kind === 'kill' || last.kind === 'pause') checkNoDuel(cluster, view, 1)
+      if ((last.kind === 'kill' || last.kind === 'pause') && !world.weather.mixed) checkNoDuel(cluster, view, 1)
     }
     if (next === 0) next = now + world.random.between(...REST_MS)
     if (now < next) return
