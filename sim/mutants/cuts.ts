@@ -130,4 +130,12 @@ export const CUT_MUTANTS: readonly Mutant[] = [
     profile: 'calm, cuts',
     seeds: 100,
   },
+  {
+    name: 'K15: one clean server completes a receipt for all',
+    file: 'services/storage/receipts.js',
+    find: 'const missing =',
+    replace: 'receipt.clean = data.ranks.map((one) => [one, data.now]); const missing =',
+    profile: 'calm, cuts',
+    seeds: 100,
+  },
 ]

@@ -68,7 +68,8 @@ async function start(options: Options): Promise<void> {
     for (const line of envWarnings()) say(line)
     const config = readOptions(options, env)
     for (const line of pluginWarnings(config.servicesDir)) say(line)
-    const failure = await runCluster(config, env)
+    // A server reads this one from .env itself, so that an upgrade can be finished while the launcher runs.
+    const failure = await runCluster(config, { ...env, HOLD_RULES: process.env.HOLD_RULES })
     if (failure !== null) fail(failure, FAILED)
   } catch (error) {
     if (error instanceof ConfigError) fail(error.message, INVALID)

@@ -24,6 +24,8 @@ export type ClusterOptions = {
   env?: Record<string, string>
   /** An existing data directory; by default a new one, which `stop` removes. */
   dataDir?: string
+  /** The working directory, in which the processes look for `.env`. */
+  cwd?: string
   /** The port offset of an earlier cluster, to use its ports again. */
   portOffset?: number
   /** A module that the launcher imports before anything else. */
@@ -98,6 +100,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   const program = isShipped || !existsSync(BUNDLED) ? LAUNCHER : BUNDLED
   const launcher = spawn(process.execPath, [...preloaded, program], {
     env: { ...process.env, ...env },
+    cwd: options.cwd,
     // A process group of its own, so that Ctrl-C reaches only the test, which may have something to do first.
     detached: true,
     // The launcher stops when this channel closes, so a test that fails or is killed leaves no cluster behind.

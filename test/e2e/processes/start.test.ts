@@ -248,3 +248,15 @@ test('a corrupt ref_servers.json is reported in one line with exit code 1, and i
   for (const files of Object.values(publicFilesIn(dataDir)))
     for (const bytes of Object.values(files)) assert.equal(bytes.length, 0)
 })
+
+test('a server that starts again no longer holds the rules once HOLD_RULES has left .env', async (t) => {
+  const cwd = mkdtempSync(join(root, 'held-'))
+  writeFileSync(join(cwd, '.env'), 'HOLD_RULES=1\n')
+  const cluster = await startCluster({ servers: 1, cwd })
+  t.after(() => cluster.stop())
+  await cluster.ready
+  await waitFor(() => cluster.log().includes('server 1 has HOLD_RULES=1'), cluster.log)
+  writeFileSync(join(cwd, '.env'), '')
+  cluster.kill('server-1', 'SIGTERM')
+  await waitFor(() => /level 7 is in force/.test(cluster.log()), cluster.log)
+})

@@ -7,6 +7,7 @@ import { compasso, type Ended, PROGRAM } from '../../support/command.ts'
 import { type Hostile, startHostile } from '../../support/hostile/hostile.ts'
 import { restartServers } from '../../support/hostile/restart.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
+import { useLab } from '../../support/lab.ts'
 import {
   keepAndCut,
   recordsOf,
@@ -14,6 +15,7 @@ import {
   until,
   untilDoctorFinds,
   untilErased,
+  useTool,
   variablesOf,
 } from '../../support/operator.ts'
 import { connectPatiently, type PatientClient, readFresh } from '../../support/patient-client.ts'
@@ -113,7 +115,7 @@ test("a stranger's keep_ms does not undercut the default, and the reply and the 
   const said = await until(cluster, () => recordsOf(cluster, /default applies in place of keep_ms/)[0], 'a log line')
   assert.deepEqual([said.queue, said.keep_ms], ['squatter', HOUR_MS])
   await asStranger('queue.delete', { queue: 'squatter' })
-  // The last test shows that these lines outlast the hour.
+  // The next test shows that these lines outlast the hour.
   await times(10, (payload) => client.call('publish', { channel: 'ledger', payload }))
 })
 
@@ -166,4 +168,17 @@ test('clocks a month ahead remove nothing until an operator confirms them', { sk
   )
   assert.equal(jump, null)
   assert.deepEqual(['orders', 'ledger', 'invoices'].map(countStored), [0, 10, 20])
+})
+
+test('clocks that the Lab sets a day ahead remove nothing from a channel that keeps 23 hours', async () => {
+  const rule = { channel: 'news', ms: 23 * HOUR_MS }
+  await client.call('channel', { channel: 'news' })
+  await times(10, (payload) => client.call('publish', { channel: 'news', payload }))
+  await keepAndCut(cluster, rule)
+  await useLab(cluster, '/faults', { kind: 'clock', servers: [1, 2, 3], ms: DAY_MS, seconds: 60 })
+  const isAhead = async () => (await useTool(cluster, 'storage', {})).jump !== null
+  await until(cluster, isAhead, 'the jump')
+  await keepAndCut(cluster, rule)
+  await useLab(cluster, '/heal', {})
+  assert.equal((await readFresh(client, 'history', { channel: 'news' })).items.length, 10)
 })
