@@ -7,6 +7,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
+import { LEVELS, type RulesStatus } from '../../../src/protocol/levels.ts'
 import { areEqual, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
 import { seemingly } from '../../support/container.ts'
 import { publicFilesIn } from '../../support/files.ts'
@@ -255,8 +256,10 @@ test('a server that starts again no longer holds the rules once HOLD_RULES has l
   const cluster = await startCluster({ servers: 1, cwd })
   t.after(() => cluster.stop())
   await cluster.ready
-  await waitFor(() => cluster.log().includes('server 1 has HOLD_RULES=1'), cluster.log)
+  const rules = () =>
+    cluster.records().findLast(({ msg }) => msg === 'level of rules')?.rules as RulesStatus | undefined
+  await waitFor(() => rules()?.holding.length === 1, cluster.log)
   writeFileSync(join(cwd, '.env'), '')
   cluster.kill('server-1', 'SIGTERM')
-  await waitFor(() => /level 7 is in force/.test(cluster.log()), cluster.log)
+  await waitFor(() => rules()!.level > LEVELS.first, cluster.log)
 })
