@@ -111,7 +111,9 @@ function describeWeather(seed: number, options: RunOptions): string {
 }
 
 async function many(plan: Parameters<typeof runSeeds>[0]): Promise<number> {
-  const kinds = [...FAULT_KINDS, ...QUEUE_CASES, ...(plan.cuts ? CUT_CASES : []), ...(plan.mixed ? VERSION_CASES : [])]
+  // Jobs are erased only in weather without queues of its own (cuts/guests.ts).
+  const ofCuts = [...CUT_CASES, ...(plan.queues ? [] : ['story of a job erased'])]
+  const kinds = [...FAULT_KINDS, ...QUEUE_CASES, ...(plan.cuts ? ofCuts : []), ...(plan.mixed ? VERSION_CASES : [])]
   const faults = new Map<string, number>(kinds.map((kind) => [kind, 0]))
   const sum = { seeds: 0, failed: 0, virtualMs: 0, positions: 0, acknowledged: 0, slowest: 0 }
   const begun = performance.now()

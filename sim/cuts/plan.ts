@@ -25,6 +25,6 @@ export const CUT_CASES: readonly string[] = [
   ...['bit flip in archive', 'zeroed sector in archive', 'archive repaired', 'damaged file replaced meanwhile'],
   ...['line expired by age', 'line expired by size', 'line expired by its own time', 'line held by a job'],
   ...['message erased', 'key erased', 'channel erased', 'user erased', 'repeat erased', 'name searched for'],
-  ...['erasure in several cuts', 'line written after its erasure', 'story of a job erased'],
+  ...['erasure in several cuts', 'line written after its erasure'],
   ...['own lines erased', 'line of another kept', 'receipt complete'],
 ]

@@ -41,7 +41,7 @@ export function mixVersions(cluster: Cluster): void {
   const { schedule, random, weather } = world
   let turn = random.between(0, servers.length)
   const next = (): void => {
-    if (!world.raging) return
+    if (schedule.now >= weather.rage - 1) return
     const hasPledged = servers.some(({ disk }) => disk.pledged > LEVELS.first)
     const version = random.chance(hasPledged ? 0.9 : 0.75) ? NEWEST : random.pick([FIRST_OFFER, HOLDING])
     replace(cluster, servers[turn++ % servers.length]!, version)

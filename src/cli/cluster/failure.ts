@@ -68,5 +68,6 @@ export function hintFor(error: CallError): string | undefined {
   if (error.code === 'key_refused' && isMismatch(error.message)) return 'check BROKER_URL, or the addresses in KEY_FILE'
   if (error.code === 'not_found' && error.message.includes('queue.set makes one'))
     return `${commandName()} queues lists all queues, ${commandName()} queue set NAME makes one`
+  if (error.code === 'unauthorised' && error.message.includes('only an operator')) return undefined
   return HINTS[error.code]
 }
