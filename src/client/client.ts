@@ -26,6 +26,7 @@ import { findUsual } from './spelling.ts'
 import { createSubscriptions } from './subscriptions.ts'
 import { withTokens } from './tokens.ts'
 import type { Client, ClientOptions, OfUser, SubscribeOptions } from './types.ts'
+import { createWarn } from './warnings.ts'
 
 export type { Data } from '../protocol/envelope.ts'
 export { parsePayload } from '../protocol/payload/input.ts'
@@ -68,6 +69,7 @@ export function connect(options: ClientOptions): Client {
   if (brokers.length === 0) throw new TypeError(NO_BROKER)
   const clock = clockFor(options)
   const complain = createComplaints(options.log)
+  const warn = createWarn(options.log)
   const messages = createMessageLog(options.log)
   const readPayload = options.exactPayloads === true ? asExact : asValue
   const requests = createRequests(brokers, credentials, clock, complain, messages, readPayload)
@@ -98,7 +100,7 @@ export function connect(options: ClientOptions): Client {
   const workers = new Set<Worker | Serving>()
   const work = (queue: string, workOptions: WorkOptions, handler: Handler): Worker => {
     if (ending.signal.aborted) throw new TypeError('the client is closed')
-    const context = { call: requests.call, complain, onEnd: () => workers.delete(worker) }
+    const context = { call: requests.call, complain, requests, warn, onEnd: () => workers.delete(worker) }
     const worker: Worker = startWorker(context, queue, workOptions, handler)
     workers.add(worker)
     return worker

@@ -15,7 +15,13 @@ export type LinkOptions = {
   onReply(batch: number, body: Buffer): void
 }
 
-export type BrokerLink = { send(batch: number, body: Uint8Array): void; isConnected(): boolean; close(): void }
+export type BrokerLink = {
+  send(batch: number, body: Uint8Array): void
+  /** Writes what was sent now, instead of at the end of the event. */
+  flush(): void
+  isConnected(): boolean
+  close(): void
+}
 
 type Waiting = { batch: number; body: Uint8Array }
 
@@ -82,6 +88,7 @@ export function connectBroker(url: string, options: LinkOptions): BrokerLink {
       if (waiting.length === 0 && isOpen()) write({ batch, body })
       else wait({ batch, body })
     },
+    flush: () => connection.flush(),
     isConnected: () => connection.isOpen,
     close() {
       waiting = []

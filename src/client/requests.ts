@@ -21,6 +21,13 @@ export type WaitOptions = CallOptions & { hurry?: AbortSignal | undefined }
 
 export type Requests = {
   call(service: string, data: Data, options?: WaitOptions): Promise<Data>
+  /**
+   * Hands the calls made so far to the kernel now, for a caller that is about to block the event loop. A connection has
+   * one write under way at a time, so what follows an earlier write of the same event waits for the next tick.
+   */
+  flush(): void
+  /** Whether there is a connection to any broker. */
+  isConnected(): boolean
   /** Accepts no more calls, ends those that wait in a broker, gives the others `graceMs`, and disconnects. */
   close(graceMs: number): Promise<void>
 }
@@ -104,6 +111,12 @@ export function createRequests(
       if (options?.signal?.aborted) return Promise.reject(options.signal.reason)
       return closed ? Promise.reject(closedError()) : start(service, data, options)
     },
+    flush() {
+      table.flush(now())
+      for (const link of links) link.flush()
+      schedule.settled()
+    },
+    isConnected: () => links.some((link) => link.isConnected()),
     async close(graceMs) {
       closed = true
       for (const call of [...table.waiting]) abandon(call, closedError())
