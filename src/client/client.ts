@@ -107,7 +107,7 @@ export function connect(options: ClientOptions): Client {
   }
   const serve = (name: string, serveOptions: ServeOptions, handler: ServeHandler): Serving => {
     if (ending.signal.aborted) throw new TypeError('the client is closed')
-    const { ready, stop } = startServing({ brokers, credentials, clock, complain }, name, serveOptions, handler)
+    const { ready, stop } = startServing({ brokers, credentials, clock, warn }, name, serveOptions, handler)
     const serving: Serving = { ready, stop: (graceMs) => stop(graceMs).finally(() => workers.delete(serving)) }
     workers.add(serving)
     return serving

@@ -2,7 +2,7 @@
 import type { Clock } from '../../core/lamport.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { dial } from '../../platform/net/zmtp/zmtp.ts'
-import { decode, encode } from '../../protocol/codec.ts'
+import { decode, encodeExactly } from '../../protocol/codec.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { scan } from '../../protocol/scan.ts'
@@ -28,16 +28,25 @@ export type LineOptions = {
   clock: Clock
   onSession(session: Session): void
   onRefused(why: string): void
+  /** Called once whenever there has been no connection for a while, and with false when there is one again. */
+  onAway(isAway: boolean): void
 }
 
 const EMPTY = Buffer.alloc(0)
 const NUMBER_BYTES = 4
+const AWAY_MS = 2000
 const UNREADABLE: Data = { status: 'erro', description: 'the reply is not an envelope' }
 
-export function openLine(url: string, { credentials, clock, onSession, onRefused }: LineOptions): { close(): void } {
+export function openLine(url: string, options: LineOptions): { close(): void } {
+  const { credentials, clock, onSession, onRefused, onAway } = options
   const waiting = new Map<number, (reply: Reply | null) => void>()
   let ending = new AbortController()
   let lastNumber = 0
+  let isAway = false
+  const absence = setTimeout(() => {
+    isAway = !connection.isOpen
+    if (isAway) onAway(true)
+  }, AWAY_MS)
 
   const ask = (signal: AbortSignal, data: Data): Promise<Reply | null> => {
     if (signal.aborted) return Promise.resolve(null)
@@ -58,11 +67,16 @@ export function openLine(url: string, { credentials, clock, onSession, onRefused
     credentials,
     heartbeats: true,
     onOpen() {
+      if (isAway) onAway(false)
+      isAway = false
       ending = new AbortController()
       const { signal } = ending
       onSession({ signal, ask: (data) => ask(signal, data) })
     },
-    onLost: endSession,
+    onLost() {
+      absence.refresh()
+      endSession()
+    },
     onRefused,
     onMessage([frame, , body]) {
       if (body === undefined || frame!.length !== NUMBER_BYTES) return
@@ -77,6 +91,7 @@ export function openLine(url: string, { credentials, clock, onSession, onRefused
     close() {
       endSession()
       connection.close()
+      clearTimeout(absence)
     },
   }
 }
@@ -85,7 +100,7 @@ export function openLine(url: string, { credentials, clock, onSession, onRefused
 function encodeServe(data: Data): Buffer {
   let body: Buffer
   try {
-    body = encode({ service: SERVE, data })
+    body = encodeExactly({ service: SERVE, data })
   } catch (error) {
     throw new CallError('bad_request', error instanceof Error ? error.message : String(error), false)
   }

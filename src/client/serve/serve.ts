@@ -5,7 +5,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Clock } from '../../core/lamport.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
-import type { Complain } from '../../platform/logger/complaints.ts'
+import { createComplaints } from '../../platform/logger/complaints.ts'
+import { capturePlain } from '../../protocol/capture.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
@@ -14,6 +15,8 @@ import { toPayload } from '../../protocol/payload/to-json.ts'
 import { isServedName, SERVED_LIMITS, SERVED_NAME_FORM, type WorkerError } from '../../protocol/served.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { CallError, errorIn } from '../error.ts'
+import { textOf } from '../error-text.ts'
+import type { Warn } from '../warnings.ts'
 import { openLine, type Reply, type Session } from './line.ts'
 import type { ServeHandler, ServeOptions, Serving } from './types.ts'
 
@@ -21,7 +24,7 @@ export type ServeContext = {
   brokers: readonly string[]
   credentials: Credentials | undefined
   clock: Clock
-  complain: Complain
+  warn: Warn
 }
 
 const WAIT_MS = 20_000
@@ -32,13 +35,16 @@ const LONGEST_TIMER_MS = 2 ** 31 - 1
 
 /** @throws {TypeError} if an argument is invalid */
 export function startServing(
-  { brokers, credentials, clock, complain }: ServeContext,
+  { brokers, credentials, clock, warn }: ServeContext,
   name: string,
   options: ServeOptions,
   handler: ServeHandler,
 ): Serving {
   checkArguments(name, options, handler)
-  const { summary, schema, concurrency = 1 } = options
+  const { summary, concurrency = 1 } = options
+  const schema = capturePlain(options.schema, 'schema')
+  // A refusal comes again twice a second.
+  const complain = createComplaints({ warn: (fields, text) => warn(text, fields) })
   const inTurn = createTurns(concurrency)
   const stopping = new AbortController()
   /** The sessions whose broker has accepted the worker. */
@@ -53,8 +59,7 @@ export function startServing(
 
   /** A worker that has once been accepted goes on trying, because the operator may be changing something. */
   const refused = (error: CallError, broker: string, isFinal: boolean): void => {
-    complain(`a broker refused the worker of ${name}`, { broker, why: error.message })
-    if (isReady || !isFinal) return
+    if (isReady || !isFinal) return complain(`a broker refused the worker of ${name}`, { broker, why: error.message })
     settle.reject(error)
     void stop(0)
   }
@@ -81,9 +86,12 @@ export function startServing(
       },
     }
     try {
-      return { call: data.call, reply: await inTurn(() => signal.aborted || handler(data.request as Data, call)) }
+      return {
+        call: data.call,
+        reply: await inTurn(() => signal.aborted || replyOf(handler(data.request as Data, call))),
+      }
     } catch (error) {
-      if (!signal.aborted) complain(`the handler of ${name} has failed`, { why: firstLine(error) })
+      if (!signal.aborted) warn(`the handler of ${name} has failed`, { why: textOf(error) })
       return { call: data.call, error: errorOf(error) }
     }
   }
@@ -100,7 +108,7 @@ export function startServing(
           code: code === 'too_large' ? code : 'internal',
           description: `the reply was not sent: ${description}`,
         }
-        complain(`the handler of ${name} has failed`, { why: error.description })
+        warn(`the handler of ${name} has failed`, { why: error.description })
         return insist(session, broker, { call: outcome?.call, error, ...next })
       })
       if (isLast || reply === null) return
@@ -131,6 +139,8 @@ export function startServing(
         const working: Promise<void> = work(session, broker).finally(() => running.delete(working))
         running.add(working)
       },
+      onAway: (isAway) =>
+        warn(`the worker of ${name} ${isAway ? 'has no connection, and keeps trying' : 'is connected'}`, { broker }),
       onRefused: (why) =>
         refused(
           new CallError('key_refused', `${broker}: ${why}`, false),
@@ -169,11 +179,17 @@ function checkArguments(name: unknown, options: ServeOptions, handler: unknown):
     throw new TypeError('schema must be a JSON Schema; z.toJSONSchema(schema) makes one')
 }
 
+/** Copies what a handler has returned at once, because the next call may change the same object. */
+const replyOf = (returned: unknown): unknown =>
+  typeof Object(returned).then === 'function'
+    ? Promise.resolve(returned).then(replyOf)
+    : capturePlain(returned, 'reply')
+
 /** Only a `CallError` chooses its code: that of a system error, such as ENOENT, would mean nothing to a caller. */
 const errorOf = (error: unknown): WorkerError =>
   error instanceof CallError
     ? { code: error.code, description: error.description.slice(0, SERVED_LIMITS.errorLength).toWellFormed() }
-    : { code: 'internal', description: firstLine(error).slice(0, SERVED_LIMITS.errorLength).toWellFormed() }
+    : { code: 'internal', description: firstLine(textOf(error)).slice(0, SERVED_LIMITS.errorLength).toWellFormed() }
 
 /** @returns a function that runs at most `most` tasks at a time, in order */
 function createTurns(most: number): (task: () => unknown) => Promise<unknown> {
