@@ -55,6 +55,8 @@ export type {
   TokenStore,
 } from './types.ts'
 
+import { createContact } from './queues/contact.ts'
+
 const NO_BROKER = "connect needs at least one broker, as in connect({ broker: 'tcp://127.0.0.1:5555' })"
 
 /**
@@ -97,10 +99,11 @@ export function connect(options: ClientOptions): Client {
     const respelt = findUsual({ call: call as Client['call'] }, isUser ? 'users' : 'channels', topic, ended.signal)
     return subscriptions.subscribe(topic, ended, isUser ? isDirectMessage : undefined, respelt)
   }
+  const contact = createContact(requests.isConnected, warn)
   const workers = new Set<Worker | Serving>()
   const work = (queue: string, workOptions: WorkOptions, handler: Handler): Worker => {
     if (ending.signal.aborted) throw new TypeError('the client is closed')
-    const context = { call: requests.call, complain, requests, warn, onEnd: () => workers.delete(worker) }
+    const context = { requests, contact, warn, onEnd: () => workers.delete(worker) }
     const worker: Worker = startWorker(context, queue, workOptions, handler)
     workers.add(worker)
     return worker

@@ -5,7 +5,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { CallError } from '../error.ts'
-import type { Attempt, Outcome } from './job.ts'
+import { type Attempt, type Outcome, Unstorable } from './job.ts'
 
 /** The limit is for JSON, which is longer than MessagePack. */
 const MAX_BYTES = 0.6 * LIMITS.chainBytes
@@ -55,13 +55,13 @@ export async function finishAll(outcomes: readonly Outcome[], finishing: Finishi
   return false
 }
 
-/** Records the refusal of a job's outcome as its failure, if the job is still ours. */
+/** Records the refusal of a job's result as its final failure, if the job is still ours. */
 async function failAlone(outcome: Outcome, refusal: CallError, finishing: Finishing): Promise<void> {
   if (outcome.kind === 'released') return
-  finishing.onRefused(refusal, outcome.job)
-  if (refusal.code === 'lease_lost') return
-  const what = outcome.kind === 'done' ? 'the result or a follow-up' : `the failure "${outcome.error.slice(0, 500)}"`
-  await attempt([outcome.job.failed(`${what} was refused: ${refusal.message}`)], finishing)
+  if (outcome.kind === 'failed' || refusal.code === 'lease_lost') return finishing.onRefused(refusal, outcome.job)
+  const error = new Unstorable('its result or a follow-up', refusal)
+  finishing.onRefused(error, outcome.job)
+  await attempt([outcome.job.failed(error)], finishing)
 }
 
 async function attempt(outcomes: readonly Outcome[], { finish }: Finishing): Promise<CallError | null> {

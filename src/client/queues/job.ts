@@ -1,8 +1,12 @@
 /** One attempt at a job: what its handler sees, and what comes of it. */
+
+import { capture } from '../../protocol/capture.ts'
 import { encodeExactly } from '../../protocol/codec.ts'
 import type { Data } from '../../protocol/envelope.ts'
+import { quote } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { CallError } from '../error.ts'
+import { textOf } from '../error-text.ts'
 import type { Job, SendOptions } from './types.ts'
 
 export type JobErrorOptions = {
@@ -23,6 +27,16 @@ export class JobError extends Error {
     this.name = 'JobError'
     this.final = final
     this.delayMs = delayMs
+  }
+}
+
+/** The handler has done its work, so its job is dead at once: another attempt would repeat that work. */
+export class Unstorable extends CallError {
+  readonly final = true
+
+  constructor(what: string, why: Error) {
+    const [code, text] = why instanceof CallError ? [why.code, why.description] : ['bad_request', why.message]
+    super(code, `the handler has run, but ${what} cannot be stored: ${text}`, false)
   }
 }
 
@@ -52,6 +66,8 @@ export class Attempt implements Job {
   readonly user: string
   #controller: AbortController | null = null
   #send: Data[] | null = null
+  /** Why a follow-up cannot be stored. The handler is not interrupted for that, because it will not run again. */
+  #unsendable: Unstorable | null = null
   #hasEnded = false
 
   /** @param item one of the jobs in the reply to a take */
@@ -74,10 +90,14 @@ export class Attempt implements Job {
   }
 
   get send(): Job['send'] {
-    return (channel, payload, { key, delayMs, due }: SendOptions = {}) => {
+    return (channel, payload, options) => {
       if (this.#hasEnded) throw new TypeError(`job ${this.n} cannot send anything after its handler has ended`)
       this.#send ??= []
-      this.#send.push({ channel, key, delay_ms: delayMs, due: due instanceof Date ? due.getTime() : due, payload })
+      try {
+        this.#send.push(followUpOf(channel, payload, options ?? {}))
+      } catch (error) {
+        this.#unsendable ??= new Unstorable('a follow-up', error as Error)
+      }
     }
   }
 
@@ -86,21 +106,30 @@ export class Attempt implements Job {
     this.#controller.abort(reason)
   }
 
-  /** @throws {CallError} if the result or a follow-up cannot be encoded */
-  done(result: unknown): Outcome {
+  /** @throws {Unstorable} if the result or a follow-up cannot be encoded */
+  done(returned: unknown): Outcome {
     this.#hasEnded = true
+    if (this.#unsendable !== null) throw this.#unsendable
     const send = this.#send ?? NONE
-    let bytes = ENTRY_BYTES + (result === undefined ? 0 : sizeOf(result, 'the result'))
-    if (send.length > 0) bytes += send.length * LINE_BYTES + sizeOf(send, 'a follow-up')
-    return { job: this, bytes, kind: 'done', result, send }
+    try {
+      const result = capture(returned, 'result')
+      let bytes = ENTRY_BYTES + (result === undefined ? 0 : encodeExactly(result).length)
+      if (send.length > 0) bytes += send.length * LINE_BYTES + encodeExactly(send).length
+      return { job: this, bytes, kind: 'done', result, send }
+    } catch (error) {
+      throw new Unstorable('its result', error as Error)
+    }
   }
 
   failed(thrown: unknown): Outcome {
     this.#hasEnded = true
-    const error = textOf(thrown).slice(0, LIMITS.errorLength).toWellFormed()
+    const error = thrown instanceof Unstorable ? textOf(thrown.description) : textOf(thrown)
     const outcome = { job: this, bytes: ENTRY_BYTES + Buffer.byteLength(error), kind: 'failed', error } as const
+    if (thrown instanceof Unstorable) return { ...outcome, final: true }
     if (!(thrown instanceof JobError)) return outcome
-    const delayMs = typeof thrown.delayMs === 'number' ? Math.ceil(thrown.delayMs) : thrown.delayMs
+    // A delay that the servers would refuse must not cost the job its error.
+    const wanted = Math.ceil(Number(thrown.delayMs ?? Number.NaN))
+    const delayMs = Number.isNaN(wanted) ? undefined : Math.min(Math.max(wanted, 0), LIMITS.delayMs)
     return { ...outcome, final: thrown.final ? true : undefined, delayMs }
   }
 
@@ -109,19 +138,9 @@ export class Attempt implements Job {
   }
 }
 
-function sizeOf(value: unknown, what: string): number {
-  try {
-    return encodeExactly(value).length
-  } catch (error) {
-    throw new CallError('bad_request', `${what} cannot be encoded: ${textOf(error)}`, false)
-  }
-}
-
-/** A handler may throw anything, also a value that has no text. */
-export function textOf(thrown: unknown): string {
-  try {
-    return String(thrown instanceof Error ? thrown.message || thrown.name : thrown) || 'no description'
-  } catch {
-    return 'no description'
-  }
+function followUpOf(channel: string, payload: unknown, { key, delayMs, due, ...others }: SendOptions): Data {
+  const misspelt = Object.keys(others).find((name) => /^delay/i.test(name))
+  if (misspelt !== undefined) throw new TypeError(`there is no option ${quote(misspelt)}; use delayMs`)
+  const delay = typeof delayMs === 'number' ? Math.max(0, Math.ceil(delayMs)) : delayMs
+  return capture({ channel, key, delay_ms: delay, due, payload }) as Data
 }

@@ -4,13 +4,22 @@
  * Every job gets exactly one outcome. One `queue.finish` is under way at a time, with all outcomes that are ready, so
  * those of a serial queue arrive in order.
  */
-import { endedBy, pause } from '../../platform/base/waiting.ts'
 import type { Data } from '../../protocol/envelope.ts'
+import { Extender } from './extender.ts'
 import { countFitting, type Finishing, finishAll } from './finish.ts'
-import { Attempt, type Outcome } from './job.ts'
+import { Attempt, JobError, type Outcome } from './job.ts'
+import { betweenHandlers, openLeases } from './turns.ts'
 import type { Handler } from './types.ts'
 
-export type Taken = { lease: number; lease_ms: number; jobs: Data[]; serial?: boolean }
+export type Taken = {
+  lease: number
+  lease_ms: number
+  until: number
+  timestamp: number
+  jobs: Data[]
+  serial?: boolean
+  alone?: boolean
+}
 
 /** What a lease needs of its worker. */
 export type Holder = {
@@ -19,13 +28,16 @@ export type Holder = {
   ask(service: string, fields: Data, signal: AbortSignal): Promise<Data>
   /** Aborted when the worker no longer waits for the cluster. */
   givenUp: AbortSignal
+  /** Sends the requests made so far, without waiting for the event loop. */
+  flush(): void
   onError(error: unknown, job: Attempt): void
+  /** Called when an extension is overdue. */
+  onOverdue(): void
+  /** Called when the lease turns out to have ended while these jobs run. */
+  onLost(refusal: unknown, jobs: readonly Attempt[]): void
   /** Called after `busy` or `held` has fallen. */
   onChange(): void
 }
-
-/** A lease is extended after this part of its time, so that an extension may be late. */
-const EXTEND_AFTER = 1 / 3
 
 export class Lease {
   /** The number of jobs without an outcome. */
@@ -33,7 +45,6 @@ export class Lease {
   /** The number of jobs whose outcome the cluster has not answered yet, those without one included. */
   held: number
   readonly #holder: Holder
-  readonly #number: number
   readonly #finishing: Finishing
   /** The jobs that have not begun, the next one last. */
   #unstarted: Attempt[]
@@ -42,27 +53,49 @@ export class Lease {
   #isSending = false
   /** Set in a serial queue when an outcome was refused. What has run since must run again, after that job. */
   #isBroken = false
-  readonly #timer: NodeJS.Timeout
-  #extending: AbortController | null = null
+  #isLost = false
+  readonly #extender: Extender
 
-  constructor({ lease, lease_ms: leaseMs, jobs, serial = false }: Taken, holder: Holder) {
+  constructor({ lease, lease_ms: leaseMs, until, timestamp, jobs, serial = false }: Taken, holder: Holder) {
     this.busy = jobs.length
     this.held = jobs.length
     this.#holder = holder
-    this.#number = lease
     this.#finishing = {
       finish: (fields) => holder.ask('queue.finish', { lease, ...fields }, holder.givenUp),
       isSerial: serial,
       onRefused: holder.onError,
     }
     this.#unstarted = jobs.map((item) => new Attempt(item, lease)).reverse()
-    this.#timer = setTimeout(() => void this.#extend(), leaseMs * EXTEND_AFTER)
+    this.#extender = new Extender(leaseMs, until - timestamp, {
+      extend: (signal) => holder.ask('queue.extend', { lease }, signal),
+      onOverdue: holder.onOverdue,
+      onRefused: (refusal) => this.#lose(refusal),
+    })
+    openLeases.add(this)
   }
 
-  /** Starts all jobs; in a serial queue, the next one. */
+  get isOverdue(): boolean {
+    return this.#extender.isOverdue
+  }
+
+  /** Starts the jobs. Each gets a callback of its own, so that what its promises do is over before the next begins. */
   run(): void {
-    while (this.#unstarted.length > 0 && !(this.#finishing.isSerial && this.#running.size > 0))
+    if (!this.#finishing.isSerial) for (let i = 1; i < this.#unstarted.length; i++) setImmediate(this.#startNext)
+    this.#startNext()
+  }
+
+  readonly #startNext = (): void => {
+    while (this.#unstarted.length > 0) {
+      if (!betweenHandlers()) return void setImmediate(this.#startNext)
       this.#start(this.#unstarted.pop()!)
+      if (!this.#finishing.isSerial || this.#running.size > 0) return
+    }
+  }
+
+  catchUp(isBlocked: boolean): (() => void) | null {
+    const sendsOutcomes = isBlocked && this.#outcomes.length > 0
+    if (sendsOutcomes) void this.#send()
+    return this.#extender.catchUp(isBlocked) || sendsOutcomes ? this.#holder.flush : null
   }
 
   /** Gives back the jobs that have not begun. */
@@ -87,7 +120,7 @@ export class Lease {
       Promise.resolve(result).then(
         (value) => {
           this.#succeed(job, value)
-          this.run()
+          if (this.#finishing.isSerial) this.#startNext()
         },
         (error) => this.#fail(job, error),
       )
@@ -100,6 +133,7 @@ export class Lease {
     try {
       const outcome = job.done(result)
       if (this.#running.delete(job)) this.#add(outcome)
+      betweenHandlers()
     } catch (error) {
       this.#fail(job, error)
     }
@@ -107,22 +141,26 @@ export class Lease {
 
   #fail(job: Attempt, error: unknown): void {
     if (!this.#running.delete(job)) return
-    this.#add(job.failed(error))
+    const outcome = job.failed(error)
+    // The abort has probably caused the failure, and the job's history is to say that its lease ran out.
+    this.#add(this.#isLost && !(error instanceof JobError) ? null : outcome)
     if (this.#finishing.isSerial) this.release()
     this.#holder.onError(error, job)
+    betweenHandlers()
   }
 
-  #add(outcome: Outcome): void {
+  #add(outcome: Outcome | null): void {
     this.busy--
-    this.#outcomes.push(outcome)
+    if (outcome === null) this.held--
+    else this.#outcomes.push(outcome)
     this.#holder.onChange()
-    if (this.#isSending) return
-    this.#isSending = true
     // After the promises of this turn, so that the jobs that end together are finished together.
-    setImmediate(() => void this.#send())
+    if (!this.#isSending && this.#outcomes.length <= 1) setImmediate(() => void this.#send())
   }
 
   async #send(): Promise<void> {
+    if (this.#isSending) return
+    this.#isSending = true
     while (this.#outcomes.length > 0) {
       if (this.#isBroken) this.#outcomes = this.#outcomes.map(({ job }) => job.released())
       const outcomes = this.#outcomes.splice(0, countFitting(this.#outcomes))
@@ -136,26 +174,17 @@ export class Lease {
     }
     this.#isSending = false
     if (this.held > 0) return
-    clearTimeout(this.#timer)
-    this.#extending?.abort()
+    this.#extender.stop()
+    openLeases.delete(this)
   }
 
-  /** Times are measured on this machine, from the sending of each request. The cluster's clock plays no part. */
-  async #extend(): Promise<void> {
-    this.#extending = endedBy(this.#holder.givenUp)
-    const { signal } = this.#extending
-    try {
-      while (!signal.aborted) {
-        const sentAt = performance.now()
-        const { lease_ms: leaseMs } = await this.#holder.ask('queue.extend', { lease: this.#number }, signal)
-        await pause(Math.max(0, sentAt + (leaseMs as number) * EXTEND_AFTER - performance.now()), signal)
-      }
-    } catch (error) {
-      if (signal.aborted) return
-      // A result is still offered: it counts if nobody else has taken the job meanwhile.
-      this.release()
-      for (const job of [...this.#running]) job.abort(error)
-    }
+  /** A result is still offered: it counts if nobody else has taken the job meanwhile. */
+  #lose(refusal: unknown): void {
+    const running = [...this.#running]
+    this.#isLost = true
+    this.release()
+    if (running.length > 0) this.#holder.onLost(refusal, running)
+    for (const job of running) job.abort(refusal)
   }
 }
 

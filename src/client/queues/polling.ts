@@ -5,8 +5,10 @@ import { CallError } from '../error.ts'
 import type { Requests, WaitOptions } from '../requests.ts'
 import { createUlids } from '../ulid.ts'
 
-const nextId = createUlids()
-const BUSY_MS = 100
+export const nextId = createUlids()
+export const BUSY_MS = 100
+
+export const isRetriable = (error: unknown): boolean => error instanceof CallError && error.retriable
 
 /** Like `call` without a deadline. It also waits while the client has too many other calls. */
 export async function insist(
@@ -20,8 +22,7 @@ export async function insist(
     try {
       return await call(service, data, { id, deadlineMs: Number.POSITIVE_INFINITY, ...options })
     } catch (error) {
-      const isOver = options.signal.aborted || options.hurry?.aborted
-      if (isOver || !(error instanceof CallError && error.retriable)) throw error
+      if (options.signal.aborted || !isRetriable(error)) throw error
       await pause(BUSY_MS, options.signal)
     }
   }

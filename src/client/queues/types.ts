@@ -9,7 +9,7 @@ export type WorkOptions = {
   signal?: AbortSignal | undefined
   /**
    * Called when an attempt does not count: with what the handler threw, or with the refusal of its outcome, such as
-   * `lease_lost`. Default: a warning in the client's `log`.
+   * `lease_lost`. Default: a warning in the client's `log`, or on standard error.
    */
   onError?: ((error: unknown, job: Job) => void) | undefined
 }
@@ -45,7 +45,7 @@ export type Job<Payload = unknown> = {
   readonly signal: AbortSignal
   /**
    * Adds a follow-up. It is sent together with the result, exactly once, and only if this attempt is the one that
-   * counts. Do not change the payload afterwards.
+   * counts. The payload is copied now.
    */
   readonly send: (channel: string, payload: unknown, options?: SendOptions) => void
 }

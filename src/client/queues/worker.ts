@@ -7,15 +7,17 @@
  */
 import { hostname } from 'node:os'
 import { onAbort, pause } from '../../platform/base/waiting.ts'
-import type { Complain } from '../../platform/logger/complaints.ts'
 import { quote } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { CallError } from '../error.ts'
+import { textOf } from '../error-text.ts'
 import type { Requests } from '../requests.ts'
 import { LONGEST_TIMER_MS } from '../waits.ts'
-import { textOf } from './job.ts'
+import type { Warn } from '../warnings.ts'
+import type { Contact } from './contact.ts'
 import { type Holder, Lease, type Taken } from './lease.ts'
-import { insist, isEarly, pauseAfter } from './polling.ts'
+import { BUSY_MS, insist, isEarly, isRetriable, nextId, pauseAfter } from './polling.ts'
+import { Suspects } from './suspects.ts'
 import type { Handler, Worker, WorkOptions } from './types.ts'
 
 /** Up to this concurrency, one take asks for all. Above it, for half, so that the next can be under way meanwhile. */
@@ -23,18 +25,24 @@ const WHOLE_TAKE = 100
 /** How long a stopping worker waits for the cluster after its last handler has ended, and after its grace. */
 const LAST_OUTCOMES_MS = 15_000
 const LAST_RELEASES_MS = 1000
+/** How soon a busy worker asks whether another one has taken the suspect. */
+const SUSPECT_MS = 1000
 const STOPPED = new CallError('timeout', 'the worker has stopped waiting', true)
 
-export type WorkerContext = { call: Requests['call']; complain: Complain; onEnd(): void }
+export type WorkerContext = { requests: Requests; contact: Contact; warn: Warn; onEnd(): void }
 
 /** @throws {TypeError} if an argument is invalid */
 export function startWorker(context: WorkerContext, queue: string, options: WorkOptions, handler: Handler): Worker {
   checkArguments(queue, options, handler)
-  const { call, complain } = context
+  const { requests, contact, warn } = context
   const { concurrency = 1, name = defaultName(), onError } = options
   const most = Math.min(LIMITS.leaseJobs, Math.max(Math.min(concurrency, WHOLE_TAKE), Math.ceil(concurrency / 2)))
   const leases = new Set<Lease>()
+  const suspects = new Suspects(leases)
   const stopping = new AbortController()
+  /** Ends the wait of the takes under way. */
+  let hurrying = new AbortController()
+  let onIdle = (): void => {}
   const givenUp = new AbortController()
   const timers: NodeJS.Timeout[] = []
   /** The sum of `max` in the takes under way. */
@@ -50,14 +58,28 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
     end = resolve
   })
 
+  const onRetry = ({ description }: CallError): void => contact.failed(description)
   const holder: Holder = {
     handler,
-    ask: (service, fields, signal) => insist(call, service, { queue, ...fields }, { signal }),
+    async ask(service, fields, signal) {
+      const reply = await insist(requests.call, service, { queue, ...fields }, { signal, onRetry })
+      contact.answered()
+      return reply
+    },
+    flush: requests.flush,
     givenUp: givenUp.signal,
+    onOverdue() {
+      if (!contact.isInDoubt) contact.failed('no reply to queue.extend')
+      hurry()
+    },
+    onLost(refusal, jobs) {
+      const numbers = jobs.map(({ n }) => n).join(' ')
+      warn('a lease has ended while its jobs were running', { queue, jobs: numbers, why: textOf(refusal) })
+    },
     onError(error, job) {
       try {
         if (onError !== undefined) return onError(error, job)
-        complain('an attempt at a job has failed', { queue, n: job.n, attempt: job.attempt, why: textOf(error) })
+        warn('an attempt at a job has failed', { queue, n: job.n, attempt: job.attempt, why: textOf(error) })
       } catch (thrown) {
         fail(thrown)
       }
@@ -76,12 +98,13 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
     let busy = 0
     let held = 0
     for (const lease of leases) {
-      if (lease.held === 0) leases.delete(lease)
+      if (lease.held === 0 && leases.delete(lease)) suspects.ended(lease)
       busy += lease.busy
       held += lease.held
     }
     if (stopping.signal.aborted) return windDown(busy, held)
-    for (;;) {
+    if (held === 0) onIdle()
+    while (!suspects.isRunning) {
       const max = Math.min(most, concurrency - busy - asked, 2 * concurrency - 1 - held - asked)
       if (max <= 0 || (asked > 0 && !(hasBacklog && max === most))) return
       void take(max)
@@ -92,14 +115,14 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
     asked += max
     const sentAt = performance.now()
     try {
-      const data = { queue, max, wait_ms: LIMITS.waitMs, worker: name }
-      const taken = (await insist(call, 'queue.take', data, {
-        signal: givenUp.signal,
-        hurry: stopping.signal,
-      })) as Taken
+      const taken = await askForJobs(max)
+      contact.answered()
       hasBacklog = taken.jobs.length === max && taken.serial !== true
       early = taken.jobs.length === 0 && isEarly(sentAt) ? early + 1 : 0
-      if (taken.jobs.length > 0) begin(new Lease(taken, holder))
+      const lease = taken.jobs.length > 0 ? new Lease(taken, holder) : null
+      const mayRun = suspects.admit(taken, lease)
+      if (lease !== null) begin(lease, mayRun)
+      else if (taken.alone === true && suspects.isBusy) await untilIdle()
       else if (pauseAfter(early) > 0) await pause(pauseAfter(early), stopping.signal)
     } catch (error) {
       if (!stopping.signal.aborted) fail(error)
@@ -108,9 +131,38 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
     holder.onChange()
   }
 
-  function begin(lease: Lease): void {
+  /** Repeats a take under one id, because a copy without an answer may have leased jobs. */
+  async function askForJobs(max: number): Promise<Taken> {
+    const options = { id: nextId(Date.now()), deadlineMs: Number.POSITIVE_INFINITY, signal: givenUp.signal, onRetry }
+    for (; !stopping.signal.aborted; await pause(BUSY_MS, stopping.signal)) {
+      // If only this worker was cut off, its own take would end its leases before their extensions arrive.
+      if ([...leases].some(({ isOverdue }) => isOverdue)) continue
+      const busy = suspects.isBusy || undefined
+      const data = { queue, max, wait_ms: contact.isInDoubt ? 1 : LIMITS.waitMs, worker: name, busy }
+      try {
+        return (await requests.call('queue.take', data, { ...options, hurry: hurrying.signal })) as Taken
+      } catch (error) {
+        if (busy && error instanceof CallError && error.code === 'bad_request') suspects.areKnown = false
+        else if (!isRetriable(error)) throw error
+      }
+    }
+    throw STOPPED
+  }
+
+  function hurry(): void {
+    hurrying.abort()
+    hurrying = new AbortController()
+  }
+
+  function untilIdle(): Promise<void> {
+    return pause(SUSPECT_MS, stopping.signal, (release) => {
+      onIdle = release
+    })
+  }
+
+  function begin(lease: Lease, mayRun: boolean): void {
     leases.add(lease)
-    if (stopping.signal.aborted) lease.release()
+    if (stopping.signal.aborted || !mayRun) lease.release()
     else lease.run()
   }
 
@@ -122,6 +174,7 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
   function stop(graceMs = Number.POSITIVE_INFINITY): Promise<void> {
     if (givenUp.signal.aborted && leases.size === 0) return ended
     stopping.abort()
+    hurry()
     for (const lease of leases) lease.release()
     if (graceMs <= LONGEST_TIMER_MS) timers.push(setTimeout(cut, graceMs))
     holder.onChange()
@@ -142,6 +195,7 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
       for (const timer of timers) clearTimeout(timer)
       givenUp.abort(STOPPED)
       forget()
+      leave()
       context.onEnd()
       end()
     } else if (busy === 0 && !isLingering) {
@@ -150,6 +204,7 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
     }
   }
 
+  const leave = contact.addWorker(hurry)
   const forget = onAbort(options.signal, () => void stop())
   holder.onChange()
   const done = ended.then(() => {

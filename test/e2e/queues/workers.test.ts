@@ -106,7 +106,7 @@ test('an outcome that is refused fails its own job with the reason, and no other
   })
   const ends = await Promise.all(numbers.map((n) => endOf('refused', n)))
   const reasons = [/^fine$/, /too_large/, /^fine$/, /no channel "no-such-channel"/, /cannot be encoded/, /deep|levels/]
-  reasons.push(/at most 1000/, /too soon.*delay_ms/, /^fine$/)
+  reasons.push(/at most 1000/, /too soon/, /^fine$/)
   for (const [index, end] of ends.entries()) assert.match(String(end), reasons[index]!)
   assert.deepEqual([leases.size, runs.filter((kind) => kind === 'good').length], [1, 3])
   assert.deepEqual((await payloadsIn('outputs')).sort(), numbers.filter((_, i) => kinds[i] === 'good').sort())
@@ -150,15 +150,20 @@ test('a serial queue runs one job after the other, and goes on at a job that has
   const numbers = await fill('serial', [0, 1, 2, 3, 4, 5], { serial: true, backoff_ms: 1 })
   const runs: string[] = []
   let running = 0
+  let channel = 'no-such-channel'
   workerClient(t).work<number>('serial', { concurrency: 10, onError() {} }, async (job) => {
     runs.push(`${job.payload}.${job.attempt}${running++ > 0 ? ' overlaps' : ''}`)
     await null
     running--
     if (job.payload === 1 && job.attempt === 1) throw new Error('once')
-    job.send(job.payload === 3 && job.attempt === 1 ? 'no-such-channel' : 'ordered', job.payload)
+    job.send(job.payload === 3 ? channel : 'ordered', job.payload)
   })
+  assert.match(String(await endOf('serial', numbers[3]!)), /^job_dead.*no-such-channel/)
+  channel = 'ordered'
+  await client.call('queue.retry', { queue: 'serial', jobs: [numbers[3]!] })
   await client.result('serial', numbers.at(-1)!)
-  assert.deepEqual(runs, ['0.1', '1.1', '1.2', '2.1', '3.1', '4.1', '5.1', '3.2', '4.1', '5.1'])
+  // The jobs after the refused one may have run before the refusal arrived.
+  assert.match(runs.join(' '), /^0.1 1.1 1.2 2.1 3.1 (4.1 (5.1 )?)?3.1 4.1 5.1$/)
   assert.deepEqual(await payloadsIn('ordered'), [0, 1, 2, 3, 4, 5])
 })
 

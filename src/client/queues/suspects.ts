@@ -1,0 +1,55 @@
+/**
+ * A *suspect* is a job in its last attempt whose previous worker has vanished. It runs alone in its worker, and beside
+ * no other suspect of the process, so that of all jobs that crashed together only the guilty one dies.
+ */
+import type { Lease, Taken } from './lease.ts'
+
+/** After this time a suspect runs beside other jobs, so that a handler that hangs cannot stop the queue. */
+const PATIENCE_MS = 60_000
+
+const inProcess = new Set<Lease>()
+
+/** What one worker knows of suspects. */
+export class Suspects {
+  /** Servers that do not say `alone` refuse a take with `busy`. */
+  areKnown = false
+  readonly #leases: ReadonlySet<Lease>
+  #own: Lease | null = null
+  #waitingSince: number | null = null
+
+  /** @param leases those of the worker */
+  constructor(leases: ReadonlySet<Lease>) {
+    this.#leases = leases
+  }
+
+  /** Whether the worker runs a suspect, and so must take nothing. */
+  get isRunning(): boolean {
+    return this.#own !== null
+  }
+
+  /** Whether the worker must not get a suspect now. */
+  get isBusy(): boolean {
+    if (this.#waitingSince !== null && performance.now() - this.#waitingSince > PATIENCE_MS) return false
+    return this.areKnown && this.#leases.size + inProcess.size > 0
+  }
+
+  /** Takes each answer to a take, before its lease is among the worker's. @returns whether the lease may run */
+  admit({ alone }: Taken, lease: Lease | null): boolean {
+    this.areKnown = alone !== undefined
+    if (this.isRunning) return false
+    if (alone === true && (lease === null || this.isBusy)) {
+      this.#waitingSince ??= performance.now()
+      return false
+    }
+    this.#waitingSince = null
+    if (alone === true) {
+      this.#own = lease
+      inProcess.add(lease!)
+    }
+    return true
+  }
+
+  ended(lease: Lease): void {
+    if (inProcess.delete(lease)) this.#own = null
+  }
+}
