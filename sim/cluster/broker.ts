@@ -104,6 +104,9 @@ export function createBroker(
     get life() {
       return life
     },
+    get isUp() {
+      return traffic !== null
+    },
     get unanswered() {
       return traffic?.unanswered ?? 0
     },

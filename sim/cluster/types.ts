@@ -166,6 +166,7 @@ export type SimRef = {
 export type SimBroker = {
   /** Changes with every start and kill: the broker's Lamport clock does not survive them. */
   readonly life: number
+  readonly isUp: boolean
   /** Requests without a reply. */
   readonly unanswered: number
   readonly parked: number

@@ -2,9 +2,10 @@
 import type { ClientRequest, Outcome } from '../../src/core/types.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { refuse } from '../../src/protocol/errors.ts'
-import { type Park, writeWakes } from '../../src/protocol/park.ts'
+import { type Park, type Wakes, writeWakes } from '../../src/protocol/park.ts'
 import { PUBLICATIONS } from '../../src/services/queues/feed.ts'
 import { findQueue, lacksQueue, QUEUES_LOG } from '../../src/services/queues/fields.ts'
+import { PROBE_MS, watchForOutages } from '../../src/services/queues/outages.ts'
 import { isGuess, readJob } from '../../src/services/queues/reads.ts'
 import { endStory, type JobStory, tell } from '../../src/services/queues/story.ts'
 import { nextChange, type Taken, take, unusedId } from '../../src/services/queues/take.ts'
@@ -39,6 +40,29 @@ export function createDesk(cluster: Cluster, server: SimServer): Desk {
     })
   const loader = createLoader(cluster, server, state, later)
 
+  const wake = (wakes: Wakes | null): void => {
+    for (const frames of writeWakes(wakes ?? {}))
+      carry(world, server.name, 'broker', 'request', () => cluster.broker.wake(frames, server))
+  }
+  const lookForOutage = watchForOutages({
+    queues: () => state.queues,
+    now: agreed,
+    probe(then) {
+      if (!replica.active || replica.requests.diskFull || !cluster.broker.isUp) return then('failed')
+      const replyTo: ParkingAnswer = (outcome) => then('data' in outcome && !outcome.stale ? 'answered' : 'failed')
+      const requests = [
+        { replyTo, service: 'users', id: 'probe', data: { limit: 1 }, clock: 0, stamp: replica.clock + 1 },
+      ]
+      cluster.feed(server, { type: 'requests', requests, time: times.now(server), agreed: agreed() })
+    },
+  })
+  const tick = (): void => {
+    later(tick, PROBE_MS)
+    wake(waking.review(state.queues, agreed()))
+    lookForOutage()
+  }
+  later(tick, PROBE_MS)
+
   const withLines = (taken: Taken): Data => {
     const jobs = taken.jobs.map(({ n, attempt }, index) => {
       // server/queues/lines.ts reads forwards only.
@@ -58,7 +82,7 @@ export function createDesk(cluster: Cluster, server: SimServer): Desk {
     const park = (): void => reply({ data }, waking.parkTake(queue, waitOf(request), agreed()))
     const until = schedule.now + LOADING_MS
     const afterLoad = (hasSucceeded: boolean): void => {
-      if (nextChange(queue) <= agreed()) again!()
+      if (nextChange(queue, agreed()) <= agreed()) again!()
       else if (!hasSucceeded || schedule.now >= until || !loader.awaited(queue, afterLoad)) park()
     }
     if (again === null || !loader.awaited(queue, afterLoad)) park()
@@ -104,8 +128,7 @@ export function createDesk(cluster: Cluster, server: SimServer): Desk {
     stepDone(effects) {
       if (state.queues.byName.size === 0) return
       for (const effect of effects) checkChains(cluster, replica, effect)
-      for (const frames of writeWakes(waking.wakes(state.queues, agreed()) ?? {}))
-        carry(world, server.name, 'broker', 'request', () => cluster.broker.wake(frames, server))
+      wake(waking.wakes(state.queues, agreed()))
       loader.look()
     },
   }

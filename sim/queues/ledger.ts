@@ -4,12 +4,20 @@
  */
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
+import { LEVELS } from '../../src/protocol/levels.ts'
 
 export type Judge = { fail(what: string): void; count(kind: string): void }
 export type Handed = { n: number; attempt: number }
 
 /** `lease` may finish it. `until` is null unless that lease is running. */
-type Entry = Handed & { key: unknown; due: number; lease: number; until: number | null; isFinal: boolean }
+type Entry = Handed & {
+  key: unknown
+  due: number
+  lease: number
+  until: number | null
+  isFinal: boolean
+  hasRunOut?: boolean
+}
 type Rules = { lease_ms: number; attempts: number; serial: boolean; paused: boolean; limit: number }
 
 export class Ledger {
@@ -42,14 +50,19 @@ export class Ledger {
     return until === null && (isFinal || attempt >= this.rules.attempts)
   }
 
-  take({ n: lease, body }: ParsedLine, handed: readonly Handed[]): void {
+  take({ n: lease, body }: ParsedLine, handed: readonly Handed[], level: number): void {
     const now = body.now as number
     const { paused, lease_ms } = this.rules
     if (handed.length > (paused ? 0 : (body.max as number))) this.#fail(`lease ${lease} has too many jobs`)
     if (paused) return
     for (const job of this.open.values()) {
       if (job.until === null || job.until > now) continue
+      if (level >= LEVELS.fairAttempts && !(body.ends as number[] | undefined)?.includes(job.lease)) {
+        this.#judge.count('lease spared')
+        continue
+      }
       this.#judge.count('lease ran out')
+      job.hasRunOut = true
       this.#rest(job)
     }
     for (const { n, attempt } of handed) {
@@ -57,6 +70,8 @@ export class Ledger {
       const wrong = job === undefined ? 'Q2: it is not open' : this.#whyNotFree(job, now, handed)
       if (wrong !== null) this.#fail(`lease ${lease} gets job ${n}, against ${wrong}`)
       else if (attempt !== job!.attempt + 1) this.#fail(`attempt ${attempt} of job ${n} follows ${job!.attempt}`)
+      else if (body.busy === true && job!.hasRunOut && attempt >= this.rules.attempts)
+        this.#fail(`Q7: a busy worker gets the suspect ${n}`)
       else Object.assign(job!, { attempt, lease, due: 0, until: now + lease_ms })
     }
   }
@@ -89,7 +104,14 @@ export class Ledger {
       this.#close(n, lease as number)
     }
     for (const { n, delay_ms = 0, final = false } of failed as { n: number; delay_ms?: number; final?: boolean }[])
-      this.#rest(Object.assign(this.open.get(n)!, { lease: 0, due: (now as number) + delay_ms, isFinal: final }))
+      this.#rest(
+        Object.assign(this.open.get(n)!, {
+          lease: 0,
+          due: (now as number) + delay_ms,
+          isFinal: final,
+          hasRunOut: false,
+        }),
+      )
     for (const job of (released as number[]).map((n) => this.open.get(n)!)) {
       this.#judge.count('job released')
       Object.assign(job, { lease: 0, due: 0, until: null, attempt: job.attempt - 1 })
@@ -113,7 +135,7 @@ export class Ledger {
       this.#judge.count(op === 'drop' ? 'job dropped' : 'job retried')
       if (job === undefined) this.#fail(`Q2: ${op} counts for job ${n}, which is not open`)
       else if (op === 'drop') this.#close(n, null)
-      else Object.assign(job, { attempt: 0, lease: 0, due: 0, until: null, isFinal: false })
+      else Object.assign(job, { attempt: 0, lease: 0, due: 0, until: null, isFinal: false, hasRunOut: false })
     }
   }
 

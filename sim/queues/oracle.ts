@@ -135,7 +135,7 @@ export class Oracle {
       const lease = queue.leases.get(n)
       const handed = lease === undefined ? [] : heldBy(lease).map(({ n, attempt }) => ({ n, attempt }))
       this.leases.set(n, handed)
-      ledger.take(line, handed)
+      ledger.take(line, handed, this.#witness.state.level)
     } else ledger.manage(body)
     this.#compare(ledger, queue)
     this.#checkMemory()

@@ -33,5 +33,5 @@ export const QUEUE_CASES: readonly string[] = [
   ...['finish refused at once', 'finish refused in the order', 'follow-up', 'follow-up orphaned', 'follow-up doubled'],
   ...['chain longer than a batch', 'chain fetched', 'load', 'load outrun', 'entry limit met', 'job refused as full'],
   ...['job refused by its dedupe', 'queue paused', 'queue deleted', 'request parked', 'wake'],
-  ...['call served', 'slow call', 'call for a second worker'],
+  ...['call served', 'slow call', 'call for a second worker', 'lease spared', 'outage longer than a lease'],
 ]

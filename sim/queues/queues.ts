@@ -9,6 +9,7 @@ import { checkAnswers } from './answers.ts'
 import { createCallers } from './callers.ts'
 import { startOperator } from './operator.ts'
 import { Oracle } from './oracle.ts'
+import { checkOutages } from './outages.ts'
 import { CHAT, FIRST, SECOND, SERIAL } from './plan.ts'
 import { startProducer } from './producers.ts'
 import { startServed } from './served.ts'
@@ -40,6 +41,7 @@ export function startQueues(cluster: Cluster): QueueRun {
     oracle.catchUp()
     return [oracle.queues, oracle.position]
   })
+  checkOutages(cluster, oracle)
   let idle: { at: number; position: number; messages: number } | null = null
   let probe: { at: number; isMet: boolean } | null = null
   let isStopped = false

@@ -9,7 +9,7 @@ const NO_QUEUE_MS = 600
 const WORK_MS = 60
 const RESTART_MS = 500
 /** The probabilities for each round of work. */
-const CHANCES = { crash: 0.03, pause: 0.06, extend: 0.1, fail: 0.12, release: 0.06 }
+const CHANCES = { crash: 0.03, pause: 0.06, extend: 0.1, fail: 0.12, release: 0.06, busy: 0.3 }
 
 type Job = { n: number; payload?: Work }
 
@@ -33,7 +33,7 @@ export function startWorker(world: World, callers: Callers, queue: string, onJob
   }
   const take = (): void => {
     const request = { queue, max: random.between(1, 6), wait_ms: WAIT_MS, worker: caller.name }
-    caller.call('queue.take', request, ({ code, lease, jobs }) => {
+    caller.call('queue.take', { ...request, busy: happens('busy') }, ({ code, lease, jobs }) => {
       if (code !== undefined) return caller.after(NO_QUEUE_MS, take)
       for (const { n } of jobs as Job[]) onJob(n)
       work(lease as number, [...(jobs as Job[])])

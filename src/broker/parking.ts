@@ -5,7 +5,8 @@
  * A parked request is not in `Dispatch`, so it is not repeated or given up, and its wait says nothing about the
  * servers' pace. It leaves in one of these ways:
  * - A wake names its key. The oldest requests go first, to the server that sent the wake.
- * - It is the oldest of its key when the key's timer runs out. This makes up for lost wakes.
+ * - It is the oldest of its key when the key's timer runs out. This makes up for lost wakes. The more keys there are,
+ *   the longer the timers run, unless the server that has parked the key is lost.
  * - Its wait is over. It is sent once more, and may not be parked again.
  * - Its client withdraws it, or the broker stops. It gets the reply that the server left with it.
  * - Its client's connection closes. It is dropped.
@@ -16,10 +17,12 @@ import { RecentWakes } from './recent-wakes.ts'
 
 export const MAX_PARKED = 10_000
 export const MAX_PARKED_BYTES = 16 << 20
-/** The longest time between two looks at a key. With a sweep and a round trip, it stays under a second. */
+/** The time between two looks at one of few keys. With a sweep and a round trip, it stays under a second. */
 export const AGAIN_MS = 900
 /** The same, if a wake for the key may have been forgotten. */
 const UNSURE_MS = 100
+/** The average time between two looks at any of many keys. It bounds what waiting costs. */
+const LOOK_EVERY_MS = 100
 
 export type ParkingHost = {
   /** Puts a request back into `Dispatch`, and sends it to a server. */
@@ -30,8 +33,8 @@ export type ParkingHost = {
 }
 
 type Parked = { request: Request; reply: Buffer; line: Line; client: string; until: number; bytes: number }
-/** The requests of one key, oldest first. */
-type Line = { key: string; parked: Parked[]; againAt: number }
+/** The requests of one key, oldest first. `worker` has parked the last one, and so watches the key. */
+type Line = { key: string; parked: Parked[]; againAt: number; worker: number }
 
 export class Parking {
   readonly #host: ParkingHost
@@ -61,6 +64,10 @@ export class Parking {
     return this.#recent.total
   }
 
+  get #againMs(): number {
+    return Math.max(AGAIN_MS, this.#lines.size * LOOK_EVERY_MS)
+  }
+
   /** Takes a request that a server has parked, and that has left `Dispatch`. */
   park(request: Request, { key, waitMs, againMs }: Park, reply: Buffer, now: number): void {
     if (!this.#host.isConnected(request.route[0]!)) return
@@ -71,9 +78,10 @@ export class Parking {
     const bytes = request.route.reduce((sum, frame) => sum + frame.length, request.body.length + reply.length)
     if (this.size >= MAX_PARKED || this.#bytes + bytes > MAX_PARKED_BYTES) return this.#host.answer(request, reply, now)
 
-    const line = this.#lines.get(key) ?? { key, parked: [], againAt: Number.POSITIVE_INFINITY }
+    const line = this.#lines.get(key) ?? { key, parked: [], againAt: Number.POSITIVE_INFINITY, worker: 0 }
+    line.worker = request.worker
     this.#lines.set(key, line)
-    const longest = this.#recent.hasAllSince(request.wakesSeen) ? AGAIN_MS : UNSURE_MS
+    const longest = this.#recent.hasAllSince(request.wakesSeen) ? this.#againMs : UNSURE_MS
     line.againAt = Math.min(line.againAt, now + Math.min(againMs ?? longest, longest))
     this.#nextAt = Math.min(this.#nextAt, line.againAt, until)
     const [kept, body, ...route] = copies([reply, request.body, ...request.route])
@@ -127,6 +135,15 @@ export class Parking {
       if (isSameRoute(parked.request.route, route)) this.#answer(parked, now)
   }
 
+  /** A server will send no more wakes, so the next sweep gives its keys to others. */
+  workerLost(worker: number): void {
+    for (const line of this.#lines.values()) {
+      if (line.worker !== worker) continue
+      Object.assign(line, { againAt: 0, worker: NO_WORKER })
+      this.#nextAt = 0
+    }
+  }
+
   clientLost(identity: Buffer): void {
     if (this.size > 0) for (const parked of this.#byClient.get(clientOf(identity)) ?? []) this.#remove(parked)
   }
@@ -138,7 +155,7 @@ export class Parking {
   }
 
   #look(line: Line, now: number): void {
-    line.againAt = now + AGAIN_MS
+    line.againAt = now + this.#againMs
     this.#send(line.parked[0]!, { looksAt: line.key }, now)
   }
 

@@ -331,7 +331,9 @@ export class Traffic {
    * `sweep`.
    */
   workerLost(backEnd: number, worker: number): void {
-    if (backEnd === MAIN) this.#sendAgain(this.#dispatch.lostWith(backEnd, worker))
+    if (backEnd !== MAIN) return
+    this.#sendAgain(this.#dispatch.lostWith(backEnd, worker))
+    this.parking.workerLost(worker)
   }
 
   #sendAgain(requests: readonly Request[]): void {

@@ -11,6 +11,8 @@ export const LEVELS = {
   first: 6,
   /** K13 to K15 of docs/storage.md. */
   safeDeletion: 7,
+  /** Q7, Q10 and Q13 of services/queues/README.md. */
+  fairAttempts: 8,
 } as const
 
 export const NEWEST_LEVEL = Math.max(...Object.values(LEVELS))

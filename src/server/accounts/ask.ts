@@ -46,5 +46,7 @@ export async function ask(
 }
 
 /** Waits until the state has everything that came before a request. Any read does that. @throws {Refused} */
-export const catchUp = (engine: Engine, cause: ClientRequest): Promise<unknown> =>
-  ask(engine, cause, 'users', { limit: 1 })
+export const catchUp = (
+  engine: Pick<Engine, 'onRequests'>,
+  cause: Pick<ClientRequest, 'clock' | 'stamp'>,
+): Promise<unknown> => ask(engine, cause, 'users', { limit: 1 })

@@ -50,7 +50,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
     files: kept,
     intake,
     position: () => replica.position,
-    canWrite: () => replica.active && !replica.requests.draining,
+    canWrite: () => replica.active && !replica.requests.draining && !replica.requests.diskFull,
     onRequests: options.onRequests,
   })
   const outcomes = createOutcomes(context, publisher, state, kept, desk)

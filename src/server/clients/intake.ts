@@ -54,7 +54,7 @@ const LINGER_MS = 1000
 const LOOK_MS = 20
 /** A shorter message gains nothing by staying bytes, because its events would not travel together with others. */
 const RAW_FROM_BYTES = 2048
-/** A broker with so many unsent bytes gets no wakes. It looks at its parked requests every second anyway. */
+/** A broker with so many unsent bytes gets no wakes. It looks at its parked requests by itself too. */
 const MAX_UNSENT = 1 << 20
 const EMPTY = Buffer.alloc(0)
 const RESERVED_ID = refuse('bad_request', 'ids of this form are reserved for brokers; use a random id, such as a UUID')
@@ -80,6 +80,8 @@ export type Intake = {
   flush(): void
   /** Tells the brokers to send parked requests again: for each key, up to so many. */
   wake(counts: Wakes): void
+  /** Pings each broker. See `Peer.hear`. */
+  ping(limitMs: number): Promise<void>[]
   /** Closes the connections after the last replies were sent. */
   disconnect(): Promise<void>
   /** Replaces the brokers' addresses. Connections to those that stay are not disturbed. */
@@ -205,6 +207,7 @@ export function createIntake(context: ServerContext, options: IntakeOptions): In
         for (const frames of messages) connection.send(frames)
       }
     },
+    ping: (limitMs) => links.map(({ connection }) => connection.hear(limitMs)),
     connect() {
       if (links.length === 0 && !draining) links = urls.map(openLink)
     },

@@ -171,6 +171,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
 
   const close = async (next?: Saved): Promise<void> => {
     clearInterval(ticker)
+    desk?.stop()
     steps.stop()
     connection?.close()
     await guard?.stop()

@@ -13,7 +13,7 @@ import { PUBLICATIONS } from '../../services/queues/feed.ts'
 import { QUEUES_LOG } from '../../services/queues/fields.ts'
 import { endStory, errorIn, type JobStory, tell } from '../../services/queues/story.ts'
 import type { Taken, TakenJob } from '../../services/queues/take.ts'
-import type { Queue, QueueState } from '../../services/queues/types.ts'
+import type { Job, Queue, QueueState } from '../../services/queues/types.ts'
 import type { OpenJob } from '../../services/queues/view.ts'
 import { createLineReader } from './lines.ts'
 
@@ -42,14 +42,14 @@ export type Completion = {
   take(taken: Taken, position: number, onErased: (jobs: number[]) => void): Promise<Data>
   /** Those of some open jobs whose lines are erased. @param jobs in rising order */
   erasedAmong(jobs: readonly number[], position: number): Promise<number[]>
-  /** @param failedAt for each job, the position of the line with its error, if that is above 0 */
-  jobs(page: Data, failedAt: readonly number[], position: number): Promise<Data>
+  /** @param lines for each job, the positions of the lines with its error and its `take`, if they are above 0 */
+  jobs(page: Data, lines: readonly Pick<Job, 'failedAt' | 'lease'>[], position: number): Promise<Data>
   /** @returns null if there is no such job */
   job(seen: JobStory, known: Known, position: number): Promise<Data | null | 'erased'>
 }
 
 /** What the state knew of a job when it was asked. */
-export type Known = { queue: Queue; is: 'new' | 'named' | 'unloaded' | 'closed' }
+export type Known = { queue: Queue; lease: number; is: 'new' | 'named' | 'unloaded' | 'closed' }
 
 export function createCompletion(files: Files, state: QueueState): Completion {
   const readers = { [PUBLICATIONS]: createLineReader(), [QUEUES_LOG]: createLineReader() }
@@ -106,17 +106,23 @@ export function createCompletion(files: Files, state: QueueState): Completion {
       const items = await linesOf(jobs, position)
       return jobs.filter((_, index) => items[index] === null)
     },
-    async jobs(page, failedAt, position) {
+    async jobs(page, lines, position) {
       const hidden = await hiddenAmong(numbersOf(page.jobs as OpenJob[]), position)
-      const positions = [...new Set(failedAt.filter((at) => at > 0))].sort((a, b) => a - b)
-      const lines = await itemsAt(QUEUES_LOG, positions, position)
+      const named = lines.flatMap(({ failedAt, lease }) => [failedAt, lease])
+      const positions = [...new Set(named.filter((at) => at > 0))].sort((a, b) => a - b)
+      const items = await itemsAt(QUEUES_LOG, positions, position)
       const jobs = (page.jobs as OpenJob[]).map((job, index) => {
-        const line = lines[positions.indexOf(failedAt[index]!)]
-        return line == null ? job : { ...job, error: job.error ?? errorIn(line, job.n) }
+        const failure = items[positions.indexOf(lines[index]!.failedAt)]
+        const take = items[positions.indexOf(lines[index]!.lease)]
+        return {
+          ...job,
+          ...(failure && { error: job.error ?? errorIn(failure, job.n) }),
+          ...(take && { since: take.now }),
+        }
       })
       return { ...page, jobs: jobs.filter(({ n }) => !hidden.includes(n)) }
     },
-    async job(seen, { queue, is }, position) {
+    async job(seen, { queue, lease, is }, position) {
       const story: JobStory = { ...seen, history: [] }
       const { n } = story
       if ((await hiddenAmong([n], position)).length > 0) return 'erased'
@@ -127,6 +133,8 @@ export function createCompletion(files: Files, state: QueueState): Completion {
           .items
         return item === undefined ? null : story
       }
+      const [take] = lease === 0 ? [] : await itemsAt(QUEUES_LOG, [lease], position)
+      if (take != null) story.since = take.now as number
       const query = { log: QUEUES_LOG, anyOf: [{ queue: queue.name }], job: n, limit: 100, before: null }
       for (let after = is === 'new' ? null : Math.max(n, queue.since); after !== null; ) {
         const { items, next } = await pageOf({ ...query, after }, position)

@@ -1,17 +1,18 @@
 /**
  * What a server does for queues beside its core: it completes answers from its files, loads backlogs, parks long polls
- * in the brokers and wakes them. The rules are in services/queues.
+ * in the brokers and wakes them, and watches for outages. The rules are in services/queues.
  */
 
 import type { ClientRequest, Outcome } from '../../core/types.ts'
 import { readAgainIfMoved } from '../../platform/files/moved.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
-import type { Park } from '../../protocol/park.ts'
+import type { Park, Wakes } from '../../protocol/park.ts'
 import type { Application } from '../../protocol/service.ts'
 import type { Keeps } from '../../protocol/storage.ts'
 import { hasErased } from '../../services/queues/erased.ts'
 import { findQueue, lacksQueue } from '../../services/queues/fields.ts'
+import { PROBE_MS, watchForOutages } from '../../services/queues/outages.ts'
 import { isGuess, listJobs, noJob, readJob } from '../../services/queues/reads.ts'
 import { setQueue } from '../../services/queues/set.ts'
 import type { JobStory } from '../../services/queues/story.ts'
@@ -28,6 +29,7 @@ import { complainOfDamage } from '../peers/file-service.ts'
 import { createCompletion, type Files, floorOf, type Known, MissingLines } from './completion.ts'
 import { createLoader } from './loader.ts'
 import { measureQueues } from './metrics.ts'
+import { probe } from './probe.ts'
 import { createSweeper } from './sweeper.ts'
 
 /** How long a `take` that finds no job waits for the loads of its queue, ms. The broker repeats a slower one. */
@@ -43,7 +45,7 @@ export type DeskOptions = {
   state: QueueState
   rank: number
   files: Files
-  intake: Pick<Intake, 'wake'>
+  intake: Pick<Intake, 'wake' | 'ping'>
   position(): number
   /** Whether this server can make events now. */
   canWrite(): boolean
@@ -58,10 +60,11 @@ export type Desk = {
   reply(replyTo: ReplyTo, outcome: Outcome): boolean
   /** Call this when all effects of a step are carried out. */
   stepDone(): void
+  stop(): void
 }
 
 /** @returns null if queues are switched off */
-export function createDesk({ time, complain }: ServerContext, options: DeskOptions): Desk | null {
+export function createDesk({ time, clock, complain }: ServerContext, options: DeskOptions): Desk | null {
   if (options.app.watch === undefined) return null
   const { state, rank, files, intake, position, canWrite } = options
   measureQueues(state, () => time.agreed())
@@ -85,6 +88,25 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
   const loader = createLoader({ ...shared, rank, files })
   const sweeper = createSweeper({ ...shared, erasedAmong: (jobs) => completion.erasedAmong(jobs, position()) })
   const hasWaited = new WeakSet<ReplyTo>()
+  const lookForOutage = watchForOutages({
+    queues: () => state.queues,
+    now: () => time.agreed(),
+    probe: (then) => void probe(options, clock.tick()).then(then),
+  })
+  const wake = (wakes: Wakes | null): void => void (wakes !== null && intake.wake(wakes))
+  /** It runs only while there are leases or parked requests. Each step starts it. */
+  let timer: NodeJS.Timeout | undefined
+  let wokenAt = 0
+  const stop = (): void => {
+    clearInterval(timer)
+    timer = undefined
+  }
+  const tick = (): void => {
+    lookForOutage()
+    loader.look()
+    wake(waking.review(state.queues, time.agreed()))
+    if (waking.isIdle && ![...state.queues.byName.values()].some(({ leased }) => leased > 0)) stop()
+  }
 
   const complete = (replyTo: ReplyTo, stale: boolean, work: (upTo: number) => Promise<Data>, park?: Park): void => {
     lookups.ask(work, position()).then(
@@ -110,7 +132,7 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
     hasWaited.add(replyTo)
     replyTo.batch.handBack = null
     const until = performance.now() + LOADING_MS
-    const isIdle = (): boolean => nextChange(queue) > time.agreed()
+    const isIdle = (): boolean => nextChange(queue, time.agreed()) > time.agreed()
     while (isIdle() && performance.now() < until && (await loader.awaited(queue)));
     if (isIdle()) return parkTake(replyTo, queue, data)
     options.onRequests([{ ...replyTo.batch.requests[replyTo.index]!, replyTo, id, stamp: 0 }])
@@ -137,6 +159,7 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
     const job = queue.jobs.get(n)
     const known: Known = {
       queue,
+      lease: seen.state === 'leased' ? (job?.lease ?? 0) : 0,
       is: isGuess(seen) ? (seen.state === 'done' ? 'closed' : 'unloaded') : job?.namedAt === 0 ? 'new' : 'named',
     }
     const isOver = known.is === 'closed' || seen.state === 'dead' || (job === undefined && n <= queue.loaded)
@@ -168,18 +191,24 @@ export function createDesk({ time, complain }: ServerContext, options: DeskOptio
       else if (queue === undefined) answer(replyTo, lacksQueue(name))
       else if (service === readJob.name) replyToJob(replyTo, queue, data as JobStory, stale)
       else {
-        const failedAt = (data.jobs as OpenJob[]).map(({ n }) => queue.jobs.get(n)?.failedAt ?? 0)
-        complete(replyTo, stale, (upTo) => completion.jobs(data, failedAt, upTo))
+        const lines = (data.jobs as OpenJob[]).map(({ n, state }) => {
+          const { failedAt = 0, lease = 0 } = queue.jobs.get(n) ?? {}
+          return { failedAt, lease: state === 'leased' ? lease : 0 }
+        })
+        complete(replyTo, stale, (upTo) => completion.jobs(data, lines, upTo))
       }
       return true
     },
     stepDone() {
       if (state.queues.byName.size === 0) return
-      const wakes = waking.wakes(state.queues, time.agreed())
-      if (wakes !== null) intake.wake(wakes)
-      loader.look()
+      timer ??= setInterval(tick, PROBE_MS).unref()
       sweeper.look()
+      if (wokenAt === position()) return
+      wokenAt = position()
+      wake(waking.wakes(state.queues, time.agreed()))
+      loader.look()
     },
+    stop,
   }
 }
 

@@ -32,7 +32,7 @@ export const QUEUE_SERVICES = [
 /** @internal */
 export const QUEUES = { name: 'queues', services: [...QUEUE_SERVICES, { ...load, apply }], watch }
 
-const CHANGES = new Map<unknown, (event: QueueEvent, queue: Queue, all: Queues) => ErrorCode | null>([
+const CHANGES = new Map<unknown, (event: QueueEvent, queue: Queue, all: Queues, level: number) => ErrorCode | null>([
   ['take', applyTake],
   ['finish', applyFinish],
   ['extend', applyExtend],
@@ -51,7 +51,7 @@ function apply(applied: AppliedEvent, state: QueueState): ErrorCode | null {
   if (typeof queue === 'string') return queue
   if (op === 'delete') return applyDelete(queue, all)
   const change = CHANGES.get(op)
-  const code = op === 'set' ? null : change === undefined ? 'bad_request' : change(event, queue, all)
+  const code = op === 'set' ? null : change === undefined ? 'bad_request' : change(event, queue, all, state.level)
   if (code !== null) return code
   if (op === 'load' && hasErased(state.storage)) recount(queue)
   queue.stirredAt = n

@@ -28,6 +28,7 @@ const byEnd = (lease: Lease): number => lease.until
 export function addQueue(all: Queues, name: string, channel: Channel, settings: Settings, counts: Counts): Queue {
   const queue: Queue = {
     name,
+    uptime: all.uptime,
     channel,
     settings,
     jobs: new Map(),

@@ -1,6 +1,7 @@
 /** The state of all queues as bytes. Equal states have equal bytes, however their heaps are arranged. */
 import { Dedupe } from './dedupe.ts'
 import { addJob, addLease, addQueue, move } from './jobs.ts'
+import { createUptime } from './outages.ts'
 import type { Channel, Counts, Job, Message, Queue, Queues, Settings, Sizes } from './types.ts'
 
 export const SIZES: Sizes = { ready: 10_000, tail: 2000, load: 1000, entries: 2_000_000, dedupe: 1_000_000 }
@@ -23,7 +24,15 @@ type Head = {
 const JOB_NUMBERS = 10
 
 export function createQueues(sizes: Sizes = SIZES): Queues {
-  const all: Queues = { sizes, byName: new Map(), channels: new Map(), entries: 0, dedupe: null, swept: 0 }
+  const all: Queues = {
+    sizes,
+    byName: new Map(),
+    channels: new Map(),
+    entries: 0,
+    dedupe: null,
+    swept: 0,
+    uptime: createUptime(),
+  }
   // Jobs refer to each other, so states are compared by this.
   const toJSON = (): unknown => [headOf(all), [...jobsOf(all)], [...(all.dedupe?.show() ?? [])]]
   return Object.defineProperty(all, 'toJSON', { value: toJSON })

@@ -2,18 +2,21 @@
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { orderedService } from '../../protocol/own-service.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Item } from '../../protocol/service.ts'
 import { optional, optionalText } from '../schema.ts'
-import { findQueue, lacksQueue, leaseField, noQueue, QUEUES_LOG, queueField, waitField } from './fields.ts'
+import { findQueue, flag, lacksQueue, leaseField, noQueue, QUEUES_LOG, queueField, waitField } from './fields.ts'
 import { addLease, backoffOf, hasAttempts, heldBy, isWaiting, letWait, move, noteWorker } from './jobs.ts'
+import { overdueLeases, PROBE_MS } from './outages.ts'
 import {
   DEAD,
   EXPIRED,
   type Job,
   LEASED,
+  type Lease,
   type Queue,
   type QueueEvent,
   type QueueState,
@@ -24,6 +27,8 @@ import {
 
 /** The size of a line before its body. */
 const HEAD_BYTES = 200
+/** One `take` ends at most so many leases. */
+const MOST_ENDED = 1000
 
 /** The service gives only `n` and `attempt`. The server adds the rest from the job's line. */
 export type TakenJob = Item & {
@@ -40,17 +45,32 @@ export type Taken = {
   until: number | null
   lease_ms: number | null
   serial: boolean
+  /** Whether the job is a suspect. Without jobs: whether a suspect is next, which a busy worker does not get. */
+  alone?: boolean
   jobs: TakenJob[]
 }
 
-const nothingFrom = (queue: Queue | undefined): Taken => ({
+const nothingFrom = (queue: Queue | undefined, { level }: QueueState, alone = false): Taken => ({
   status: 'OK',
   lease: null,
   until: null,
   lease_ms: queue?.settings.lease_ms ?? null,
   serial: queue?.settings.serial ?? false,
+  ...(level >= LEVELS.fairAttempts && { alone }),
   jobs: [],
 })
+
+/**
+ * Q7: a *suspect* is in its last attempt, and its previous worker has vanished. It may have crashed that worker, or
+ * have run beside the job that did.
+ */
+const isSuspect = ({ settings }: Queue, { failedAt, attempt, place }: Job): boolean =>
+  failedAt === EXPIRED && attempt + (place === LEASED ? 0 : 1) >= settings.attempts
+
+function isSuspectNext(queue: Queue): boolean {
+  const next = queue.settings.serial ? queue.jobs.values().next().value : queue.ready.first
+  return next !== undefined && isWaiting(next) && isSuspect(queue, next)
+}
 
 const UNRECORDED = Symbol('the id of a request that was answered without an event')
 
@@ -65,41 +85,60 @@ export const take = orderedService({
     max: optional(1, LIMITS.leaseJobs, 'the maximum number of jobs; 1 by default'),
     wait_ms: waitField('for a job'),
     worker: optionalText(LIMITS.nameLength, 'a name for the worker, which people see'),
+    busy: flag('whether the worker runs other jobs; it then gets none that must run alone'),
   }),
   log: QUEUES_LOG,
   prepare(request, state: QueueState, { id, now }) {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return lacksQueue(request.queue)
-    if (nextChange(queue) > now) return { data: { ...nothingFrom(queue), [UNRECORDED]: id } }
-    return { body: { op: 'take', queue: queue.name, now, max: request.max ?? 1, worker: request.worker ?? undefined } }
+    const nothing = (): { data: Data } => ({ data: { ...nothingFrom(queue, state), [UNRECORDED]: id } })
+    if (nextChange(queue, now) > now) return nothing()
+    const body: Data = {
+      op: 'take',
+      queue: queue.name,
+      now,
+      max: request.max ?? 1,
+      worker: request.worker ?? undefined,
+    }
+    const { runOut, spared } = overdueLeases(queue, now)
+    // At earlier levels, the event would end the spared leases too.
+    if (state.level < LEVELS.fairAttempts) return spared.length > 0 ? nothing() : { body }
+    if (runOut.length > 0) body.ends = runOut.sort((a, b) => a - b).slice(0, MOST_ENDED)
+    else if (request.busy && isSuspectNext(queue)) return { data: nothingFrom(queue, state, true) }
+    if (request.busy) body.busy = true
+    return { body }
   },
   describe: (_, { queue }) => noQueue(queue),
   reply(n, request, state): Taken {
     const queue = findQueue(state, request.queue)
-    const lease = queue?.leases.get(n)
-    if (lease === undefined) return nothingFrom(queue)
-    const jobs = heldBy(lease).map(({ n, attempt }) => ({ n, attempt }) as TakenJob)
-    return { ...nothingFrom(queue), lease: n, until: lease.until, jobs }
+    if (queue === undefined) return nothingFrom(queue, state)
+    const lease = queue.leases.get(n)
+    if (lease === undefined) return nothingFrom(queue, state, request.busy === true && isSuspectNext(queue))
+    const held = heldBy(lease)
+    const jobs = held.map(({ n, attempt }) => ({ n, attempt }) as TakenJob)
+    return { ...nothingFrom(queue, state, isSuspect(queue, held[0]!)), lease: n, until: lease.until, jobs }
   },
 })
 
-/** The earliest `now` at which a `take` has something to do: a job to give, or a lease to end. */
-export function nextChange(queue: Queue): number {
+/** The earliest time at which a `take` may have something to do: a job to give, or a lease to end. */
+export function nextChange(queue: Queue, now: number): number {
   const never = Number.POSITIVE_INFINITY
   if (queue.settings.paused) return never
-  const deadline = queue.deadlines.first?.until ?? never
+  let deadline = queue.deadlines.first?.until ?? never
+  if (deadline <= now && overdueLeases(queue, now).runOut.length === 0) deadline = now + PROBE_MS
   if (!queue.settings.serial) return queue.ready.size > 0 ? 0 : Math.min(deadline, queue.timers.first?.due ?? never)
   const first = queue.jobs.values().next().value
   return queue.leased === 0 && first !== undefined && isWaiting(first) ? Math.min(deadline, first.due) : deadline
 }
 
-export function applyTake({ n, now, body }: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {
-  const { max, worker = '' } = body
+export function applyTake({ n, now, body }: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
+  const { max, worker = '', ends, busy } = body
   if (!isCount(max) || max < 1 || max > LIMITS.leaseJobs || typeof worker !== 'string') return 'bad_request'
   if (queue.settings.paused) return null
   queue.appetite = max
   noteWorker(queue, worker, now)
-  endLeases(queue, now)
+  if (level < LEVELS.fairAttempts) while (endLease(queue, queue.deadlines.first, now));
+  else if (Array.isArray(ends)) for (const lease of ends) endLease(queue, queue.leases.get(lease), now)
   let bytes = 0
   let count = 0
   for (const job of queue.settings.serial ? freeRun(queue, now) : freeJobs(all, queue, now)) {
@@ -107,6 +146,7 @@ export function applyTake({ n, now, body }: QueueEvent, queue: Queue, all: Queue
     const isAlone = job.attempt + 1 >= queue.settings.attempts
     bytes += HEAD_BYTES + job.bytes
     if (count > 0 && (isAlone || bytes > LIMITS.leaseBytes)) break
+    if (busy === true && isSuspect(queue, job)) break
     if (count === 0) addLease(queue, n, now + queue.settings.lease_ms, worker)
     job.lease = n
     job.attempt++
@@ -118,16 +158,19 @@ export function applyTake({ n, now, body }: QueueEvent, queue: Queue, all: Queue
   return null
 }
 
-/** The jobs keep their lease's number, so a late `finish` counts until somebody else has taken them. */
-function endLeases(queue: Queue, now: number): void {
-  for (let lease = queue.deadlines.first; lease !== undefined && lease.until <= now; lease = queue.deadlines.first) {
-    for (const job of heldBy(lease)) {
-      queue.failed++
-      job.failedAt = EXPIRED
-      if (hasAttempts(queue, job)) letWait(queue, job, lease.until + backoffOf(queue, job), now)
-      else move(queue, job, DEAD)
-    }
+/**
+ * The jobs keep their lease's number, so a late `finish` counts until somebody else has taken them.
+ * @returns false if the lease is not overdue
+ */
+function endLease(queue: Queue, lease: Lease | undefined, now: number): boolean {
+  if (lease === undefined || lease.until > now) return false
+  for (const job of heldBy(lease)) {
+    queue.failed++
+    job.failedAt = EXPIRED
+    if (hasAttempts(queue, job)) letWait(queue, job, lease.until + backoffOf(queue, job), now)
+    else move(queue, job, DEAD)
   }
+  return true
 }
 
 /** The oldest jobs that are due and first of their key. The caller moves each away before it asks for the next. */

@@ -68,8 +68,21 @@ export type Counts = {
   loadedBy: number
 }
 
+/** What this server has seen of outages (outages.ts). */
+export type Uptime = {
+  /** When the last successful probe was sent. */
+  provenAt: number
+  /** The leases that ended up to this time have run out, whatever follows. */
+  settledAt: number
+  /** The end of the last outage, and of its grace. */
+  outageAt: number
+  graceUntil: number
+}
+
 export type Queue = Counts & {
   name: string
+  /** All queues share it. */
+  uptime: Uptime
   channel: Channel
   settings: Settings
   /** The open jobs up to `loaded`, in the order of their numbers. */
@@ -123,6 +136,7 @@ export type Queues = {
   dedupe: Dedupe | null
   /** The last erasure for which this server has dropped the leased jobs (erased.ts). No event or snapshot has it. */
   swept: number
+  uptime: Uptime
 }
 
 export type QueueState = StorageState & { channels: SpeltNames; queues: Queues }

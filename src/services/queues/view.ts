@@ -1,6 +1,7 @@
 /** What clients see of a queue. A lease that has run out counts as ended, although no `take` has ended it. */
 import { openJobs } from './feed.ts'
 import { backoffOf, hasAttempts, heldBy, isWaiting } from './jobs.ts'
+import { hasRunOut } from './outages.ts'
 import { BLOCKED, DEAD, EXPIRED, type Job, LEASED, type Queue, type Settings, TIMED } from './types.ts'
 
 export const OPEN_STATES = ['waiting', 'delayed', 'leased', 'dead'] as const
@@ -20,29 +21,58 @@ export type OpenJob = {
   until?: number
   worker?: string
   error?: string
-  /** The open job with the same key that it waits for. */
+  /** When its lease was taken. */
+  since?: number
+  /** The open job that it waits for: the one before it with its key, or the first of a serial queue. */
   behind?: number
 }
 
 export function viewJob(queue: Queue, job: Job, now: number): OpenJob {
   const { n, attempt, time: timestamp, place } = job
   const lease = place === LEASED ? queue.leases.get(job.lease) : undefined
-  const hasRunOut = lease !== undefined && lease.until <= now
+  const isOver = lease !== undefined && hasRunOut(queue, lease, now)
   const seen: OpenJob = { n, state: 'waiting', attempt, timestamp }
-  if (hasRunOut || job.failedAt === EXPIRED) seen.error = LEASE_RAN_OUT
-  if (lease !== undefined && !hasRunOut)
+  if (isOver || job.failedAt === EXPIRED) seen.error = LEASE_RAN_OUT
+  if (lease !== undefined && !isOver)
     return { ...seen, state: 'leased', until: lease.until, ...(lease.worker !== '' && { worker: lease.worker }) }
-  if (place === DEAD || (hasRunOut && !hasAttempts(queue, job))) return { ...seen, state: 'dead' }
+  if (isDead(queue, job, now)) return { ...seen, state: 'dead' }
   if (place === BLOCKED) return { ...seen, behind: job.before!.n }
-  const due = hasRunOut ? lease.until + backoffOf(queue, job) : job.due
-  return due > now && (hasRunOut || place === TIMED) ? { ...seen, state: 'delayed', due } : seen
+  const due = isOver ? lease.until + backoffOf(queue, job) : job.due
+  if (due > now && (isOver || place === TIMED)) return { ...seen, state: 'delayed', due }
+  const first = queue.settings.serial ? queue.jobs.values().next().value! : job
+  return first === job || (isWaiting(first) && first.due <= now) ? seen : { ...seen, behind: first.n }
+}
+
+export const isDead = (queue: Queue, job: Job, now: number): boolean =>
+  job.place === DEAD ||
+  (job.place === LEASED && !hasAttempts(queue, job) && hasRunOut(queue, queue.leases.get(job.lease)!, now))
+
+/** Dead jobs are among the oldest, so the search for them ends after so many. */
+const MOST_LOOKS = 10_000
+
+/** The oldest dead job for which another one waits, and that one. */
+function findHoldUp(queue: Queue, now: number): [dead: Job, next: Job] | null {
+  const { settings, jobs, ready, timers, leased, dead } = queue
+  if (settings.serial) {
+    const [first, second] = jobs.values()
+    return second !== undefined && isDead(queue, first!, now) ? [first!, second] : null
+  }
+  if (jobs.size === ready.size + timers.size + leased + dead) return null
+  let looks = 0
+  for (const job of jobs.values()) {
+    if (job.after !== null && isDead(queue, job, now)) return [job, job.after]
+    if (++looks === MOST_LOOKS) break
+  }
+  return null
 }
 
 export type QueueView = Settings &
   Record<OpenState | 'done' | 'failed' | 'dropped', number> & {
     queue: string
     channel: string
-    /** How long the oldest job that a worker could take has waited, ms; 0 if there is none. */
+    /** The oldest dead job that holds others back. */
+    held_by?: number
+    /** How long the oldest job has waited that a worker could take, or that is behind `held_by`, ms; else 0. */
     oldest_ms: number
     workers: string[]
     /** False while a queue that began in the past has not read all of it. Then `waiting` is a lower bound. */
@@ -72,6 +102,8 @@ function makeView(queue: Queue, now: number): QueueView {
   counts.waiting = openJobs(queue) - counts.delayed - counts.leased - counts.dead
   const recent = Math.max(WORKER_MS, queue.settings.lease_ms)
   const { name, channel, settings, done, failed, dropped } = queue
+  const [holder, held] = (counts.dead > 0 && findHoldUp(queue, now)) || []
+  const since = Math.min(freeSince(queue), held === undefined ? now : Math.max(held.time, held.due))
   return {
     queue: name,
     channel: channel.name,
@@ -80,7 +112,8 @@ function makeView(queue: Queue, now: number): QueueView {
     done,
     failed,
     dropped,
-    oldest_ms: Math.max(0, now - freeSince(queue)),
+    ...(holder !== undefined && { held_by: holder.n }),
+    oldest_ms: Math.max(0, now - since),
     workers: [...queue.workers].flatMap(([worker, at]) => (now - at < recent ? [worker] : [])).sort(),
     counted: queue.loaded >= queue.since,
   }

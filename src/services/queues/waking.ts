@@ -1,80 +1,116 @@
 /** Q11: when a long poll waits in the broker, and who wakes it. A lost wake only costs time (protocol/park.ts). */
+
+import { LIMITS } from '../../protocol/limits.ts'
 import type { Park, Wakes } from '../../protocol/park.ts'
 import { stockOf } from './feed.ts'
 import { nextChange } from './take.ts'
-import { DEAD, type Queue, type Queues } from './types.ts'
+import type { Queue, Queues } from './types.ts'
+import { isDead } from './view.ts'
 
-/** A broker asks again within a second, so a job that nobody has asked for in this time has no waiter, ms. */
-const AWAITED_MS = 2500
 const MAX_AWAITED = 20_000
+/** A count that wakes all requests of a key. */
+const ALL = MAX_AWAITED
+/** The time between two reviews, ms. */
+const REVIEW_MS = 400
 
 const keyOfTake = ({ name }: Queue): string => `take ${name}`
 const keyOfJob = ({ name }: Queue, n: number): string => `job ${n} ${name}`
 
 export type Waking = {
+  /** Whether no request that this server has parked can still be waiting. */
+  readonly isIdle: boolean
   parkTake(queue: Queue, waitMs: number, now: number): Park
   parkJob(queue: Queue, n: number, waitMs: number, now: number): Park
-  /** Call this after a step of the core. @returns null if there is nobody to wake */
+  /** Call this after a step of the core that has applied events. @returns null if there is nobody to wake */
   wakes(all: Queues, now: number): Wakes | null
+  /**
+   * Call this several times a second. It finds what no event of this server announces: a timer or lease that ends, an
+   * erasure, a deleted queue, or a job whose maker has died.
+   */
+  review(all: Queues, now: number): Wakes | null
 }
 
-/** What one server remembers of a queue. `awaited` has the jobs whose readers it has parked, and when. */
-type Seen = { stirredAt: number; ended: number; awaited: Map<number, number> }
+/** When this server has last parked a `take` of a queue, and the readers of each job. */
+type Parked = { takeAt: number; jobs: Map<number, number>; ended: number }
 
 const endedIn = ({ done, failed, dropped, dead }: Queue): number => done + failed + dropped + dead
 
+function hasEnded(queue: Queue, n: number, now: number): boolean {
+  const job = queue.jobs.get(n)
+  return job === undefined ? n <= queue.loaded : isDead(queue, job, now)
+}
+
 export function createWaking(rank: number): Waking {
-  const seen = new WeakMap<Queue, Seen>()
-  const seenOf = (queue: Queue): Seen => {
-    if (!seen.has(queue)) seen.set(queue, { stirredAt: 0, ended: endedIn(queue), awaited: new Map() })
-    return seen.get(queue)!
+  const parked = new Map<Queue, Parked>()
+  let stirredAt = 0
+  let reviewedAt = 0
+  let wakes: Wakes | null = null
+  const parkedOn = (queue: Queue): Parked => {
+    if (!parked.has(queue)) parked.set(queue, { takeAt: 0, jobs: new Map(), ended: endedIn(queue) })
+    return parked.get(queue)!
   }
+  const wake = (key: string, count: number): void => {
+    wakes ??= {}
+    wakes[key] = count
+  }
+  const wakeReaders = (queue: Queue, { jobs }: Parked, now: number, isGone = false): void =>
+    jobs.forEach((at, n) => {
+      if (isGone || hasEnded(queue, n, now)) wake(keyOfJob(queue, n), ALL)
+      else if (now - at < LIMITS.waitMs) return
+      jobs.delete(n)
+    })
   return {
+    get isIdle() {
+      return parked.size === 0
+    },
     parkTake(queue, waitMs, now) {
-      const next = nextChange(queue)
+      if (waitMs > 0) parkedOn(queue).takeAt = now
+      const next = nextChange(queue, now)
       return { key: keyOfTake(queue), waitMs, againMs: Number.isFinite(next) ? Math.max(0, next - now) : null }
     },
     parkJob(queue, n, waitMs, now) {
-      const { awaited } = seenOf(queue)
-      awaited.delete(n)
-      for (const [other, at] of awaited) {
-        if (now - at < AWAITED_MS && awaited.size < MAX_AWAITED) break
-        awaited.delete(other)
-      }
-      awaited.set(n, now)
+      const { jobs } = parkedOn(queue)
+      jobs.delete(n)
+      if (jobs.set(n, now).size > MAX_AWAITED) jobs.delete(jobs.keys().next().value!)
       return { key: keyOfJob(queue, n), waitMs, againMs: null }
     },
     wakes(all, now) {
-      let wakes: Wakes | null = null
-      const wake = (key: string, count: number): void => {
-        wakes ??= {}
-        wakes[key] = count
-      }
+      const before = stirredAt
+      wakes = null
       for (const queue of all.byName.values()) {
-        const before = seenOf(queue)
-        if (before.stirredAt === queue.stirredAt) continue
-        before.stirredAt = queue.stirredAt
+        if (queue.stirredAt <= before) continue
+        stirredAt = Math.max(stirredAt, queue.stirredAt)
         // Only the maker of the last event wakes workers, or each job would wake one for every server.
         if (queue.stirredBy === rank && isNews(queue, now)) wake(keyOfTake(queue), workersFor(queue))
-        if (before.ended === endedIn(queue)) continue
-        before.ended = endedIn(queue)
-        for (const n of before.awaited.keys()) {
-          if (n > queue.loaded || (queue.jobs.get(n)?.place ?? DEAD) !== DEAD) continue
-          before.awaited.delete(n)
-          wake(keyOfJob(queue, n), MAX_AWAITED)
-        }
+        const waiting = parked.get(queue)
+        if (waiting === undefined || waiting.ended === endedIn(queue)) continue
+        waiting.ended = endedIn(queue)
+        wakeReaders(queue, waiting, now)
       }
+      return wakes
+    },
+    review(all, now) {
+      if (Math.abs(now - reviewedAt) < REVIEW_MS) return null
+      reviewedAt = now
+      wakes = null
+      parked.forEach((waiting, queue) => {
+        const isGone = all.byName.get(queue.name) !== queue
+        const hasTakes = now - waiting.takeAt < LIMITS.waitMs
+        if (hasTakes && (isGone || nextChange(queue, now) < now + REVIEW_MS)) wake(keyOfTake(queue), isGone ? ALL : 1)
+        if (waiting.jobs.size > 0) wakeReaders(queue, waiting, now, isGone)
+        if (isGone || (!hasTakes && waiting.jobs.size === 0)) parked.delete(queue)
+      })
       return wakes
     },
   }
 }
 
-/** How soon a timer must end, so that a broker may not ask again in time by itself, ms. */
+/** How soon a timer must end, so that a review may come too late, ms. */
 const SOON_MS = 1000
 
 /** Whether a job is free now, or so soon that a parked `take` must learn of it. A new lease is no news. */
 function isNews(queue: Queue, now: number): boolean {
-  const next = nextChange(queue)
+  const next = nextChange(queue, now)
   return next <= now || (next < now + SOON_MS && next !== queue.deadlines.first?.until)
 }
 

@@ -17,6 +17,8 @@ export const START = 1_800_000_000_000
 
 export function createBench(sizes: Partial<Sizes> = {}, level = NEWEST_LEVEL) {
   const state = { ...(app.create() as State), level, queues: createQueues({ ...SIZES, ...sizes }) }
+  // There are no outages, unless a test watches for them.
+  state.queues.uptime.provenAt = Number.POSITIVE_INFINITY
   const r = { app, state, window: createWindow(16), position: 0 }
   const bench = { state, now: START, apply, call, propose, cut, lines: [] as string[] }
 

@@ -126,6 +126,7 @@ export class Peer {
   /** The last PING received, until it is answered. */
   #question: Buffer | null = null
   #stopBeating: (() => void) | null = null
+  #onHeard: (() => void) | null = null
   /** `#silent`: the number of seconds without any data. `#hasSpoken`: whether a message arrived in the last second. */
   #silent = 0
   #hasSpoken = false
@@ -176,6 +177,21 @@ export class Peer {
    */
   ping(): void {
     if (this.#knowsPing) this.#command(PING)
+  }
+
+  /**
+   * Sends a PING, and resolves when any bytes arrive; at once if the other side knows no PING. It rejects if the
+   * connection is not open, or after `limitMs`. Only the last call is told of the bytes.
+   */
+  hear(limitMs: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const giveUp = (): void => reject(new Error('the other side is silent'))
+      if (!this.isOpen) return giveUp()
+      if (!this.#knowsPing) return resolve()
+      this.#onHeard = resolve
+      setTimeout(giveUp, limitMs).unref()
+      this.ping()
+    })
   }
 
   /** Sends a PING or PONG, unless the other side does not read, or packed messages are only partly written. */
@@ -258,6 +274,8 @@ export class Peer {
   /** Notes that bytes have arrived. @returns whether they are to be read */
   #hears(): boolean {
     this.#silent = 0
+    this.#onHeard?.()
+    this.#onHeard = null
     // After a violation, Node still delivers what it had buffered. That must not be read as if nothing were missing.
     return !this.#isDone && !this.#socket.destroyed
   }

@@ -163,6 +163,8 @@ export type Connection = {
   readonly unsent: number
   /** Sends a message. Without a connection, the message is dropped. */
   send(frames: Frames): void
+  /** See `Peer.hear`. */
+  hear(limitMs: number): Promise<void>
   /** See `Peer.flush`. */
   flush(): void
   resume(): void
@@ -246,6 +248,7 @@ export function dial(
       return peer.unsent
     },
     send: (frames) => peer.send(frames),
+    hear: (limitMs) => peer.hear(limitMs),
     flush: () => peer.flush(),
     resume: reader.resume,
     close(lingerMs) {
