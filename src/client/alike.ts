@@ -7,6 +7,7 @@ import { afterSame, viewOf } from '../core/records/bytes.ts'
 import { isAt, skip } from '../protocol/carried.ts'
 import { decode } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
+import { hasLongNumber } from '../protocol/payload/input.ts'
 
 const SERVICE = Buffer.from('\x83\xa7service', 'latin1')
 const ID = Buffer.from('\xa2id', 'latin1')
@@ -42,10 +43,12 @@ export function readAlike(body: Buffer): Data[] | null {
   return at === body.length ? replies : null
 }
 
-/** Decodes a map, unless its copies would share a value that the caller could change. */
+/** Decodes a map, unless its copies would share a value that the caller could change, or have a rounded one. */
 function readFlat(bytes: Buffer): Data | null {
   const data = decode(bytes)
-  return isMap(data) && Object.values(data).every((value) => typeof value !== 'object') ? data : null
+  return isMap(data) && Object.values(data).every((value) => typeof value !== 'object' && !hasLongNumber(value))
+    ? data
+    : null
 }
 
 /** Where these bytes end; -1 if they are not there, or `at` is -1. */

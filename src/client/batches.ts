@@ -1,8 +1,7 @@
 /** Groups calls into batches and encodes them: by service, and small enough that every server gets some of the work. */
-import { encode, encodeExactly } from '../protocol/codec.ts'
+import { encodeExactly } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { LIMITS } from '../protocol/limits.ts'
-import { hasPayloads } from '../protocol/payload/input.ts'
 import type { Call } from './call.ts'
 import { CallError } from './error.ts'
 
@@ -79,10 +78,7 @@ function encodePiece(calls: Call[], stamp: Stamp, send: Send, refuse: Refuse): v
   let body: Uint8Array | null = null
   let wrong = `the request has more than ${LIMITS.frameBytes} bytes`
   try {
-    const isExact = calls.some(({ envelope }) => hasPayloads(envelope.service, envelope.data))
-    body = (isExact ? encodeExactly : encode)(
-      calls.length === 1 ? calls[0]!.envelope : calls.map((call) => call.envelope),
-    )
+    body = encodeExactly(calls.length === 1 ? calls[0]!.envelope : calls.map((call) => call.envelope))
   } catch (error) {
     wrong = error instanceof Error ? error.message : String(error)
   }

@@ -16,6 +16,8 @@ import { decode } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { lacksWorker } from '../protocol/errors.ts'
 import { decodeAround, type ReadPayload } from '../protocol/payload/cut.ts'
+import { hasLongNumber } from '../protocol/payload/input.ts'
+import { decodeLongIntegers } from '../protocol/payload/integers.ts'
 import { IN_REPLIES, placesOf, REPLIES } from '../protocol/payload/places.ts'
 import { asValue } from '../protocol/payload/values.ts'
 import { readAlike } from './alike.ts'
@@ -125,10 +127,11 @@ export class CallTable {
     if (batch === undefined) return null
     const { calls } = batch
     if (calls[0]!.waitUntil === undefined) hearReply(broker, batch.sentAt, now)
+    const { readPayload = asValue } = this.#options
     const reply =
       placesOf(IN_REPLIES, calls[0]!.envelope.service).length === 0
-        ? (readAlike(body) ?? dataIn(decode(body)))
-        : dataIn(decodeAround(body, REPLIES, this.#options.readPayload ?? asValue, decode))
+        ? readPlain(body, readPayload)
+        : dataIn(decodeAround(body, REPLIES, readPayload, decode))
     if (Array.isArray(reply) && reply.length !== calls.length)
       return `${reply.length} replies to ${calls.length} requests`
     this.#batches.delete(number)
@@ -325,5 +328,18 @@ export class CallTable {
 /** The data of a reply, or of each reply in a batch; null for one that is not an envelope. */
 const dataIn = (body: unknown): Data | null | (Data | null)[] => (Array.isArray(body) ? body.map(dataOf) : dataOf(body))
 const dataOf = (reply: unknown): Data | null => (isMap(reply) && isMap(reply.data) ? reply.data : null)
+
+/** Reads replies that have no payloads. */
+function readPlain(body: Buffer, readPayload: ReadPayload): ReturnType<typeof dataIn> {
+  const alike = readAlike(body)
+  if (alike !== null) return alike
+  const reply = dataIn(decode(body))
+  if (!hasLongNumber(reply)) return reply
+  const exact = dataIn(decodeLongIntegers(body, readPayload))
+  const rounded = [reply].flat()
+  // Programs expect a number here, also from a worker that counts nanoseconds.
+  for (const [i, data] of [exact].flat().entries()) if (data?.timestamp != null) data.timestamp = rounded[i]!.timestamp
+  return exact
+}
 
 const isFinal = (data: Data | null): boolean => data !== null && errorIn(data)?.retriable === false

@@ -91,8 +91,9 @@ export function connect(options: ClientOptions): Client {
     const ended = endedBy(signal, ending.signal)
     // The proxy does not carry the texts for a user with a password, so they come from the history.
     const hasToken = typeof of !== 'string' && (of.token ?? tokens?.get(of.user)) !== undefined
+    const own = typeof of === 'string' ? of : { user: of.user, token: of.token }
     if (from !== undefined || hasToken)
-      return subscribeOrdered({ ask, listen: subscriptions.listen, complain }, of, from ?? 'last', ended)
+      return subscribeOrdered({ ask, listen: subscriptions.listen, complain }, own, from ?? 'last', ended)
     const isUser = typeof of !== 'string'
     const respelt = findUsual({ call: call as Client['call'] }, isUser ? 'users' : 'channels', topic, ended.signal)
     return subscriptions.subscribe(topic, ended, isUser ? isDirectMessage : undefined, respelt)

@@ -5,12 +5,13 @@ import type { Credentials } from '../platform/keys/pair.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
 import type { MessageLog } from '../platform/logger/message-log.ts'
 import { firstClock, lastClock } from '../protocol/carried.ts'
-import { type Data, isMap } from '../protocol/envelope.ts'
+import type { Data } from '../protocol/envelope.ts'
 import { WITHDRAW } from '../protocol/park.ts'
 import type { ReadPayload } from '../protocol/payload/cut.ts'
 import type { Call } from './call.ts'
 import { CallTable } from './calls.ts'
 import { CallError } from './error.ts'
+import { captureFields } from './fields.ts'
 import { connectBroker } from './link.ts'
 import type { CallOptions } from './types.ts'
 import { createUlids } from './ulid.ts'
@@ -125,18 +126,17 @@ export function createRequests(
     },
   }
 
-  function start(service: string, data: Data, options: WaitOptions = {}): Promise<Data> {
+  function start(service: string, given: Data, options: WaitOptions = {}): Promise<Data> {
     const { id, deadlineMs = DEADLINE_MS, signal, hurry, alone = false, onRetry } = options
-    if (!isMap(data)) return Promise.reject(new CallError('bad_request', 'data must be a map', false))
+    const data = captureFields(service, given)
+    if (data instanceof CallError) return Promise.reject(data)
     const waitMs = waitOf(service, data)
     if ((waitMs > 0 ? table.waiting.size : table.pending - table.waiting.size) >= MAX_PENDING)
       return Promise.reject(new CallError('unavailable', TOO_MANY, true))
     if (typeof deadlineMs !== 'number' || !(deadlineMs >= 0))
       return Promise.reject(new CallError('bad_request', 'deadlineMs must be a number of milliseconds', false))
     return new Promise((resolve, reject) => {
-      // `timestamp` and `clock` are set on sending. They must come before the spread: after it, V8 creates a slow
-      // object (1.5 µs instead of 0.07).
-      const envelope = { service, id: id ?? nextUlid(Date.now()), data: { timestamp: 0, clock: 0, ...data } }
+      const envelope = { service, id: id ?? nextUlid(Date.now()), data }
       const waitUntil = now() + waitMs
       const call: Call = {
         envelope,

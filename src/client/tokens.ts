@@ -1,12 +1,13 @@
-import { isMap } from '../protocol/envelope.ts'
+import { plainData } from './fields.ts'
 import type { Requests } from './requests.ts'
 import type { TokenStore } from './types.ts'
 
 /** Makes calls carry the token of the user as whom they act, and keeps the tokens that logins return. */
 export const withTokens =
   (call: Requests['call'], tokens: TokenStore): Requests['call'] =>
-  async (service, data, options) => {
-    const user = isMap(data) ? (data.src ?? data.user ?? data.from) : undefined
+  async (service, given, options) => {
+    const data = plainData(given)
+    const user = data.src ?? data.user ?? data.from
     if (typeof user !== 'string') return call(service, data, options)
     const token = data.token ?? tokens.get(user)
     const reply = await call(service, token === undefined ? data : { ...data, token }, options)

@@ -8,7 +8,7 @@ import { withoutMeaningless } from './extensions.ts'
 import { decodeAround } from './payload/cut.ts'
 import { type Layout, REQUESTS } from './payload/places.ts'
 import { toPayload } from './payload/to-json.ts'
-import { NO_EXTENSIONS, scan } from './scan.ts'
+import { isAboutExtension, scan } from './scan.ts'
 
 export { encode, encodeExactly } from './encoder.ts'
 
@@ -23,8 +23,10 @@ export class MalformedError extends Error {}
  * Decodes one document from another process. Binary fields are views of `bytes`.
  * @throws {MalformedError} if it is not one complete document within the limits
  */
-export function decode(bytes: Uint8Array): unknown {
-  const wrong = scan(bytes)
+export const decode = (bytes: Uint8Array): unknown => unpack(bytes, scan(bytes))
+
+/** @param wrong what `scan` has said about the bytes */
+function unpack(bytes: Uint8Array, wrong: string | null): unknown {
   if (wrong !== null) throw new MalformedError(wrong)
   try {
     return decoder.unpack(bytes)
@@ -46,13 +48,11 @@ export const decodeRequest = (bytes: Uint8Array, layout: Layout = REQUESTS): unk
 
 /** A payload that is JavaScript's `undefined`, as msgpackr and notepack write it, is missing. */
 const readPayload = (bytes: Buffer, start: number, end: number): unknown =>
-  bytes[start] === 0xd4 && bytes[start + 1] === 0 ? undefined : toPayload(bytes, start, end)
+  bytes[start] === 0xd4 && bytes[start + 1] === 0 ? undefined : toPayload(bytes, start, end, true)
 
 function decodeLeniently(bytes: Uint8Array): unknown {
-  try {
-    return decode(bytes)
-  } catch (error) {
-    if (!(error as Error).message.startsWith(NO_EXTENSIONS)) throw error
-    return decode(withoutMeaningless(bytes))
-  }
+  const wrong = scan(bytes, true)
+  if (wrong === null || !isAboutExtension(wrong)) return unpack(bytes, wrong)
+  const plain = withoutMeaningless(bytes)
+  return unpack(plain, scan(plain, true))
 }

@@ -82,21 +82,6 @@ function withTexts(fields: Data): Data {
   return texts
 }
 
-/**
- * Reads a timestamp in any accepted form: ISO text, MessagePack's own timestamp, or seconds or milliseconds, as a
- * number or its digits.
- * @returns milliseconds, or null if it is not a timestamp
- */
-export function readTimestamp(value: unknown): number | null {
-  if (typeof value === 'string') return readTimestamp(NUMBER.test(value) ? Number(value) : new Date(value))
-  if (value instanceof Date) return Number.isNaN(value.getTime()) ? null : value.getTime()
-  if (typeof value !== 'number' || !Number.isFinite(value) || value < 0) return null
-  // Seconds reach 1e11 only in the year 5138; milliseconds passed it in 1973.
-  return Math.round(value < 1e11 ? value * 1000 : value)
-}
-
-const NUMBER = /^\d+(\.\d+)?$/
-
 /** Reads a decoded body: its requests, and whether it was a batch, which is answered with a batch. */
 export function readBody(value: unknown): { requests: Request[]; batch: boolean } {
   if (!Array.isArray(value)) return { requests: [readEnvelope(value)], batch: false }

@@ -6,7 +6,10 @@ import { FIXED, WIDTH } from './scan.ts'
 
 const NIL = 0xc0
 const TIMESTAMP_KEY = Buffer.from('timestamp')
-/** The extension types that count as nil in any field: `undefined` of msgpackr and notepack, and msgpack-lite's Date. */
+/** A date counts in this field. As nil, it would let a job run at once. */
+const DUE_KEY = Buffer.from('due')
+const FIXEXT_1 = 0xd4
+/** The extension types that count as nil elsewhere: `undefined` of msgpackr and notepack, and msgpack-lite's Date. */
 const MEANINGLESS = [0x00, 0x0d]
 
 /**
@@ -19,18 +22,21 @@ export function withoutMeaningless(bytes: Uint8Array): Buffer {
   let written = 0
   let copied = 0
   let isTimestamp = false
+  let isDue = false
   for (let at = 0; at < source.length; ) {
     const type = source[at]!
     const content = at + 1 + (WIDTH[type - 0xc0] ?? 0)
     if (content > source.length) break
     const end = content + contentBytes(source, at, content)
     if (end > source.length) break
-    if (isExtension(type) && (isTimestamp || MEANINGLESS.includes(source[content]!))) {
+    const isDate = isDue && type !== FIXEXT_1
+    if (isExtension(type) && !isDate && (isTimestamp || MEANINGLESS.includes(source[content]!))) {
       written += source.copy(out, written, copied, at)
       out[written++] = NIL
       copied = end
     }
     isTimestamp = end - content === TIMESTAMP_KEY.length && TIMESTAMP_KEY.compare(source, content, end) === 0
+    isDue = end - content === DUE_KEY.length && DUE_KEY.compare(source, content, end) === 0
     at = end
   }
   return out.subarray(0, written + source.copy(out, written, copied))

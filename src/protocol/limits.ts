@@ -8,14 +8,14 @@ export const LIMITS = {
   depth: 16,
   /** Longest name of a user or channel, UTF-16 code units. */
   nameLength: 64,
-  /** Length of a password, UTF-16 code units. */
+  /** Length of a password, code points. */
   passwordLength: { least: 8, most: 256 },
   /** Longest message text, bytes of UTF-8. */
   messageBytes: 64 * 1024,
   /** Largest payload or result, bytes of JSON, and its deepest nesting. */
   payloadBytes: 256 * 1024,
   payloadDepth: 10,
-  /** Longest `key` or `dedupe` of a message, UTF-16 code units. */
+  /** Longest `key` or `dedupe` of a message, code points. */
   keyLength: 128,
   /** Most queues of a cluster. */
   queues: 1000,
@@ -43,9 +43,9 @@ export const LIMITS = {
   /** Most playlists of one user, and tracks in one of them. */
   playlistsOfUser: 50,
   playlistTracks: 200,
-  /** Longest `about` of a profile, UTF-16 code units. */
+  /** Longest `about` of a profile, code points. */
   aboutLength: 500,
-  /** Longest `note` of a play, a playlist or a track in it, UTF-16 code units. */
+  /** Longest `note` of a play, a playlist or a track in it, code points. */
   noteLength: 1024,
   /** Largest body of a plug-in's event, bytes of JSON. */
   pluginEventBytes: 128 * 1024,

@@ -21,8 +21,10 @@ function aboutRest(bytes: Uint8Array, rest: number): string {
 /**
  * Why a document is refused, or null. A valid document is complete, with nothing after it. Its only extensions are
  * timestamps, its texts are UTF-8, it is not nested too deeply, and it declares no more elements than it has bytes.
+ * @param isInput whether to check the nanoseconds of timestamps too. A stored payload may have too many, and must still
+ *   reach its readers.
  */
-export function scan(bytes: Uint8Array): string | null {
+export function scan(bytes: Uint8Array, isInput = false): string | null {
   const length = bytes.length
   if (length === 0) return 'the frame is empty'
   if (length > LIMITS.frameBytes) return `the frame has ${length} bytes, at most ${LIMITS.frameBytes} are allowed`
@@ -49,8 +51,9 @@ export function scan(bytes: Uint8Array): string | null {
       if ((type >= 0xc7 && type <= 0xc9) || (type >= 0xd4 && type <= 0xd8)) {
         const start = at
         at = endOfTimestamp(bytes, at)
-        if (at === -1) return aboutExtension(bytes[start + WIDTH[type - 0xc0]!])
+        if (at === -1) return aboutExtension(bytes, start)
         if (at > length) return 'the document ends too early'
+        if (isInput && nanosecondsOf(bytes, type, at) >= 1e9) return `${BAD_TIMESTAMP} at most 999,999,999 nanoseconds`
         continue
       }
       const fixed = FIXED[type - 0xc0]!
@@ -91,13 +94,33 @@ function endOfTimestamp(bytes: Uint8Array, at: number): number {
   return type === 0xc7 && bytes[at] === 12 && bytes[at + 1] === 0xff ? at + 14 : -1
 }
 
-/** How the reason begins if a document is refused for an extension. */
-export const NO_EXTENSIONS = 'extension types other than timestamps are not allowed'
+/** @param end where the timestamp ends */
+function nanosecondsOf(bytes: Uint8Array, type: number, end: number): number {
+  if (type === 0xd6) return 0
+  const view = new DataView(bytes.buffer, bytes.byteOffset, end)
+  return type === 0xd7 ? view.getUint32(end - 8) >>> 2 : view.getUint32(end - 12)
+}
+
+const NO_EXTENSIONS = 'extension types other than timestamps are not allowed'
+const BAD_TIMESTAMP = 'a timestamp (extension type -1) must have'
+
+/** Whether `scan` has given this reason for an extension. */
+export const isAboutExtension = (why: string): boolean => why.startsWith(NO_EXTENSIONS) || why.startsWith(BAD_TIMESTAMP)
+
 /** msgpackr's `new Packr()` writes maps with this extension. */
 const RECORD = 0x72
 
-function aboutExtension(type: number | undefined): string {
+/** @param at the position after the extension's first byte */
+function aboutExtension(bytes: Uint8Array, at: number): string {
+  const first = bytes[at - 1]!
+  const width = WIDTH[first - 0xc0]!
+  const type = bytes[at + width]
   if (type === undefined) return 'the document ends too early'
+  if (type === 0xff) {
+    const size = bytes.subarray(at, at + width).reduce((sum, byte) => sum * 256 + byte, 0)
+    const form = width === 0 ? `fixext ${1 << (first - 0xd4)}` : `ext ${8 * width} with ${size} bytes`
+    return `${BAD_TIMESTAMP} the form fixext 4, fixext 8, or ext 8 with 12 bytes, got ${form}`
+  }
   const advice = type === RECORD ? '; with msgpackr, set useRecords: false' : ''
   return `${NO_EXTENSIONS}, got type ${(type << 24) >> 24}${advice}`
 }

@@ -3,7 +3,7 @@
  * itself.
  */
 import { closest } from './closest.ts'
-import type { Data } from './envelope.ts'
+import { type Data, isMap } from './envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from './errors.ts'
 import type { Offer } from './levels.ts'
 import { isInternal } from './names.ts'
@@ -61,7 +61,7 @@ export type OutputOf<S extends Schema> = S['_zod']['output']
 export function checkRequest(schema: Schema, data: Data): { request: Data } | Refused {
   let result: ReturnType<Schema['safeParse']>
   try {
-    result = schema.safeParse(data)
+    result = parseWithNils(schema, data)
   } catch (error) {
     return { refusal: refuse('internal', `the schema failed: ${firstLine(error)}`) }
   }
@@ -73,6 +73,32 @@ export function checkRequest(schema: Schema, data: Data): { request: Data } | Re
   return {
     refusal: refuse(params?.code ?? 'bad_request', message.startsWith(field) ? message : `${field}: ${message}`),
   }
+}
+
+/** A field that is nil counts as missing, unless the schema takes nil there. */
+function parseWithNils(schema: Schema, data: Data): ReturnType<Schema['safeParse']> {
+  const result = schema.safeParse(data)
+  if (result.success) return result
+  const nils = new Map<unknown, Set<unknown>>()
+  const holderOf = ({ path }: Issue): unknown => path.slice(0, -1).reduce((part, key) => Object(part)[key], data)
+  for (const issue of result.error.issues) {
+    const [holder, key] = [holderOf(issue), issue.path.at(-1)]
+    if (isMap(holder) && holder[key as string] === null) nils.set(holder, (nils.get(holder) ?? new Set()).add(key))
+  }
+  if (nils.size === 0) return result
+  const again = schema.safeParse(withoutFields(data, nils))
+  if (again.success) return again
+  // The refusal of a required field quotes the nil that was sent.
+  const first = new Map(result.error.issues.toReversed().map((issue) => [issue.path.join('.'), issue]))
+  return { success: false, error: { issues: again.error.issues.map((one) => first.get(one.path.join('.')) ?? one) } }
+}
+
+/** @param fields by map within the value: the keys that its copy lacks */
+function withoutFields(value: unknown, fields: ReadonlyMap<unknown, ReadonlySet<unknown>>): unknown {
+  if (Array.isArray(value)) return value.map((item) => withoutFields(item, fields))
+  if (!isMap(value) || Object.getPrototypeOf(value) !== Object.prototype) return value
+  const kept = Object.entries(value).filter(([key]) => !fields.get(value)?.has(key))
+  return Object.fromEntries(kept.map(([key, inner]) => [key, withoutFields(inner, fields)]))
 }
 
 /** An error as one line. This never throws, whatever was thrown. */

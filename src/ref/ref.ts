@@ -70,7 +70,7 @@ export class Ref {
     }
     const { requests, batch } = this.#read(body, hasKey)
     if (!hasKey) requests[0]!.wrong ??= this.#checkGuest(requests[0]!)
-    const isServer = requests.some(({ service, data }) => SERVERS_ASK.has(service) || data.instance !== undefined)
+    const isServer = requests.some(({ service, data }) => SERVERS_ASK.has(service) || data.instance != null)
     for (const request of requests) this.#hear(request)
     const carried = Math.max(...requests.map(({ clock }) => clock))
     this.#messages?.received(isServer ? 'server>ref' : 'tool>ref', body, carried, this.#clock)

@@ -24,7 +24,7 @@ export const needsKey = ({ service, data }: Request): boolean =>
  */
 export function readRequest({ service, data, wrong }: Request, sender: string): RefRequest {
   if (wrong !== null) return { refusal: wrong }
-  if (data.instance !== undefined && data.instance !== sender)
+  if (data.instance != null && data.instance !== sender)
     return bad(`instance must be the identity of the socket, ${quote(sender)}, got ${quote(data.instance)}`)
   switch (service) {
     case 'rank':
@@ -68,7 +68,7 @@ function readHeartbeat(data: Data): RefRequest {
   const wrong = checkName(data.user, 'user')
   if (wrong !== null) return { refusal: wrong }
   const name = String(data.user)
-  if (data.instance === undefined) return { plain: name }
+  if (data.instance == null) return { plain: name }
   const report = readReport(data)
   if (report === null) return bad('a heartbeat with an instance must have a complete report, with numbers in range')
   if (!isEndpoint(data.endpoint)) return bad('endpoint must have peer, as tcp://host:port')

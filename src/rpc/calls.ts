@@ -50,10 +50,11 @@ export function createInvoke(options: CallsOptions, key: string | null, noRoom: 
     if (method === DISCOVER) return { result: await discover() }
     if (!isServiceName(method)) return { error: RPC_ERRORS.methodNotFound }
     const needsNames = allMethods !== undefined && Array.isArray(params) && params.length > 0 && !methods.has(method)
-    const named = dataOf(needsNames ? await allMethods() : methods, method, params)
+    const known = needsNames ? await allMethods() : methods
+    const named = dataOf(known, method, params)
     if ('wrong' in named) return { error: refusal('bad_request', named.wrong) }
     if (method === SERVE && !methods.get(SERVE)?.isOfPlugin && isServedName(named.data.name)) return { error: NO_SERVE }
-    const unfit = keepPayloads(methods, invocation, named.data)
+    const unfit = keepPayloads(known, invocation, named.data)
     if (unfit !== null) return { error: refusal(unfit.code, unfit.description) }
     try {
       // Ids are public, and a key may be a digest of the request. A login can be repeated without one.

@@ -6,6 +6,7 @@
 import { decodeBody, describeNotUtf8, isWellFormed } from '../protocol/body-text.ts'
 import { parseJson } from '../protocol/envelope.ts'
 import { LIMITS } from '../protocol/limits.ts'
+import { hasLongNumber } from '../protocol/payload/input.ts'
 import { IN_REQUESTS, placesOf } from '../protocol/payload/places.ts'
 import { elementsAt, memberAt, nextToken, valueAt } from '../protocol/payload/text.ts'
 import { RPC_ERRORS } from '../protocol/rpc-errors.ts'
@@ -20,7 +21,7 @@ export type Invocation = {
   params: Params | undefined
   /** Its place in the batch, or null if it is not in a batch. */
   index: number | null
-  /** Finds the text of `params`. Only methods that may take payloads have it. */
+  /** Finds the text of `params`. Only calls that may have payloads or long integers have it. */
   paramsText?: () => string
 }
 export type Invoke = (invocation: Invocation) => Promise<{ result: unknown } | { error: RpcError }>
@@ -77,7 +78,8 @@ export function readMessage(body: Uint8Array, hasRoom = (_: number): boolean => 
   }
   const read = (value: unknown, index: number | null): Entry => {
     const entry = readEntry(value, index, isWhole)
-    if ('method' in entry && placesOf(IN_REQUESTS, entry.method).length > 0) entry.paramsText = () => paramsOf(index)
+    if ('method' in entry && (placesOf(IN_REQUESTS, entry.method).length > 0 || hasLongNumber(entry.params)))
+      entry.paramsText = () => paramsOf(index)
     return entry
   }
   if (!Array.isArray(message)) return { entries: [read(message, null)], batch: false }

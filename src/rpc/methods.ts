@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { quote, type Refusal } from '../protocol/errors.ts'
-import { hasPayloads, makeExact } from '../protocol/payload/input.ts'
+import { hasLongNumber, hasPayloads, keepDigits, makeExact } from '../protocol/payload/input.ts'
 import { elementsAt, valueAt } from '../protocol/payload/text.ts'
 import { isOfPlugin } from '../protocol/plugin.ts'
 import type { Schema } from '../protocol/service.ts'
@@ -80,14 +80,24 @@ export function dataOf(methods: Methods, name: string, params: Params | undefine
   return { data: Object.fromEntries(params.map((value, index) => [names[index]!, value])) }
 }
 
-/** Makes the payloads in the result of `dataOf` exact. @returns why one cannot be a payload, or null */
+/**
+ * Makes the payloads in the result of `dataOf` exact, or else its integers.
+ * @returns why a value cannot be a payload, or null
+ */
 export function keepPayloads(methods: Methods, { method, paramsText }: Invocation, data: Data): Refusal | null {
-  if (paramsText === undefined || methods.get(method)?.isOfPlugin || !hasPayloads(method, data)) return null
-  const json = paramsText()
-  if (json[0] === '{') return makeExact(method, data, json)
-  const names = namesInOrder(methods.get(method))
-  const members = elementsAt(json, 0).map((at, index) => `"${names[index]}":${valueAt(json, at)}`)
-  return makeExact(method, data, `{${members.join(',')}}`)
+  if (paramsText === undefined || methods.get(method)?.isOfPlugin) return null
+  if (!hasPayloads(method, data) && !hasLongNumber(data)) return null
+  const json = byName(paramsText(), methods.get(method))
+  if (hasPayloads(method, data)) return makeExact(method, data, json)
+  keepDigits(data, json)
+  return null
+}
+
+function byName(params: string, method: Method | undefined): string {
+  if (params[0] === '{') return params
+  const names = namesInOrder(method)
+  const members = elementsAt(params, 0).map((at, index) => `${JSON.stringify(names[index])}:${valueAt(params, at)}`)
+  return `{${members.join(',')}}`
 }
 
 /** The names of the parameters by position. Aliases of fields, which exist for old clients, are left out. */

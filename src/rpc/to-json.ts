@@ -17,7 +17,7 @@ function hasBytes(value: unknown): boolean {
 }
 
 function withoutBytes(value: unknown): unknown {
-  if (typeof value !== 'object' || value === null) return value
+  if (typeof value !== 'object' || value === null || value instanceof Date) return value
   if (ArrayBuffer.isView(value)) return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('base64')
   if (Array.isArray(value)) return value.map(withoutBytes)
   return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, withoutBytes(inner)]))

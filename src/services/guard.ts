@@ -3,9 +3,9 @@
  * or stored, the request is refused with `internal`. A function that never returns still blocks the server.
  */
 import { z } from 'zod'
-import { encode } from '../protocol/codec.ts'
+import { capturePlain } from '../protocol/capture.ts'
 import { type Data, isDeeper, isMap } from '../protocol/envelope.ts'
-import { type ErrorCode, type Refusal, readCode, refuse } from '../protocol/errors.ts'
+import { type ErrorCode, quote, type Refusal, readCode, refuse } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { OF_PLUGIN } from '../protocol/plugin.ts'
 import { type Answer, firstLine, type Prepared, type Service, type WriteService } from '../protocol/service.ts'
@@ -61,6 +61,9 @@ function guardWrites<State>(service: WriteService<unknown>, stateOf: (state: Sta
   }
   if (apply !== undefined) guarded.apply = (event, state) => applying(() => apply(event, stateOf(state)))
   if (describe !== undefined) guarded.describe = (code, request) => wordsFor(code, () => describe(code, request))
+  const { publication } = service
+  if (publication !== undefined)
+    guarded.publication = { ...publication, map: (body) => asPublished(publication.map(body)) }
   return guarded
 }
 
@@ -97,10 +100,7 @@ function wordsFor(code: ErrorCode, describe: () => unknown): string {
 function readAnswer(said: unknown): Answer | { refusal: Refusal } {
   const refusal = refusalIn(said)
   if (refusal !== null) return { refusal }
-  if (isMap(said) && isMap(said.data)) {
-    encode(said.data)
-    return { data: said.data }
-  }
+  if (isMap(said) && isMap(said.data)) return { data: captureMap(said.data, 'data') }
   if (isMap(said) && said.query !== undefined) return { query: QUERY.parse(said.query) }
   throw new Error('it must return { data }, { query } or { refusal }, and not a promise')
 }
@@ -110,14 +110,36 @@ function readPrepared(said: unknown): Prepared {
   if (refusal !== null) return { refusal }
   if (!isMap(said) || !isMap(said.body))
     throw new Error('prepare must return { body } or { refusal }, and not a promise')
-  const reserved = RESERVED.find((field) => Object.hasOwn(said.body as Data, field))
+  const body = captureMap(said.body, 'body')
+  const reserved = RESERVED.find((field) => Object.hasOwn(body, field))
   if (reserved !== undefined) throw new Error(`the body must not have a field ${reserved}`)
   // The body is converted to JSON and back, so that `apply` gets the same here as on every other replica.
-  const text = JSON.stringify(said.body)
+  const text = JSON.stringify(body, onlyFinite)
   if (Buffer.byteLength(text) > LIMITS.pluginEventBytes)
     throw new Error(`the body has more than ${LIMITS.pluginEventBytes} bytes`)
-  if (isDeeper(said.body, LIMITS.depth)) throw new Error(`the body is more than ${LIMITS.depth} levels deep`)
+  if (isDeeper(body, LIMITS.depth)) throw new Error(`the body is more than ${LIMITS.depth} levels deep`)
   return { body: JSON.parse(text) }
+}
+
+function onlyFinite(field: string, value: unknown): unknown {
+  if (typeof value !== 'number' || Number.isFinite(value)) return value
+  throw new Error(`the body has ${value} in ${quote(field)}, which JSON would store as null`)
+}
+
+/** A reply is encoded later, when `apply` may have changed the state that it shows. */
+function captureMap(map: Data, name: string): Data {
+  const copy = capturePlain(map, name)
+  if (isMap(copy)) return copy
+  throw new Error(`${name} must be a map`)
+}
+
+/** An event that a server of another release has accepted cannot be refused here, and is published as it is. */
+function asPublished(map: Data): Data {
+  try {
+    return captureMap(map, 'publication')
+  } catch {
+    return map
+  }
 }
 
 function refusalIn(said: unknown): Refusal | null {
@@ -134,5 +156,5 @@ function checkPublication({ publication }: WriteService<unknown>, body: Data): v
   if (typeof returned(publication.topic(body)) !== 'string') throw new Error('publication.topic must return text')
   const map = returned(publication.map(body))
   if (!isMap(map)) throw new Error('publication.map must return a map')
-  encode(map)
+  captureMap(map, 'publication')
 }

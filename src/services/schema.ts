@@ -87,7 +87,7 @@ export const whole = (least: number, most: number, description: string) =>
     .max(most, `must be at most ${most}`)
     .describe(description)
 
-/** An optional text with a maximum length. */
+/** An optional text with a maximum length, in code points. */
 export const optionalText = (most: number, description: string) =>
   z
     .string({ error: ({ input }) => `must be text, got ${shown(input)}` })
@@ -108,6 +108,9 @@ export const oneOf = <const Texts extends readonly string[]>(texts: Texts, descr
   )
     .nullish()
     .describe(description)
+
+/** A field that may be missing or nil, with its description. */
+export const omissible = <Field extends z.ZodType>(field: Field) => field.nullish().describe(field.description!)
 
 /** A request without fields. */
 export const nothing = z.object({})

@@ -2,6 +2,7 @@
 import { z } from 'zod'
 import type { Schema } from '../../protocol/service.ts'
 import { createApplication } from '../../services/index.ts'
+import { Failure } from './failure.ts'
 import { ambiguityIn, type Field, fieldOf, type JsonSchema, type KnownService, readValue } from './fields.ts'
 
 const { services } = createApplication()
@@ -27,7 +28,15 @@ export function fieldsOf(schema: Schema): Field[] {
 export function whatIsWrong(service: string, field: Field, text: string): string | null {
   const ambiguity = ambiguityIn(field, text)
   if (ambiguity !== null) return ambiguity
-  const result = services.get(service)?.schema.safeParse({ [field.name]: readValue(field, text) })
+  let value: unknown
+  try {
+    value = readValue(field, text)
+  } catch (error) {
+    if (error instanceof Failure) return error.message
+    throw error
+  }
+  // The servers check what they have decoded, where a long integer is a number.
+  const result = services.get(service)?.schema.safeParse(JSON.parse(JSON.stringify({ [field.name]: value })))
   if (result === undefined || result.success) return null
   return result.error.issues.find(({ path }) => path[0] === field.name)?.message ?? null
 }

@@ -1,6 +1,8 @@
+import { escapeControls } from '../../platform/logger/phrases.ts'
 import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
-import { hasPayloads, makeExact } from '../../protocol/payload/input.ts'
+import { hasPayloads, keepDigits, makeExact, withAllDigits } from '../../protocol/payload/input.ts'
 import { EXIT, Failure } from './failure.ts'
+import { DECIMAL, type Refuse, readDuration, splitUnit } from './units.ts'
 
 export type Field = {
   name: string
@@ -83,24 +85,28 @@ export function readWords(service: KnownService | null, words: readonly string[]
     const ownName = field?.ownName ?? name
     if (given.has(ownName)) throw new Failure(`the field ${ownName} is given twice`, EXIT.usage)
     given.add(ownName)
-    data[name] = readField(service, field, text)
+    data[name] = field === null ? readAny(name, text) : readField(service!, field, text)
   }
   const fields = inOrder(service?.fields ?? []).filter(({ name }) => !given.has(name))
   for (const field of fields) {
     if (rest.length === 0) break
     const takesAll = field.types.has('array') && !field.types.has('string') && rest.length > 1
-    data[field.name] = takesAll ? readItems(field, rest.splice(0)) : readField(service, field, rest.shift()!)
+    data[field.name] = takesAll ? readItems(field, rest.splice(0)) : readField(service!, field, rest.shift()!)
   }
   if (rest.length === 0) return data
   const wrong = 'the fields of this service are not known — give each value as field=value'
   throw new Failure(service === null ? wrong : tooMany(service, rest[0]!), EXIT.usage)
 }
 
+/** Whether a field is a payload, or has some. A plug-in with the name of such a service may take a text there. */
+export const isPayloadField = (service: KnownService | null, name: string): boolean =>
+  service?.fields.some((field) => field.name === name && field.types.has('array')) === true &&
+  hasPayloads(service.name, { [name]: null })
+
 /** Like `readValue`, but JSON in the place of a payload stays exact. Any other text is a payload too: a text. */
-function readField(service: KnownService | null, field: Field | null, text: string): unknown {
-  if (service === null || field === null) return readValue(field, text)
-  if (!field.types.has('array') || !hasPayloads(service.name, { [field.name]: text })) return readValue(field, text)
-  const data = { [field.name]: parseJson(text) }
+function readField(service: KnownService, field: Field, text: string): unknown {
+  if (!isPayloadField(service, field.name)) return readValue(field, text)
+  const data = { [field.name]: parseField(field.name, text) }
   if (data[field.name] === undefined) return text
   return withExactPayloads(service.name, data, `{"${field.name}":${text}}`)[field.name]
 }
@@ -109,6 +115,7 @@ function readField(service: KnownService | null, field: Field | null, text: stri
 export function withExactPayloads(service: string, data: Data, json: string): Data {
   const refusal = makeExact(service, data, json)
   if (refusal !== null) throw new Failure(refusal.description, EXIT.usage)
+  keepDigits(data, json)
   return data
 }
 
@@ -129,19 +136,42 @@ const tooMany = (service: KnownService, word: string): string =>
 
 /**
  * Converts text to a type that the field takes. Text that does not fit stays text, and the schema's check reports it.
- * @throws {Failure} if the text has two readings
+ * @throws {Failure} if the text has two readings, or is broken JSON
  */
-export function readValue(field: Field | null, text: string): unknown {
-  if (field === null) return readJson(text) ?? text
-  if (field.types.has('array')) {
-    const list = readJson(text)
-    if (Array.isArray(list)) return list
+export function readValue(field: Field, text: string): unknown {
+  const { name, types } = field
+  if (LIKE_JSON.test(text) && (types.size === 0 || types.has('array'))) return readAny(name, text)
+  if (types.has('array')) {
     refuseAmbiguity(field, text)
     return text === '' ? [] : text.split(separatorOf(field)).map((one) => readScalar(field.itemTypes, one.trim()))
   }
-  if (field.types.has('object')) return readJson(text) ?? text
-  return readScalar(field.types, text)
+  if (types.has('object')) return readAny(name, text)
+  if (types.has('integer') && !types.has('number') && !types.has('string')) {
+    const refuse: Refuse = (why = 'it must be milliseconds, or have a unit, such as 5m') =>
+      new Failure(`${name}: ${JSON.stringify(text)} cannot be read — ${why}`, EXIT.usage)
+    // `60.000` would pass as the whole number 60.
+    if (DECIMAL.test(text)) return withAllDigits(splitUnit(text, refuse)[0], text)
+    if (name.endsWith('_ms')) return Math.round(readDuration(text, refuse))
+  }
+  return readScalar(types, text)
 }
+
+/** Also with the single quotes that Windows's shell passes on, or that an editor has curled. */
+const LIKE_JSON = /^\s*['‘’“]?[{[]/
+
+/** @returns undefined if the text is not JSON @throws {Failure} if it begins like JSON nevertheless */
+function parseField(name: string, text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch (error) {
+    if (!LIKE_JSON.test(text)) return undefined
+    const why = `${name} is not valid JSON: ${escapeControls((error as Error).message)}`
+    throw new Failure(`${why} — if it is meant as a text, write it as one of JSON: '"[a] b"'`, EXIT.usage)
+  }
+}
+
+/** Reads a value of any type: JSON other than `null`, or else a text. */
+const readAny = (name: string, text: string): unknown => withAllDigits(parseField(name, text) ?? text, text)
 
 /** Items are separated by commas; numbers also by spaces. */
 const separatorOf = ({ itemTypes }: Field): RegExp => (itemTypes.has('number') ? /[\s,]+/ : /,/)
@@ -155,20 +185,15 @@ const LIKE_ONE_NUMBER = /\d,0\d|^[+-]?[1-9]\d{0,2}(\.\d{3})+,\d+$/
  * @returns why a list of numbers has two readings; null if it has one, and for any other value
  */
 export function ambiguityIn({ types, itemTypes }: Field, text: string): string | null {
-  if (!types.has('array') || !itemTypes.has('number') || Array.isArray(readJson(text))) return null
+  if (!types.has('array') || !itemTypes.has('number') || Array.isArray(parseJson(text))) return null
   const parts = text.split(/,?[\s;]+/).filter((part) => part !== '')
   const part = parts.find((one) => LIKE_ONE_NUMBER.test(one) || (parts.length > 1 && WITH_ONE_COMMA.test(one)))
   if (part === undefined) return null
   return `${JSON.stringify(part)} is ambiguous: the comma may be part of a number, or separate two — write decimals with a point, and spaces between numbers: 7.5 8.5`
 }
 
-const NUMBER = /^[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?$/i
-
 function readScalar(types: ReadonlySet<string>, text: string): unknown {
-  if ((types.has('number') || types.has('integer')) && NUMBER.test(text)) return Number(text)
+  if ((types.has('number') || types.has('integer')) && DECIMAL.test(text)) return withAllDigits(Number(text), text)
   if (types.has('boolean') && (text === 'true' || text === 'false')) return text === 'true'
   return text
 }
-
-/** @returns undefined if the text is not JSON, or is `null` */
-const readJson = (text: string): unknown => parseJson(text) ?? undefined

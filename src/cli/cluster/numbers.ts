@@ -1,15 +1,18 @@
 /** Parsers for options that take a number within a range. */
 import { InvalidArgumentError } from 'commander'
+import { type Refuse, readDuration } from './units.ts'
 
 type Read = (text: string) => number
 
-/** @returns a parser for a number of seconds, which may have a fraction */
+/** @returns a parser for a duration, which gives seconds. They are also the unit of a bare number. */
 export const secondsBetween =
   (least: number, most: number): Read =>
   (text) => {
-    const seconds = Number(text)
-    if (text.trim() !== '' && seconds >= least && seconds <= most) return seconds
-    throw new InvalidArgumentError(`it must be a number of seconds from ${least} to ${most}.`)
+    const form = `it must be a number of seconds from ${least} to ${most}, or as long with a unit, such as 5m`
+    const refuse: Refuse = (why = form) => new InvalidArgumentError(`${why}.`)
+    const seconds = readDuration(text, refuse, 's') / 1000
+    if (seconds >= least && seconds <= most) return seconds
+    throw refuse()
   }
 
 /** @returns a parser for a whole number, 0 or more */

@@ -9,13 +9,14 @@ import { escapeControls } from '../../platform/logger/phrases.ts'
 import { closest } from '../../protocol/closest.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
-import { inOrder, readWords, usageOf, withExactPayloads } from '../cluster/fields.ts'
+import { inOrder, isPayloadField, readWords, usageOf, withExactPayloads } from '../cluster/fields.ts'
 import { DEADLINE_OPTION, inMs, newId, undecided } from '../cluster/repeat.ts'
 import { allServices, servicesOfGateway } from '../cluster/services.ts'
 import { withClient } from '../cluster/session.ts'
 import { refuseMissingFields, refuseUnknownFields } from '../cluster/unknown-fields.ts'
 import { explainUnloaded } from '../cluster/unloaded.ts'
 import { printJson, printTable, say } from '../terminal/output.ts'
+import { onlyPayloadOfInput } from '../terminal/payloads.ts'
 import { printReply } from '../terminal/reply.ts'
 
 type Options = { data?: string; id?: string; deadline?: number; json?: true }
@@ -24,6 +25,7 @@ const HELP = `
 Give the values in the order of the service's fields, or as field=value. A text that contains "=" needs field=value too.
 A list takes all values that are left, or one value with commas. Decimals need a point. A field that the service
 does not have is refused. Without a service, the command lists all services and their fields.
+A value that begins with { or [ must be JSON, unless its field takes only text. payload=- reads standard input.
 A request that is repeated with the same --id has no second effect and gets the same answer.
 
 Examples:
@@ -83,6 +85,7 @@ async function call(
   // Such a worker may also replace a service of the servers, and have further fields.
   if (service !== null && !loadConfig().brokerRoutes.has(name)) refuseUnknownFields(service, all)
   if (service?.workers !== undefined && !loadConfig().brokerRoutes.has(name)) refuseMissingFields(service, all)
+  if (all.payload === '-' && isPayloadField(service, 'payload')) all.payload = await onlyPayloadOfInput()
   try {
     return await withClient((client) => client.call(name, all, { id, deadlineMs: inMs(deadline) }))
   } catch (error) {

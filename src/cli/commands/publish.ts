@@ -104,7 +104,7 @@ function payloads(json: string): Contents {
   const ifNone = new Failure('there is no payload on standard input', EXIT.usage)
   if (json !== '-') return { fields: [{ payload: readPayload(json) }], isTyped: true, ifNone }
   async function* values(): AsyncGenerator<Data> {
-    for await (const payload of payloadsOfInput()) yield { payload }
+    for await (const payload of payloadsOfInput('message')) yield { payload }
   }
   return { fields: values(), isTyped: false, ifNone }
 }

@@ -3,8 +3,8 @@
 import type { Data } from '../../client/client.ts'
 import { escapeControls } from '../../platform/logger/phrases.ts'
 import { COLOURS, coloured, isColorSupported } from '../../platform/text/colours.ts'
-import { readTimestamp } from '../../protocol/envelope.ts'
 import { stringify } from '../../protocol/payload/text.ts'
+import { readTimestamp } from '../../protocol/time.ts'
 
 const GRAY = 90
 

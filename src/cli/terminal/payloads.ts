@@ -5,6 +5,7 @@ import { PayloadError } from '../../protocol/payload/from-json.ts'
 import { parsePayload } from '../../protocol/payload/input.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
+import { say } from './output.ts'
 
 /** @param what names the payload in an error @throws {Failure} */
 export function readPayload(json: string, what = 'the payload'): Payload {
@@ -19,7 +20,7 @@ export function readPayload(json: string, what = 'the payload'): Payload {
  * The JSON values on standard input. Each begins on a new line, and may have several lines.
  * @throws {Failure} at the first one that is not a payload
  */
-export async function* payloadsOfInput(): AsyncGenerator<Payload, void> {
+async function* valuesOfInput(): AsyncGenerator<Payload, void> {
   let json = ''
   let open = 0
   let number = 0
@@ -36,6 +37,26 @@ export async function* payloadsOfInput(): AsyncGenerator<Payload, void> {
     json = ''
   }
   if (json !== '') yield readPayload(json, what)
+}
+
+/** The same, with a note if the input is one list, as exports usually are. @param noun what each value becomes */
+export async function* payloadsOfInput(noun: string): AsyncGenerator<Payload, void> {
+  let count = 0
+  let isList = false
+  for await (const payload of valuesOfInput()) {
+    isList = ++count === 1 && payload.text.startsWith('[')
+    yield payload
+  }
+  if (isList) say(`the whole list is one ${noun} — for one ${noun} per item, pipe it through jq -c '.[]'`)
+}
+
+/** @throws {Failure} unless standard input has exactly one JSON value */
+export async function onlyPayloadOfInput(): Promise<Payload> {
+  const payloads: Payload[] = []
+  if (!process.stdin.isTTY) for await (const payload of valuesOfInput()) if (payloads.push(payload) > 1) break
+  if (payloads.length === 1) return payloads[0]!
+  const count = payloads.length === 0 ? 'none' : 'several'
+  throw new Failure(`"-" stands for one JSON value on standard input, which has ${count}`, EXIT.usage)
 }
 
 /** Indentation makes JSON longer than the payload in it. */

@@ -1,5 +1,6 @@
 /** The rules that every server of the course's protocol keeps. They need none of the rules of level `full`. */
-import { readClock, readTimestamp } from '../../protocol/envelope.ts'
+import { readClock } from '../../protocol/envelope.ts'
+import { readTimestamp } from '../../protocol/time.ts'
 import { expect } from '../deviation.ts'
 import type { Probe, Reply } from '../probe.ts'
 import type { Rule } from '../rule.ts'
@@ -57,8 +58,11 @@ export const ENVELOPE_RULES: readonly Rule[] = [
     needs: ['envelope.reply'],
     says: 'every reply has a `timestamp`: a number, or text that is a date',
     async check(probe) {
-      for (const [service, { data }] of await conversation(probe))
-        expect(readTimestamp(data.timestamp) !== null, `a timestamp from ${service}`, data.timestamp)
+      for (const [service, { data }] of await conversation(probe)) {
+        // The course prescribes no form, and which time a text means does not matter here.
+        const isDate = typeof data.timestamp === 'string' && !Number.isNaN(Date.parse(data.timestamp))
+        expect(isDate || readTimestamp(data.timestamp) !== null, `a timestamp from ${service}`, data.timestamp)
+      }
     },
   },
   {

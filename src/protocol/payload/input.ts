@@ -4,7 +4,7 @@ import { type Refusal, refuse } from '../errors.ts'
 import { PayloadError, packJson } from './from-json.ts'
 import { Payload } from './payload.ts'
 import { IN_REQUESTS, placesOf } from './places.ts'
-import { nextToken, restorePayloads } from './text.ts'
+import { membersAt, nextToken, restorePayloads, valueAt } from './text.ts'
 import { toPayload } from './to-json.ts'
 
 /**
@@ -25,7 +25,7 @@ export function parsePayload(json: string, field = 'the payload'): Payload {
 function fromValidJson(json: string, field: string): Payload {
   try {
     const bytes = packJson(json)
-    const payload = toPayload(bytes, 0, bytes.length)
+    const payload = toPayload(bytes, 0, bytes.length, true)
     if (payload instanceof Payload) return payload
     throw new PayloadError(payload.refusal.description, payload.refusal.code)
   } catch (error) {
@@ -53,4 +53,33 @@ export function makeExact(service: string, data: Data, json: string): Refusal | 
     if (error instanceof PayloadError) return refuse(error.code, error.message)
     throw error
   }
+}
+
+/** Whether a value has a number that may have been an integer with further digits. */
+export function hasLongNumber(value: unknown): boolean {
+  if (typeof value === 'number') return Math.abs(value) > Number.MAX_SAFE_INTEGER
+  if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return false
+  if (Array.isArray(value)) return value.some(hasLongNumber)
+  for (const key in value) if (hasLongNumber((value as Data)[key])) return true
+  return false
+}
+
+/**
+ * Gives a field that is no payload the digits that `JSON.parse` has rounded. Beyond 64 bits a number stays a float,
+ * because JavaScript writes 1e20 with all its zeros.
+ * @param json the text of the value
+ */
+export function withAllDigits(value: unknown, json: string): unknown {
+  try {
+    return hasLongNumber(value) ? parsePayload(json) : value
+  } catch (error) {
+    if (error instanceof PayloadError) return value
+    throw error
+  }
+}
+
+/** Applies `withAllDigits` to each field of a request. @param json the text of the data */
+export function keepDigits(data: Data, json: string): void {
+  for (const [name, at] of membersAt(json, nextToken(json, 0)))
+    data[name] = withAllDigits(data[name], valueAt(json, at))
 }

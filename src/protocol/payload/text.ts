@@ -78,6 +78,17 @@ export function elementsAt(json: string, start: number): number[] {
   return starts
 }
 
+/** As `memberAt`, for all keys in one pass. */
+export function membersAt(json: string, start: number): Map<string, number> {
+  const members = new Map<string, number>()
+  for (let at = nextToken(json, start + 1); json[at] === '"'; ) {
+    const value = nextToken(json, endOfJson(json, at))
+    members.set(JSON.parse(valueAt(json, at)), value)
+    at = nextToken(json, endOfJson(json, value))
+  }
+  return members
+}
+
 /** Where the value of a key begins in the object at `start`, or -1. Of equal keys, the last one counts. */
 export function memberAt(json: string, start: number, name: string): number {
   let found = -1

@@ -20,15 +20,20 @@ let out: Buffer = SCRATCH
 let used = 0
 /** Whether the JSON may have characters outside ASCII. */
 let isWide = false
+let isStrict = false
 
-/** @param bytes has one complete value from `start` to `end`, as `endOfValue` finds it */
-export function toPayload(bytes: Buffer, start: number, end: number): Payload | BadPayload {
+/**
+ * @param bytes has one complete value from `start` to `end`, as `endOfValue` finds it
+ * @param isInput whether it is on its way into the cluster, as for `scan`
+ */
+export function toPayload(bytes: Buffer, start: number, end: number, isInput = false): Payload | BadPayload {
   const room = GROWTH * (end - start) + 32
   input = bytes
   at = start
   out = room <= SCRATCH.length ? SCRATCH : Buffer.allocUnsafeSlow(room)
   used = 0
   isWide = false
+  isStrict = isInput
   try {
     convert(0)
     return new Payload(isWide ? escapeJson(out.toString('utf8', 0, used)) : out.toString('latin1', 0, used))
@@ -61,7 +66,7 @@ function convert(depth: number): void {
   const start = at
   at = endOfValue(input, start)
   if (isBytesType(type)) return putTagged(BIN, contentAt(input, start))
-  const wrong = scan(input.subarray(start, at))
+  const wrong = scan(input.subarray(start, at), isStrict)
   if (wrong !== null) throw bad('bad_request', `cannot be stored: ${wrong}`)
   putTagged(MSGPACK, start)
 }

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type Query, readService } from '../../protocol/service.ts'
-import { alsoNamed, name, page } from '../schema.ts'
+import { alsoNamed, name, omissible, page } from '../schema.ts'
 import { readHistory } from './history.ts'
 import type { ChatState } from './state.ts'
 
@@ -17,7 +17,10 @@ export const asMessages = ({ items, ...rest }: Data): Data => ({ status: 'sucess
 function read(request: Parameters<typeof readHistory>[0], state: ChatState): ReturnType<typeof readHistory> {
   const answer = readHistory(request, state)
   if ('refusal' in answer) return answer
-  const query: CourseQuery = { ...answer.query, reader: request.user && state.users.find(request.user) }
+  const query: CourseQuery = {
+    ...answer.query,
+    reader: request.user == null ? undefined : state.users.find(request.user),
+  }
   return { query }
 }
 
@@ -31,7 +34,7 @@ export const getHistory = readService({
 
 const conversation = z.object({
   user: name('user', 'the user whose direct messages to return, both sent and received'),
-  with: name('with', 'only messages between these two users').optional(),
+  with: omissible(name('with', 'only messages between these two users')),
   ...page,
 })
 

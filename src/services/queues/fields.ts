@@ -1,11 +1,13 @@
 /** The fields, limits and refusals that several services of queues share. */
 import { z } from 'zod'
-import { readTimestamp } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { readTime } from '../../protocol/time.ts'
 import { name, optional, optionalText, payloadField, shown, whole } from '../schema.ts'
 import { unknownField } from './strict.ts'
 import type { Queue, QueueState } from './types.ts'
+
+export { omissible } from '../schema.ts'
 
 export const QUEUES_LOG = 'queues'
 
@@ -43,19 +45,19 @@ export const mapOf = <Shape extends z.ZodRawShape>(shape: Shape) =>
         : `must be a map {${Object.keys(shape).join(', ')}}, got ${shown(issue.input)}`,
   })
 
-/** A field that may be missing or nil, with its description. */
-export const omissible = <Field extends z.ZodType>(field: Field) => field.nullish().describe(field.description!)
-
 const dueField = z
   .unknown()
   .transform((value, { issues }): number => {
-    const due = readTimestamp(value)
-    if (due === null) issues.push({ code: 'custom', input: value, message: `must be a time, got ${shown(value)}` })
-    return due ?? 0
+    const due = readTime(value)
+    if (typeof due === 'number') return due
+    const message = `must be a time such as 2027-01-31T09:00Z, got ${shown(value)}: ${due.why}; delay_ms takes a duration`
+    issues.push({ code: 'custom', input: value, message })
+    return z.NEVER
   })
   .nullish()
   .meta({
-    description: 'instead of delay_ms: the time before which no worker gets the job, as ms since 1970 or ISO text',
+    description:
+      'instead of delay_ms: the time before which no worker gets the job, as ms since 1970 or ISO text with a zone',
     type: ['number', 'string', 'null'],
   })
 

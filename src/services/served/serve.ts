@@ -55,7 +55,9 @@ export const serve = orderedService({
   summary: 'Makes a connection to the broker a worker of a service. Gateways refuse it.',
   schema: z.object({
     name: checked(checkServedName).describe('the name of the service'),
-    summary: optionalText(summaryLength, 'one sentence that says what the service does'),
+    summary: optionalText(summaryLength, 'one sentence that says what the service does')
+      // `apply` counts so.
+      .refine((text) => (text ?? '').length <= summaryLength, `must have at most ${summaryLength} UTF-16 code units`),
     schema: schema.meta({ description: 'the JSON Schema of its requests', type: ['object', 'null'] }),
     wait_ms: optional(0, waitMs, 'how long to wait for a call'),
     call: anything('the call that is answered', ['string', 'null']),

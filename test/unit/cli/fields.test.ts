@@ -6,6 +6,7 @@ import { z } from 'zod'
 import { builtInServices, fieldsOf } from '../../../src/cli/cluster/built-in.ts'
 import { Failure } from '../../../src/cli/cluster/failure.ts'
 import { type KnownService, readWords, usageOf } from '../../../src/cli/cluster/fields.ts'
+import { stringify } from '../../../src/protocol/payload/text.ts'
 
 const service = (shape: z.ZodRawShape): KnownService => {
   const schema = z.object(shape)
@@ -84,4 +85,26 @@ test('the fields of every built-in service can be listed', () => {
   // Names that only old clients use are understood, not shown.
   assert.equal(usageOf(knownService('message')!), '<src> <dst> <message>')
   assert.deepEqual(readWords(knownService('mean'), ['valores=3,4,8']), { valores: [3, 4, 8] })
+})
+
+const enqueue = builtInServices().find(({ name }) => name === 'enqueue')!
+
+test('a value that begins like JSON must be JSON, unless its field takes only text', () => {
+  const tagged = service({ payload: z.array(z.string()) })
+  for (const text of ['{"to": "ana",}', "{'to': 'ana'}", '{to: ana}', '{“to”: “ana”}', ' [a,b]', `'{"to":1}'`]) {
+    for (const of of [enqueue, tagged, service({ payload: z.unknown() }), null])
+      assert.throws(() => readWords(of, [`payload=${text}`]), { message: /^payload.* JSON/, exitCode: 2 }, text)
+    assert.deepEqual(readWords(mixed, [text]), { text })
+  }
+  assert.deepEqual(readWords(enqueue, ['payload=hello']), { payload: 'hello' })
+  assert.deepEqual(readWords(null, ['subject="[urgent] hi"']), { subject: '[urgent] hi' })
+})
+
+test('numbers are neither rounded nor guessed', () => {
+  const id = '9007199254740993'
+  assert.equal(stringify(readWords(null, [`id=${id}`, `all=[${id}]`])), `{"id":${id},"all":[${id}]}`)
+  assert.equal(stringify(readWords(mixed, [`count=${id}`])), `{"count":${id}}`)
+  assert.throws(() => readWords(enqueue, ['delay_ms=60.000']), /thousands/)
+  assert.deepEqual(readWords(enqueue, ['delay_ms=5m']), { delay_ms: 300_000 })
+  assert.deepEqual(readWords(add, ['1.125', '2']), { a: 1.125, b: 2 })
 })

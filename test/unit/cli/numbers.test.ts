@@ -14,7 +14,33 @@ test('any other value is refused with the range', () => {
   for (const text of ['', ' ', '0', '100.1', '-1', 'x', 'NaN', 'Infinity'])
     assert.throws(
       () => secondsBetween(0.5, 100)(text),
-      { message: 'it must be a number of seconds from 0.5 to 100.' },
+      { message: 'it must be a number of seconds from 0.5 to 100, or as long with a unit, such as 5m.' },
       text,
     )
+})
+
+test('a duration is in seconds unless it has a unit', () => {
+  const cases = {
+    '5m': 300,
+    '5 min': 300,
+    '1.5h': 5400,
+    '2d': 172_800,
+    '250ms': 0.25,
+    '.5': 0.5,
+    '0.125': 0.125,
+    '0s': 0,
+  }
+  for (const [text, seconds] of Object.entries(cases)) assert.equal(secondsBetween(0, 1e6)(text), seconds, text)
+})
+
+test('a duration that could mean two things is refused with the reason', () => {
+  const cases = {
+    '3.600': /thousands/,
+    ' +86.400': /thousands/,
+    '1,5': /a point/,
+    '3M': /months/,
+    '0x10': /5m/,
+    '0b1': /5m/,
+  }
+  for (const [text, why] of Object.entries(cases)) assert.throws(() => secondsBetween(0, 1e6)(text), why, text)
 })

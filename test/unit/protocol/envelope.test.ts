@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { readBody, readClock, readEnvelope, readTimestamp } from '../../../src/protocol/envelope.ts'
+import { readBody, readClock, readEnvelope } from '../../../src/protocol/envelope.ts'
 import { errorData, quote } from '../../../src/protocol/errors.ts'
 import { checkName, checkText } from '../../../src/protocol/names.ts'
 import {
@@ -12,6 +12,7 @@ import {
   stampNumber,
   writeStamp,
 } from '../../../src/protocol/stamp.ts'
+import { readTimestamp } from '../../../src/protocol/time.ts'
 
 test('timestamps are read in every form that clients send', () => {
   const ms = Date.UTC(2025, 10, 21, 2, 0, 0)

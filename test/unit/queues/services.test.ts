@@ -203,7 +203,7 @@ test('a wrong request changes nothing and names its cause', () => {
   const cases: [string, object, string, RegExp][] = [
     ['enqueue', { channel: 'plain', payload: 1 }, 'not_found', /"plain" has no queue/],
     ['enqueue', { channel: queue }, 'bad_request', /^payload is missing/],
-    ['enqueue', { channel: queue, payload: 1, due: 1, delay_ms: 1 }, 'bad_request', /either delay_ms or due/],
+    ['enqueue', { channel: queue, payload: 1, due: START, delay_ms: 1 }, 'bad_request', /either delay_ms or due/],
     ['enqueue', { channel: queue, payload: 1, due: 'soon' }, 'bad_request', /^due: must be a time/],
     ['queue.set', { queue, channel: 'plain' }, 'already_exists', /exists on another channel/],
     ['queue.set', { queue, serial: 'yes' }, 'bad_request', /^serial: must be true or false/],

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { CallError, type CallOptions, type Client, type Data } from '../../../src/client/client.ts'
 import { createInvoke } from '../../../src/rpc/calls.ts'
+import { answer, readMessage } from '../../../src/rpc/json-rpc.ts'
 import { createMethods } from '../../../src/rpc/methods.ts'
 import { createTurns } from '../../../src/rpc/turns.ts'
 import { createApplication } from '../../../src/services/index.ts'
@@ -120,4 +121,15 @@ test('wait_ms is taken as 0 in a batch, and where no wait is offered, as in the 
     await Promise.all([waitOf(null, allow), waitOf(0, allow), waitOf(null, () => null), waitOf(null)]),
     [500, 0, 0, 0].map((result) => ({ result })),
   )
+})
+
+test('a worker gets all digits of an integer, and its reply keeps a time beside bytes', async () => {
+  const call = async (_: string, data: Data) => ({ ...data, more: [new Date(0), Buffer.of(255)] })
+  const options = { client: { call } as Pick<Client, 'call'>, methods, discover: () => ({}), turns: createTurns(1) }
+  const body = Buffer.from('{"jsonrpc":"2.0","id":1,"method":"echo","params":{"ids":[9007199254740993]}}')
+  const { response } = answer(
+    readMessage(body),
+    createInvoke(options, null, () => null),
+  )
+  assert.match(String(await response), /"ids":\[9007199254740993\],"more":\["1970-01-01T00:00:00.000Z","\/w=="\]/)
 })

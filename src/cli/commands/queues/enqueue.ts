@@ -5,6 +5,7 @@ import { CallError } from '../../../client/error.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { Payload } from '../../../protocol/payload/payload.ts'
+import { readTime } from '../../../protocol/time.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
 import { secondsBetween } from '../../cluster/numbers.ts'
 import { DEADLINE_OPTION, ID_OPTION, inMs, newId, undecided } from '../../cluster/repeat.ts'
@@ -17,7 +18,7 @@ import { asMs } from './set.ts'
 type Options = {
   key?: string
   delay?: number
-  due?: number
+  due?: Date
   dedupe?: string
   wait?: true
   id?: string
@@ -43,8 +44,12 @@ export function addEnqueue(program: Command): void {
     .argument('<channel>', 'a channel that has a queue; usually both have the same name')
     .argument('[payload]', 'a JSON value (default: the values on standard input)')
     .option('--key <key>', 'jobs with the same key run one at a time, in order')
-    .option('--delay <seconds>', 'how long no worker gets the job', secondsBetween(0, LIMITS.delayMs / 1000))
-    .option('--due <time>', 'the same as a time, such as 2027-01-31T09:00', readDue)
+    .option(
+      '--delay <seconds>',
+      'how long no worker gets the job, such as 90 or 5m',
+      secondsBetween(0, LIMITS.delayMs / 1000),
+    )
+    .option('--due <time>', 'the same as a time, such as 2027-01-31T09:00 (local, unless it has a zone)', readDue)
     .option('--dedupe <name>', 'refuse the job if the channel has one with this name')
     .option('--wait', 'wait until the job is done, and print its result')
     .option(...ID_OPTION)
@@ -54,11 +59,12 @@ export function addEnqueue(program: Command): void {
     .action(enqueue)
 }
 
-function readDue(text: string): number {
-  // Without a time of day, `Date` would take the date for UTC.
-  const due = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text.length === 10 ? `${text}T00:00` : text) : Number.NaN
-  if (Number.isNaN(due)) throw new InvalidArgumentError('it must be a time such as 2027-01-31T09:00.')
-  return due
+function readDue(text: string): Date {
+  const due = readTime(text, true)
+  if (typeof due === 'number') return new Date(due)
+  throw new InvalidArgumentError(
+    `it must be a time such as 2027-01-31T09:00, but ${due.why}; --delay takes a duration.`,
+  )
 }
 
 async function enqueue(channel: string, typed: string | undefined, options: Options): Promise<void> {
@@ -66,7 +72,7 @@ async function enqueue(channel: string, typed: string | undefined, options: Opti
   const isTyped = typed !== undefined && typed !== '-'
   const none = new Failure('there is no payload — give one, or JSON on standard input', EXIT.usage)
   if (!isTyped && process.stdin.isTTY) throw none
-  const payloads: Iterable<Payload> | AsyncIterable<Payload> = isTyped ? [readPayload(typed)] : payloadsOfInput()
+  const payloads: Iterable<Payload> | AsyncIterable<Payload> = isTyped ? [readPayload(typed)] : payloadsOfInput('job')
   await withClient(async (client) => {
     const queue = wait === true ? await queueOf(client, channel) : ''
     const numbers: number[] = []

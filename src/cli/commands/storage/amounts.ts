@@ -2,60 +2,43 @@
 import { type Rule, STORAGE_LIMITS } from '../../../protocol/storage.ts'
 import type { Amount } from '../../../protocol/storage-tools.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
+import { DAY, HOUR, MINUTE, type Refuse, readDuration, splitUnit, YEAR } from '../../cluster/units.ts'
 
-const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000]
-const YEAR = 365 * DAY
 const MOST_MS = 100 * YEAR
 const MOST_BYTES = 1e15
 
-const unitsOf = (table: Record<string, number>): ReadonlyMap<string, number> =>
-  new Map(Object.entries(table).flatMap(([names, size]) => names.split(' ').map((name) => [name, size])))
-
-const AGES = unitsOf({
-  's sec second seconds': 1000,
-  'min minute minutes': MINUTE,
-  'h hour hours': HOUR,
-  'd day days': DAY,
-  'w week weeks': 7 * DAY,
-  'y year years': YEAR,
-})
-const SIZES = unitsOf({
-  b: 1,
-  kb: 1e3,
-  mb: 1e6,
-  gb: 1e9,
-  tb: 1e12,
-  kib: 2 ** 10,
-  mib: 2 ** 20,
-  gib: 2 ** 30,
-  tib: 2 ** 40,
-})
+const SIZES: ReadonlyMap<string, number> = new Map(
+  Object.entries({
+    b: 1,
+    kb: 1e3,
+    mb: 1e6,
+    gb: 1e9,
+    tb: 1e12,
+    kib: 2 ** 10,
+    mib: 2 ** 20,
+    gib: 2 ** 30,
+    tib: 2 ** 40,
+  }),
+)
 
 const AGE_FORM = 'write a number and h, d, w or y, such as 7d'
 const SIZE_FORM = 'write a number and kB, MB, GB, TB, KiB, MiB, GiB or TiB, such as 2GB'
 
-type Refuse = (why: string) => Failure
-
 function split(text: string, form: string, refuse: Refuse): [number: number, unit: string] {
   if (/^-[\d.]/.test(text)) throw refuse('it must be more than 0')
-  if (/^\d+,\d/.test(text)) throw refuse('write decimals with a point, and no separator of thousands')
-  if (/^[1-9]\d{0,2}\.\d{3}(?!\d)/.test(text)) throw refuse('the point could separate decimals or thousands')
-  const [, digits, unit = ''] = /^(\d+(?:\.\d+)?) ?([a-z]*)$/i.exec(text) ?? []
-  if (digits === undefined) throw refuse(form)
-  if (Number(digits) === 0) throw refuse('it must be more than 0; "forever" keeps everything, and erase removes it')
+  const [number, unit] = splitUnit(text, refuse)
+  if (number === 0) throw refuse('it must be more than 0; "forever" keeps everything, and erase removes it')
   if (unit === '') throw refuse(`it has no unit; ${form}`)
-  return [Number(digits), unit.toLowerCase()]
+  return [number, unit.toLowerCase()]
 }
 
 /** @returns milliseconds @throws {Failure} */
 export function readAge(text: string): number {
-  const refuse: Refuse = (why) => new Failure(`'${text}' is not an age — ${why}`, EXIT.usage)
-  const [number, unit] = split(text, AGE_FORM, refuse)
+  const refuse: Refuse = (why = AGE_FORM) => new Failure(`'${text}' is not an age — ${why}`, EXIT.usage)
+  const [, unit] = split(text, AGE_FORM, refuse)
   if (unit === 'm') throw refuse('m could be minutes or months; write hours or days, such as 2h or 90d')
-  if (/^mo(nths?)?$/.test(unit)) throw refuse('months differ in length; write days, such as 90d')
   if (SIZES.has(unit)) throw refuse(`for a size, write --size ${text}`)
-  if (!AGES.has(unit)) throw refuse(AGE_FORM)
-  const ms = Math.round(number * AGES.get(unit)!)
+  const ms = Math.round(readDuration(text, refuse))
   if (ms < STORAGE_LIMITS.leastMs) throw new Failure(`'${text}' is too short — the least age is 1h`, EXIT.usage)
   if (ms > MOST_MS) throw new Failure(`'${text}' is too long — write at most 100y, or forever`, EXIT.usage)
   return ms
@@ -63,7 +46,7 @@ export function readAge(text: string): number {
 
 /** @returns bytes @throws {Failure} */
 export function readSize(text: string): number {
-  const refuse: Refuse = (why) => new Failure(`'${text}' is not a size — ${why}`, EXIT.usage)
+  const refuse: Refuse = (why = SIZE_FORM) => new Failure(`'${text}' is not a size — ${why}`, EXIT.usage)
   const [number, unit] = split(text, SIZE_FORM, refuse)
   if (!SIZES.has(unit)) throw refuse(SIZE_FORM)
   const bytes = Math.round(number * SIZES.get(unit)!)

@@ -1,0 +1,23 @@
+/**
+ * Integers beyond 2^53 in the replies of workers. These are no payloads, so `decode` rounds them. They are rare, so a
+ * reply is read a second time only if it has a number of that size.
+ */
+import { Unpackr } from 'msgpackr'
+import { encodeExactly } from '../encoder.ts'
+import type { ReadPayload } from './cut.ts'
+
+const decoder = new Unpackr({ useRecords: false, mapsAsObjects: true, int64AsType: 'bigint' })
+
+/** Decodes a document that `decode` has accepted. `read` makes its long integers, as it does those in payloads. */
+export const decodeLongIntegers = (bytes: Buffer, read: ReadPayload): unknown => restore(decoder.unpack(bytes), read)
+
+function restore(value: unknown, read: ReadPayload): unknown {
+  if (typeof value === 'bigint') {
+    if (Number.isSafeInteger(Number(value))) return Number(value)
+    const bytes = encodeExactly(value)
+    return read(bytes, 0, bytes.length)
+  }
+  if (typeof value === 'object' && value !== null && !ArrayBuffer.isView(value))
+    for (const [key, inner] of Object.entries(value)) Reflect.set(value, key, restore(inner, read))
+  return value
+}
