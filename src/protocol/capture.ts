@@ -2,7 +2,7 @@
  * Takes over a value from a program. The copy encodes to what the value means now, whatever the program does to it
  * afterwards. What could not arrive unchanged is refused.
  */
-import { types } from 'node:util'
+import types from 'node:util/types'
 import type { Data } from './envelope.ts'
 import { quote } from './errors.ts'
 import { Payload } from './payload/payload.ts'
@@ -98,11 +98,13 @@ function copyBigInt(value: bigint, isPayload: boolean): bigint | number {
 }
 
 function copyList(list: readonly unknown[], depth: number, isPayload: boolean): unknown[] {
-  const items: unknown[] = []
+  // `push` would reserve 17 places even for one item.
+  const items = new Array<unknown>(list.length)
+  let i = 0
   try {
-    for (let i = 0; i < list.length; i++) items.push(copy(list[i], depth, isPayload))
+    for (; i < items.length; i++) items[i] = copy(list[i], depth, isPayload)
   } catch (thrown) {
-    throw inside(list, items.length, thrown)
+    throw inside(list, i, thrown)
   }
   return items
 }

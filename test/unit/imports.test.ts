@@ -33,7 +33,7 @@ const MAY: Readonly<Record<string, readonly string[]>> = {
 }
 /** The packages of the folders that must stay free of input and output. */
 const PACKAGES: Readonly<Record<string, readonly string[]>> = {
-  protocol: ['@msgpack/msgpack', 'msgpackr', 'node:buffer'],
+  protocol: ['@msgpack/msgpack', 'msgpackr', 'node:buffer', 'node:util/types'],
   core: ['node:buffer', 'node:zlib'],
   services: ['zod', 'unhomoglyph'],
   rpc: ['zod'],

@@ -101,7 +101,7 @@ test('a body is at most 1 MiB, and a call that cannot be sent fails alone', () =
   const text = 'x'.repeat(60_000)
   const outcomes = Array.from({ length: 60 }, () => add('publish', { text }))
   const tooLarge = add('publish', { text: 'x'.repeat(1 << 20) })
-  const impossible = add('publish', { text: 5n })
+  const impossible = add('publish', { text: 2n ** 64n })
   table.flush(0)
   assert.equal(
     sent.reduce((sum, { envelopes }) => sum + envelopes.length, 0),
