@@ -9,7 +9,7 @@
  * - W5: `private/unclean` is durable before a commit that completes an erasure.
  */
 import { existsSync } from 'node:fs'
-import { mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises'
+import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { archivedOf, filesOf, isArchiveName, manifestName } from '../../core/archive/manifest.ts'
 import { retryWhenFull, syncPath } from '../disk/atomic.ts'
@@ -153,7 +153,8 @@ export async function tidyArchive(archive: Archive): Promise<void> {
   for (const name of others) await rm(archivePath(directory, name), { force: true })
   if (others.length > 0) await syncPath(folder)
   if (base === null) {
-    if (names?.length === others.length) await rmdir(folder)
+    // A symbolic link is the operator's, and stays.
+    if (names?.length === others.length && (await lstat(folder)).isDirectory()) await rmdir(folder)
   } else if (existsSync(stagingFolder(directory, base.cut)))
     for (const [name, { bytes }] of archive.stated) await shorten(archivePath(directory, name), bytes)
   await clearStaging(directory)

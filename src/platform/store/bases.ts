@@ -19,7 +19,7 @@
  *     const guard = options.guard(files, archive)
  */
 import { existsSync, rmSync } from 'node:fs'
-import { readdir, rm, statfs } from 'node:fs/promises'
+import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Local } from '../../core/archive/keeper.ts'
 import { ARCHIVE, archivedOf, snapshotName } from '../../core/archive/manifest.ts'
@@ -37,6 +37,7 @@ import { StartError } from '../base/start-error.ts'
 import { syncPath } from '../disk/atomic.ts'
 import { isFull } from '../disk/full.ts'
 import { privateFolder } from '../disk/private-folder.ts'
+import { readSpace } from '../disk/space.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { openingFolder } from '../files/foreign-writes.ts'
 import type { Readable } from '../files/lines.ts'
@@ -107,8 +108,7 @@ export class Bases {
 
   /** The bytes that are free on the disk now, with the reserve of a disk that counts as full. */
   async free(): Promise<number> {
-    const { bavail, bsize } = await statfs(this.archive.directory)
-    return bavail * bsize
+    return (await readSpace(this.archive.directory)).free
   }
 
   /** For the service `file`: a live file by its log, or a file of `archive/` by its name. */

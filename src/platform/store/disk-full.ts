@@ -3,8 +3,8 @@
  * core/writes/requests.ts refuses them.
  */
 
-import { statfs } from 'node:fs/promises'
 import { everySecond } from '../base/every-second.ts'
+import { readSpace } from '../disk/space.ts'
 import { measure } from '../metrics/measure.ts'
 
 /**
@@ -42,10 +42,10 @@ export function watchSpace(
     onChange(full, free)
   }
   const look = async (): Promise<void> => {
-    const { bavail, bsize, blocks } = await statfs(directory)
-    const free = seemsFull ? 0 : bavail * bsize
+    const space = await readSpace(directory)
+    const free = seemsFull ? 0 : space.free
     freeBytes = free
-    const least = Math.min(LEAST_FREE, (blocks * bsize) / 20)
+    const least = Math.min(LEAST_FREE, space.total / 20)
     if (free < least) change(true, free)
     else if (free >= 2 * least) change(false, free)
   }

@@ -25,6 +25,7 @@ import type { Logger } from '../logger/logger.ts'
 import { asideName, isAside, movablePaths, moveAside } from './aside.ts'
 import { type CheckpointFile, FOLLOWER_FILE, PLAIN_FORMAT, refuseNewer, SAVED_FILE } from './format.ts'
 import { hasMarker, putMarker, readMarker, refuseUnknownLevel } from './marker.ts'
+import { checkMounts } from './mounts.ts'
 
 const FLAT_SEGMENT = /^journal-(\d+)\.jsonl$/
 const FLAT_OTHERS: ReadonlySet<string> = new Set(['window', 'cluster.json', 'suspect'])
@@ -56,12 +57,13 @@ export async function isFlat(directory: string, file: CheckpointFile): Promise<b
 /**
  * Gives the layout to a directory that this process has locked, whether it is new, flat or partly moved. It waits
  * while the disk is full.
- * @throws {StartError} if a newer version wrote the directory. Then nothing in it was changed.
+ * @throws {StartError} if a newer version wrote the directory, or a part is mounted apart. Then nothing was changed.
  */
 export function arrange(options: LayoutOptions, file: CheckpointFile): Promise<void> {
   const { directory, onFull } = options
   const inside = privateFolder(directory)
   return retryWhenFull(async () => {
+    checkMounts(directory)
     const wasFlat = await isFlat(directory, file)
     const isMoved = !wasFlat && ((await readStated(inside, file))?.format ?? 0) >= PLAIN_FORMAT
     await mkdir(inside, { recursive: true })
