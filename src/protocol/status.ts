@@ -45,7 +45,12 @@ export type ServerStatus = Partial<Outlook> & {
   time?: ClockStatus | null
   memory: number
   /** Only the log engine has `log`, and only the built-in engine has the two fields after it. */
-  log?: { url: string; offset: number }
+  log?: {
+    url: string
+    offset: number
+    /** Why the log refuses to be compacted, if it does. */
+    uncompacted?: string
+  }
   hearsQuorum?: boolean
   diskFull?: boolean
   /** The servers with which it exchanges messages through the proxy. Only the built-in engine has this. */

@@ -30,6 +30,7 @@ const LOOK_MS = 120
 
 export type Session = Pick<Engine, 'onRequests' | 'readable' | 'kept' | 'storing'> & {
   readonly follower: Follower
+  whyUntrimmed: Connection['whyUntrimmed']
   /** Answers the requests that were read. */
   drain(): Promise<void>
   /** Saves a last checkpoint and closes the files. @param next another server's checkpoint, to be saved after that */
@@ -131,7 +132,10 @@ export function startSession(context: ServerContext, parts: ServerParts, options
       },
     },
   )
-  const ticker = setInterval(() => steps.post({ type: 'tick', time: time.now(), roster: options.ranks() }), TICK_MS)
+  const ticker = setInterval(() => {
+    steps.post({ type: 'tick', time: time.now(), roster: options.ranks() })
+    if (follower.connection?.isChecked) connection?.trimAgain(performance.now())
+  }, TICK_MS)
 
   /**
    * A disk that counts as full has a reserve, with which the server reads on, so that a rule and its cut can make room.
@@ -180,6 +184,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   }
   return {
     follower,
+    whyUntrimmed: () => connection?.whyUntrimmed(),
     storing: () => (isOver() ? null : storing),
     onRequests: steps.request,
     readable: (log) => (closing === null ? directory.readable(log) : null),

@@ -179,6 +179,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
 
   return {
     status() {
+      const uncompacted = session?.whyUntrimmed()
       const follower = session?.follower
       return {
         ...detail(),
@@ -186,7 +187,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
         name,
         instance,
         cluster: follower?.cluster ?? NO_CLUSTER,
-        log: { url: address.shown, offset: follower?.ledger.last.offset ?? 0 },
+        log: { url: address.shown, offset: follower?.ledger.last.offset ?? 0, ...(uncompacted && { uncompacted }) },
         digest: follower === undefined ? null : showDigest(follower.digest),
         unordered: (follower?.queue.length ?? 0) + (follower?.batch?.events.length ?? 0),
         waiting: follower?.waiters.size ?? 0,

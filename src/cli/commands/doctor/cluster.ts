@@ -131,6 +131,9 @@ export function checkServers({ ref, rows, isRefAway }: Status): Finding[] {
         `start the missing servers; ${commandName()} status lists them`,
       ),
     )
+  const uncompacted = rows.map(({ status }) => status?.log?.uncompacted).find(Boolean)
+  if (uncompacted !== undefined)
+    findings.push(wrong('log', 'it is not compacted, so it keeps erased lines and grows to its quota', uncompacted))
   const standstill = describeStandstill(rows)
   if (standstill !== null) {
     const next = followsLog ? 'check that the servers reach the log' : 'check that the servers run and reach each other'

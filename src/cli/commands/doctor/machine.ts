@@ -1,13 +1,14 @@
 /** The checks of `doctor` that concern this machine: Node, environment variables, data directory, ports. */
 
 import { constants, existsSync } from 'node:fs'
-import { access, readdir, statfs } from 'node:fs/promises'
+import { access, readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { tryPort } from '../../../cluster/checks.ts'
 import { planCluster, portsOf } from '../../../cluster/plan.ts'
 import { packageFile, startCommand } from '../../../platform/base/installation.ts'
 import { type Config, ConfigError, envWarnings, loadConfig, readEnvironment } from '../../../platform/config/config.ts'
 import { holderOf } from '../../../platform/disk/lock.ts'
+import { readSpace } from '../../../platform/disk/space.ts'
 import { pluginWarnings } from '../../../platform/process/plugin-sources.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
@@ -86,8 +87,7 @@ async function checkRights(folder: string, what: string): Promise<Finding[]> {
 }
 
 async function checkSpace(folder: string): Promise<Finding[]> {
-  const { bavail, bsize } = await statfs(folder)
-  const free = Math.floor((bavail * bsize) / MIB)
+  const free = Math.floor((await readSpace(folder)).free / MIB)
   const found = free >= 10 * 1024 ? `${Math.floor(free / 1024)} GiB are free` : `${free} MiB are free`
   if (free < LEAST_MIB)
     return [

@@ -5,7 +5,7 @@ import type { LogAddress } from '../../../platform/config/log-url.ts'
 import type { Logger } from '../../../platform/logger/logger.ts'
 import { TlsFileError } from '../../../platform/net/tls-files.ts'
 import { openEtcd } from './etcd.ts'
-import type { Log, OpenLog } from './log.ts'
+import { type Log, type OpenLog, TrimRefused } from './log.ts'
 import { openStream } from './stream.ts'
 
 const OPEN: Record<LogAddress['kind'], OpenLog> = { etcd: openEtcd, amqp: openStream }
@@ -13,6 +13,7 @@ const OPEN_LIMIT_MS = 4000
 const AGAIN_MS = 250
 /** The same problem of the same node is logged again after this time. */
 const REMIND_MS = 30_000
+const TRIM_AGAIN_MS = 10_000
 const SILENT = 'it does not answer; it may be cut off, or its cluster may have no quorum'
 
 export type ConnectionOptions = {
@@ -26,7 +27,12 @@ export type ConnectionOptions = {
   fatal(message: string): void
 }
 
-export type Connection = Required<Log> & {
+export type Connection = Pick<Log, 'append'> & {
+  trim(cursor: number): void
+  /** Repeats a trim that has not succeeded, if it is time for that. */
+  trimAgain(now: number): void
+  /** Why the log refuses to be trimmed, if it does. */
+  whyUntrimmed(): string | undefined
   /** Gives up the current node, because it is silent. */
   reconnect(): void
   close(): void
@@ -37,6 +43,8 @@ export function connectLog({ address, first, logger, from, post, fatal }: Connec
   let turn = first
   let log: Log | null = null
   let hasWorked = false
+  let wanted: { cursor: number; triedAt: number } | null = null
+  let whyUntrimmed: string | undefined
   let attempt = new AbortController()
   let timer = setTimeout(open)
   const currentNode = () => address.nodes[turn % address.nodes.length]!
@@ -89,6 +97,23 @@ export function connectLog({ address, first, logger, from, post, fatal }: Connec
     timer = setTimeout(open, AGAIN_MS)
   }
 
+  function trim(cursor: number): void {
+    const { signal } = attempt
+    wanted = { cursor, triedAt: performance.now() }
+    log?.trim?.(cursor).then(
+      () => {
+        if (wanted?.cursor === cursor) wanted = null
+        whyUntrimmed = undefined
+      },
+      (error: Error) => {
+        if (signal.aborted) return
+        if (!(error instanceof TrimRefused)) return fail(error)
+        if (whyUntrimmed === undefined) logger.warn(`the log (LOG_URL) is not compacted: ${error.message}`)
+        whyUntrimmed = error.message
+      },
+    )
+  }
+
   return {
     append(record) {
       try {
@@ -97,7 +122,11 @@ export function connectLog({ address, first, logger, from, post, fatal }: Connec
         fail(error as Error)
       }
     },
-    trim: (cursor) => log?.trim?.(cursor),
+    trim,
+    trimAgain(now) {
+      if (wanted !== null && now - wanted.triedAt >= TRIM_AGAIN_MS) trim(wanted.cursor)
+    },
+    whyUntrimmed: () => whyUntrimmed,
     reconnect() {
       if (log !== null) fail(new Error(SILENT))
     },

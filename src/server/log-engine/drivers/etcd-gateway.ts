@@ -8,7 +8,7 @@ import type { LogAddress } from '../../../platform/config/log-url.ts'
 import { explainOpening } from '../../../platform/net/tls-errors.ts'
 import { readTlsFiles } from '../../../platform/net/tls-files.ts'
 import { readToken } from './etcd-replies.ts'
-import { LOG_NAME, type Reading } from './log.ts'
+import { LOG_NAME, type Reading, TrimRefused } from './log.ts'
 
 /** @returns a response with the status 200 */
 export type Post = (path: string, body: object) => Promise<IncomingMessage>
@@ -101,7 +101,7 @@ function explainRefusal(said: string, path: string, { username, tls }: LogAddres
     return new StartError('it demands a login; put user:password@ before the first host')
   // The servers can go on without compaction for a long time.
   if (said.includes('permission denied') && path === 'kv/compaction')
-    return new Error(`the user ${username} has no permission to compact it; grant the role root`)
+    return new TrimRefused(`the user ${username} has no permission to compact it; grant the role root`)
   if (said.includes('permission denied'))
     return new StartError(`the user ${username} has no permission for the key ${LOG_NAME}; grant readwrite on it`)
   // The gateway is a client of its own node, and shows it the node's certificate.

@@ -36,7 +36,7 @@ export const openEtcd: OpenLog = async (reading) => {
   readFrom(Math.max(1, Math.min(from.cursor, header.revision))).catch(onFailure)
   return {
     append: (record) => void call('kv/put', { key, value: record.toString('base64') }).catch(onFailure),
-    trim: (revision) => void call('kv/compaction', { revision }).catch(unlessCompacted).catch(onFailure),
+    trim: (revision) => call('kv/compaction', { revision }).catch(unlessCompacted),
   }
 }
 

@@ -23,9 +23,12 @@ export type Reading = {
 export type Log = {
   /** Tries once. Only reading tells whether the record is in the log. */
   append(record: Buffer): void
-  /** Discards the entries before a cursor, if this kind of log can. */
-  trim?(cursor: number): void
+  /** Discards the entries before a cursor, if this kind of log can. @throws {TrimRefused} or a connection's error */
+  trim?(cursor: number): Promise<unknown>
 }
+
+/** The connection is still of use. */
+export class TrimRefused extends Error {}
 
 /** Connects to one node. Records that are appended after this has resolved will be read. */
 export type OpenLog = (reading: Reading) => Promise<Log>
