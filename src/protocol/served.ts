@@ -36,7 +36,15 @@ export const SERVED_NAME_FORM =
   '1 to 64 lower-case letters, digits, dots, hyphens and underscores that begin with a letter, but not with rpc.'
 
 /** The fields of `serve` that concern the broker. The reply stays bytes, and is not among them. */
-export type Serve = { name: string; waitMs: number; call: string | null; error: WorkerError | null; isLast: boolean }
+export type Serve = {
+  name: string
+  waitMs: number
+  call: string | null
+  error: WorkerError | null
+  isLast: boolean
+  /** Whether the worker gets a second reply when nobody waits for the call of the first any more. */
+  isWatching: boolean
+}
 
 /** A worker may choose a code of its own. */
 export type WorkerError = { code: string; description: string }
@@ -53,7 +61,14 @@ export function readServe(data: Data): Serve | Refusal {
   if (call === null && (reply !== null || error !== null))
     return wrong(`${reply === null ? 'error' : 'reply'} needs call, the text that came with the request`)
   if (last != null && typeof last !== 'boolean') return wrong(`last must be true or false, got ${quote(last)}`)
-  return { name, waitMs, call, error: error === null ? null : readWorkerError(error), isLast: last === true }
+  return {
+    name,
+    waitMs,
+    call,
+    error: error === null ? null : readWorkerError(error),
+    isLast: last === true,
+    isWatching: data.watch === true,
+  }
 }
 
 /** Takes any value, because a caller waits for it. */

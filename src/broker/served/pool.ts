@@ -5,6 +5,7 @@
  *   worker when its callers have been given up, and a retry with the same id joins it there.
  * - Every caller is answered once, after GIVE_UP_MS at the latest. So is every poll, by its own time.
  * - A call is given to at most MAX_DEATHS workers, however often its caller repeats it.
+ * - A worker that has asked for it is told once when a call has had no caller for ABANDON_MS. It still holds the call.
  */
 import { noWorkerFor, type Refusal, refuse } from '../../protocol/errors.ts'
 import { SERVED_LIMITS } from '../../protocol/served.ts'
@@ -12,6 +13,8 @@ import { GIVE_UP_MS } from '../dispatch.ts'
 import { type Memory, REMEMBER_MS } from './memory.ts'
 
 export const MAX_DEATHS = 3
+/** This is longer than the libraries pause before a retry. */
+export const ABANDON_MS = 5000
 /** Limits for all names together. One name may use half of the callers and of the bytes. */
 export const MAX_CALLERS = 20_000
 export const MAX_CALL_BYTES = 32 << 20
@@ -37,7 +40,12 @@ export type Handed = { token: string; id: string | null; request: Buffer }
 export type Asked = { key: string | null; id: string | null; request: Buffer; settle(reply: Buffer): void }
 
 /** A `serve` that waits for a call. It gets null if its time is over. */
-export type Poll = { id: string | null; until: number; settle(call: Handed | null): void }
+export type Poll = {
+  id: string | null
+  until: number
+  settle(call: Handed | null): void
+  onAbandoned?: ((token: string) => void) | undefined
+}
 
 type Caller = { call: Call; since: number; settle: Asked['settle'] }
 
@@ -48,8 +56,9 @@ type Call = {
   /** Null while no caller waits: a worker that never answers must not use up the broker's memory. */
   request: Buffer | null
   callers: Set<Caller>
-  /** The id of the poll that has got it. */
+  /** These two are those of the poll that has got it. */
   pollId: string | null
+  onAbandoned?: Poll['onAbandoned']
   /** How many workers have closed their connection while they had it. */
   deaths: number
 }
@@ -69,6 +78,8 @@ export class Pool<Connection> {
   readonly #byKey = new Map<string, Call>()
   /** In order of arrival. */
   readonly #callers = new Set<Caller>()
+  /** The running calls without a caller, and since when, in that order. */
+  readonly #unwanted = new Map<Call, number>()
   #bytes = 0
   #rememberedUntil = Number.NEGATIVE_INFINITY
 
@@ -114,6 +125,7 @@ export class Pool<Connection> {
     }
     if (call.request === null) this.#keep(call, request)
     const caller: Caller = { call, since: now, settle }
+    this.#unwanted.delete(call)
     call.callers.add(caller)
     this.#callers.add(caller)
     this.#shared.callers++
@@ -171,6 +183,7 @@ export class Pool<Connection> {
     this.#removePolls(worker, ({ id }) => id === poll.id)
     for (const call of worker.held.values()) {
       if (call.pollId !== poll.id || call.request === null) continue
+      call.onAbandoned = poll.onAbandoned
       poll.settle({ token: call.token, id: call.id, request: call.request })
       return true
     }
@@ -209,8 +222,15 @@ export class Pool<Connection> {
       const slow = `a worker of ${this.#name} has the call, but has not replied within ${GIVE_UP_MS / 1000} s`
       this.#answer(caller, this.#unavailable(isRunning ? slow : idle))
       if (call.callers.size > 0) continue
-      if (isRunning) this.#keep(call, null)
-      else this.#forget(call, null, now)
+      if (isRunning) {
+        this.#keep(call, null)
+        this.#unwanted.set(call, now)
+      } else this.#forget(call, null, now)
+    }
+    for (const [call, since] of this.#unwanted) {
+      if (now - since < ABANDON_MS) break
+      this.#unwanted.delete(call)
+      call.onAbandoned?.(call.token)
     }
     for (const worker of this.#ready) this.#endPolls(worker, ({ until }) => until <= now)
   }
@@ -240,6 +260,7 @@ export class Pool<Connection> {
     if (worker.polls.length > 0) this.#ready.add(worker)
     worker.held.set(call.token, call)
     call.pollId = poll.id
+    call.onAbandoned = poll.onAbandoned
     poll.settle({ token: call.token, id: call.id, request: call.request! })
   }
 
@@ -271,6 +292,7 @@ export class Pool<Connection> {
   #forget(call: Call, reply: Buffer | null, now: number): void {
     this.#waiting.delete(call)
     this.#orphans.delete(call)
+    this.#unwanted.delete(call)
     this.#keep(call, null)
     if (call.key !== null) this.#byKey.delete(call.key)
     if (reply !== null || call.deaths > 0) this.#remember(call.key, reply, call.deaths, now)

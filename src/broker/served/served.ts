@@ -200,12 +200,22 @@ export class Served {
     if (isLast) settle(pollData(null, this.#timestamp))
     else {
       const hand = (handed: Handed | null): void => settle(pollData(handed, this.#timestamp))
-      const refusal = pool.poll(connection, { id: request.id, until: now + waitMs, settle: hand }, now)
+      const onAbandoned = serve.isWatching ? this.#noticeFor(from, request.id) : undefined
+      const refusal = pool.poll(connection, { id: request.id, until: now + waitMs, settle: hand, onAbandoned }, now)
       if (refusal !== null) settle(refusalData(refusal, this.#timestamp))
     }
     if (!mayChange) return
     this.#count(name, pool)
     this.#host.onBusy()
+  }
+
+  /** @returns the function that sends the second reply to a `serve` with `watch`. It keeps no body in memory. */
+  #noticeFor({ route, connection, json }: Sender, id: string | null): (token: string) => void {
+    const to = { route: route.map((frame) => Buffer.from(frame)), connection, json: json && EMPTY }
+    return (abandoned) => {
+      const settle = this.#collect(to, new Answers([{ service: SERVE, id }], false), true)(0)
+      settle(encode({ status: 'OK', abandoned, timestamp: this.#timestamp }))
+    }
   }
 
   /** @returns for each envelope, the function that takes its answer. The last answer sends the reply. */

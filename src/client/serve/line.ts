@@ -28,6 +28,8 @@ export type LineOptions = {
   clock: Clock
   onSession(session: Session): void
   onRefused(why: string): void
+  /** Called when no caller waits for a call any more. */
+  onAbandoned(call: string): void
   /** Called once whenever there has been no connection for a while, and with false when there is one again. */
   onAway(isAway: boolean): void
 }
@@ -83,6 +85,8 @@ export function openLine(url: string, options: LineOptions): { close(): void } {
       const number = frame!.readUInt32BE(0)
       const data = dataOf(body)
       clock.merge(data.clock)
+      // A worker that was paused reads the call and this notice together, and must begin the call first.
+      if (typeof data.abandoned === 'string') return void setImmediate(options.onAbandoned, data.abandoned)
       waiting.get(number)?.({ data, body })
       waiting.delete(number)
     },

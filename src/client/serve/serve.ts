@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Clock } from '../../core/lamport.ts'
+import { onAbort } from '../../platform/base/waiting.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { createComplaints } from '../../platform/logger/complaints.ts'
 import { capturePlain } from '../../protocol/capture.ts'
@@ -32,6 +33,8 @@ const GRACE_MS = 10_000
 /** The pause after a refusal. */
 const PAUSE_MS = 500
 const LONGEST_TIMER_MS = 2 ** 31 - 1
+/** It is retriable, so a caller that comes back gets another run. */
+const ABANDONED = new CallError('unavailable', 'no caller waits for the reply any more', true)
 
 /** @throws {TypeError} if an argument is invalid */
 export function startServing(
@@ -50,6 +53,8 @@ export function startServing(
   /** The sessions whose broker has accepted the worker. */
   const accepted = new Set<Session>()
   const running = new Set<Promise<void>>()
+  /** The calls without an outcome, by their tokens. */
+  const held = new Map<unknown, { session: Session; abort(reason: unknown): void }>()
   const refusing = new Set<string>()
   let isReady = false
   let settle: { resolve(): void; reject(error: unknown): void }
@@ -67,7 +72,7 @@ export function startServing(
   /** Repeats a request that is refused. @returns null if the session has ended, or the worker stops meanwhile */
   const insist = async (session: Session, broker: string, data: Data): Promise<Reply | null> => {
     for (;;) {
-      const reply = await session.ask({ name, ...data })
+      const reply = await session.ask({ name, watch: true, ...data })
       const error = reply === null ? null : errorIn(reply.data)
       if (error === null) return reply
       refused(error, broker, !error.retriable)
@@ -77,29 +82,45 @@ export function startServing(
   }
 
   /** @returns the fields of the next `serve` that answer the call */
-  const run = async ({ data, body }: Reply, signal: AbortSignal): Promise<Data> => {
+  const run = async ({ data, body }: Reply, session: Session): Promise<Data> => {
+    // Node makes the signal only when it is asked for, which most handlers never do.
+    const ending = new AbortController()
+    let isAborted = false
+    const abort = (reason: unknown): void => {
+      isAborted = true
+      ending.abort(reason)
+    }
     const call = {
       id: data.id as string | undefined,
-      signal,
+      get signal() {
+        return ending.signal
+      },
       get json() {
         return requestJson(body, data)
       },
     }
+    const entry = { session, abort }
+    held.set(data.call, entry)
     try {
-      return {
-        call: data.call,
-        reply: await inTurn(() => signal.aborted || replyOf(handler(data.request as Data, call))),
-      }
+      const reply = await inTurn(() => {
+        if (session.signal.aborted) abort(session.signal.reason)
+        if (isAborted) throw ending.signal.reason
+        return replyOf(handler(data.request as Data, call))
+      })
+      return { call: data.call, reply }
     } catch (error) {
-      if (!signal.aborted) warn(`the handler of ${name} has failed`, { why: textOf(error) })
-      return { call: data.call, error: errorOf(error) }
+      if (!isAborted) warn(`the handler of ${name} has failed`, { why: textOf(error) })
+      return { call: data.call, error: errorOf(isAborted ? ending.signal.reason : error) }
+    } finally {
+      // After a lost connection, the same call may have come again.
+      if (held.get(data.call) === entry) held.delete(data.call)
     }
   }
 
   /** Runs one call after another. */
   const takeCalls = async (session: Session, broker: string, first: Reply | null): Promise<void> => {
     for (let reply = first; ; ) {
-      const outcome = reply?.data.call === undefined ? null : await run(reply, session.signal)
+      const outcome = reply?.data.call === undefined ? null : await run(reply, session)
       const isLast = stopping.signal.aborted
       if (isLast && outcome === null) return
       const next = isLast ? { last: true } : { wait_ms: WAIT_MS }
@@ -117,6 +138,9 @@ export function startServing(
 
   const work = async (session: Session, broker: string): Promise<void> => {
     refusing.delete(broker)
+    onAbort(session.signal, () => {
+      for (const call of held.values()) if (call.session === session) call.abort(session.signal.reason)
+    })
     // Alone, so that the servers record the name once.
     const first = await insist(session, broker, { summary, schema }).catch((error: CallError) => {
       refused(error, broker, true)
@@ -138,6 +162,10 @@ export function startServing(
         if (stopping.signal.aborted) return
         const working: Promise<void> = work(session, broker).finally(() => running.delete(working))
         running.add(working)
+      },
+      onAbandoned(call) {
+        if (held.has(call)) warn(`a call of ${name} takes so long that its caller has given up`)
+        held.get(call)?.abort(ABANDONED)
       },
       onAway: (isAway) =>
         warn(`the worker of ${name} ${isAway ? 'has no connection, and keeps trying' : 'is connected'}`, { broker }),

@@ -218,3 +218,23 @@ test('beyond loopback a name must be listed, with keys a list is not enough, and
   assert.equal(codeWith({ ACCESS: 'keys', SERVE_NAMES: '*' }), 'unauthorised')
   assert.equal(codeWith({ BROKER_ROUTES: 'resize=5566' }), 'reserved_name')
 })
+
+test('only a worker that watches is told that a call has no caller, and not while the caller retries', () => {
+  for (const watch of [true, undefined]) {
+    const broker = createBroker()
+    const [worker, caller] = [broker.connect(), broker.connect()]
+    worker.say(serve({ watch }))
+    broker.answerAll()
+    caller.say(resize('1'))
+    const { call } = worker.next().data
+    for (let retry = 0; retry < 3; retry++) {
+      for (const ms of [10_000, 4000]) broker.pass(ms)
+      caller.say(resize('1'))
+    }
+    broker.pass(10_000)
+    assert.equal(worker.got.length, 0)
+    for (const ms of [5000, 5000]) broker.pass(ms)
+    if (watch) assert.equal(worker.next().data.abandoned, call)
+    assert.equal(worker.got.length, 0)
+  }
+})
