@@ -1,27 +1,33 @@
 /** Runs a user's command for one call or job: JSON on its standard input, and JSON or text on its standard output. */
-import { isUtf8 } from 'node:buffer'
-import { spawn } from 'node:child_process'
-import { accessSync, constants, statSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
-import { parseJson } from '../../protocol/envelope.ts'
-import { quote } from '../../protocol/errors.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { getSystemErrorMap } from 'node:util'
+import { onAbort } from '../../platform/base/waiting.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { Payload } from '../../protocol/payload/payload.ts'
-import { EXIT, Failure } from '../cluster/failure.ts'
+import { firstLine } from '../../protocol/service.ts'
+import { unguard } from './guard.ts'
+import { lastLines, type Output, readOutput } from './output.ts'
+import { endProcesses, send } from './processes.ts'
+import { whyUnusable } from './program.ts'
+import { type Started, start } from './start.ts'
 
 export type ChildOptions = {
   /** Variables in addition to those of this process. */
-  env?: Record<string, string>
+  env: Record<string, string>
   /** Ends the command and the processes that it has started. */
   signal: AbortSignal
+  /** Called when the command runs and cannot outlive this process. */
+  onStart?(): void
+  warn(text: string): void
 }
 
-/** The time between SIGTERM and SIGKILL. */
-const KILL_MS = 2000
 /** So much of the end of standard error is kept, to say why a command has failed. */
-const TAIL_BYTES = 1000
+const TAIL_BYTES = 32 * 1024
+/** How long output may follow a command's end, as from a `tee` in the background. */
+const LINGER_MS = 1000
+/** A start can fail for a moment, as while the program is being replaced. */
+const START_PAUSES_MS = [50, 250, 700]
 
-/** The command has failed. The message says how, with the last line of its standard error. */
+/** The command has failed. The message says how, with the last lines of its standard error. */
 export class ChildError extends Error {
   /** Null if it did not end by itself. */
   readonly exitCode: number | null
@@ -34,89 +40,105 @@ export class ChildError extends Error {
 
 export class TooMuchOutput extends ChildError {}
 
-/** @throws {Failure} if the program cannot be run, so that a typing error does not fail every call or job */
-export function requireProgram([program = '']: readonly string[]): void {
-  // Windows also tries extensions.
-  if (process.platform === 'win32') return
-  const isPath = program.includes('/')
-  const paths = isPath ? [program] : (process.env.PATH ?? '').split(delimiter).map((folder) => join(folder, program))
-  if (paths.some((path) => isFile(path, constants.X_OK))) return
-  if (isPath && isFile(program, constants.F_OK))
-    throw new Failure(`${quote(program)} is not executable — run chmod +x on it`, EXIT.usage)
-  const advice = isFile(program, constants.F_OK) ? ' — for the file in this folder, put ./ before its name' : ''
-  throw new Failure(`there is no ${isPath ? 'file' : 'program'} ${quote(program)}${advice}`, EXIT.usage)
-}
-
-function isFile(path: string, mode: number): boolean {
-  try {
-    accessSync(path, mode)
-    return statSync(path).isFile()
-  } catch {
-    return false
-  }
-}
+/** The fault is the worker's, so every other job would fail too. */
+export class CannotStart extends ChildError {}
 
 /**
- * Runs a command, without a shell. Its standard error is passed on.
+ * Runs a command, without a shell. Its standard error is passed on. Its background processes go on only if it succeeds.
  * @param json its standard input, to which a line break is added
- * @returns its output: exact JSON as a payload, other text without its last line break, bytes, or undefined for none
- * @throws {ChildError} unless it ends with exit code 0
+ * @throws {ChildError} unless it ends by itself, with exit code 0
  */
-export function runChild(
-  [program, ...args]: readonly string[],
-  json: string,
-  { env, signal }: ChildOptions,
-): Promise<Payload | string | Buffer | undefined> {
-  return new Promise((resolve, reject) => {
-    if (signal.aborted) return reject(new ChildError(`${program} was not started`))
-    // In a process group of its own, it can finish its work after Ctrl-C.
-    const hasGroup = process.platform !== 'win32'
-    const child = spawn(program!, args, { env: { ...process.env, ...env }, detached: hasGroup })
-    const output: Buffer[] = []
-    let size = 0
-    let tail = Buffer.alloc(0)
-    let killer: NodeJS.Timeout | undefined
-    const kill = (how: NodeJS.Signals): void => {
-      try {
-        if (child.pid !== undefined) process.kill(hasGroup ? -child.pid : child.pid, how)
-      } catch {
-        // It has ended already.
-      }
-    }
-    const end = (): void => {
-      kill('SIGTERM')
-      killer ??= setTimeout(kill, KILL_MS, 'SIGKILL')
-    }
-    signal.addEventListener('abort', end)
-    child.stdout.on('data', (chunk: Buffer) => {
-      size += chunk.length
-      if (size <= LIMITS.frameBytes) output.push(chunk)
-      else if (killer === undefined) end()
-    })
-    child.stderr.on('data', (chunk: Buffer) => {
-      process.stderr.write(chunk)
-      tail = Buffer.concat([tail, chunk]).subarray(-TAIL_BYTES)
-    })
-    // A command need not read its input.
-    child.stdin.on('error', () => {}).end(`${json}\n`)
-    child.on('error', (error: NodeJS.ErrnoException) =>
-      reject(new ChildError(`${program} could not be started (${error.code})`)),
-    )
-    child.on('close', (code, killedBy) => {
-      clearTimeout(killer)
-      signal.removeEventListener('abort', end)
-      if (size > LIMITS.frameBytes) return reject(new TooMuchOutput(`${program} printed more than 1 MiB`))
-      if (code === 0) return resolve(readOutput(Buffer.concat(output)))
-      const said = tail.toString().trimEnd().split('\n').at(-1)!.trim()
-      const how = code === null ? `was ended by ${killedBy}` : `ended with exit code ${code}`
-      reject(new ChildError(`${program} ${how}${said === '' ? '' : `: ${said}`}`, code))
-    })
-  })
+export async function runChild(command: readonly string[], json: string, options: ChildOptions): Promise<Output> {
+  const program = command[0]!
+  const started = await startPatiently(command, options)
+  options.onStart?.()
+  const { output, errors, isInterrupted, isHeld } = await attend(started, json, options.signal)
+  const { exitCode, signalCode } = started.child
+  if (isInterrupted) throw new ChildError(`${program} was interrupted: ${firstLine(options.signal.reason)}`)
+  if (output === null) throw new TooMuchOutput(`${program} printed more than 1 MiB`)
+  if (exitCode === 0) {
+    if (isHeld) options.warn(`${program} has left a process in the background, whose further output is ignored`)
+    return readOutput(output, options.warn)
+  }
+  // `env` and `sh` report a missing interpreter only with an exit code.
+  const flaw = whyUnusable(program)
+  if (flaw !== null) throw new CannotStart(flaw)
+  const said = lastLines(errors)
+  const how = exitCode === null ? `was ended by ${signalCode}` : `ended with exit code ${exitCode}`
+  throw new ChildError(`${program} ${how}${said === '' ? '' : `: ${said}`}`, exitCode)
 }
 
-function readOutput(bytes: Buffer): Payload | string | Buffer | undefined {
-  if (!isUtf8(bytes)) return bytes
-  const text = bytes.toString().replace(/^\ufeff/, '')
-  if (text.trim() === '') return undefined
-  return parseJson(text) === undefined ? text.replace(/\r?\n$/, '') : new Payload(text.trim())
+async function startPatiently(command: readonly string[], { env, signal }: ChildOptions): Promise<Started> {
+  const program = command[0]!
+  for (const pauses = [...START_PAUSES_MS]; !signal.aborted; await sleep(pauses.shift())) {
+    try {
+      return await start(command, env)
+    } catch (error) {
+      if (pauses.length > 0) continue
+      const cause = getSystemErrorMap().get((error as NodeJS.ErrnoException).errno ?? 0)
+      throw new CannotStart(
+        whyUnusable(program) ?? `${program} could not be started (${cause?.join(': ') ?? firstLine(error)})`,
+      )
+    }
+  }
+  throw new ChildError(`${program} was not started: ${firstLine(signal.reason)}`)
+}
+
+type Ended = {
+  /** Null if there was too much. */
+  output: Buffer | null
+  errors: Buffer
+  isInterrupted: boolean
+  /** Whether another process still has the command's standard output. */
+  isHeld: boolean
+}
+
+/** Feeds a command and reads from it until it has ended. */
+async function attend({ child, stdin, stdout, stderr }: Started, json: string, signal: AbortSignal): Promise<Ended> {
+  const chunks: Buffer[] = []
+  let size = 0
+  let errors = Buffer.alloc(0)
+  let ending: Promise<void> | undefined
+  const end = (): void => {
+    ending ??= endProcesses(child)
+  }
+  const collect = (chunk: Buffer): void => {
+    size += chunk.length
+    if (size <= LIMITS.frameBytes) chunks.push(chunk)
+    else end()
+  }
+  stdout.on('data', collect)
+  stderr.on('data', (chunk: Buffer) => {
+    process.stderr.write(chunk)
+    errors = Buffer.concat([errors, chunk]).subarray(-TAIL_BYTES)
+  })
+  const closed = Promise.all([stdout, stderr].map((stream) => new Promise((resolve) => stream.on('close', resolve))))
+  // A command need not read its input.
+  stdin.on('error', () => {}).end(`${json}\n`)
+  const forget = onAbort(signal, end)
+  await new Promise((resolve) => child.on('exit', resolve))
+  forget()
+  const isInterrupted = signal.aborted
+  const isClosed = await isSoon(closed)
+  // What a failed attempt has left must not work beside the next one.
+  if (child.exitCode !== 0 && (!isClosed || send(child.pid!, 0))) end()
+  await ending
+  unguard(child.pid!)
+  stdin.destroy()
+  // The streams are still read, because a daemon would get SIGPIPE otherwise.
+  stdout.off('data', collect).resume()
+  for (const stream of [stdout, stderr]) if (!stream.destroyed) stream.unref()
+  const output = size > LIMITS.frameBytes ? null : Buffer.concat(chunks.splice(0))
+  return { output, errors, isInterrupted, isHeld: !stdout.readableEnded }
+}
+
+function isSoon(closed: Promise<unknown>): Promise<boolean> {
+  return new Promise((resolve) => {
+    // If this process was paused, it first reads what has arrived meanwhile.
+    const timer = setTimeout(() => setImmediate(resolve, false), LINGER_MS)
+    void closed.then(() => {
+      clearTimeout(timer)
+      resolve(true)
+    })
+  })
 }

@@ -2,23 +2,22 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import type { CallError } from '../../client/error.ts'
 import { commandName } from '../../platform/base/installation.ts'
-import { escapeControls } from '../../platform/logger/phrases.ts'
 import { isMap, parseJson } from '../../protocol/envelope.ts'
 import { isServedName, SERVED_LIMITS, SERVED_NAME_FORM } from '../../protocol/served.ts'
 import { firstLine } from '../../protocol/service.ts'
-import { requireProgram, runChild } from '../child/run.ts'
+import { Runner } from '../child/runner.ts'
 import { Failure } from '../cluster/failure.ts'
 import { withClient } from '../cluster/session.ts'
 import { say } from '../terminal/output.ts'
-import { beforeLeaving } from '../terminal/signals.ts'
 
 type Options = { summary?: string; schema?: object; concurrency: number }
 
 const HELP = `
 The command runs once for each call, with the request as one line of JSON on its standard input, and the caller's id in
 COMPASSO_ID. A JSON object on its standard output is the reply; any other output becomes the reply's field "result".
-If its exit code is not 0, the caller gets an error with the last line of its standard error.
-A call must end within 10 s. After Ctrl-C, running calls are finished; a second Ctrl-C ends them.
+If its exit code is not 0, the caller gets an error with the last lines of its standard error.
+A call should end within 10 s. Its command is ended when no caller waits any more, and when the worker dies.
+After Ctrl-C, running calls are finished; a second Ctrl-C ends them.
 Start it several times, on any machine, to share the load. See docs/services.md.
 
 Examples:
@@ -41,27 +40,24 @@ export function addServe(program: Command): void {
 }
 
 async function serve(name: string, command: string[], options: Options): Promise<void> {
-  requireProgram(command)
+  const runner = new Runner(command, 'call')
   await withClient(
     async (client) => {
       const serving = client.serve(name, options, (_, { id, json, signal }) =>
-        runChild(command, json, { env: { COMPASSO_ID: id ?? '' }, signal }).catch((error) => {
-          say(`a call has failed: ${escapeControls(firstLine(error))}`)
-          throw error
+        runner.run(json, { env: { COMPASSO_ID: id ?? '' }, signal, warn: say }).catch((error) => {
+          // The library reports the other failures. The error's class would mean nothing to a caller.
+          if (signal.aborted) say(`a call was broken off: ${firstLine(error)}`)
+          throw new Error(firstLine(error))
         }),
       )
-      let isStopping = false
-      beforeLeaving(() => {
-        const stopped = isStopping ? serving.stop(0) : serving.stop()
-        isStopping = true
-        return stopped
-      })
-      await serving.ready.catch((error: CallError) => {
-        // The usual advice for this code is to log in.
-        throw error.code === 'unauthorised' ? new Failure(error.message) : error
-      })
-      say(`serving ${name}; try ${commandName()} call ${name}`)
-      await new Promise(() => {})
+      const announced = serving.ready.then(
+        () => say(`serving ${name}; try ${commandName()} call ${name}`),
+        (error: CallError) => {
+          // The usual advice for this code is to log in.
+          throw error.code === 'unauthorised' ? new Failure(error.message) : error
+        },
+      )
+      await Promise.all([announced, runner.attend(serving)])
     },
     { quiet: true, anonymous: true },
   )

@@ -1,26 +1,51 @@
 /** Ends a command at once after Ctrl-C, or when the program that reads its output ends. Restores the terminal and removes partial files. */
 import { rmSync } from 'node:fs'
+import { isatty } from 'node:tty'
 import { EXIT } from '../cluster/failure.ts'
+import { say } from './output.ts'
 
 const SHOW_CURSOR = '\u001b[?25h'
 /** Exit codes as shells report them: 128 + the signal's number. */
 const CODES = { SIGINT: EXIT.interrupted, SIGTERM: 143, SIGHUP: 129 } as const
+/** Signals within this time count as one, because npm passes on a Ctrl-C that the terminal has sent here too. */
+const SAME_SIGNAL_MS = 500
 
 /** From now on, these signals end the process and restore the terminal. */
 export function endOnSignals(): void {
   for (const [signal, code] of Object.entries(CODES)) process.on(signal, () => cleanUpAndLeave(code))
 }
 
-let cleanUp: (() => Promise<void>) | null = null
+/** Lets the process go on after SIGHUP if it has no terminal. Node undoes what `nohup` has set, but for the streams. */
+export function surviveHangUp(): void {
+  // Only the `nohup` of Linux also replaces standard input.
+  const streams = process.platform === 'linux' ? [0, 1, 2] : [1, 2]
+  if (process.platform === 'win32' || streams.some(isatty)) return
+  const earlier = process.listeners('SIGHUP')
+  process.on('SIGHUP', () => say('SIGHUP is ignored without a terminal; SIGTERM stops this process'))
+  for (const listener of earlier) process.off('SIGHUP', listener)
+}
 
-/** Sets work that must be finished even if the command is interrupted. It may be called more than once. */
-export function beforeLeaving(work: () => Promise<void>): void {
-  cleanUp = work
+let cleanUp: { work(): Promise<void>; hurry: (() => void) | undefined } | null = null
+let isLeaving = false
+let firstAskedAt: number | undefined
+
+/**
+ * Sets work that must be finished even if the command is interrupted.
+ * @param hurry called for a second SIGINT or SIGTERM
+ */
+export function beforeLeaving(work: () => Promise<void>, hurry?: () => void): void {
+  cleanUp = { work, hurry }
 }
 
 function cleanUpAndLeave(code: number): void {
   if (cleanUp === null) leave(code)
-  void cleanUp().finally(() => leave(code))
+  if (code === CODES.SIGINT || code === CODES.SIGTERM) {
+    firstAskedAt ??= performance.now()
+    if (performance.now() - firstAskedAt > SAME_SIGNAL_MS) cleanUp.hurry?.()
+  }
+  if (isLeaving) return
+  isLeaving = true
+  void cleanUp.work().finally(() => leave(code))
 }
 
 const leftovers = new Set<string>()

@@ -1,7 +1,9 @@
 /** `compasso queue …`: manages one queue and its open jobs. */
 import { type Command, Option } from 'commander'
 import type { Client } from '../../../client/client.ts'
+import { commandName } from '../../../platform/base/installation.ts'
 import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { shellWord } from '../../../platform/text/shell.ts'
 import { quote } from '../../../protocol/errors.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import type { OpenJob, OpenState } from '../../../services/queues/view.ts'
@@ -11,6 +13,7 @@ import { withClient } from '../../cluster/session.ts'
 import { print, printJson, printTable, say } from '../../terminal/output.ts'
 import { isAffirmed } from '../../terminal/question.ts'
 import { timeOf } from '../../terminal/reply.ts'
+import { countOpen, dropAll } from './empty.ts'
 import { readJobNumber } from './job.ts'
 import { readQueues } from './list.ts'
 import { addSet } from './set.ts'
@@ -21,12 +24,13 @@ const examples = (...lines: string[]): string =>
 export function addQueue(program: Command): void {
   const queue = program
     .command('queue')
-    .description('Make, change or delete a queue; list, retry or drop its jobs.')
+    .description('Make, change, empty or delete a queue; list, retry or drop its jobs.')
     .addHelpText('after', examples('set emails', 'jobs emails --state dead', 'retry emails --dead', 'delete emails'))
   addSet(queue)
   addJobs(queue)
   addForJobs(queue, 'retry', 'Run open jobs at once, with all their attempts.', 'will run again')
   addForJobs(queue, 'drop', 'Close open jobs without running them.', 'will not run')
+  addEmpty(queue)
   addDelete(queue)
 }
 
@@ -112,25 +116,58 @@ function addForJobs(queue: Command, verb: 'retry' | 'drop', description: string,
     })
 }
 
+function addEmpty(queue: Command): void {
+  queue
+    .command('empty')
+    .description('Drop all open jobs of a queue, also the running ones. The queue stays.')
+    .argument('<queue>')
+    .option('-y, --yes', 'do not ask; required without a terminal')
+    .option('--json', 'print JSON: {"dropped": …}')
+    .addHelpText('after', examples('empty emails', 'empty emails --yes'))
+    .action((name: string, { yes, json }: { yes?: true; json?: true }) =>
+      withClient(async (client) => {
+        if (yes !== true) await confirm(client, name, 'Empty it?', 'dropped')
+        const dropped = await dropAll(client, name)
+        if (json === true) printJson({ dropped })
+        else print(`${dropped} job${dropped === 1 ? '' : 's'} will not run`)
+      }),
+    )
+}
+
+const REPLAY = `
+A queue that is made again begins at the channel's oldest message, so jobs that were done run again, unless it is made
+with --from last. To be rid of the open jobs only, use queue empty.
+`
+
 function addDelete(queue: Command): void {
   queue
     .command('delete')
     .description('Delete a queue. Its channel and the messages stay.')
     .argument('<queue>')
     .option('-y, --yes', 'do not ask if it has open jobs; required for that without a terminal')
-    .addHelpText('after', examples('delete emails', 'delete emails --yes'))
+    .addHelpText('after', REPLAY + examples('delete emails', 'delete emails --yes'))
     .action((name: string, { yes }: { yes?: true }) =>
       withClient(async (client) => {
         const view = (await readQueues(client)).queues.find(({ queue }) => queue === name.normalize())
-        const open = view === undefined ? 0 : view.waiting + view.delayed + view.leased + view.dead
-        if (open > 0 && yes !== true) await confirm(`queue ${quote(name)} has ${open} open job${open === 1 ? '' : 's'}`)
+        if (view !== undefined) warnOfReplay(view.queue, view.channel)
+        if (yes !== true) await confirm(client, name, 'Delete it?', 'deleted')
         await client.call('queue.delete', { queue: name })
         print(`queue ${escapeControls(name)} has been deleted`)
       }),
     )
 }
 
-async function confirm(fact: string): Promise<void> {
-  if (!process.stdin.isTTY) throw new Failure(`${fact}, so nothing was deleted — add --yes`, EXIT.usage)
-  if (!(await isAffirmed(`The ${fact}. Delete it?`))) throw new Failure('nothing was deleted')
+function warnOfReplay(name: string, channel: string): void {
+  const set = `${commandName()} queue set ${shellWord(name)}${channel === name ? '' : ` --channel ${shellWord(channel)}`}`
+  say(`if a deleted queue is made again, as by a program's queue.set, all its jobs run again, also those that are done`)
+  say(`${set} --from last makes it again without them; queue empty drops the jobs of a queue that stays`)
+}
+
+/** Asks only if the queue has open jobs. */
+async function confirm(client: Client, name: string, question: string, verb: 'deleted' | 'dropped'): Promise<void> {
+  const { open, isCounted } = await countOpen(client, name)
+  if (open === 0 && (isCounted || verb === 'deleted')) return
+  const fact = `queue ${quote(name)} has ${isCounted ? '' : 'at least '}${open} open job${open === 1 ? '' : 's'}`
+  if (!process.stdin.isTTY) throw new Failure(`${fact}, so nothing was ${verb} — add --yes`, EXIT.usage)
+  if (!(await isAffirmed(`The ${fact}. ${question}`))) throw new Failure(`nothing was ${verb}`)
 }

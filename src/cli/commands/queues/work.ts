@@ -8,11 +8,11 @@ import { parsePayload } from '../../../protocol/payload/input.ts'
 import { Payload } from '../../../protocol/payload/payload.ts'
 import { stringify } from '../../../protocol/payload/text.ts'
 import { firstLine } from '../../../protocol/service.ts'
-import { ChildError, requireProgram, runChild, TooMuchOutput } from '../../child/run.ts'
+import { ChildError, TooMuchOutput } from '../../child/run.ts'
+import { Runner } from '../../child/runner.ts'
 import { wholeBetween } from '../../cluster/numbers.ts'
 import { withClient } from '../../cluster/session.ts'
 import { say } from '../../terminal/output.ts'
-import { beforeLeaving } from '../../terminal/signals.ts'
 
 type Options = { concurrency: number; name?: string; send?: string }
 
@@ -23,7 +23,7 @@ const HELP = `
 The command gets the job's payload as one line of JSON on its standard input, and COMPASSO_JOB, COMPASSO_ATTEMPT,
 COMPASSO_ID, COMPASSO_KEY and COMPASSO_LEASE in its environment. Its standard output is stored as the result.
 If its exit code is not 0, the job is tried again later; with ${FINAL}, it is dead at once.
-It may take as long as it needs.
+It may take as long as it needs, but is ended if the worker dies or loses the job.
 After Ctrl-C, running jobs are finished; a second Ctrl-C gives them back.
 Start it several times, on any machine, to share the load. See docs/queues.md.
 
@@ -47,71 +47,71 @@ export function addWork(program: Command): void {
 }
 
 async function work(queue: string, command: string[], { concurrency, name, send }: Options): Promise<void> {
-  requireProgram(command)
+  const runner = new Runner(command, 'job')
   // A wrong name would otherwise show only later, or fail every job.
   await withClient(async (client) => {
     await client.call('queue.jobs', { queue, limit: 1 })
     if (send !== undefined) await client.call('history', { channel: send, limit: 1 })
   })
   const handle = async (job: Job): Promise<unknown> => {
-    say(`job ${job.n} begins${job.attempt > 1 ? `, attempt ${job.attempt}` : ''}`)
-    const result = storable(await run(command, job))
+    const result = await run(runner, job)
     if (send !== undefined && result !== undefined) job.send(send, result, { key: job.key })
     say(`job ${job.n} has ended well`)
     return result
   }
   const onError = (error: unknown, { n, attempt }: Job): void => {
-    const what = error instanceof JobError ? 'is dead' : `has failed in attempt ${attempt}`
+    const what = (error as { final?: boolean }).final === true ? 'is dead' : `has failed in attempt ${attempt}`
     say(`job ${n} ${what}: ${firstLine(error)}`)
   }
   await withClient(
     async (client) => {
       const worker = client.work(queue, { concurrency, name, onError }, handle)
-      let isStopping = false
-      beforeLeaving(() => {
-        const stopped = isStopping ? worker.stop(0) : worker.stop()
-        isStopping = true
-        return stopped
-      })
       say(`waiting for jobs of queue ${quote(queue)}; ${commandName()} enqueue adds one`)
-      await worker.done
+      await runner.attend(worker)
     },
     { quiet: true, anonymous: true },
   )
 }
 
 async function run(
-  command: readonly string[],
+  runner: Runner,
   { n, id, attempt, key = '', lease, payload, message, signal }: Job,
 ): Promise<unknown> {
   const env = {
     COMPASSO_JOB: String(n),
     COMPASSO_ATTEMPT: String(attempt),
     COMPASSO_ID: id,
-    // No variable can hold this character.
-    COMPASSO_KEY: key.replaceAll('\0', ''),
+    COMPASSO_KEY: key,
     COMPASSO_LEASE: String(lease),
   }
+  const onStart = (): void => say(`job ${n} begins${attempt > 1 ? `, attempt ${attempt}` : ''}`)
+  const warn = (text: string): void => say(`job ${n}: ${text}`)
   try {
-    return await runChild(command, stringify(payload === undefined ? message : payload), { env, signal })
+    const input = stringify(payload === undefined ? message : payload)
+    return storable(await runner.run(input, { env, signal, onStart, warn }), warn)
   } catch (error) {
-    const isFinal = error instanceof TooMuchOutput || (error instanceof ChildError && error.exitCode === FINAL)
-    throw isFinal ? new JobError(error.message, { final: true }) : error
+    if (!(error instanceof ChildError)) throw error
+    throw new JobError(error.message, { final: error instanceof TooMuchOutput || error.exitCode === FINAL })
   }
 }
 
 /** The command has done its work, so it must not run again because of its output. @throws {JobError} */
-function storable(output: unknown): unknown {
+function storable(output: unknown, warn: (text: string) => void): unknown {
   let result = output
+  let flaw: string | undefined
   try {
-    if (output instanceof Payload) result = parsePayload(output.text)
-  } catch {
-    // JSON that cannot be a payload, such as a very long number, is stored as text.
+    if (output instanceof Payload) result = parsePayload(output.text, 'the output')
+  } catch (error) {
+    flaw = firstLine(error)
+    // JSON that cannot be a payload, as with a very long number, is stored as text.
     result = (output as Payload).text
   }
   const json = result instanceof Buffer ? `{"$bin":"${result.toString('base64')}"}` : stringify(result)
   const bytes = Buffer.byteLength(json)
-  if (bytes <= LIMITS.payloadBytes) return result
+  if (bytes <= LIMITS.payloadBytes) {
+    if (flaw !== undefined) warn(`${flaw}, so it counts as text`)
+    return result
+  }
   const why = `the command has ended well, but its output has ${bytes} bytes as JSON`
   throw new JobError(`${why}, at most ${LIMITS.payloadBytes} can be stored`, { final: true })
 }
