@@ -1,5 +1,5 @@
 /** Ends a command at once after Ctrl-C, or when the program that reads its output ends. Restores the terminal and removes partial files. */
-import { rmSync } from 'node:fs'
+import { closeSync, rmSync } from 'node:fs'
 import { isatty } from 'node:tty'
 import { EXIT } from '../cluster/failure.ts'
 import { say } from './output.ts'
@@ -13,6 +13,11 @@ const SAME_SIGNAL_MS = 500
 /** From now on, these signals end the process and restore the terminal. */
 export function endOnSignals(): void {
   for (const [signal, code] of Object.entries(CODES)) process.on(signal, () => cleanUpAndLeave(code))
+  // At its exit, Node aborts if it cannot restore a terminal that has been closed.
+  const terminals = [0, 1, 2].filter(isatty)
+  process.on('exit', () => {
+    for (const stream of terminals) if (!isatty(stream)) closeSync(stream)
+  })
 }
 
 /** Lets the process go on after SIGHUP if it has no terminal. Node undoes what `nohup` has set, but for the streams. */

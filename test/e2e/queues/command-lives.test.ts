@@ -1,15 +1,26 @@
 /** The commands of `work` and `serve` live and die with their jobs and calls. */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { execFile, spawn } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
 import { after, before, describe, type TestContext, test } from 'node:test'
+import { promisify } from 'node:util'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso, PROGRAM, startCommand } from '../../support/command.ts'
 import { hasEnded, isAlive, pidOf, writeScript } from '../../support/scripts.ts'
+import { pythonIsMissing } from '../processes/broker-harness.ts'
 
 const PATIENT = { deadlineMs: 60_000 }
 const STUBBORN = `trap '' TERM; read line; echo $$ >$0.pid; exec sleep 100`
+/** Runs a worker in a terminal, closes that during the first job, and prints the exit code. */
+const IN_TERMINAL = `
+import os, pty, sys
+pid, terminal = pty.fork()
+if pid == 0: os.execv(sys.argv[1], sys.argv[1:])
+seen = b""
+while b"begins" not in seen: seen += os.read(terminal, 1000)
+os.close(terminal)
+print(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))`
 let cluster: Cluster
 let client: Client
 let env: Record<string, string>
@@ -99,6 +110,16 @@ describe('a worker of the command line', { concurrency: 3 }, () => {
     await worker.printed('has ended well')
     worker.child.kill('SIGTERM')
     assert.equal((await worker.ended).code, 143)
+  })
+
+  test('finishes its job and ends when its terminal is closed', { skip: pythonIsMissing() }, async (t) => {
+    const read = await addJob('closed')
+    const script = writeScript(t, 'for i in 1 2 3; do sleep 0.4; echo . >&2; done; echo whole')
+    const words = ['-c', IN_TERMINAL, process.execPath, PROGRAM, 'work', 'closed', '--', script]
+    const { stdout } = await promisify(execFile)('python3', words, { env: { ...process.env, ...env }, timeout: 90_000 })
+    // A write to the terminal may fail before the signal arrives.
+    assert.match(stdout, /^(129|1)\n$/)
+    assert.equal((await read()).result, 'whole')
   })
 
   test('finishes its job if nobody reads its output any more', async (t) => {
