@@ -91,7 +91,9 @@ async function run(
     return storable(await runner.run(input, { env, signal, onStart, warn }), warn)
   } catch (error) {
     if (!(error instanceof ChildError)) throw error
-    throw new JobError(error.message, { final: error instanceof TooMuchOutput || error.exitCode === FINAL })
+    const isFinal = error instanceof TooMuchOutput || error.exitCode === FINAL
+    // A plain error is stored without the name of its class, and not at all after a lost lease.
+    throw isFinal ? new JobError(error.message, { final: true }) : new Error(error.message)
   }
 }
 
