@@ -5,115 +5,243 @@ import random
 import threading
 import time
 import uuid
+import weakref
+from collections.abc import Callable
+from functools import partial
 
-from ._errors import CallError, log
-from ._wire import Condition, Connection, Data, Lost, Wire, error_in, never, pause
+from ._codec import Data, Fields, decode, encode
+from ._connection import Connection, OnReply
+from ._errors import CallError
+from ._loop import Timer
+from ._outage import Outage
+from ._threads import wait_for
+from ._wire import Wire, envelope, error_in
 
 FIRST_PAUSE_SECONDS = 0.02
+# For a round through all brokers.
 LONGEST_PAUSE_SECONDS = 1
-# An outage is logged when it has lasted this long.
-COMPLAIN_SECONDS = 5
+RECONNECT_SECONDS = 0.1
+SHORTEST_DEADLINE_SECONDS = 0.1
+# A broker drops replies when too many are under way to one client, so a request is repeated after this time.
+REPEAT_SECONDS = 4
+# A broker answers every request within 10 s after its wait, if only with `unavailable`.
+SILENCE_SECONDS = 12
+
+# The program may have seeded the shared generator.
+_jitter = random.SystemRandom()
 
 
-class Calls:
-    """Any number of threads may call at once. Each call borrows a connection of its own."""
+class Brokers:
+    """The connections of a client in one process: one to each broker, which all its calls share."""
 
-    def __init__(self, wire: Wire, brokers: list[str]) -> None:
-        self._wire = wire
-        self._brokers = brokers
-        self._broker = brokers[0]
-        self._idle: list[Connection] = []
-        self._lock = threading.Lock()
+    def __init__(self, wire: Wire, endpoints: list[str]) -> None:
+        self.wire = wire
+        self.loop = wire.loop
+        self.endpoints = endpoints
+        self.current = endpoints[0]
         self.is_closed = False
+        self.calls: set[Call] = set()
+        self.outage = Outage(self.loop, "the cluster")
+        self._connections: dict[str, Connection] = {}
+        self._disconnect = weakref.finalize(self, self.loop.soon, partial(_close_all, self._connections))
+        self._disconnect.atexit = False
 
-    def call(
-        self,
-        service: str,
-        data: Data,
-        *,
-        id: str | None = None,
-        seconds: float = math.inf,
-        abort: Condition = never,
-        hurry: Condition = never,
-    ) -> Data:
-        """Tries until `seconds` have passed or `abort` holds. When `hurry` holds, a long poll is withdrawn."""
-        id = uuid.uuid4().hex if id is None else id
-        begun = time.monotonic()
-        delay = FIRST_PAUSE_SECONDS
-        has_complained = False
-        refusing: set[str] = set()
+    def connection(self, broker: str) -> Connection:
+        last = self._connections.get(broker)
+        if last is None or (last.ended_by and (last.has_opened or time.monotonic() > last.made_at + RECONNECT_SECONDS)):
+            self._connections[broker] = Connection(self.wire, broker)
+        return self._connections[broker]
 
-        def is_over() -> bool:
-            return self.is_closed or abort() or time.monotonic() - begun >= seconds
-
-        while True:
-            broker = self._broker
-            try:
-                reply = self._attempt(broker, service, {**data, "wait_ms": 0} if hurry() else data, id, is_over, hurry)
-                error = error_in(reply)
-            except Lost as lost:
-                error = CallError("timeout", f"no reply to {service}: {lost}", True)
-            except CallError as refusal:
-                refusing.add(broker)
-                if refusal.code != "key_refused" or refusing.issuperset(self._brokers):
-                    raise
-                error = CallError("timeout", f"no reply to {service}: {refusal.description}", True)
-            if error is None:
-                return reply
-            if not error.retriable:
-                raise error
-            # Through another broker, the call of a slow worker by name would run again.
-            if "has the call, but" not in error.description:
-                self._broker = self._brokers[(self._brokers.index(broker) + 1) % len(self._brokers)]
-            if seconds == math.inf and not has_complained and time.monotonic() - begun > COMPLAIN_SECONDS:
-                has_complained = True
-                log.warning("still trying %s: %s", service, error)
-            pause(delay * random.uniform(0.5, 1), is_over)
-            delay = min(2 * delay, LONGEST_PAUSE_SECONDS)
-            if is_over():
-                raise error
-
-    def _attempt(self, broker: str, service: str, data: Data, id: str, is_over: Condition, hurry: Condition) -> Data:
-        body = self._wire.pack(service, data, id)
-        connection = self._borrow(broker)
-
-        def withdraw() -> None:
-            if hurry():
-                connection.send(b"withdraw")
-
-        try:
-            reply = connection.ask(body, wait_seconds(data), is_over, withdraw)
-        except BaseException:
-            connection.close()
-            raise
-        with self._lock:
-            if self.is_closed:
-                connection.close()
-            else:
-                self._idle.append(connection)
-        return reply
-
-    def _borrow(self, broker: str) -> Connection:
-        with self._lock:
-            if self.is_closed:
-                raise CallError("closed", "the client is closed")
-            while self._idle:
-                connection = self._idle.pop()
-                if connection.broker == broker:
-                    return connection
-                connection.close()
-        return Connection(self._wire, broker)
+    def following(self, broker: str) -> str:
+        return self.endpoints[(self.endpoints.index(broker) + 1) % len(self.endpoints)]
 
     def close(self) -> None:
-        with self._lock:
-            self.is_closed = True
-            while self._idle:
-                self._idle.pop().close()
+        """Any thread may call this."""
+
+        def end_calls() -> None:
+            for call in list(self.calls):
+                call.give_up()
+
+        self.is_closed = True
+        self.loop.soon(end_calls)
+        self._disconnect()
 
 
-def wait_seconds(data: Data) -> float:
-    wait_ms = data.get("wait_ms")
-    return max(0, wait_ms / 1000) if isinstance(wait_ms, int | float) else 0
+def _close_all(connections: dict[str, Connection]) -> None:
+    for connection in connections.values():
+        connection.close()
+
+
+class Call:
+    """Any thread may make one and `wait` for it. The other methods belong to the loop.
+
+    A call that `insists` is one of the library's own: it warns of an outage, and is repeated without its `wait_ms`,
+    so that the end of the outage shows at once. With `patience`, it also asks the next broker after so many seconds
+    of silence. It is not repeated while `is_held` says so.
+    """
+
+    def __init__(
+        self,
+        brokers: Brokers,
+        service: str,
+        fields: Fields,
+        *,
+        id: str | None = None,
+        insists: bool = False,
+        patience: float | None = None,
+        is_held: Callable[[], bool] = lambda: False,
+    ) -> None:
+        self._brokers = brokers
+        self._loop = brokers.loop
+        self._service = service
+        self._fields = fields
+        self._id = uuid.uuid4().hex if id is None else id
+        self._insists = insists
+        self._patience = patience
+        self._is_held = is_held
+        self._request = envelope(service, fields, self._id)
+        wait_ms = decode(fields["wait_ms"]) if "wait_ms" in fields else 0
+        self._wait = max(0, wait_ms / 1000) if isinstance(wait_ms, int | float) else 0
+        self._heard_at = time.monotonic()
+        self._wait_until = self._heard_at + self._wait
+        self._broker = brokers.current
+        self._on_end: OnReply | None = None
+        self._is_given_up = False
+        self._copies: list[tuple[Connection, bytes]] = []
+        self._refusing: set[str] = set()
+        self._error: CallError | None = None
+        self._pause = FIRST_PAUSE_SECONDS
+        self._timer = Timer()
+        self._limits: list[Timer] = []
+
+    def wait(self, seconds: float = math.inf) -> Data:
+        """Makes the call, and tries for `seconds` after its `wait_ms`. Raises CallError."""
+        if not self._loop.is_running:
+            raise CallError("closed", "the client is closed")
+        seconds = max(SHORTEST_DEADLINE_SECONDS, seconds + self._wait)
+        ended = threading.Event()
+        replies: list[Data | CallError] = []
+
+        def on_end(reply: Data | CallError) -> None:
+            replies.append(reply)
+            ended.set()
+
+        try:
+            self._loop.soon(partial(self.start, on_end, seconds))
+            wait_for(ended)
+        except BaseException:
+            self._loop.soon(self.give_up)
+            raise
+        if isinstance(replies[0], CallError):
+            raise replies[0]
+        return replies[0]
+
+    def start(self, on_end: OnReply, seconds: float = math.inf) -> None:
+        """`on_end` gets the reply's data or the error, and is never called at once."""
+        if self._brokers.is_closed or self._is_given_up:
+            self._loop.soon(partial(on_end, CallError("closed", "the client is closed")))
+            return
+        self._on_end = on_end
+        self._brokers.calls.add(self)
+        self._send()
+        self.limit(seconds)
+
+    def limit(self, seconds: float) -> None:
+        if seconds < math.inf and self._on_end is not None:
+            self._limits.append(self._loop.after(seconds, self.give_up))
+
+    def hurry(self) -> None:
+        """Asks for the answer to a long poll now."""
+        if self._wait_until > time.monotonic():
+            self._wait_until = 0
+            for connection, frame in self._copies:
+                connection.send(frame, b"withdraw")
+
+    def give_up(self) -> None:
+        self._is_given_up = True
+        self.hurry()
+        self._end(self._error or self._no_reply(f"{self._broker} has not answered"), is_answered=False)
+
+    def _send(self) -> None:
+        connection = self._brokers.connection(self._broker)
+        self._copies.append((connection, connection.ask(self._request, partial(self._hear, self._broker))))
+        self._timer = self._loop.after(self._wait + (self._patience or REPEAT_SECONDS), self._miss)
+
+    def _repeat(self) -> None:
+        if self._is_held():
+            self._timer = self._loop.after(RECONNECT_SECONDS, self._repeat)
+            return
+        if self._wait > 0:
+            self._wait = 0 if self._insists else min(self._wait, max(0, self._wait_until - time.monotonic()))
+            wait_ms = encode(math.floor(min(self._wait * 1000, 2**31)))
+            self._request = envelope(self._service, {**self._fields, "wait_ms": wait_ms}, self._id)
+        self._send()
+
+    def _miss(self) -> None:
+        """Sends another copy. The reply to an earlier one still counts."""
+        error = self._no_reply(f"{self._broker} is silent")
+        if time.monotonic() > max(self._heard_at, self._wait_until) + SILENCE_SECONDS:
+            self._retry(error)
+            return
+        if self._insists:
+            self._brokers.outage.add(self, error.description)
+        if self._patience is not None:
+            self._broker = self._brokers.following(self._broker)
+        self._repeat()
+
+    def _hear(self, broker: str, reply: Data | CallError) -> None:
+        if isinstance(reply, CallError):
+            self._lose(broker, reply)
+        elif (error := error_in(reply)) is not None and error.retriable:
+            self._retry(error)
+        else:
+            if len(self._copies) > 1:
+                self._brokers.current = broker
+            self._end(error or reply, is_answered=True)
+
+    def _lose(self, broker: str, reason: CallError) -> None:
+        if reason.code == "key_refused":
+            self._refusing.add(broker)
+        lacks_sockets = reason.code == "unavailable" and not self._insists
+        if lacks_sockets or self._refusing.issuperset(self._brokers.endpoints):
+            # A copy, because each thread adds its own traceback.
+            self._end(CallError(*reason.args), is_answered=False)
+        elif not any(frame in connection.waiting for connection, frame in self._copies):
+            self._retry(self._no_reply(reason.description))
+
+    def _retry(self, error: CallError) -> None:
+        self._forget_copies()
+        self._error = error
+        self._heard_at = time.monotonic()
+        if self._insists:
+            self._brokers.outage.add(self, error.description)
+        # Through another broker, the call of a slow worker by name would run again.
+        if "has the call, but" not in error.description:
+            failed, self._broker = self._broker, self._brokers.following(self._broker)
+            if self._brokers.current == failed:
+                self._brokers.current = self._broker
+        self._timer = self._loop.after(self._pause * _jitter.uniform(0.5, 1), self._repeat)
+        self._pause = min(2 * self._pause, (self._patience or LONGEST_PAUSE_SECONDS) / len(self._brokers.endpoints))
+
+    def _no_reply(self, why: str) -> CallError:
+        return CallError("timeout", f"no reply to {self._service}: {why}", True)
+
+    def _forget_copies(self) -> None:
+        self._timer.cancel()
+        for connection, frame in self._copies:
+            connection.waiting.pop(frame, None)
+        self._copies.clear()
+
+    def _end(self, reply: Data | CallError, *, is_answered: bool) -> None:
+        on_end, self._on_end = self._on_end, None
+        if on_end is None:
+            return
+        self._forget_copies()
+        for limit in self._limits:
+            limit.cancel()
+        self._brokers.calls.discard(self)
+        self._brokers.outage.remove(self, is_answered=is_answered)
+        on_end(reply)
 
 
 class Pace:
@@ -122,11 +250,11 @@ class Pace:
     def __init__(self) -> None:
         self._early = 0
 
-    def after_empty(self, sent_at: float, is_over: Condition) -> None:
+    def after_empty(self, sent_at: float) -> float:
+        """Returns the pause before the next poll, in seconds."""
         self._early = min(self._early + 1, 9) if time.monotonic() - sent_at < 0.25 else 0
         # One early answer means nothing: another worker may have been faster.
-        if self._early > 1:
-            pause(2**self._early / 1000, is_over)
+        return (1 << self._early) / 1000 if self._early > 1 else 0
 
     def reset(self) -> None:
         self._early = 0

@@ -1,10 +1,14 @@
 """The exceptions of the library, and its log."""
 
 import logging
+from collections.abc import Iterator
+from itertools import islice
 
 log = logging.getLogger("compasso")
 
+# In UTF-16 code units, as the servers count.
 ERROR_LENGTH = 1024
+MOST_CAUSES = 12
 
 
 class CallError(Exception):
@@ -29,18 +33,47 @@ class JobError(Exception):
     With `final`, the job is dead at once. `delay_ms` replaces the queue's back-off.
     """
 
-    def __init__(self, message: str, *, final: bool = False, delay_ms: int | None = None) -> None:
+    final = False
+    delay_ms: float | None = None
+
+    def __init__(self, message: str, *, final: bool = False, delay_ms: float | None = None) -> None:
         super().__init__(message)
         self.final = final
         self.delay_ms = delay_ms
 
 
+def forked(what: str) -> RuntimeError:
+    return RuntimeError(f"{what} was made before a fork, and works only in the process that made it")
+
+
 def text_of(error: BaseException) -> str:
-    """Describes any exception in a text that can be sent."""
+    """Describes any exception with its causes, in a text that can be sent. The longest parts are cut first."""
+    parts = list(islice(_parts(error, "", set()), MOST_CAUSES))
+    room = ERROR_LENGTH
+    for done, index in enumerate(sorted(range(len(parts)), key=lambda index: len(parts[index]))):
+        parts[index] = cut(parts[index], room // (len(parts) - done))
+        room -= len(parts[index].encode("utf-16-le")) // 2
+    return "".join(parts)
+
+
+def cut(text: str, length: int = ERROR_LENGTH) -> str:
+    return text[:length].encode("utf-16-le", "replace")[: 2 * length].decode("utf-16-le", "ignore")
+
+
+def _parts(error: object, lead: str, seen: set[int]) -> Iterator[str]:
+    if not isinstance(error, BaseException) or id(error) in seen:
+        return
+    seen.add(id(error))
     try:
         text = str(error)
     except Exception:
         text = ""
-    if not (text and isinstance(error, JobError)):
-        text = f"{type(error).__name__}: {text}".removesuffix(": ")
-    return text[:ERROR_LENGTH].encode(errors="replace").decode()
+    is_worded = isinstance(error, JobError)
+    yield lead + (text if text and is_worded else f"{type(error).__name__}: {text}".removesuffix(": "))
+    # Python 3.10 has groups only from other packages, so they have no common class.
+    members = getattr(error, "exceptions", None)
+    for member in members if isinstance(members, list | tuple) else ():
+        yield from _parts(member, "; with ", seen)
+    yield from _parts(error.__cause__, "; caused by ", seen)
+    if not (error.__suppress_context__ or is_worded):
+        yield from _parts(error.__context__, "; while handling ", seen)

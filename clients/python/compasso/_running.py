@@ -1,25 +1,31 @@
-"""What both kinds of workers share: threads, an orderly stop, and signals."""
+"""What both kinds of workers share: threads for the handlers, and an orderly stop."""
 
 import inspect
 import math
-import signal
 import threading
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
+from functools import partial
 
-from ._wire import TICK_SECONDS
+from ._errors import forked, text_of
+from ._loop import Loop, Timer
+from ._signals import catching
+from ._threads import Pool, Task, wait_for
 
 
 class Running:
-    """Threads that work until they are stopped."""
+    """A worker, whose state belongs to the loop."""
 
-    def __init__(self, handler: object, concurrency: int) -> None:
+    def __init__(self, loop: Loop, title: str, handler: object, concurrency: int) -> None:
         if not callable(handler) or inspect.iscoroutinefunction(handler):
             raise TypeError(f"the handler must be a function that is not async, got {handler!r}")
-        check_count("concurrency", concurrency)
+        self._loop = loop
+        self._title = title
+        self._pool = Pool(concurrency)
+        self._in_threads = 0
         self._stopping = threading.Event()
-        self._cut_at = math.inf
-        self._threads: list[threading.Thread] = []
+        self._is_over = False
+        self._ended = threading.Event()
+        self._timers: list[Timer] = []
         self._failure: BaseException | None = None
 
     def wait(self) -> None:
@@ -34,62 +40,107 @@ class Running:
 
         In one of the worker's own handlers, it does not wait.
         """
-        self._begin_stop(grace_ms)
-        if threading.current_thread() not in self._threads:
-            while not self._has_ended():
-                time.sleep(TICK_SECONDS / 10)
+        if self._loop.is_running:
+            self._stopping.set()
+            self._begin_stop(grace_ms)
+            if not self._needs_this_thread():
+                wait_for(self._ended)
 
-    def _start(self, work: Callable[[], None]) -> None:
-        def guarded() -> None:
-            try:
-                work()
-            except BaseException as error:
-                self._failure = self._failure or error
-                self._begin_stop(None)
-
-        # A daemon, because nothing else can end a handler that outlasts its grace.
-        thread = threading.Thread(target=guarded, name="compasso", daemon=True)
-        thread.start()
-        self._threads.append(thread)
+    def _needs_this_thread(self) -> bool:
+        return threading.current_thread() in (*self._pool.threads, *self._loop.notices.threads)
 
     def _begin_stop(self, grace_ms: float | None) -> None:
-        if grace_ms is not None:
-            self._cut_at = min(self._cut_at, time.monotonic() + grace_ms / 1000)
+        """Any thread may call this, and so may the handler of a signal."""
+        self._loop.soon(partial(self._stop, None if grace_ms is None else max(0, grace_ms / 1000)))
+
+    def _stop(self, grace: float | None) -> None:
+        if self._is_over:
+            return
         self._stopping.set()
+        if grace is not None:
+            self._timers.append(self._loop.after(grace, self._cut))
+        self._wind_down()
 
-    def _is_cut(self) -> bool:
-        return time.monotonic() >= self._cut_at
+    def _in_thread(self, task: Task, then: Task) -> None:
+        """The loop runs `then` in any case. An error of the task ends the worker."""
 
-    def _has_ended(self) -> bool:
-        if self._is_cut():
-            self._cut()
-            return True
-        return not any(thread.is_alive() for thread in self._threads)
+        def run() -> None:
+            try:
+                task()
+            except BaseException as error:
+                self._loop.soon(partial(self._fail, error))
+            self._loop.soon(end)
+
+        def end() -> None:
+            self._in_threads -= 1
+            then()
+
+        self._in_threads += 1
+        try:
+            self._pool.run(run)
+        except RuntimeError as error:
+            self._fail(error)
+            self._loop.soon(end)
+
+    def _fail(self, error: BaseException) -> None:
+        if self._failure is None:
+            self._failure = error
+            self._loop.warn("%s cannot go on: %s", self._title, text_of(error))
+        self._stop(None)
+
+    def _end(self) -> None:
+        if self._is_over:
+            return
+        self._is_over = True
+        for timer in self._timers:
+            timer.cancel()
+        self._pool.close()
+        # The program may exit then, so the warnings come first.
+        self._loop.notices.run(self._ended.set)
+
+    def _wind_down(self) -> None:
+        """Takes no more work, and calls `_end` when none is left. It may be called again."""
+        raise NotImplementedError
 
     def _cut(self) -> None:
         """Lets others have the work whose handlers still run."""
         raise NotImplementedError
 
 
-def check_count(name: str, value: object) -> None:
-    if not isinstance(value, int) or not 1 <= value <= 1000:
-        raise ValueError(f"{name} must be a whole number from 1 to 1000, got {value!r}")
+def check_count(name: str, value: object, most: float = math.inf) -> None:
+    if not isinstance(value, int) or not 1 <= value <= most:
+        limit = "on" if most == math.inf else f"to {most}"
+        raise ValueError(f"{name} must be a whole number from 1 {limit}, got {value!r}")
 
 
 def wait_for_all(workers: Sequence[Running]) -> None:
-    """Waits until all have stopped. A signal, or the failure of one, stops them all."""
-    signals: list[int] = []
-    numbers = (signal.SIGINT, signal.SIGTERM) if threading.current_thread() is threading.main_thread() else ()
-    earlier = {number: signal.signal(number, lambda number, _: signals.append(number)) for number in numbers}
-    try:
-        while not all([worker._has_ended() for worker in workers]):
-            time.sleep(TICK_SECONDS)
-            if signals or any(worker._failure for worker in workers):
-                for worker in workers:
-                    worker._begin_stop(0 if len(signals) > 1 else None)
-    finally:
-        for number, handler in earlier.items():
-            signal.signal(number, handler)
+    """Waits until all have stopped, also those that are added meanwhile. A signal, or a failure, stops them all."""
+    if not workers:
+        return
+    loop = workers[0]._loop
+    if not loop.is_running:
+        raise forked(workers[0]._title)
+    is_signalled = False
+
+    def on_signal(is_first: bool) -> None:
+        nonlocal is_signalled
+        is_signalled = True
+        if is_first:
+            loop.soon(announce)
+        for worker in workers:
+            worker._begin_stop(None if is_first else 0)
+
+    def announce() -> None:
+        if any(worker._in_threads for worker in workers):
+            loop.warn("stopping when the running handlers have ended; a second signal stops at once")
+
+    with catching(on_signal):
+        for awaited in workers:
+            while not awaited._ended.wait(0.25):
+                if is_signalled or any(worker._failure for worker in workers):
+                    for worker in workers:
+                        if not worker._stopping.is_set():
+                            worker._begin_stop(None)
     for worker in workers:
         if worker._failure is not None:
             raise worker._failure

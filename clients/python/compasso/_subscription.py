@@ -4,6 +4,7 @@ With a position, the messages come from `history`, page by page, and each page c
 ended. Live publications only say that there is something to read. Regular polls find what a proxy has lost.
 """
 
+import math
 import threading
 import time
 import unicodedata
@@ -15,32 +16,40 @@ from typing import Literal
 
 import zmq
 
-from ._calls import Calls
-from ._errors import CallError
-from ._wire import TICK_SECONDS, Data, Wire, pause, unpack
+from ._calls import Brokers, Call
+from ._codec import Data, decode, encode_fields
+from ._errors import CallError, forked, log, text_of
+from ._spelling import topics_of
+from ._threads import readable
+from ._wire import connect, has_message, no_socket
 
 TOPIC_BYTES = 256
 READY_SECONDS = 15
 POLL_SECONDS = 2
 # The shortest time between two reads at the end of the history, so that a read of a busy channel returns many messages.
 GATHER_SECONDS = 0.02
+STALE_SECONDS = 0.1
+# How often a reader that waits looks whether another thread has closed the subscription.
+TICK_SECONDS = 0.5
 REMEMBERED_IDS = 10_000
+# The kernel finds dead connections. With ZMTP heartbeats, libzmq aborts if it loses a connection whose queue is full.
+KEEP_ALIVE = {zmq.TCP_KEEPALIVE: 1, zmq.TCP_KEEPALIVE_IDLE: 1, zmq.TCP_KEEPALIVE_INTVL: 1, zmq.TCP_KEEPALIVE_CNT: 4}
 
 
 class Subscription:
     """What `Client.subscribe` returns: an iterator for one thread. Any thread may close it."""
 
-    def __init__(
-        self, wire: Wire, calls: Calls, proxies: list[str], of: Data, start: int | Literal["last"] | None
-    ) -> None:
-        self._wire = wire
-        self._calls = calls
+    def __init__(self, brokers: Brokers, proxies: list[str], of: Data, start: int | Literal["last"] | None) -> None:
+        self._wire = brokers.wire
+        self._brokers = brokers
+        self._reading: Call | None = None
         self._of = of
-        self._topic: str = of["channel"] if "channel" in of else of["user"]
+        kind, name = ("channels", of["channel"]) if "channel" in of else ("users", of["user"])
         self._welcome = f"servers/welcome/{uuid.uuid4().hex}".encode()
         self._closed = threading.Event()
-        if len(self._topic.encode()) > TOPIC_BYTES:
+        if len(name.encode()) > TOPIC_BYTES:
             raise CallError("bad_request", f"a topic has at most {TOPIC_BYTES} bytes")
+        self._topics = {topic.encode() for topic in topics_of(brokers, kind, name)}
         self._items = self._run(proxies, start)
         next(self._items)
 
@@ -48,6 +57,8 @@ class Subscription:
         return self
 
     def __next__(self) -> Data:
+        if not self._wire.loop.is_running:
+            raise forked("the subscription")
         if self._is_closed():
             self._items.close()
         return next(self._items)
@@ -60,19 +71,31 @@ class Subscription:
 
     def close(self) -> None:
         self._closed.set()
+        self._wire.loop.soon(self._stop_reading)
         # If another thread is reading, that one closes the socket.
         with suppress(ValueError):
             self._items.close()
 
+    def _stop_reading(self) -> None:
+        if self._reading is not None:
+            self._reading.give_up()
+
     def _is_closed(self) -> bool:
-        return self._closed.is_set() or self._calls.is_closed
+        return self._closed.is_set() or self._brokers.is_closed or not self._wire.loop.is_running
 
     def _run(self, proxies: list[str], start: int | Literal["last"] | None) -> Generator[Data, None, None]:
         """First yields an empty map, when the subscription is ready."""
-        with self._wire.socket(zmq.SUB) as socket:
+        try:
+            socket = self._wire.socket(zmq.SUB)
+        except zmq.ZMQError as error:
+            raise no_socket(error) from None
+        with socket:
+            for option, value in KEEP_ALIVE.items():
+                socket.set(option, value)
             for proxy in proxies:
-                socket.connect(proxy)
-            socket.subscribe(self._topic)
+                connect(socket, proxy)
+            for topic in self._topics:
+                socket.subscribe(topic)
             socket.subscribe(self._welcome)
             try:
                 yield from self._live(socket) if start is None else self._ordered(socket, start)
@@ -84,18 +107,28 @@ class Subscription:
         """The next publications on exactly this topic; an empty list for a welcome; None if nothing came."""
         until = time.monotonic() + seconds
         while not self._is_closed():
-            if socket.poll(int(min(seconds, TICK_SECONDS) * 1000)):
-                topic, body = socket.recv_multipart()
-                if topic == self._welcome:
+            if has_message(socket):
+                frames = socket.recv_multipart()
+                if frames[0] == self._welcome:
                     return []
-                if topic == self._topic.encode():
-                    content = unpack(body)
-                    items = content if isinstance(content, list) else [content]
-                    self._wire.merge(items[-1].get("sent", items[-1].get("clock")))
+                if frames[0] in self._topics and (items := self._items_in(frames[-1])):
                     return items
+            else:
+                readable([socket.fileno()], max(0, min(until - time.monotonic(), TICK_SECONDS)))
             if time.monotonic() >= until:
                 break
         return None
+
+    def _items_in(self, body: bytes) -> list[Data]:
+        try:
+            content = decode(body)
+        except Exception as error:
+            log.warning("a publication cannot be read: %s", text_of(error))
+            return []
+        items = [item for item in (content if isinstance(content, list) else [content]) if isinstance(item, dict)]
+        if items:
+            self._wire.merge(items[-1].get("sent", items[-1].get("clock")))
+        return items
 
     def _live(self, socket: "zmq.Socket[bytes]") -> Iterator[Data]:
         # ZeroMQ sends the subscriptions made before a connection in its own order, so only a second welcome is sure.
@@ -130,22 +163,29 @@ class Subscription:
                     after = item["n"]
                     if "channel" in self._of:
                         yield {"type": "publication", **item}
-                    elif unicodedata.normalize("NFC", item["dst"]) == unicodedata.normalize("NFC", self._topic):
+                    elif self._is_receiver(item["dst"]):
                         yield {"type": "message", **item, "from": item["src"], "to": item["dst"], "user": item["src"]}
             after = max(after, page["next"] or page.get("position") or 0)
             if page["next"] is None:
-                self._receive(socket, TICK_SECONDS if page.get("stale") else POLL_SECONDS)
+                self._receive(socket, STALE_SECONDS if page.get("stale") else POLL_SECONDS)
                 until = time.monotonic() + GATHER_SECONDS
                 while (left := until - time.monotonic()) > 0 and not self._is_closed():
                     self._receive(socket, max(left, 0.001))
             if self._is_closed():
                 return
-            page = self._read({"after": after, "limit": 1000}, float("inf"))
+            page = self._read({"after": after, "limit": 1000}, math.inf)
+
+    def _is_receiver(self, user: str) -> bool:
+        return any(one.encode() in self._topics for one in (user, unicodedata.normalize("NFC", user)))
 
     def _newest(self) -> int:
         while (page := self._read({"limit": 1}, READY_SECONDS)).get("stale"):
-            pause(TICK_SECONDS, self._is_closed)
+            time.sleep(STALE_SECONDS)
         return int(max([page.get("position") or 0, *(item["n"] for item in page["items"])]))
 
     def _read(self, fields: Data, seconds: float) -> Data:
-        return self._calls.call("history", {**self._of, **fields}, seconds=seconds, abort=self._is_closed)
+        request = encode_fields({**self._of, **fields})
+        self._reading = Call(self._brokers, "history", request, insists=seconds == math.inf)
+        if self._is_closed():
+            raise CallError("closed", "the subscription is closed")
+        return self._reading.wait(seconds)

@@ -1,17 +1,19 @@
-"""A worker for a queue. Each of its threads takes jobs, runs them and finishes them."""
+"""A worker for a queue. It gives each lease to a thread, reports failures, and stops in an orderly way."""
 
-import math
 import os
 import re
 import socket
-import time
+from functools import partial
 
-from ._calls import Calls, Pace
+from ._calls import Brokers
 from ._errors import CallError, JobError, log, text_of
-from ._lease import Handler, Job, Lease, OnError
+from ._job import Handler, Job, OnError
+from ._lease import Lease
 from ._running import Running, check_count
-from ._wire import WAIT_MS, Condition
+from ._taker import Taker
+from ._wire import WAIT_MS
 
+LEASE_JOBS = 1000
 # How long a stopping worker waits for the cluster: to take outcomes; to answer a take or take jobs back.
 LAST_OUTCOMES_SECONDS = 15
 LAST_RELEASES_SECONDS = 2
@@ -22,7 +24,7 @@ class Worker(Running):
 
     def __init__(
         self,
-        calls: Calls,
+        brokers: Brokers,
         queue: str,
         handler: Handler,
         concurrency: int,
@@ -30,57 +32,51 @@ class Worker(Running):
         name: str | None,
         on_error: OnError | None,
     ) -> None:
-        super().__init__(handler, concurrency)
-        check_count("batch", batch)
-        self._calls = calls
+        check_count("concurrency", concurrency)
+        check_count("batch", batch, LEASE_JOBS)
+        super().__init__(brokers.loop, f"the worker of queue {queue!r}", handler, concurrency)
         self._queue = queue
         self._handler = handler
         self._on_error = on_error or self._log_error
-        self._take = {"queue": queue, "max": batch, "wait_ms": WAIT_MS, "worker": name or _default_name()}
-        self._leases: set[Lease] = set()
-        for _ in range(concurrency):
-            self._start(self._work)
+        self._taker = Taker(
+            brokers,
+            {"queue": queue, "max": batch, "wait_ms": WAIT_MS, "worker": name or _default_name()},
+            concurrency,
+            on_lease=self._run,
+            on_settled=self._report,
+            on_refusal=self._fail,
+            on_drained=self._end,
+        )
+        self._loop.soon(self._taker.go_on)
 
-    def _work(self) -> None:
-        is_stopping = self._stopping.is_set
-        pace = Pace()
-        while not is_stopping():
-            sent_at = time.monotonic()
-            try:
-                abort = self._after_stop(LAST_RELEASES_SECONDS)
-                taken = self._calls.call("queue.take", self._take, abort=abort, hurry=is_stopping)
-            except CallError:
-                if is_stopping():
-                    return
-                raise
-            if not taken["jobs"]:
-                pace.after_empty(sent_at, is_stopping)
-                continue
-            pace.reset()
-            lease = Lease(self._calls, self._queue, taken, self._on_error)
-            self._leases.add(lease)
-            try:
-                lease.run(self._handler, is_stopping)
-            finally:
-                lease.settle(self._after_stop(LAST_OUTCOMES_SECONDS))
-                self._leases.discard(lease)
+    def _run(self, lease: Lease) -> None:
+        self._in_thread(partial(lease.run, self._handler, self._on_error, self._stopping), lease.settle)
 
-    def _after_stop(self, seconds: float) -> Condition:
-        """A condition that holds so long after it has first seen the worker stop, or soon after the grace."""
-        until = math.inf
+    def _report(self, lease: Lease) -> None:
+        def report() -> None:
+            for refusal, job in lease.refusals:
+                self._on_error(refusal, job)
 
-        def is_over() -> bool:
-            nonlocal until
-            if self._stopping.is_set():
-                until = min(until, time.monotonic() + seconds, self._cut_at + LAST_RELEASES_SECONDS)
-            return time.monotonic() >= until
+        if lease.refusals:
+            self._in_thread(report, partial(self._taker.free, lease))
+        else:
+            self._taker.free(lease)
 
-        return is_over
+    def _wind_down(self) -> None:
+        for lease in self._taker.leases:
+            lease.limit(LAST_OUTCOMES_SECONDS)
+        self._taker.stop(LAST_RELEASES_SECONDS)
 
     def _cut(self) -> None:
-        abort = self._after_stop(LAST_RELEASES_SECONDS)
-        for lease in self._leases.copy():
-            lease.settle(abort)
+        for lease in self._taker.leases:
+            lease.limit(LAST_RELEASES_SECONDS)
+            lease.settle()
+        # A report may be waiting for a thread whose handler never ends.
+        self._timers.append(self._loop.after(LAST_RELEASES_SECONDS + 0.5, self._abandon))
+
+    def _abandon(self) -> None:
+        for lease in list(self._taker.leases):
+            self._taker.free(lease)
 
     def _log_error(self, error: BaseException, job: Job) -> None:
         trace = None if isinstance(error, CallError | JobError) else error

@@ -1,106 +1,17 @@
-"""Tests against a real cluster. test/e2e/clients/python-package.test.ts starts one, and sets the variables."""
+"""Calls, subscriptions and both kinds of workers, against a real cluster."""
 
 import json
-import logging
 import os
-import signal
-import socket
-import subprocess
-import sys
 import tempfile
 import threading
-import time
-import unittest
-import uuid
-from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
+from support import BROKER, KEY, LIMIT_SECONDS, WORKER_KEY, Case
+
 from compasso import CallError, Client, Data, Job, JobError
-
-KEY = os.environ["KEY"]
-WORKER_KEY = os.environ["WORKER_KEY"]
-BROKER: str = json.loads(Path(KEY).read_text())["broker"][0]
-LIMIT_SECONDS = 60
-
-logging.getLogger("compasso").setLevel(logging.ERROR)
-
-
-class Relay:
-    """A way to the broker that can lose replies, and end its connections as a broker's death does."""
-
-    def __init__(self) -> None:
-        self.is_deaf = False
-        self._listener = socket.create_server(("127.0.0.1", 0))
-        self._sockets: list[socket.socket] = [self._listener]
-        self.url = f"tcp://127.0.0.1:{self._listener.getsockname()[1]}"
-        threading.Thread(target=self._accept, daemon=True).start()
-
-    def _accept(self) -> None:
-        with suppress(OSError):
-            while True:
-                near = self._listener.accept()[0]
-                far = socket.create_connection(("127.0.0.1", int(BROKER.rsplit(":", 1)[1])))
-                self._sockets += [near, far]
-                for ends in ((near, far, False), (far, near, True)):
-                    threading.Thread(target=self._copy, args=ends, daemon=True).start()
-
-    def _copy(self, source: socket.socket, target: socket.socket, is_reply: bool) -> None:
-        with suppress(OSError):
-            while data := source.recv(65536):
-                if not (is_reply and self.is_deaf):
-                    target.sendall(data)
-
-    def end(self) -> None:
-        for one in self._sockets:
-            with suppress(OSError):
-                one.shutdown(socket.SHUT_RDWR)
-            one.close()
-
-
-class Case(unittest.TestCase):
-    def setUp(self) -> None:
-        self.client = self.connect()
-        self.name = f"q{uuid.uuid4().hex[:12]}"
-
-    def connect(self, broker: str | None = None, key: str = KEY) -> Client:
-        client = Client(broker, key=key)
-        self.addCleanup(client.close, 0)
-        return client
-
-    def relay(self) -> Relay:
-        relay = Relay()
-        self.addCleanup(relay.end)
-        return relay
-
-    def fill(self, *payloads: Any, **settings: Any) -> list[int]:
-        self.client.call("queue.set", {"queue": self.name, **settings})
-        return [self.client.call("enqueue", {"channel": self.name, "payload": one})["n"] for one in payloads]
-
-    def job(self, n: int) -> Data:
-        return self.client.call("queue.job", {"queue": self.name, "n": n})
-
-    def result(self, n: int) -> Any:
-        return self.client.result(self.name, n, deadline_ms=LIMIT_SECONDS * 1000)
-
-    def payloads(self, channel: str) -> list[Any]:
-        return [item["payload"] for item in self.client.call("history", {"channel": channel})["items"]]
-
-    def until(self, condition: Callable[[], object]) -> None:
-        limit = time.monotonic() + LIMIT_SECONDS
-        while not condition():
-            self.assertLess(time.monotonic(), limit)
-            time.sleep(0.02)
-
-    @contextmanager
-    def refused(self, code: str, text: str = "") -> Iterator[None]:
-        with self.assertRaises(CallError) as caught:
-            yield
-        self.assertEqual(caught.exception.code, code, caught.exception)
-        self.assertIn(text, caught.exception.description)
 
 
 class Calls(Case):
@@ -131,6 +42,13 @@ class Calls(Case):
             relay.end()
             self.assertEqual(self.job(reply.result()["n"])["state"], "waiting")
         self.assertEqual(self.payloads(self.name), [1])
+
+    def test_a_dropped_client_closes_its_connection(self) -> None:
+        source = """
+            for _ in range(100):
+                compasso.Client(key=os.environ["KEY"]).call("users")
+        """
+        self.output(self.program(source, "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (200, 200))"))
 
     def test_silence_is_a_timeout(self) -> None:
         relay = self.relay()
@@ -172,6 +90,13 @@ class Subscriptions(Case):
             self.assertEqual([next(ordered)["payload"], next(live)["payload"]], ["new", "new"])
         with self.refused("unknown_channel"):
             self.client.subscribe("nowhere", from_=0)
+
+    def test_a_user_with_a_token_gets_the_texts_of_new_messages(self) -> None:
+        token = self.client.call("login", {"user": self.name, "password": "a long password"})["token"]
+        self.client.call("login", {"user": "eva"})
+        with self.client.subscribe(user=self.name, token=token) as messages:
+            self.client.call("message", {"src": "eva", "dst": self.name, "message": "secret"})
+            self.assertEqual(next(messages)["message"], "secret")
 
     def test_a_user_gets_only_received_messages(self) -> None:
         for user in (self.name, "rui"):
@@ -228,11 +153,21 @@ class Workers(Case):
         self.client.work(self.name, handle, batch=10)
         self.assertEqual([self.result(numbers[0]), self.result(numbers[5]), len(leases)], ["fine", "fine", 1])
         for n, cause in zip(numbers[1:4], ("too_large", "cannot be encoded", "unknown_channel"), strict=True):
-            self.assertIn(cause, self.job(n)["error"])
+            with self.refused("job_dead", cause):
+                self.result(n)
         with self.refused("job_dead", "never"):
             self.result(numbers[4])
-        with self.refused("timeout", "delayed"):
-            self.client.result(self.name, numbers[1], deadline_ms=2000)
+
+    def test_the_wait_for_a_result_has_a_deadline(self) -> None:
+        [n] = self.fill(1)
+        with self.refused("timeout", "waiting"):
+            self.client.result(self.name, n, deadline_ms=2000)
+
+    def test_a_handler_may_close_its_client(self) -> None:
+        [n] = self.fill(1)
+        client = self.connect()
+        client.work(self.name, lambda _: client.close(None)).wait()
+        self.assertEqual(self.job(n)["state"], "done")
 
     def test_a_serial_queue_keeps_its_order_after_failures_and_refusals(self) -> None:
         numbers = self.fill(*range(6), serial=True, backoff_ms=0)
@@ -241,12 +176,16 @@ class Workers(Case):
         def handle(job: Job) -> None:
             if (job.payload, job.attempt) == (1, 1):
                 raise JobError("later", delay_ms=10)
-            job.send("nowhere" if (job.payload, job.attempt) == (3, 1) else f"{self.name}x", job.payload)
+            job.send("nowhere" if job.payload == 3 else f"{self.name}x", job.payload)
 
         self.client.work(self.name, handle, concurrency=2, batch=10)
+        with self.refused("job_dead", "nowhere"):
+            self.result(numbers[3])
+        self.assertEqual(self.payloads(f"{self.name}x"), [0, 1, 2])
+        self.client.call("queue.drop", {"queue": self.name, "jobs": [numbers.pop(3)]})
         self.result(numbers[-1])
-        self.assertEqual(self.payloads(f"{self.name}x"), list(range(6)))
-        self.assertEqual([self.job(n)["attempt"] for n in numbers], [1, 2, 1, 2, 1, 1])
+        self.assertEqual(self.payloads(f"{self.name}x"), [0, 1, 2, 4, 5])
+        self.assertEqual([self.job(n)["attempt"] for n in numbers], [1, 2, 1, 1, 1])
 
     def test_a_lost_lease_is_signalled_and_its_result_refused(self) -> None:
         [n] = self.fill(1, lease_ms=1000)
@@ -256,49 +195,14 @@ class Workers(Case):
         self.client.call("queue.drop", {"queue": self.name, "jobs": [n]})
         self.until(lambda: errors)
         self.assertRegex(str(errors[0]), "^lease_lost")
+        self.until(lambda: self.log.count(f"has lost the lease of job {n}"))
         with self.refused("job_dropped"):
             self.result(n)
 
     def test_a_worker_without_a_queue_ends_with_the_reason(self) -> None:
         with self.refused("not_found", self.name):
             self.client.work(self.name, print).wait()
-
-    def start_program(self) -> "subprocess.Popen[str]":
-        """Its handler says that it has begun, and returns a line of the standard input."""
-        program = (
-            "import compasso, os, sys, threading, signal, time\n"
-            "def handle(job):\n"
-            "    while signal.getsignal(signal.SIGTERM) == signal.SIG_DFL: time.sleep(0.01)\n"
-            "    print('begun', flush=True)\n"
-            "    worker._stopping.wait()\n"
-            "    print('stopping', flush=True)\n"
-            "    return os.read(0, 100).decode()\n"
-            "worker = compasso.Client(key=sys.argv[1]).work(sys.argv[2], handle, batch=10)\n"
-            "worker.wait()\n"
-        )
-        pipe = subprocess.PIPE
-        child = subprocess.Popen([sys.executable, "-c", program, KEY, self.name], stdin=pipe, stdout=pipe, text=True)
-        self.addCleanup(child.__exit__, None, None, None)
-        self.addCleanup(child.kill)
-        assert child.stdout is not None
-        self.assertEqual(child.stdout.readline(), "begun\n")
-        child.send_signal(signal.SIGTERM)
-        self.assertEqual(child.stdout.readline(), "stopping\n")
-        return child
-
-    def test_a_signal_lets_the_running_job_end_and_releases_the_others(self) -> None:
-        first, second = self.fill(1, 2)
-        child = self.start_program()
-        child.communicate("ended", LIMIT_SECONDS)
-        self.assertEqual([child.returncode, self.result(first)], [0, "ended"])
-        self.assertEqual([self.job(second)[field] for field in ("state", "attempt")], ["waiting", 0])
-
-    def test_a_second_signal_releases_the_running_job(self) -> None:
-        [n] = self.fill(1)
-        child = self.start_program()
-        child.send_signal(signal.SIGINT)
-        self.assertEqual(child.wait(LIMIT_SECONDS), 0)
-        self.assertEqual([self.job(n)[field] for field in ("state", "attempt")], ["waiting", 0])
+        self.assertEqual(self.log.count("cannot go on"), 1)
 
 
 class Serving(Case):
@@ -312,7 +216,7 @@ class Serving(Case):
         worker = self.connect(f"{relay.url},{BROKER}", WORKER_KEY)
         serving = worker.serve("halve", handle, summary="Halves a number.", concurrency=2)
         self.assertTrue(serving.ready.wait(LIMIT_SECONDS))
-        self.assertEqual(self.client.call("services")["services"][0]["summary"], "Halves a number.")
+        self.assertIn("Halves a number.", [one["summary"] for one in self.client.call("services")["services"]])
         relay.end()
         self.assertEqual(self.client.call("halve", {"a": 3})["half"], 1.5)
         with self.refused("bad_request", "a is missing"):
@@ -322,8 +226,9 @@ class Serving(Case):
         with self.refused("internal", "the reply was not sent"):
             self.client.call("halve", {"a": "set"})
         serving.stop()
-        self.until(lambda: self.client.call("services")["services"][0]["workers"] == 0)
+        self.until(lambda: self.workers("halve") == 0)
 
     def test_a_worker_that_is_not_allowed_ends_with_the_reason(self) -> None:
         with self.refused("unauthorised"):
             self.client.serve("halve", print, concurrency=2).wait()
+        self.assertEqual(self.log.count("cannot go on"), 1)

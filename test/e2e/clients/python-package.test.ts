@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { startCluster } from '../../support/cluster.ts'
@@ -10,7 +11,7 @@ import { CHECKOUT, PYTHON, PYTHON_ENV, packageIsMissing } from '../../support/py
 import { temporaryFolder } from '../../support/temporary.ts'
 import { watch } from '../processes/broker-harness.ts'
 
-test('the Python package passes its tests', { skip: packageIsMissing() }, async (t) => {
+test('the Python package passes its tests', { skip: packageIsMissing(), concurrency: 2 }, async (t) => {
   const cluster = await startCluster({ servers: 1, env: { ACCESS: 'keys' } })
   t.after(() => cluster.stop())
   await cluster.ready
@@ -24,12 +25,21 @@ test('the Python package passes its tests', { skip: packageIsMissing() }, async 
   await keys('add', 'removed', '--out', files.REMOVED_KEY)
   await keys('remove', 'removed')
   await keys('add', 'client', '--out', files.KEY)
-  await keys('add', 'worker', '--out', files.WORKER_KEY, '--worker', 'halve')
+  await keys('add', 'worker', '--out', files.WORKER_KEY, '--worker', 'halve,orphan,many,green,away,mirror')
 
-  const words = ['-m', 'unittest', 'discover', '--verbose', '--start-directory', join(CHECKOUT, 'clients/python/tests')]
-  const { child, output } = watch(spawn(PYTHON, words, { env: { ...PYTHON_ENV, ...files }, timeout: 300_000 }))
-  const [code] = await once(child, 'close')
-  assert.equal(code, 0, output())
-  assert.match(output(), /^Ran [1-9]\d+ tests/m)
-  t.diagnostic(/^Ran .*/m.exec(output())![0])
+  const cwd = join(CHECKOUT, 'clients/python/tests')
+  const run = (file: string) =>
+    t.test(file, async (t) => {
+      const options = { cwd, env: { ...PYTHON_ENV, ...files }, timeout: 300_000 }
+      const { child, output } = watch(spawn(PYTHON, ['-m', 'unittest', '--verbose', file], options))
+      const [code] = await once(child, 'close')
+      assert.equal(code, 0, output())
+      assert.match(output(), /^Ran [1-9]\d* tests/m)
+      for (const line of output().match(/^Ran .*|.* skipped .*/gm)!) t.diagnostic(line)
+    })
+  await Promise.all(
+    readdirSync(cwd)
+      .filter((file) => /^test_.*\.py$/.test(file))
+      .map(run),
+  )
 })

@@ -1,0 +1,89 @@
+"""MessagePack. A value is encoded when the program hands it over, and requests are joined from the encoded parts."""
+
+import dataclasses
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from datetime import datetime
+from typing import Any
+
+import msgpack
+
+from ._errors import CallError, text_of
+from ._time import read_timestamp, timestamp_of
+
+Data = dict[str, Any]
+# A map whose values are encoded.
+Fields = dict[str, bytes]
+
+# Every form of a timestamp has these bytes. Other values rarely do.
+MAYBE_TIMESTAMP = re.compile(rb"\xff(?<=[\xd6\xd7\x04\x08\x0c]\xff)")
+# The size of an extension before its content, by its first byte.
+EXTENSION_HEADS = {0xD6: 2, 0xD7: 2, 0xC7: 3, 0xC8: 4, 0xC9: 6}
+
+
+def encode(value: Any, what: str = "the data") -> bytes:
+    try:
+        encoded: bytes = msgpack.packb(value, default=_plain)
+    except Exception as error:
+        raise CallError("bad_request", f"{what} cannot be encoded: {text_of(error)}") from None
+    return encoded
+
+
+def _plain(value: Any) -> Any:
+    if isinstance(value, datetime):
+        return timestamp_of(value)
+    if isinstance(value, Mapping):
+        return dict(value)
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if isinstance(value, int):
+        raise OverflowError("an integer does not fit into 64 bits")
+    raise TypeError(f"MessagePack has no value for a {type(value).__name__}")
+
+
+def encode_fields(data: Mapping[str, Any]) -> Fields:
+    return {name: encode(value) for name, value in data.items()}
+
+
+def join_map(fields: Fields, more: int = 0) -> bytes:
+    """The caller appends `more` entries."""
+    return _head(0x80, 0xDF, len(fields) + more) + b"".join(encode(name) + value for name, value in fields.items())
+
+
+def join_list(items: Sequence[bytes]) -> bytes:
+    return _head(0x90, 0xDD, len(items)) + b"".join(items)
+
+
+def _head(short: int, long: int, count: int) -> bytes:
+    return bytes([short | count]) if count < 16 else bytes([long]) + count.to_bytes(4, "big")
+
+
+def decode(body: bytes) -> Any:
+    """Reads whatever a cluster stores, because one payload must not stop the readers of its channel."""
+    if not MAYBE_TIMESTAMP.search(body):
+        # msgpack refuses a list or a map as a key.
+        with suppress(TypeError):
+            return msgpack.unpackb(body, strict_map_key=False)
+    unpacker = msgpack.Unpacker()
+    unpacker.feed(body)
+    return _read(unpacker, body)
+
+
+def _read(unpacker: Any, body: bytes) -> Any:
+    at = unpacker.tell()
+    kind = body[at]
+    if kind >> 4 == 0x8 or kind in (0xDE, 0xDF):
+        return {_frozen(_read(unpacker, body)): _read(unpacker, body) for _ in range(unpacker.read_map_header())}
+    if kind >> 4 == 0x9 or kind in (0xDC, 0xDD):
+        return [_read(unpacker, body) for _ in range(unpacker.read_array_header())]
+    if (head := EXTENSION_HEADS.get(kind)) and body[at + head - 1] == 0xFF:
+        unpacker.skip()
+        return read_timestamp(body[at + head : unpacker.tell()])
+    return unpacker.unpack()
+
+
+def _frozen(key: Any) -> Any:
+    if isinstance(key, dict):
+        return tuple(map(_frozen, key.items()))
+    return tuple(map(_frozen, key)) if isinstance(key, list | tuple) else key

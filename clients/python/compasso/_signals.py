@@ -1,0 +1,71 @@
+"""Catches SIGINT and SIGTERM for a while, in this process only."""
+
+import math
+import os
+import signal
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import Any
+
+NUMBERS = (signal.SIGINT, signal.SIGTERM)
+# A wrapper may pass on a signal that its whole process group has got.
+SAME_SIGNAL_SECONDS = 0.5
+
+_earlier: dict[int, Any] = {}
+# The signal masks of the threads that are forking.
+_masks: dict[int, set[Any]] = {}
+
+
+@contextmanager
+def catching(on_signal: Callable[[bool], None]) -> Iterator[None]:
+    """`on_signal` is told whether the signal is the first. Outside the main thread, nothing is caught."""
+    first_at = math.inf
+
+    def handle(*_: object) -> None:
+        nonlocal first_at
+        if first_at == math.inf:
+            first_at = time.monotonic()
+            on_signal(True)
+        elif time.monotonic() - first_at > SAME_SIGNAL_SECONDS:
+            on_signal(False)
+
+    if threading.current_thread() is not threading.main_thread() or _earlier:
+        yield
+        return
+    try:
+        # A server that embeds Python may allow no handlers.
+        with suppress(ValueError):
+            for number in NUMBERS:
+                _earlier[number] = signal.getsignal(number) or signal.SIG_DFL
+                signal.signal(number, handle)
+        yield
+    finally:
+        _restore()
+
+
+def _restore() -> None:
+    with suppress(ValueError):
+        for number, handler in _earlier.items():
+            signal.signal(number, handler)
+    _earlier.clear()
+
+
+def _block() -> None:
+    """A child would lose a signal that came before it has the earlier handlers again."""
+    _masks[threading.get_ident()] = signal.pthread_sigmask(signal.SIG_BLOCK, NUMBERS)
+
+
+def _unblock() -> None:
+    if (mask := _masks.pop(threading.get_ident(), None)) is not None:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+
+def _begin_child() -> None:
+    _restore()
+    _unblock()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_block, after_in_parent=_unblock, after_in_child=_begin_child)

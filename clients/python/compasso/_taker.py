@@ -1,0 +1,155 @@
+"""Decides when a worker asks for jobs, and whether it may run them. Only the loop uses it.
+
+An idle worker has one take under way. Each take that brings jobs allows one more at a time.
+
+A suspect is a job on its last attempt whose previous lease ran out. It may be what ends its workers, so it runs alone.
+The servers give none to a take that says `busy`, and answer `alone` when one is given or is next.
+"""
+
+import math
+import time
+from collections.abc import Callable
+from functools import partial
+
+from ._calls import Brokers, Call, Pace
+from ._codec import Data, encode, encode_fields
+from ._errors import CallError
+from ._lease import Lease
+from ._loop import Loop, Timer
+
+MOST_TAKES = 32
+OVERDUE_PAUSE_SECONDS = 0.1
+SUSPECT_PAUSE_SECONDS = 1
+# After this time a suspect runs beside other jobs, so that a handler that hangs cannot stop a queue.
+SUSPECT_WAIT_SECONDS = 60
+
+# The leases of the suspects that each process runs.
+_suspects: dict[Loop, set[Lease]] = {}
+
+
+class Taker:
+    def __init__(
+        self,
+        brokers: Brokers,
+        request: Data,
+        concurrency: int,
+        *,
+        on_lease: Callable[[Lease], None],
+        on_settled: Callable[[Lease], None],
+        on_refusal: Callable[[CallError], None],
+        on_drained: Callable[[], None],
+    ) -> None:
+        self.leases: set[Lease] = set()
+        self._brokers = brokers
+        self._queue = request["queue"]
+        self._fields = encode_fields(request)
+        self._concurrency = concurrency
+        self._on_lease = on_lease
+        self._on_settled = on_settled
+        self._on_refusal = on_refusal
+        self._on_drained = on_drained
+        self._suspects = _suspects.setdefault(brokers.loop, set())
+        self._takes: set[Call] = set()
+        self._width = 1
+        self._pace = Pace()
+        self._timer = Timer()
+        self._paused_until = 0.0
+        self._knows_busy = False
+        self._suspect_since = math.inf
+        self._suspect_seen_at = -math.inf
+        self._last_seconds: float | None = None
+
+    def go_on(self) -> None:
+        self._timer.cancel()
+        if self._last_seconds is not None:
+            if not (self._takes or self.leases):
+                self._on_drained()
+            return
+        while len(self._takes) < min(self._width, self._concurrency - len(self.leases)):
+            if not self._suspects.isdisjoint(self.leases):
+                return
+            is_busy = bool(self.leases or self._takes or self._suspects)
+            until = max(self._paused_until, self._suspect_seen_at + SUSPECT_PAUSE_SECONDS if is_busy else 0)
+            pause = OVERDUE_PAUSE_SECONDS if self._is_overdue() else until - time.monotonic()
+            if pause > 0:
+                self._timer = self._brokers.loop.after(pause, self.go_on)
+                return
+            self._take(is_busy)
+
+    def free(self, lease: Lease) -> None:
+        self.leases.discard(lease)
+        self._suspects.discard(lease)
+        self.go_on()
+
+    def stop(self, seconds: float) -> None:
+        """Waits so long for the takes that are under way, and gives their jobs back."""
+        self._last_seconds = seconds
+        for take in self._takes:
+            take.hurry()
+            take.limit(seconds)
+        self.go_on()
+
+    def _is_overdue(self) -> bool:
+        """A take would then end the worker's own lease."""
+        now = time.monotonic()
+        return any(lease.overdue_at < now for lease in self.leases)
+
+    def _take(self, is_busy: bool) -> None:
+        says_busy = is_busy and self._knows_busy and not self._has_waited_enough()
+        if self._knows_busy and not says_busy:
+            self._width = 1
+        fields = {**self._fields, "busy": encode(True)} if says_busy else self._fields
+        take = Call(self._brokers, "queue.take", fields, insists=True, is_held=self._is_overdue)
+        self._takes.add(take)
+        take.start(partial(self._hear, take, says_busy, time.monotonic()))
+
+    def _has_waited_enough(self) -> bool:
+        return self._suspect_seen_at - self._suspect_since >= SUSPECT_WAIT_SECONDS
+
+    def _hear(self, take: Call, said_busy: bool, sent_at: float, reply: Data | CallError) -> None:
+        self._takes.discard(take)
+        if not isinstance(reply, CallError):
+            self._knows_busy = "alone" in reply
+            if reply["jobs"]:
+                self._begin(reply)
+            elif reply.get("alone"):
+                self._make_room()
+            else:
+                self._width = 1
+                self._suspect_since = math.inf
+                if not self._takes:
+                    self._paused_until = time.monotonic() + self._pace.after_empty(sent_at)
+        elif said_busy and reply.code == "bad_request":
+            self._knows_busy = False
+        elif self._last_seconds is None:
+            self._on_refusal(reply)
+        self.go_on()
+
+    def _begin(self, taken: Data) -> None:
+        if taken.get("alone"):
+            may_run = not (self.leases or self._suspects) or self._has_waited_enough()
+        else:
+            may_run = self._suspects.isdisjoint(self.leases)
+        lease = Lease(self._brokers, self._queue, taken, self._on_settled)
+        self.leases.add(lease)
+        if self._last_seconds is not None:
+            lease.limit(self._last_seconds)
+            lease.settle()
+        elif not may_run:
+            self._make_room()
+            lease.settle()
+        else:
+            if taken.get("alone"):
+                self._suspects.add(lease)
+            self._pace.reset()
+            self._suspect_since, self._suspect_seen_at = math.inf, -math.inf
+            self._width = 1 if taken.get("serial") else min(self._width + 1, MOST_TAKES)
+            self._on_lease(lease)
+
+    def _make_room(self) -> None:
+        """Lets the worker become idle, because a suspect is next."""
+        self._width = 1
+        self._suspect_seen_at = time.monotonic()
+        self._suspect_since = min(self._suspect_since, self._suspect_seen_at)
+        for take in self._takes:
+            take.hurry()

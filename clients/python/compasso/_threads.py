@@ -1,0 +1,72 @@
+"""Threads and waits, which also work when gevent has turned the threads into greenlets."""
+
+import importlib
+import math
+import queue
+import select
+import sys
+import threading
+from collections.abc import Callable, Iterable
+
+from ._errors import log
+
+Task = Callable[[], object]
+
+
+def wait_for(event: threading.Event) -> None:
+    # Only the main thread runs the handlers of signals, and not every signal wakes it.
+    while not event.wait(0.25 if threading.current_thread() is threading.main_thread() else None):
+        pass
+
+
+def readable(files: Iterable[int], seconds: float) -> list[int]:
+    """Waits for file descriptors. ZeroMQ's own poll would block all greenlets."""
+    is_patched = getattr(sys.modules.get("gevent.monkey"), "is_module_patched", None)
+    module = importlib.import_module("gevent.select") if is_patched and is_patched("threading") else select
+    if not hasattr(module, "poll"):
+        return list(module.select(list(files), [], [], seconds)[0])
+    poll = module.poll()
+    for file in files:
+        poll.register(file, module.POLLIN)
+    return [file for file, _ in poll.poll(math.ceil(seconds * 1000))]
+
+
+def run_guarded(task: Task) -> None:
+    try:
+        task()
+    except Exception:
+        log.exception("the library has met an error that it does not expect")
+
+
+class Pool:
+    """Up to `size` threads, which start when they are needed. One thread at a time may give it tasks.
+
+    They are daemons, unlike those of `concurrent.futures`, because nothing else can end a handler after its grace.
+    """
+
+    def __init__(self, size: int) -> None:
+        self.threads: list[threading.Thread] = []
+        self._size = size
+        self._tasks: queue.Queue[Task | None] = queue.Queue()
+        self._idle = threading.Semaphore(0)
+
+    def run(self, task: Task) -> None:
+        """Raises RuntimeError if the system allows no further thread."""
+        if len(self.threads) < self._size and not self._idle.acquire(blocking=False):
+            thread = threading.Thread(target=self._work, name="compasso", daemon=True)
+            try:
+                thread.start()
+            except RuntimeError as error:
+                raise RuntimeError(f"the system allows only {len(self.threads)} of {self._size} threads") from error
+            self.threads.append(thread)
+        self._tasks.put(task)
+
+    def close(self) -> None:
+        for _ in self.threads:
+            self._tasks.put(None)
+
+    def _work(self) -> None:
+        while (task := self._tasks.get()) is not None:
+            run_guarded(task)
+            del task
+            self._idle.release()

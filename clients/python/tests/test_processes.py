@@ -1,0 +1,178 @@
+"""The package in whole programs: forks, signals, many threads, gunicorn and gevent."""
+
+import importlib.util
+import os
+import signal
+import socket
+import subprocess
+import tempfile
+import time
+import unittest
+from contextlib import closing
+from http.client import HTTPConnection
+from pathlib import Path
+from typing import Any
+
+from support import LIMIT_SECONDS, PRELUDE, Case
+
+FEW_FILES = "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024))"
+GEVENT = "from gevent import monkey; monkey.patch_all()"
+
+
+def needs(module: str) -> Any:
+    """.ci/run installs these modules, and sets the variable."""
+    return unittest.skipUnless("COMPASSO_PYTHON" in os.environ or importlib.util.find_spec(module), f"no {module}")
+
+
+class Forks(Case):
+    def test_a_child_has_its_own_connections_and_is_told_what_stays_with_the_parent(self) -> None:
+        self.fill()
+        child = self.program("""
+            worker = client.work(NAME, lambda job: job.payload)
+            messages = client.subscribe(NAME)
+            result(0)
+            if os.fork() == 0:
+                print(result("child"))
+                for use in (worker.wait, client.wait, messages.__next__):
+                    try: use()
+                    except RuntimeError as error: print("fork" in str(error))
+                worker.stop(); messages.close(); client.close()
+                sys.exit()
+            print(os.wait()[1], result("parent"), next(messages)["payload"])
+        """)
+        self.assertEqual(self.output(child).split(), ["child", "True", "True", "True", "0", "parent", "0"])
+
+    def test_handlers_use_and_end_pools_of_processes(self) -> None:
+        self.fill()
+        child = self.program("""
+            import multiprocessing
+            from concurrent.futures import ProcessPoolExecutor
+            fork = multiprocessing.get_context("fork")
+            def ask(): return "users" in client.call("users")
+            def handle(job):
+                while signal.getsignal(signal.SIGTERM) == signal.SIG_DFL: time.sleep(0.01)
+                with fork.Pool(1) as pool:
+                    pool.apply_async(time.sleep, [3600]).wait(0.2)
+                for _ in range(10):
+                    process = fork.Process(target=time.sleep, args=[3600])
+                    process.start(); process.terminate(); process.join()
+                with ProcessPoolExecutor(1, fork) as pool:
+                    return pool.submit(ask).result()
+            worker = client.work(NAME, handle)
+            threading.Thread(target=lambda: (print(result(1)), worker.stop())).start()
+            worker.wait()
+        """)
+        self.assertEqual(self.output(child), "True")
+
+    def test_a_child_does_not_keep_the_connections_of_its_dead_parent(self) -> None:
+        child = self.program("""
+            client.serve("orphan", print).ready.wait()
+            if os.fork() == 0: print("forked")
+            time.sleep(3600)
+        """)
+        self.assertEqual([self.line(child), self.workers("orphan")], ["forked", 1])
+        child.kill()
+        self.until(lambda: self.workers("orphan") == 0)
+
+    @needs("gunicorn")
+    @needs("gevent")
+    def test_gunicorn(self) -> None:
+        application = """
+client.call("queue.set", {"queue": NAME})
+def application(environ, start):
+    start("200 OK", [])
+    return [result(b"through")]
+"""
+        self.fill()
+        self.client.work(self.name, lambda job: job.payload)
+        for options in ([], ["--preload"], ["--preload", "--threads=4"], ["--preload", "--worker-class=gevent"]):
+            with (
+                self.subTest(options),
+                tempfile.TemporaryDirectory() as folder,
+                socket.create_server(("127.0.0.1", 0)) as listener,
+            ):
+                Path(folder, "site_of_test.py").write_text(PRELUDE + application)
+                Path(folder, "settings.py").write_text("control_socket_disable = True")
+                words = [f"--bind=fd://{listener.fileno()}", f"--chdir={folder}", f"--config={folder}/settings.py"]
+                self.start("-m", "gunicorn", *words, *options, "site_of_test", files=(listener.fileno(),))
+                with closing(HTTPConnection("127.0.0.1", listener.getsockname()[1], LIMIT_SECONDS)) as http:
+                    http.request("GET", "/")
+                    self.assertEqual(http.getresponse().read(), b"through")
+
+
+class Threads(Case):
+    def test_a_thousand_handlers_and_callers_run_at_once_with_few_files(self) -> None:
+        self.fill()
+        source = """
+            from concurrent.futures import ThreadPoolExecutor
+            together = threading.Barrier(1000)
+            client.work(NAME, lambda _: together.wait(), concurrency=1000)
+            client.serve("many", lambda _: together.wait(), concurrency=1000).ready.wait()
+            with client, ThreadPoolExecutor(1000) as pool:
+                print(len(set(pool.map(result, range(1000)))))
+                print(len(set(pool.map(lambda _: client.call("many", deadline_ms=60_000)["result"], range(1000)))))
+        """
+        self.assertEqual(self.output(self.program(source, FEW_FILES)).split(), ["1000", "1000"])
+
+    def test_a_lack_of_files_is_named(self) -> None:
+        source = """
+            client.call("users")
+            other, files = compasso.Client(key=os.environ["KEY"]), []
+            try:
+                while True: files.append(os.dup(0))
+            except OSError: pass
+            try: other.call("users", deadline_ms=3_600_000)
+            except compasso.CallError as error: print(error)
+        """
+        self.assertIn("ulimit -n", self.output(self.program(source, FEW_FILES)))
+
+    @needs("gevent")
+    def test_greenlets_work_serve_and_subscribe_together(self) -> None:
+        self.fill()
+        source = """
+            import gevent
+            together = threading.Barrier(4)
+            def handle(job):
+                time.sleep(0.1)
+                return client.call("green")["result"]
+            client.serve("green", lambda _: together.wait(), concurrency=4).ready.wait()
+            client.work(NAME, handle, concurrency=4)
+            heard = gevent.spawn(next, client.subscribe(NAME))
+            print(sorted(one.get() for one in [gevent.spawn(result, 7) for _ in range(4)]), heard.get()["payload"])
+            gevent.spawn(os.kill, os.getpid(), signal.SIGTERM)
+            client.wait()
+        """
+        self.assertEqual(self.output(self.program(source, GEVENT)), "[0, 1, 2, 3] 7")
+
+
+class Signals(Case):
+    def stopping(self, signals: int = 1) -> "subprocess.Popen[str]":
+        """A worker that has got signals while its handler waits for the standard input."""
+        child = self.program(f"""
+            def handle(job):
+                while signal.getsignal(signal.SIGTERM) == signal.SIG_DFL: time.sleep(0.01)
+                for number in [signal.SIGTERM, signal.SIGINT][:{signals}]: os.kill(os.getpid(), number)
+                worker._stopping.wait()
+                print("stopping")
+                return os.read(0, 100).decode()
+            worker = client.work(NAME, handle, batch=10)
+            worker.wait()
+        """)
+        self.assertEqual(self.line(child), "stopping")
+        time.sleep(0.6)
+        return child
+
+    def test_signals_at_one_moment_let_the_running_job_end_and_release_the_others(self) -> None:
+        first, second = self.fill(1, 2)
+        child = self.stopping(signals=2)
+        _, errors = child.communicate("ended", LIMIT_SECONDS)
+        self.assertEqual([child.returncode, self.job(first).get("result")], [0, "ended"])
+        self.assertEqual([self.job(second)[field] for field in ("state", "attempt")], ["waiting", 0])
+        self.assertEqual(errors.count("a second signal"), 1)
+
+    def test_a_later_signal_releases_the_running_job(self) -> None:
+        [n] = self.fill(1)
+        child = self.stopping()
+        child.send_signal(signal.SIGINT)
+        self.assertEqual(child.wait(LIMIT_SECONDS), 0)
+        self.assertEqual([self.job(n)[field] for field in ("state", "attempt")], ["waiting", 0])
