@@ -26,6 +26,7 @@ import { findUsual } from './spelling.ts'
 import { createSubscriptions } from './subscriptions.ts'
 import { withTokens } from './tokens.ts'
 import type { Client, ClientOptions, OfUser, SubscribeOptions } from './types.ts'
+import { createWarn } from './warnings.ts'
 
 export type { Data } from '../protocol/envelope.ts'
 export { parsePayload } from '../protocol/payload/input.ts'
@@ -68,6 +69,7 @@ export function connect(options: ClientOptions): Client {
   if (brokers.length === 0) throw new TypeError(NO_BROKER)
   const clock = clockFor(options)
   const complain = createComplaints(options.log)
+  const warn = createWarn(options.log)
   const messages = createMessageLog(options.log)
   const readPayload = options.exactPayloads === true ? asExact : asValue
   const requests = createRequests(brokers, credentials, clock, complain, messages, readPayload)
@@ -98,14 +100,14 @@ export function connect(options: ClientOptions): Client {
   const workers = new Set<Worker | Serving>()
   const work = (queue: string, workOptions: WorkOptions, handler: Handler): Worker => {
     if (ending.signal.aborted) throw new TypeError('the client is closed')
-    const context = { call: requests.call, complain, onEnd: () => workers.delete(worker) }
+    const context = { call: requests.call, complain, requests, warn, onEnd: () => workers.delete(worker) }
     const worker: Worker = startWorker(context, queue, workOptions, handler)
     workers.add(worker)
     return worker
   }
   const serve = (name: string, serveOptions: ServeOptions, handler: ServeHandler): Serving => {
     if (ending.signal.aborted) throw new TypeError('the client is closed')
-    const { ready, stop } = startServing({ brokers, credentials, clock, complain }, name, serveOptions, handler)
+    const { ready, stop } = startServing({ brokers, credentials, clock, warn }, name, serveOptions, handler)
     const serving: Serving = { ready, stop: (graceMs) => stop(graceMs).finally(() => workers.delete(serving)) }
     workers.add(serving)
     return serving
