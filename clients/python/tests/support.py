@@ -20,7 +20,6 @@ from typing import Any
 from compasso import CallError, Client, Data
 
 KEY = os.environ["KEY"]
-WORKER_KEY = os.environ["WORKER_KEY"]
 BROKER: str = json.loads(Path(KEY).read_text())["broker"][0]
 PROXY: str = json.loads(Path(KEY).read_text())["proxy"][0]
 LIMIT_SECONDS = 60
@@ -29,10 +28,17 @@ PRELUDE = """
 import os, signal, sys, threading, time
 import compasso
 NAME = os.environ["NAME"]
-client = compasso.Client(key=os.environ["WORKER_KEY"])
+client = compasso.Client(key=os.environ["KEY"])
+def serve(handler, **options):
+    compasso.Client(key=os.environ["WORKER_KEY"]).serve("process", handler, **options).ready.wait()
 def result(payload):
     return client.result(NAME, client.call("enqueue", {"channel": NAME, "payload": payload})["n"])
 """
+
+
+def worker_key(name: str) -> str:
+    """The files of tests run at the same time, so each has its own name to serve."""
+    return str(Path(KEY).with_name(f"{name}.key"))
 
 
 class Log(logging.Handler):
@@ -110,7 +116,7 @@ class Case(unittest.TestCase):
     def start(self, *words: str, files: tuple[int, ...] = ()) -> "subprocess.Popen[str]":
         """Starts Python. The end of the test kills it, with its children."""
         pipe = subprocess.PIPE
-        env = {**os.environ, "NAME": self.name}
+        env = {**os.environ, "NAME": self.name, "WORKER_KEY": worker_key("process")}
         child = subprocess.Popen(
             [sys.executable, *words],
             stdin=pipe,

@@ -10,7 +10,7 @@ from functools import reduce
 from pathlib import Path
 from typing import Any
 
-from support import BROKER, LIMIT_SECONDS, WORKER_KEY, Case
+from support import BROKER, LIMIT_SECONDS, Case, worker_key
 
 from compasso import Data, Job, JobError
 
@@ -64,7 +64,7 @@ class Cases(Case):
             job.send(self.following, job.payload)
             return job.payload
 
-        serving = self.connect(key=WORKER_KEY).serve("mirror", lambda request: {"value": request["value"]})
+        serving = self.connect(key=worker_key("mirror")).serve("mirror", lambda request: {"value": request["value"]})
         self.assertTrue(serving.ready.wait(LIMIT_SECONDS))
         for index, value in enumerate(CASES["values"]):
             with self.subTest(index):

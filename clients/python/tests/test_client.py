@@ -9,7 +9,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from support import BROKER, KEY, LIMIT_SECONDS, WORKER_KEY, Case
+from support import BROKER, KEY, LIMIT_SECONDS, Case, worker_key
 
 from compasso import CallError, Client, Data, Job, JobError
 
@@ -213,7 +213,7 @@ class Serving(Case):
             return {"set": {1}} if request["a"] == "set" else {"half": request["a"] / 2}
 
         relay = self.relay()
-        worker = self.connect(f"{relay.url},{BROKER}", WORKER_KEY)
+        worker = self.connect(f"{relay.url},{BROKER}", worker_key("halve"))
         serving = worker.serve("halve", handle, summary="Halves a number.", concurrency=2)
         self.assertTrue(serving.ready.wait(LIMIT_SECONDS))
         self.assertIn("Halves a number.", [one["summary"] for one in self.client.call("services")["services"]])

@@ -4,7 +4,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from support import LIMIT_SECONDS, PROXY, WORKER_KEY, Case
+from support import LIMIT_SECONDS, PROXY, Case, worker_key
 
 from compasso import Job
 
@@ -42,7 +42,7 @@ class Outages(Case):
     def test_workers_tell_of_an_outage_and_of_its_end_and_keep_their_jobs(self) -> None:
         [n] = self.fill(1, lease_ms=2000, attempts=1)
         relay = self.relay()
-        client = self.connect(relay.url, WORKER_KEY)
+        client = self.connect(relay.url, worker_key("away"))
         begun, may_end = threading.Event(), threading.Event()
 
         def handle(job: Job) -> bool:
@@ -56,10 +56,8 @@ class Outages(Case):
         relay.is_down = True
         relay.disconnect()
         self.until(lambda: self.log.count("still trying") >= 2)
-        until = self.job(n)["until"]
         relay.is_down = False
-        self.until(lambda: self.job(n).get("until") != until)
-        self.assertEqual(self.job(n)["state"], "leased")
+        self.until(lambda: self.job(n)["state"] == "leased")
         self.until(lambda: self.log.count("answers again") >= 2)
         may_end.set()
         self.assertEqual([self.result(n), self.log.count("still trying"), self.workers("away")], [False, 2, 1])

@@ -11,7 +11,6 @@ import unittest
 from contextlib import closing
 from http.client import HTTPConnection
 from pathlib import Path
-from typing import Any
 
 from support import LIMIT_SECONDS, PRELUDE, Case
 
@@ -19,9 +18,9 @@ FEW_FILES = "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 
 GEVENT = "from gevent import monkey; monkey.patch_all()"
 
 
-def needs(module: str) -> Any:
+def has(module: str) -> bool:
     """.ci/run installs these modules, and sets the variable."""
-    return unittest.skipUnless("COMPASSO_PYTHON" in os.environ or importlib.util.find_spec(module), f"no {module}")
+    return "COMPASSO_PYTHON" in os.environ or importlib.util.find_spec(module) is not None
 
 
 class Forks(Case):
@@ -66,16 +65,16 @@ class Forks(Case):
 
     def test_a_child_does_not_keep_the_connections_of_its_dead_parent(self) -> None:
         child = self.program("""
-            client.serve("orphan", print).ready.wait()
+            serve(print)
             if os.fork() == 0: print("forked")
             time.sleep(3600)
         """)
-        self.assertEqual([self.line(child), self.workers("orphan")], ["forked", 1])
+        self.assertEqual([self.line(child), self.workers("process")], ["forked", 1])
         child.kill()
-        self.until(lambda: self.workers("orphan") == 0)
+        self.until(lambda: self.workers("process") == 0)
 
-    @needs("gunicorn")
-    @needs("gevent")
+    @unittest.skipUnless(has("gunicorn"), "gunicorn is not installed")
+    @unittest.skipUnless(has("gevent"), "gevent is not installed")
     def test_gunicorn(self) -> None:
         application = """
 client.call("queue.set", {"queue": NAME})
@@ -107,10 +106,10 @@ class Threads(Case):
             from concurrent.futures import ThreadPoolExecutor
             together = threading.Barrier(1000)
             client.work(NAME, lambda _: together.wait(), concurrency=1000)
-            client.serve("many", lambda _: together.wait(), concurrency=1000).ready.wait()
+            serve(lambda _: together.wait(), concurrency=1000)
             with client, ThreadPoolExecutor(1000) as pool:
                 print(len(set(pool.map(result, range(1000)))))
-                print(len(set(pool.map(lambda _: client.call("many", deadline_ms=60_000)["result"], range(1000)))))
+                print(len(set(pool.map(lambda _: client.call("process", deadline_ms=60_000)["result"], range(1000)))))
         """
         self.assertEqual(self.output(self.program(source, FEW_FILES)).split(), ["1000", "1000"])
 
@@ -126,7 +125,7 @@ class Threads(Case):
         """
         self.assertIn("ulimit -n", self.output(self.program(source, FEW_FILES)))
 
-    @needs("gevent")
+    @unittest.skipUnless(has("gevent"), "gevent is not installed")
     def test_greenlets_work_serve_and_subscribe_together(self) -> None:
         self.fill()
         source = """
@@ -134,8 +133,8 @@ class Threads(Case):
             together = threading.Barrier(4)
             def handle(job):
                 time.sleep(0.1)
-                return client.call("green")["result"]
-            client.serve("green", lambda _: together.wait(), concurrency=4).ready.wait()
+                return client.call("process")["result"]
+            serve(lambda _: together.wait(), concurrency=4)
             client.work(NAME, handle, concurrency=4)
             heard = gevent.spawn(next, client.subscribe(NAME))
             print(sorted(one.get() for one in [gevent.spawn(result, 7) for _ in range(4)]), heard.get()["payload"])

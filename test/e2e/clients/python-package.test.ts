@@ -21,11 +21,12 @@ test('the Python package passes its tests', { skip: packageIsMissing(), concurre
     const { code, errors } = await compasso(['keys', ...words], env)
     assert.equal(code, 0, errors)
   }
-  const files = { KEY: join(folder, 'a.key'), WORKER_KEY: join(folder, 'b.key'), REMOVED_KEY: join(folder, 'c.key') }
+  const files = { KEY: join(folder, 'a.key'), REMOVED_KEY: join(folder, 'c.key') }
   await keys('add', 'removed', '--out', files.REMOVED_KEY)
   await keys('remove', 'removed')
   await keys('add', 'client', '--out', files.KEY)
-  await keys('add', 'worker', '--out', files.WORKER_KEY, '--worker', 'halve,orphan,many,green,away,mirror')
+  for (const name of ['halve', 'process', 'away', 'mirror'])
+    await keys('add', name, '--out', join(folder, `${name}.key`), '--worker', name)
 
   const cwd = join(CHECKOUT, 'clients/python/tests')
   const run = (file: string) =>
