@@ -9,6 +9,7 @@ from typing import Any, Literal, NamedTuple
 
 from ._codec import Data, encode
 from ._errors import CallError, JobError, forked, text_of
+from ._threads import run_handler
 
 LONGEST_DELAY_MS = 400 * 86_400_000
 
@@ -79,7 +80,7 @@ class Outcome(NamedTuple):
 def attempt(handler: Handler, job: Job) -> tuple[Outcome, BaseException | None]:
     """Runs the handler. Returns the outcome, and the error if that is a failure."""
     try:
-        result = handler(job)
+        result = run_handler(handler, job)
     except BaseException as error:
         return failed(job, error), error
     finally:

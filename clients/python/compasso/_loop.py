@@ -63,6 +63,10 @@ class Loop:
     def is_running(self) -> bool:
         return self._pid == os.getpid() and not sys.is_finalizing()
 
+    @property
+    def is_late(self) -> bool:
+        return time.monotonic() > self._due_at + LATE_SECONDS
+
     def soon(self, task: Task) -> None:
         """Takes no lock, so the handler of a signal and the garbage collector may call it too."""
         self._tasks.append(task)
@@ -83,7 +87,7 @@ class Loop:
 
     def give_way(self) -> None:
         """Waits while the loop is late. Handlers that block the interpreter in turn would otherwise starve it."""
-        while time.monotonic() > self._due_at + LATE_SECONDS and self.is_running:
+        while self.is_late and self.is_running:
             time.sleep(LATE_SECONDS / 2)
 
     def _run(self) -> None:

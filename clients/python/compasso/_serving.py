@@ -11,6 +11,7 @@ from ._connection import Connection
 from ._errors import CallError, cut, log, text_of
 from ._outage import Outage
 from ._running import Running, check_count
+from ._threads import run_handler
 from ._wire import WAIT_MS, envelope, error_in
 
 ServeHandler = Callable[[Data], Any]
@@ -113,7 +114,7 @@ class Serving(Running):
         if connection.ended_by is not None:
             return
         try:
-            answer["reply"] = _encode_reply(self._handler(request))
+            answer["reply"] = _encode_reply(run_handler(self._handler, request))
         except CallError as error:
             log.warning("the handler of %s has failed: %r", self._name, text_of(error))
             answer["error"] = _encode_error(str(error.code), str(error.description))

@@ -143,7 +143,9 @@ class Taker:
                 self._suspects.add(lease)
             self._pace.reset()
             self._suspect_since, self._suspect_seen_at = math.inf, -math.inf
-            self._width = 1 if taken.get("serial") else min(self._width + 1, MOST_TAKES)
+            # A late loop would leave replies unread while their leases run out.
+            is_narrow = taken.get("serial") or self._brokers.loop.is_late
+            self._width = 1 if is_narrow else min(self._width + 1, MOST_TAKES)
             self._on_lease(lease)
 
     def _make_room(self) -> None:

@@ -2,11 +2,14 @@
 
 import importlib
 import math
+import os
 import queue
 import select
 import sys
 import threading
 from collections.abc import Callable, Iterable
+from contextlib import suppress
+from typing import Any
 
 from ._errors import log
 
@@ -29,6 +32,26 @@ def readable(files: Iterable[int], seconds: float) -> list[int]:
     for file in files:
         poll.register(file, module.POLLIN)
     return [file for file, _ in poll.poll(math.ceil(seconds * 1000))]
+
+
+def run_handler(handler: Callable[[Any], Any], argument: Any) -> Any:
+    """If the handler forks, the child ends where it leaves the handler, because it has no worker to return to."""
+    pid = os.getpid()
+    code = 0
+    try:
+        return handler(argument)
+    except BaseException as error:
+        if isinstance(error, SystemExit) and isinstance(error.code, int | None):
+            code = error.code or 0
+        elif os.getpid() != pid:
+            code = 1
+            log.exception("a child of a handler has failed")
+        raise
+    finally:
+        if os.getpid() != pid:
+            with suppress(Exception):
+                sys.stdout.flush()
+            os._exit(code)
 
 
 def run_guarded(task: Task) -> None:

@@ -55,6 +55,8 @@ class Forks(Case):
                 for _ in range(10):
                     process = fork.Process(target=time.sleep, args=[3600])
                     process.start(); process.terminate(); process.join()
+                if (pid := os.fork()) == 0: sys.exit(3)
+                assert os.waitpid(pid, 0)[1] >> 8 == 3
                 with ProcessPoolExecutor(1, fork) as pool:
                     return pool.submit(ask).result()
             worker = client.work(NAME, handle)
