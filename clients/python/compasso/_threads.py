@@ -3,10 +3,10 @@
 import importlib
 import math
 import os
-import queue
 import select
 import sys
 import threading
+from collections import deque
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any
@@ -70,7 +70,9 @@ class Pool:
     def __init__(self, size: int) -> None:
         self.threads: list[threading.Thread] = []
         self._size = size
-        self._tasks: queue.Queue[Task | None] = queue.Queue()
+        # gevent replaces `queue.Queue` with one that does not work between real threads.
+        self._tasks: deque[Task] = deque()
+        self._wakes = threading.Semaphore(0)
         self._idle = threading.Semaphore(0)
 
     def run(self, task: Task) -> None:
@@ -82,14 +84,16 @@ class Pool:
             except RuntimeError as error:
                 raise RuntimeError(f"the system allows only {len(self.threads)} of {self._size} threads") from error
             self.threads.append(thread)
-        self._tasks.put(task)
+        self._tasks.append(task)
+        self._wakes.release()
 
     def close(self) -> None:
         for _ in self.threads:
-            self._tasks.put(None)
+            self._wakes.release()
 
     def _work(self) -> None:
-        while (task := self._tasks.get()) is not None:
-            run_guarded(task)
-            del task
-            self._idle.release()
+        # Only `close` wakes a thread without a task.
+        with suppress(IndexError):
+            while self._wakes.acquire():
+                run_guarded(self._tasks.popleft())
+                self._idle.release()
