@@ -117,7 +117,7 @@ def _given(**fields: Any) -> Data:
 def _rounded(delay_ms: Any) -> Any:
     """Leaves what is not a finite number to the servers, which say what is wrong with it."""
     try:
-        return math.ceil(delay_ms)
+        return math.ceil(max(delay_ms, 0))
     except (TypeError, ValueError, ArithmeticError):
         return delay_ms
 
@@ -125,6 +125,7 @@ def _rounded(delay_ms: Any) -> Any:
 def _clamped(delay_ms: Any) -> int | None:
     """The queue's back-off replaces what is not a number."""
     try:
-        return math.ceil(float(min(max(delay_ms, 0), LONGEST_DELAY_MS)))
+        wanted = delay_ms if isinstance(delay_ms, int) else float(delay_ms)
+        return math.ceil(min(max(wanted, 0), LONGEST_DELAY_MS))
     except (TypeError, ValueError, ArithmeticError):
         return None

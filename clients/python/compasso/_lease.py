@@ -11,6 +11,7 @@ from ._codec import Data, encode_fields
 from ._errors import CallError
 from ._finish import Plan, Refusals, finish
 from ._job import Handler, Job, OnError, Outcome, attempt, released
+from ._threads import Task
 
 # A lease is extended after this part of its time, so that an extension may be late.
 EXTEND_AFTER = 1 / 3
@@ -21,13 +22,16 @@ OVERDUE_AFTER = 1 / 6
 class Lease:
     """All methods but `run` belong to the loop."""
 
-    def __init__(self, brokers: Brokers, queue: str, taken: Data, on_settled: Callable[["Lease"], None]) -> None:
+    def __init__(
+        self, brokers: Brokers, queue: str, taken: Data, on_overdue: Task, on_settled: Callable[["Lease"], None]
+    ) -> None:
         self.refusals: Refusals = []
         self._brokers = brokers
         self._loop = brokers.loop
         self._queue = queue
         self._names = encode_fields({"queue": queue, "lease": taken["lease"]})
         self._is_serial = taken.get("serial") is True
+        self._on_overdue = on_overdue
         self._on_settled = on_settled
         self._signal = threading.Event()
         self._jobs = [Job(item, taken["lease"], self._signal) for item in taken["jobs"]]
@@ -96,8 +100,10 @@ class Lease:
     def _extend(self) -> None:
         self._extension = Call(self._brokers, "queue.extend", self._names, insists=True, patience=self._patience)
         self._extension.start(partial(self._hear_extension, time.monotonic()))
+        self._timer = self._loop.after(self.overdue_at - time.monotonic(), self._on_overdue)
 
     def _hear_extension(self, sent_at: float, reply: Data | CallError) -> None:
+        self._timer.cancel()
         if self._is_settled:
             return
         if not isinstance(reply, CallError):

@@ -130,7 +130,7 @@ class Taker:
             may_run = not (self.leases or self._suspects) or self._has_waited_enough()
         else:
             may_run = self._suspects.isdisjoint(self.leases)
-        lease = Lease(self._brokers, self._queue, taken, self._on_settled)
+        lease = Lease(self._brokers, self._queue, taken, self._hurry, self._on_settled)
         self.leases.add(lease)
         if self._last_seconds is not None:
             lease.limit(self._last_seconds)
@@ -153,5 +153,8 @@ class Taker:
         self._width = 1
         self._suspect_seen_at = time.monotonic()
         self._suspect_since = min(self._suspect_since, self._suspect_seen_at)
+        self._hurry()
+
+    def _hurry(self) -> None:
         for take in self._takes:
             take.hurry()
