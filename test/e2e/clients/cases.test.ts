@@ -45,6 +45,7 @@ before(async () => {
   cluster = await startCluster({ servers: 1 })
   await cluster.ready
   client = connect({ broker: cluster.config.brokerUrls, proxy: cluster.config.proxyOutUrls, log: { warn() {} } })
+  await client.serve('mirror', {}, ({ value }) => ({ value })).ready
 })
 after(async () => {
   await client?.close(0)
@@ -76,12 +77,13 @@ async function assertUnstorable(handler: Handler): Promise<void> {
 }
 
 for (const [index, value] of CASES.values.entries())
-  test(`value ${index} arrives as a payload, a result and a follow-up`, async () => {
+  test(`value ${index} arrives as a payload, a result, a follow-up and a reply`, async () => {
     const { result = null } = await runOnce((job) => {
       job.send(following(), job.payload)
       return job.payload
     }, value)
-    assert.deepEqual([result, ...(await sent())], [value, value])
+    const reply = await client.call('mirror', { value })
+    assert.deepEqual([result, ...(await sent()), reply.value], [value, value, value])
   })
 
 for (const [index, { value, code }] of CASES.refusedValues.entries())
