@@ -66,7 +66,7 @@ class Cases(Case):
 
         serving = self.connect(key=worker_key("mirror")).serve("mirror", lambda request: {"value": request["value"]})
         self.assertTrue(serving.ready.wait(LIMIT_SECONDS))
-        for index, value in enumerate(CASES["values"]):
+        for index, value in enumerate(CASES["values"] + CASES["payloadValues"]):
             with self.subTest(index):
                 result = self.run_once(handle, value).get("result")
                 reply = self.client.call("mirror", {"value": value})["value"]

@@ -9,6 +9,8 @@ import { CHECKOUT } from '../../support/python-package.ts'
 
 type Cases = {
   values: unknown[]
+  /** TypeScript takes these only in payloads and results. */
+  payloadValues: unknown[]
   refusedValues: { value: unknown; code: string }[]
   /** `state` is that of the follow-up, or null if it is refused. */
   followUps: { options: { key?: string; delay_ms?: number; due?: number | Date }; state: string | null }[]
@@ -76,14 +78,14 @@ async function assertUnstorable(handler: Handler): Promise<void> {
   assert.match(String(error), /has run/)
 }
 
-for (const [index, value] of CASES.values.entries())
-  test(`value ${index} arrives as a payload, a result, a follow-up and a reply`, async () => {
+for (const [index, value] of [...CASES.values, ...CASES.payloadValues].entries())
+  test(`value ${index} arrives unchanged`, async () => {
     const { result = null } = await runOnce((job) => {
       job.send(following(), job.payload)
       return job.payload
     }, value)
-    const reply = await client.call('mirror', { value })
-    assert.deepEqual([result, ...(await sent()), reply.value], [value, value, value])
+    assert.deepEqual([result, ...(await sent())], [value, value])
+    if (CASES.values.includes(value)) assert.deepEqual((await client.call('mirror', { value })).value, value)
   })
 
 for (const [index, { value, code }] of CASES.refusedValues.entries())
