@@ -89,8 +89,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: a load forgets the jobs that it has no room for',
     file: 'services/queues/load.js',
-    find: 'if (!hasRoom(all, queue))',
-    replace: 'if (!hasRoom(all, queue)) break; else if (false)',
+    find: 'if (!hasRoom(state, queue))',
+    replace: 'if (!hasRoom(state, queue)) break; else if (false)',
     ...CALM,
   },
   {
@@ -109,8 +109,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'queues: no limit on their entries',
-    file: 'services/queues/feed.js',
-    find: 'entries < sizes.entries',
+    file: 'services/queues/room.js',
+    find: 'placesFor(state, queue) > 0',
     replace: 'true',
     ...CALM,
   },

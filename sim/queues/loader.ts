@@ -30,7 +30,7 @@ export function createLoader(
   let loads = 0
 
   const run = (queue: Queue): void => {
-    const [query, upTo] = [queryOf(state.queues, queue), replica.position]
+    const [query, upTo] = [queryOf(state, queue), replica.position]
     const channel = `"channel":"${queue.channel.name}"`
     const after = Math.max(query.after!, floorOf(server, queue))
     const found = itemsOf(server, PUBLICATIONS, after, upTo, channel, query.limit + 1)
@@ -55,7 +55,7 @@ export function createLoader(
   const canWrite = (): boolean => replica.active && !replica.requests.draining
   const start = (queue: Queue): void => {
     const all = state.queues
-    if (running.has(queue) || !wantsLoad(all, queue, server.rank)) return
+    if (running.has(queue) || !wantsLoad(state, queue, server.rank)) return
     if (!mayLoad(state.storage, queue, baseOf(server))) return
     if (!canWrite() || all.byName.get(queue.name) !== queue || world.schedule.now - failedAt < AGAIN_MS) return
     running.set(queue, [])

@@ -15,8 +15,8 @@ export type Forgetful = ChatState & MusicState & QueueState
  * written keeps the old ones.
  */
 export function forget(state: Forgetful, subject: Subject, now: number): void {
-  if (subject.kind === 'message') forgetMessage(state.queues, subject.message, now)
-  else if (subject.kind === 'key') forgetKey(state.queues, subject.channel, subject.key, now)
+  if (subject.kind === 'message') forgetMessage(state, subject.message, now)
+  else if (subject.kind === 'key') forgetKey(state, subject.channel, subject.key, now)
   else if (subject.kind === 'user') {
     const { user, own } = subject
     // K13: what others have made under the name stays.
@@ -38,8 +38,8 @@ export function forgetAgain(state: Forgetful, subject: Subject, now: number): vo
 }
 
 /** K6: after this, no channel's tail has a message that the cut may remove, and that a later queue could get. */
-export function beginCut({ queues }: Forgetful): void {
-  for (const channel of queues.channels.values()) trimTail(queues, channel)
+export function beginCut(state: Forgetful): void {
+  for (const channel of state.queues.channels.values()) trimTail(state, channel)
 }
 
 /** Tokens are signed with the hash, and a new password gets a new salt. So the old tokens never come back. */

@@ -34,7 +34,7 @@ export function createLoader({ state, rank, files, position, canWrite, ask, onEr
   const run = async (queue: Queue): Promise<boolean> => {
     // The lines of the current step are written first.
     await Promise.resolve()
-    const [query, upTo] = [queryOf(state.queues, queue), position()]
+    const [query, upTo] = [queryOf(state, queue), position()]
     try {
       const { items, next, stale } = await files.query(query, upTo)
       if (stale) throw new MissingLines()
@@ -53,7 +53,7 @@ export function createLoader({ state, rank, files, position, canWrite, ask, onEr
   }
   const start = (queue: Queue): void => {
     const all = state.queues
-    if (running.has(queue) || !wantsLoad(all, queue, rank) || !mayLoad(state.storage, queue, baseOf(files))) return
+    if (running.has(queue) || !wantsLoad(state, queue, rank) || !mayLoad(state.storage, queue, baseOf(files))) return
     if (!canWrite() || all.byName.get(queue.name) !== queue || performance.now() - failedAt < AGAIN_MS) return
     running.set(queue, run(queue))
   }

@@ -1,17 +1,18 @@
 /** The metrics of job queues. They are made from the state for each scrape, so a job costs nothing extra. */
 import { measure, type Readings } from '../../platform/metrics/measure.ts'
-import type { Queues } from '../../services/queues/types.ts'
+import { fullAt, type Memory } from '../../services/queues/room.ts'
 import { type QueueView, viewQueue } from '../../services/queues/view.ts'
 
 let read: (() => Readings) | null = null
 
 /** A later call replaces an earlier one, because the log engine makes a new state whenever it reads its files again. */
-export function measureQueues(state: { queues: Queues }, now: () => number): void {
+export function measureQueues(state: Memory, now: () => number): void {
   if (read === null) measure((isScrape) => (isScrape ? read!() : {}))
-  read = () => readingsOf(state.queues, now())
+  read = () => readingsOf(state, now())
 }
 
-function readingsOf({ byName, entries, sizes }: Queues, now: number): Readings {
+function readingsOf(state: Memory, now: number): Readings {
+  const { byName, entries } = state.queues
   const views = [...byName.values()].map((queue) => viewQueue(queue, now))
   const each = <Value>(value: (view: QueueView) => Value, among = views): Record<string, Value> =>
     Object.fromEntries(among.map((view) => [view.queue, value(view)]))
@@ -23,6 +24,6 @@ function readingsOf({ byName, entries, sizes }: Queues, now: number): Readings {
     jobs_total: each(({ done, failed, dropped }) => ({ done, failed, dropped })),
     job_oldest_seconds: each(({ oldest_ms }) => oldest_ms / 1000),
     job_entries: entries,
-    job_entries_limit: sizes.entries,
+    job_entries_limit: fullAt(state),
   }
 }

@@ -5,9 +5,10 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { orderedService } from '../../protocol/own-service.ts'
 import { publicationOf } from '../publication.ts'
 import { name, optionalText } from '../schema.ts'
-import { findDedupe, isAtLimit, PUBLICATIONS } from './feed.ts'
+import { findDedupe, isAtLimit, keyOf, PUBLICATIONS } from './feed.ts'
 import { dueOf, message, omissible } from './fields.ts'
 import { describeFull } from './full.ts'
+import { lackOfRoom } from './room.ts'
 import type { QueueState, Queues } from './types.ts'
 
 const schema = z.object({
@@ -28,7 +29,8 @@ function noQueueOn(channel: string, queues: Queues): string {
   return `channel ${quote(channel)} has no queue; ${advice}`
 }
 
-const NO_ROOM = refuse('full', 'the queues keep as many jobs in memory as they can; delayed ones must wait')
+const noRoomFor = (job: string): string =>
+  `the servers have no memory for ${job}: too many jobs are delayed, dead or behind a key; try later, with a new id`
 
 export const enqueue = orderedService({
   name: 'enqueue',
@@ -36,7 +38,8 @@ export const enqueue = orderedService({
   schema,
   actor: ['user'],
   log: PUBLICATIONS,
-  prepare(request, { queues, channels }: QueueState, { now }) {
+  prepare(request, state: QueueState, { now }) {
+    const { queues, channels } = state
     const { user, key, dedupe, payload } = request
     const refused = (code: ErrorCode) => ({ refusal: refuse(code, describe(code, request)) })
     const due = dueOf(request, now)
@@ -46,7 +49,8 @@ export const enqueue = orderedService({
     if (dedupe != null && findDedupe(queues, channel.name, dedupe) !== 0) return refused('already_exists')
     const limited = channel.queues.some(({ settings }) => settings.limit > 0) || undefined
     if (limited && channel.queues.some(isAtLimit)) return refused('full')
-    if (due !== undefined && due > now && queues.entries >= queues.sizes.entries) return { refusal: NO_ROOM }
+    const lack = lackOfRoom(state, channel.queues, due !== undefined && due > now, keyOf(key))
+    if (lack !== null) return { refusal: refuse('full', noRoomFor(lack)) }
     return {
       body: {
         user: user ?? undefined,

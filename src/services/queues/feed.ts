@@ -8,6 +8,7 @@ import { isCount } from '../../protocol/replica.ts'
 import type { Watch, WatchedLine } from '../../protocol/service.ts'
 import { Dedupe } from './dedupe.ts'
 import { addJob, letWait } from './jobs.ts'
+import { hasRoom, lowerLimit, type Memory, mostTail } from './room.ts'
 import type { Channel, Message, Queue, QueueState, Queues } from './types.ts'
 
 export const PUBLICATIONS = 'publications'
@@ -33,11 +34,12 @@ export const isAtLimit = (queue: Queue): boolean => queue.settings.limit > 0 && 
 export const watch: Watch<QueueState> = {
   log: PUBLICATIONS,
   isOn: ({ queues }) => queues.byName.size > 0,
-  apply: (line, { queues }) => takeMessage(queues, line),
+  apply: (line, state) => takeMessage(state, line),
 }
 
 /** Only `enqueue` writes `dedupe` and `limited`. Other messages may have been answered `OK`, so they all count. */
-function takeMessage(all: Queues, { n, rank, time, bytes, fields }: WatchedLine): ErrorCode | null {
+function takeMessage(state: Memory, { n, rank, time, bytes, fields }: WatchedLine): ErrorCode | null {
+  const all = state.queues
   const channel = all.channels.get(fields.channel as string)
   if (channel === undefined) return null
   const { dedupe, due } = fields
@@ -52,18 +54,10 @@ function takeMessage(all: Queues, { n, rank, time, bytes, fields }: WatchedLine)
     queue.unloaded++
     queue.stirredAt = n
     queue.stirredBy = rank
-    refill(all, queue, time)
+    refill(state, queue, time)
   }
-  trimTail(all, channel)
+  trimTail(state, channel)
   return null
-}
-
-/** The jobs that count as ready. In a serial queue nearly all are behind another one, so all count. */
-export const stockOf = (queue: Queue): number => (queue.settings.serial ? queue.jobs.size : queue.ready.size)
-
-/** Q10. */
-export function hasRoom({ sizes, entries }: Queues, queue: Queue): boolean {
-  return stockOf(queue) < sizes.ready && (entries < sizes.entries || queue.jobs.size < sizes.load)
 }
 
 /** Whether the channel may have messages that the queue has not loaded. */
@@ -76,13 +70,14 @@ export function admit(all: Queues, queue: Queue, message: Message, now: number):
 }
 
 /** Takes messages from the tail, unless some before them are missing. */
-export function refill(all: Queues, queue: Queue, now: number): void {
+export function refill(state: Memory, queue: Queue, now: number): void {
+  lowerLimit(state)
   const { tail, tailAfter } = queue.channel
   if (queue.loaded < tailAfter) return
   let at = tail.length
-  if (!hasRoom(all, queue)) return
+  if (!hasRoom(state, queue)) return
   while (at > queue.channel.skip && tail[at - 1]!.n > queue.loaded) at--
-  for (; at < tail.length && hasRoom(all, queue); at++) admit(all, queue, tail[at]!, now)
+  for (; at < tail.length && hasRoom(state, queue); at++) admit(state.queues, queue, tail[at]!, now)
 }
 
 /** Corrects `unloaded` after an erasure. Of the messages that are only in the files, nobody knows how many are left. */
@@ -95,13 +90,14 @@ export function recount(queue: Queue): void {
 }
 
 /** Drops the messages that every queue has loaded, and the oldest ones if there are too many. */
-export function trimTail(all: Queues, channel: Channel): void {
+export function trimTail(state: Memory, channel: Channel): void {
+  const most = mostTail(state)
   const { tail } = channel
   let loaded = Number.POSITIVE_INFINITY
   for (const queue of channel.queues) loaded = Math.min(loaded, queue.loaded)
-  while (channel.skip < tail.length && (tail[channel.skip]!.n <= loaded || tail.length - channel.skip > all.sizes.tail))
+  while (channel.skip < tail.length && (tail[channel.skip]!.n <= loaded || tail.length - channel.skip > most))
     channel.tailAfter = tail[channel.skip++]!.n
-  if (channel.skip < all.sizes.tail) return
+  if (channel.skip < most) return
   tail.splice(0, channel.skip)
   channel.skip = 0
 }

@@ -4,22 +4,23 @@ import { hashOf } from '../../protocol/hash.ts'
 import { forgetDedupes, recount, refill } from './feed.ts'
 import { closeJob } from './jobs.ts'
 import { applyDelete } from './manage.ts'
-import type { Channel, Job, Message, Queue, QueueState, Queues } from './types.ts'
+import type { Channel, Job, Message, Queue, QueueState } from './types.ts'
 
-export function forgetMessage(all: Queues, n: number, now: number): void {
+export function forgetMessage(state: QueueState, n: number, now: number): void {
   const jobsIn = ({ jobs }: Queue): Job[] => (jobs.has(n) ? [jobs.get(n)!] : [])
-  for (const channel of all.channels.values()) remove(all, channel, (message) => message.n === n, jobsIn, now)
+  for (const channel of state.queues.channels.values())
+    remove(state, channel, (message) => message.n === n, jobsIn, now)
 }
 
-export function forgetKey(all: Queues, name: string, key: string, now: number): void {
-  const channel = all.channels.get(name)
+export function forgetKey(state: QueueState, name: string, key: string, now: number): void {
+  const channel = state.queues.channels.get(name)
   const hash = hashOf(key)
   const jobsIn = ({ lastOfKey }: Queue): Job[] => {
     const jobs: Job[] = []
     for (let job = lastOfKey.get(hash) ?? null; job !== null; job = job.before) jobs.push(job)
     return jobs
   }
-  if (channel !== undefined) remove(all, channel, (message) => message.key === hash, jobsIn, now)
+  if (channel !== undefined) remove(state, channel, (message) => message.key === hash, jobsIn, now)
 }
 
 /** Call this while the state still has the channel's name. */
@@ -30,7 +31,7 @@ export function forgetChannel({ queues: all, channels }: QueueState, name: strin
 }
 
 function remove(
-  all: Queues,
+  state: QueueState,
   channel: Channel,
   isErased: (message: Message) => boolean,
   jobsIn: (queue: Queue) => Job[],
@@ -42,9 +43,9 @@ function remove(
   for (const queue of channel.queues) {
     const jobs = jobsIn(queue)
     if (!isInTail && jobs.length === 0) continue
-    for (const job of jobs) closeJob(all, queue, job, now)
+    for (const job of jobs) closeJob(state.queues, queue, job, now)
     queue.dropped += jobs.length
     recount(queue)
-    refill(all, queue, now)
+    refill(state, queue, now)
   }
 }

@@ -56,6 +56,6 @@ function apply(applied: AppliedEvent, state: QueueState): ErrorCode | null {
   if (op === 'load' && hasErased(state.storage)) recount(queue)
   queue.stirredAt = n
   queue.stirredBy = event.rank
-  refill(all, queue, now)
+  refill(state, queue, now)
   return null
 }

@@ -6,8 +6,9 @@ import { orderedService } from '../../protocol/own-service.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Query } from '../../protocol/service.ts'
-import { admit, hasRoom, isBehind, keyOf, PUBLICATIONS, stockOf } from './feed.ts'
+import { admit, isBehind, keyOf, PUBLICATIONS } from './feed.ts'
 import { QUEUES_LOG } from './fields.ts'
+import { hasRoom, type Memory, mostStock, placesFor, stockOf } from './room.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
 /** A message in a `load`. Position and time are differences from the message before; key and due may be missing. */
@@ -20,15 +21,16 @@ export type LoadRequest = { queue: string; since: number; from: number; to: numb
  * Whether this server should load messages now. One server keeps the queue well stocked. The others step in only if
  * the stock runs low, because that server may be gone.
  */
-export function wantsLoad(all: Queues, queue: Queue, rank: number): boolean {
-  if (!isBehind(queue) || !hasRoom(all, queue)) return false
-  const { ready, load } = all.sizes
-  return stockOf(queue) <= (queue.loadedBy === rank ? ready - load : ready / 4)
+export function wantsLoad(state: Memory, queue: Queue, rank: number): boolean {
+  if (!isBehind(queue) || !hasRoom(state, queue)) return false
+  const most = mostStock(state)
+  return stockOf(queue) <= (queue.loadedBy === rank ? Math.max(most - state.queues.sizes.load, most / 2) : most / 4)
 }
 
 /** The question for the files, whose answer `loadOf` takes. */
-export function queryOf({ sizes }: Queues, { channel, loaded }: Queue): Query {
-  return { log: PUBLICATIONS, anyOf: [{ channel: channel.name }], limit: sizes.load, before: null, after: loaded }
+export function queryOf(state: Memory, queue: Queue): Query {
+  const limit = Math.min(state.queues.sizes.load, Math.max(1, placesFor(state, queue)))
+  return { log: PUBLICATIONS, anyOf: [{ channel: queue.channel.name }], limit, before: null, after: queue.loaded }
 }
 
 /** The most bytes of a body apart from its texts and its payload. */
@@ -67,7 +69,9 @@ export const load = orderedService({
   },
 })
 
-export function applyLoad({ n: position, rank, now, body }: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {
+export function applyLoad(event: QueueEvent, queue: Queue, all: Queues, level: number): ErrorCode | null {
+  const { n: position, rank, now, body } = event
+  const state = { queues: all, level }
   if (!continues(queue, body)) return 'already_exists'
   const { from, to, messages } = body as LoadRequest
   if (to >= position || !Array.isArray(messages) || !messages.every(isRow)) return 'bad_request'
@@ -78,7 +82,7 @@ export function applyLoad({ n: position, rank, now, body }: QueueEvent, queue: Q
     n += step
     time += later
     if (n <= queue.loaded) continue
-    if (!hasRoom(all, queue)) return null
+    if (!hasRoom(state, queue)) return null
     admit(all, queue, { n, bytes, time, key, due }, now)
   }
   queue.loaded = to

@@ -122,7 +122,7 @@ export type Sizes = {
   tail: number
   /** The most messages in one `load`. A queue with fewer jobs may always load. */
   load: number
-  /** The jobs of all queues together. */
+  /** The jobs of all queues together. room.ts lowers it. */
   entries: number
   dedupe: number
 }

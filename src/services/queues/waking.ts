@@ -2,7 +2,7 @@
 
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Park, Wakes } from '../../protocol/park.ts'
-import { stockOf } from './feed.ts'
+import { stockOf } from './room.ts'
 import { nextChange } from './take.ts'
 import type { Queue, Queues } from './types.ts'
 import { isDead } from './view.ts'

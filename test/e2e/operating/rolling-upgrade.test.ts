@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { describeRules, type RulesStatus } from '../../../src/protocol/levels.ts'
+import { describeRules, NEWEST_LEVEL, type RulesStatus } from '../../../src/protocol/levels.ts'
 import type { Cluster } from '../../support/cluster.ts'
 import { compasso } from '../../support/command.ts'
 import { ENGINES, type TestLog } from '../../support/engines.ts'
@@ -33,7 +33,7 @@ import { filesBelow, storedLines, tracesIn } from '../../support/storage.ts'
 /** The previous release. It knows only level 6 of the rules. */
 const RELEASE = '676aa337db795d493ba389ec60bb66fc44ca876f'
 const WAITS = 'level 6 is in force, and level 7 waits: '
-const RISEN = 'level 7 is in force'
+const RISEN = `level ${NEWEST_LEVEL} is in force`
 /** They follow the servers, as in docs/upgrades.md. */
 const OTHERS = ['ref', 'broker', 'proxy']
 const RULE_BYTES = 20_000
@@ -210,7 +210,7 @@ for (const engine of ENGINES) {
       assert.deepEqual(new Map(filesBelow(folder)), contents)
 
       renameSync(folder, join(hostile.directory, 'lost'))
-      await untilGivesUp('server-3', /rules 7/)
+      await untilGivesUp('server-3', /rules \d+/)
       assert.deepEqual(tracesIn(folder, ['"level":7']), [])
       await shop.more()
 

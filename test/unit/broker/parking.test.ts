@@ -221,3 +221,17 @@ test('a broker that stops answers its parked requests, and parks no more', () =>
   park(underWay)
   assert.deepEqual([replies, traffic.parking.size], [['a nothing', 'b nothing'], 0])
 })
+
+test('a thousand keys cause few looks, and all are asked again when their server is lost', () => {
+  const { traffic, ask, park, sweep } = start()
+  for (let i = 0; i < 1000; i++) park(ask(`${i}`), { key: `${i}` })
+  let looks = 0
+  for (let now = 0; now < 10_000; now += 100)
+    for (const sent of sweep(now)) {
+      looks++
+      park(sent, { key: sent.client })
+    }
+  assert.ok(looks <= 100, `${looks} looks`)
+  traffic.parking.workerLost(NO_WORKER)
+  assert.equal(sweep(10_000).length, 1000)
+})

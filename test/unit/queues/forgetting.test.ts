@@ -32,7 +32,7 @@ function setUp(sizes: Partial<Sizes> = {}) {
   }
   const load = (numbers: number[], to: number): void => {
     const items = numbers.map((n) => ({ n, timestamp: bench.now, channel: 'q', payload: 1 }))
-    assert.equal(call('(load jobs)', loadOf(queue, queryOf(state.queues, queue), items, to)).status, 'OK')
+    assert.equal(call('(load jobs)', loadOf(queue, queryOf(state, queue), items, to)).status, 'OK')
   }
   return { ...bench, queue, add, drain, load, view: () => call('queues', {}).queues[0] }
 }

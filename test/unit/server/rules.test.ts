@@ -20,6 +20,7 @@ const app = createApplication()
 const KNOWN: Record<number, object> = {
   6: { effects: '51dd030515c06833', erasures: 'b3930fb3b7726bd1' },
   7: { effects: '51dd030515c06833', erasures: 'bf4df7eb60a3f6d6' },
+  8: { effects: '51dd030515c06833', erasures: '94b9b157a25741b0' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
@@ -36,7 +37,7 @@ test('the limits, the requests and the list of write services are those that oth
       idLength: 64,
       pluginEventBytes: 131_072,
       window: 1_000_000,
-      requests: '433e8d6e5373a861',
+      requests: '232d1666eb931821',
       writes: '5e9b02bd5efb76ee',
     },
     CHANGED,
@@ -129,7 +130,10 @@ function queues(level: number): unknown {
     taken.push(jobs)
     bench.now += 1100 * (i % 9)
   }
-  return [SIZES, LIMITS.leaseBytes, taken, bench.call('queues', {})]
+  const list = bench.call('queues', {})
+  // What a view says of a queue that is held back is no rule.
+  for (const view of list.queues) if (view.held_by) Object.assign(view, { held_by: undefined, oldest_ms: 0 })
+  return [SIZES, LIMITS.leaseBytes, taken, list]
 }
 
 /** The state after rules, erasures and a cut. All servers must make the same snapshot of it. */

@@ -1,0 +1,67 @@
+/** Fills a server with the jobs that must stay in its memory. It must say `full` before it outgrows its container. */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { type CallError, type Client, connect, JobError } from '../../../src/client/client.ts'
+import { startCluster } from '../../support/cluster.ts'
+import { peakOf } from '../../support/memory.ts'
+import { reportOf, until, useTool } from '../../support/operator.ts'
+import { leftToSoak } from '../../support/soak.ts'
+
+const BOUND_MIB = 450
+const MOST_JOBS = 2_100_000
+const PATIENT = { deadlineMs: 120_000 }
+
+async function fill(t: TestContext, fieldsOf: (i: number) => object, prepare?: (client: Client) => unknown) {
+  const cluster = await startCluster({ servers: 1, asShipped: true })
+  const client = connect({ broker: `tcp://127.0.0.1:${cluster.config.brokerPort}` })
+  t.after(() => client.close(0).then(() => cluster.stop()))
+  const assertPeak = (when: string): void => {
+    const peak = peakOf(cluster.pid('server-1')!)
+    t.diagnostic(`${peak} MiB ${when}`)
+    assert.ok(peak <= BOUND_MIB, `${peak} MiB ${when}`)
+  }
+  await cluster.ready
+  for (const queue of ['jobs', 'other']) await client.call('queue.set', { queue })
+  await prepare?.(client)
+
+  let sent = 0
+  let refusal: CallError | undefined
+  const send = async (): Promise<void> => {
+    while (refusal === undefined && sent < MOST_JOBS)
+      await client.call('enqueue', { channel: 'jobs', payload: sent, ...fieldsOf(sent++) }, PATIENT).catch((error) => {
+        refusal ??= error
+      })
+  }
+  await Promise.all(Array.from({ length: 2000 }, send))
+  assertPeak(`after ${sent} jobs`)
+  assert.match(String(refusal?.message), /^full: the servers have no memory/)
+
+  const { position } = await reportOf(cluster)
+  await useTool(cluster, 'keep', { default: true, bytes: 1_000_000 })
+  await until(cluster, async () => ((await reportOf(cluster)).base?.position ?? 0) > position, 'a cut')
+  assertPeak('after a cut')
+
+  cluster.kill('server-1')
+  client.work('other', {}, () => 'still works')
+  const { n } = await client.call('enqueue', { channel: 'other', payload: 1 }, PATIENT)
+  assert.equal(await client.result('other', n), 'still works')
+  assertPeak('after a start')
+}
+
+test('delayed jobs with keys and dedupes of their own', (t) =>
+  fill(t, (i) => ({ delay_ms: 86_400_000, key: `key ${i}`, dedupe: `job ${i}` })))
+
+test('jobs behind one key', { skip: leftToSoak }, (t) => fill(t, () => ({ key: 'one' })))
+
+test('dead jobs', { skip: leftToSoak }, (t) => {
+  const error = new JobError('no', { final: true })
+  const kill = (client: Client) =>
+    client.work('jobs', { concurrency: 10_000, onError() {} }, () => Promise.reject(error))
+  return fill(t, (i) => ({ key: `key ${i}`, dedupe: `job ${i}` }), kill)
+})
+
+test('jobs in a thousand queues', { skip: leftToSoak }, (t) => {
+  const names = Array.from({ length: 998 }, (_, i) => `queue-${i}`)
+  const make = (client: Client) => Promise.all(names.map((queue) => client.call('queue.set', { queue })))
+  return fill(t, (i) => ({ channel: names[i % names.length], delay_ms: i < 1_500_000 ? 0 : 60_000 }), make)
+})

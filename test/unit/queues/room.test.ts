@@ -1,0 +1,65 @@
+/** The limits of what queues keep in memory. The jobs of other queues are played by raising the count of all. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { LEVELS } from '../../../src/protocol/levels.ts'
+import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
+import { createBench } from './harness.ts'
+
+function setUp(others: number, level?: typeof LEVELS.safeDeletion) {
+  const bench = createBench({}, level)
+  bench.state.queues.entries = others
+  bench.call('queue.set', { queue: 'q' })
+  const add = (more = {}) => bench.call('enqueue', { channel: 'q', payload: 1, ...more })
+  const fill = (more: object): [number, string] => {
+    for (let count = 0; count < 5000; count++) {
+      const { code, description } = add(more)
+      if (code !== undefined) return [count, `${code}: ${description}`]
+    }
+    return assert.fail('no job was refused')
+  }
+  const take = () => bench.call('queue.take', { queue: 'q', max: 1000 })
+  return { bench, add, fill, take }
+}
+
+for (const [kind, more] of Object.entries({ 'a delayed job': { delay_ms: 1000 }, 'a job behind others': { key: 'k' } }))
+  test(`${kind} is refused at the limit, and a job that can run still passes`, () => {
+    const { add, fill, take } = setUp(398_000)
+    const [count, refusal] = fill(more)
+    assert.equal(count, 2000)
+    assert.match(refusal, new RegExp(`^full: .*${kind}`))
+    const { n } = add({ key: 'other' })
+    assert.equal(take().jobs.at(-1).n, n)
+  })
+
+test('a queue that its dead jobs keep from loading refuses more, until some are dropped', () => {
+  const { bench, add, take } = setUp(0)
+  bench.state.queues.entries = 439_000
+  const jobs = Array.from({ length: 1000 }, () => add().n)
+  const failed = jobs.map((n) => ({ n, error: 'no', final: true }))
+  assert.equal(bench.call('queue.finish', { queue: 'q', lease: take().lease, failed }).status, 'OK')
+  assert.equal(add().code, 'full')
+  bench.call('queue.drop', { queue: 'q', jobs: [jobs[0]] })
+  assert.equal(add().status, 'OK')
+})
+
+test('a cluster with more jobs from an earlier level works on, and its limit follows them down', () => {
+  const { bench, add, take } = setUp(1_500_000, LEVELS.safeDeletion)
+  for (let i = 0; i < 1500; i++) assert.equal(add({ delay_ms: 1000 }).status, 'OK')
+  bench.call('(rules)', { level: LEVELS.fairAttempts })
+  assert.equal(add({ delay_ms: 1000 }).code, 'full')
+  assert.equal(add().n, take().jobs[0].n)
+  assert.equal(bench.state.queues.sizes.entries, 1_541_500)
+  bench.state.queues.entries -= 1_500_000
+  add()
+  assert.equal(readQueues(Buffer.concat(showQueues(bench.state.queues))).sizes.entries, 440_000)
+})
+
+test('a thousand queues share the room for jobs and for tails', () => {
+  const { bench, add } = setUp(0)
+  for (let i = 1; i < 1000; i++) bench.call('queue.set', { queue: `q${i}` })
+  bench.state.queues.entries = 460_000
+  for (let i = 0; i < 500; i++) add()
+  const { jobs, channel, unloaded } = bench.state.queues.byName.get('q')!
+  assert.deepEqual([jobs.size, unloaded, channel.tail.length - channel.skip], [20, 480, 20])
+  assert.ok(channel.tail.length <= 40)
+})
