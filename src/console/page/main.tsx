@@ -2,6 +2,7 @@
 
 import { effect } from '@preact/signals'
 import { render } from 'preact'
+import { escapeAllTexts } from './escaping.ts'
 import { Countdown } from './lab/faults.tsx'
 import { acceptDroppedFiles } from './lab/recording.ts'
 import { later } from './later.tsx'
@@ -93,4 +94,5 @@ effect(() => {
 startLive()
 void watchSession()
 acceptDroppedFiles()
+escapeAllTexts()
 render(<Page />, document.body)

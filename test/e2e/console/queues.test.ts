@@ -61,6 +61,22 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
       failed: jobs.map(({ n }) => ({ n, error: ERROR, final: true })),
     })
 
+  test('a worker, a key and an error cannot reverse the text around them', async (t) => {
+    const [queue, text, shown] = ['reversed', 'a\u202eb\u001b', 'a\\u202eb\\u001b']
+    await client.call('queue.set', { queue, lease_ms: HOUR_MS })
+    t.after(() => client.call('queue.delete', { queue }))
+    const { n } = await client.call('enqueue', { channel: queue, payload: 1, key: text })
+    await client.call('enqueue', { channel: queue, payload: 2, key: text })
+    const lease = await waitFor(async () => (await client.call('queue.take', { queue, worker: text })).lease, 'a job')
+    const page = await openConsole(t, browser, cluster, `queues/${queue}/${n}`)
+    await shows(page, '.queue-job', `${shown}, until`)
+    await client.call('queue.finish', { queue, lease, failed: [{ n, error: text, final: true }] })
+    for (const part of ['.queue-job code', '.queue-job li pre', '.queue-jobs code', '.queue-facts'])
+      await shows(page, part, shown)
+    await shows(page, '.notice', `behind the dead job ${n}`)
+    assert.doesNotMatch(await page.locator('body').innerText(), /\u202e/)
+  })
+
   test('a dead job is found, read and retried with the keyboard', async (t) => {
     const page = await openConsole(t, browser, cluster, 'queues')
     await shows(page, '.queues pre', 'compasso queue set emails')

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso, startCommand } from '../../support/command.ts'
+import { untilDoctorFinds } from '../../support/operator.ts'
 
 let cluster: Cluster
 let env: Record<string, string>
@@ -101,4 +102,16 @@ test('--keep gives a rule to a new channel, and is refused for one that has none
   assert.deepEqual([refused.code, /only an operator.*compasso keep/.test(refused.errors)], [1, true], refused.errors)
   for (const _ of ['first', 'again']) await done('queue set brief --keep 7d')
   await shows('storage', /brief .*7 ?d/)
+})
+
+test('job, queues and doctor name the dead job that holds a serial queue back, and a lease shows its age', async () => {
+  await done('queue set held --serial')
+  const [first, second] = [await done('enqueue held 1'), await done('enqueue held 2')]
+  const { lease } = JSON.parse(await done('call queue.take queue=held wait_ms=5000 --json'))
+  await shows(`job held ${first}`, /is leased until .*, since \d{4}-/)
+  await shows('queue jobs held', /since.*\n.*leased.*\d\d:\d\d:\d\d .*\d\d:\d\d:\d\d/)
+  await done(`call queue.finish queue=held lease=${lease} failed=[{"n":${first},"error":"no","final":true}]`)
+  await shows(`job held ${second}`, new RegExp(`behind job ${first}, which is first in this serial queue`))
+  await shows('queues', new RegExp(`^held .* \\d+ (s|min) .*held back by dead job ${first}$`, 'm'))
+  await untilDoctorFinds(cluster, `dead job ${first} holds back the serial queue held`)
 })

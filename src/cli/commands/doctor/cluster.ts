@@ -16,6 +16,7 @@ import { describePresence, isLocal, type Presence, probe } from '../../cluster/p
 import { describeStandstill, lacksMajority, readStatus, type Status, stateOf } from '../status/read.ts'
 import { checkOwnClock, checkServerClock } from './clocks.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
+import { checkQueues } from './queues.ts'
 import { checkRules } from './rules.ts'
 
 /** @returns the findings, and which of broker, proxy, ref and gateway can be reached */
@@ -76,7 +77,9 @@ export async function checkCluster(config: Config, present: ReadonlySet<string>)
   if (!present.has('broker')) return servers
   const client = connect({ broker: config.brokerUrls, key: clientCredentials(config) })
   try {
-    return [...servers, ...(await checkAnswers(client, clocks))]
+    const answers = await checkAnswers(client, clocks)
+    const isSilent = answers.every(({ state }) => state === 'wrong')
+    return [...servers, ...answers, ...(isSilent ? [] : await checkQueues(client))]
   } finally {
     await client.close(0)
   }

@@ -21,3 +21,12 @@ export const warning = (check: string, found: string, next: string): Finding => 
   next,
 })
 export const wrong = (check: string, found: string, next: string): Finding => ({ check, state: 'wrong', found, next })
+
+const MOST_NAMED = 10
+
+/** Shortens a long list. @param check also the name of the command that lists all */
+export function firstOf(findings: Finding[], check: string): Finding[] {
+  if (findings.length <= MOST_NAMED) return findings
+  const rest = warning(check, `and ${findings.length - MOST_NAMED} more`, `${commandName()} ${check} lists all`)
+  return [...findings.slice(0, MOST_NAMED), rest]
+}

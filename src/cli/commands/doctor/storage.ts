@@ -6,11 +6,10 @@ import { shellWord } from '../../../platform/text/shell.ts'
 import { describeJump, type StorageReport } from '../../../protocol/storage-tools.ts'
 import { readRoster, readStatus } from '../status/read.ts'
 import { showProgress } from '../storage/receipt.ts'
-import { type Finding, MAKE_ROOM, warning, wrong } from './finding.ts'
+import { type Finding, firstOf, MAKE_ROOM, warning, wrong } from './finding.ts'
 
 /** A cut that is younger is simply being built. */
 const PATIENCE_MS = 60_000
-const MOST_NAMED = 10
 
 export async function checkStorage(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {
   // The other checks say why the servers cannot be asked.
@@ -43,7 +42,7 @@ export function storageFindings(reports: readonly StorageReport[], now: number):
       const next = `start any server that is down; ${command} erase --status ${one.erasure} prints the receipt`
       return warning('storage', `erasure ${one.erasure} is not complete: ${showProgress(one)}`, next)
     })
-  const findings = [...full, ...firstOf(held), ...firstOf(open)]
+  const findings = [...full, ...firstOf(held, 'storage'), ...firstOf(open, 'storage')]
   if (jump != null) {
     const next = `correct the servers' clocks; if they are right, run ${command} keep --confirm-time`
     findings.push(warning('storage', describeJump(jump), next))
@@ -54,10 +53,4 @@ export function storageFindings(reports: readonly StorageReport[], now: number):
   const why = lacking.length === 0 ? 'the results differ' : `not built on server ${lacking.join(', ')}`
   const next = "nothing is removed until a majority agrees; check the servers' log output, disks and clocks"
   return [...findings, warning('storage', `cut ${cut.cut} is not agreed after ${minutes} min: ${why}`, next)]
-}
-
-function firstOf(findings: readonly Finding[]): readonly Finding[] {
-  if (findings.length <= MOST_NAMED) return findings
-  const rest = warning('storage', `and ${findings.length - MOST_NAMED} more`, `${commandName()} storage lists all`)
-  return [...findings.slice(0, MOST_NAMED), rest]
 }

@@ -3,14 +3,14 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError, type Client } from '../../../client/client.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
 import { EXIT, Failure } from '../../cluster/failure.ts'
-import { readQueues } from './list.ts'
+import { readQueue } from './list.ts'
 
 const LOOK_MS = 100
 const PATIENCE_MS = 60_000
 
 /** @returns `isCounted` is false while the queue may have more open jobs than it knows */
 export async function countOpen(client: Client, name: string): Promise<{ open: number; isCounted: boolean }> {
-  const view = (await readQueues(client)).queues.find(({ queue }) => queue === name.normalize())
+  const view = await readQueue(client, name)
   if (view === undefined) return { open: 0, isCounted: true }
   return { open: view.waiting + view.delayed + view.leased + view.dead, isCounted: view.counted }
 }

@@ -8,6 +8,7 @@ import { EXIT, Failure } from '../../cluster/failure.ts'
 import { withClient } from '../../cluster/session.ts'
 import { JSON_OPTION, print, printJson, printTable } from '../../terminal/output.ts'
 import { timeOf } from '../../terminal/reply.ts'
+import { readQueue } from './list.ts'
 
 const HELP = `
 Examples:
@@ -36,21 +37,24 @@ export function addJob(program: Command): void {
         const story = await client.call('queue.job', { queue, n, dedupe })
         if (json === true) return printJson(story)
         const { items } = await client.call('history', { channel: story.channel, before: story.n + 1, limit: 1 })
-        printStory(
-          story,
-          items.find((item) => item.n === story.n),
-        )
+        const item = items.find((one) => one.n === story.n)
+        printStory(story, item, story.behind !== undefined && (await readQueue(client, queue))?.serial === true)
       })
     })
 }
 
 function printStory(
-  { n, state, attempt, due, until, worker, behind, result, history }: JobStory,
+  { n, state, attempt, due, since, until, worker, behind, result, history }: JobStory,
   item: Data | undefined,
+  isSerial: boolean,
 ): void {
   const by = worker === undefined ? '' : ` to ${escapeControls(worker)}`
-  const waits = behind === undefined ? '' : ` behind job ${behind}, which has the same key`
-  const detail = state === 'leased' ? `${by} until ${timeOf(until)}, in attempt ${attempt}` : waits
+  const waits =
+    behind === undefined
+      ? ''
+      : ` behind job ${behind}, which ${isSerial ? 'is first in this serial queue' : 'has the same key'}`
+  const from = since === undefined ? '' : `, since ${timeOf(since)}`
+  const detail = state === 'leased' ? `${by} until ${timeOf(until)}, in attempt ${attempt}${from}` : waits
   print(`job ${n} is ${state}${state === 'delayed' ? ` until ${timeOf(due)}` : detail}`)
   if (item !== undefined) print(`payload: ${stringify('payload' in item ? item.payload : item.message)}`)
   else print('payload: it has left the history by a rule; a worker still gets it while the job is open')

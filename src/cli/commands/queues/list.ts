@@ -8,7 +8,7 @@ import { printJson, printTable, say } from '../../terminal/output.ts'
 
 const HELP = `
 "delayed" jobs wait for their time, also after a failure. "dead" jobs have used up their attempts, and stay until you
-retry or drop them. "oldest" is how long the next job has waited for a worker.
+retry or drop them. "oldest" is how long the next job has waited for a worker, or behind a dead job.
 
 Examples:
   ./compasso queues
@@ -42,11 +42,15 @@ export async function readQueues(client: Client): Promise<{ queues: QueueView[];
   }
 }
 
+export const readQueue = async (client: Client, name: string): Promise<QueueView | undefined> =>
+  (await readQueues(client)).queues.find(({ queue }) => queue === name.normalize())
+
 function rowOf(view: QueueView): (string | number)[] {
   const { queue, channel, waiting, delayed, leased, dead, done, oldest_ms: oldest, workers } = view
   const notes = [
     view.paused && 'paused',
     view.serial && 'serial',
+    view.held_by !== undefined && `held back by dead job ${view.held_by}`,
     channel !== queue && `channel ${channel}`,
     view.limit > 0 && `limit ${view.limit}`,
     !view.counted && 'more may wait',

@@ -15,7 +15,7 @@ import { isAffirmed } from '../../terminal/question.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { countOpen, dropAll } from './empty.ts'
 import { readJobNumber } from './job.ts'
-import { readQueues } from './list.ts'
+import { readQueue } from './list.ts'
 import { addSet } from './set.ts'
 
 const examples = (...lines: string[]): string =>
@@ -72,13 +72,14 @@ function addJobs(queue: Command): void {
       if (json === true) return printJson(found)
       if (found.jobs.length === 0) return say(`queue ${quote(name)} has no ${options.state ?? 'open'} jobs`)
       printTable(
-        ['job', 'state', 'attempts', 'until', 'worker', 'last error'],
-        found.jobs.map(({ n, state, attempt, due, until, worker = '', error = '' }) => [
+        ['job', 'state', 'attempts', 'until', 'worker', 'since', 'last error'],
+        found.jobs.map(({ n, state, attempt, due, since, until, worker = '', error = '' }) => [
           String(n),
           state,
           attempt,
           timeOf(due ?? until),
           worker,
+          timeOf(since),
           error,
         ]),
       )
@@ -148,7 +149,7 @@ function addDelete(queue: Command): void {
     .addHelpText('after', REPLAY + examples('delete emails', 'delete emails --yes'))
     .action((name: string, { yes }: { yes?: true }) =>
       withClient(async (client) => {
-        const view = (await readQueues(client)).queues.find(({ queue }) => queue === name.normalize())
+        const view = await readQueue(client, name)
         if (view !== undefined) warnOfReplay(view.queue, view.channel)
         if (yes !== true) await confirm(client, name, 'Delete it?', 'deleted')
         await client.call('queue.delete', { queue: name })

@@ -58,6 +58,12 @@ function Facts({ queue }: { queue: QueueView }) {
           {t('This queue is paused: workers get no jobs.', 'Esta fila está pausada: os workers não recebem tarefas.')}
         </p>
       )}
+      {queue.held_by !== undefined && (
+        <p class="notice warn">
+          {t('Other jobs wait behind the dead job', 'Outras tarefas esperam atrás da tarefa morta')}{' '}
+          <a href={linkTo('queues', queue.queue, queue.held_by)}>{queue.held_by}</a>.
+        </p>
+      )}
       <dl class="queue-facts">
         {facts.map(([title, value]) => (
           <div key={title}>

@@ -54,8 +54,13 @@ export function timeOf(timestamp: number): string {
   return time.toLocaleString(locale(), { hourCycle: 'h23', timeStyle: 'medium', dateStyle })
 }
 
-/** Who has a job and for how long, or when it is due; empty if neither applies. */
-export function outlookOf({ worker, until, due }: Pick<JobStory, 'worker' | 'until' | 'due'>): string {
-  if (until !== undefined) return `${worker === undefined ? '' : `${worker}, `}${t('until', 'até')} ${timeOf(until)}`
+/** Who has a job and for how long, or what it waits for; empty if neither applies. */
+export function outlookOf(job: Pick<JobStory, 'worker' | 'since' | 'until' | 'due' | 'behind'>): string {
+  const { worker, since, until, due, behind } = job
+  if (behind !== undefined) return t(`behind job ${behind}`, `atrás da tarefa ${behind}`)
+  if (until !== undefined)
+    return [worker, `${t('until', 'até')} ${timeOf(until)}`, since && `${t('since', 'desde')} ${timeOf(since)}`]
+      .filter(Boolean)
+      .join(', ')
   return due === undefined ? '' : `${t('until', 'até')} ${timeOf(due)}`
 }
