@@ -14,6 +14,7 @@ import type { Fault } from './fault.ts'
 import { directoriesIn, search, wholeFilesOf } from './forgetting/directories.ts'
 import { type Forgetting, KEEPING_ALL, startForgetting } from './forgetting/forgetting.ts'
 import { judgeHeard, judgeKept, MARKER } from './forgetting/ledger.ts'
+import { outage } from './pipeline/outage.ts'
 import { judgeOutputs } from './pipeline/outputs.ts'
 import { type Pipeline, startPipeline } from './pipeline/pipeline.ts'
 import { startSecondBroker } from './pipeline/second-broker.ts'
@@ -52,7 +53,8 @@ export async function runChaos(options: ChaosOptions): Promise<boolean> {
   let clean = false
   try {
     const brokers = second === null ? [hostile.brokerUrl] : [hostile.brokerUrl, second.url]
-    const pipeline = await startPipeline({ brokers, jobs, chance: createChance(seed + 1), log })
+    const sparesLiving = faults.includes(outage)
+    const pipeline = await startPipeline({ brokers, jobs, sparesLiving, chance: createChance(seed + 1), log })
     const pauseMs = jobs === null ? 20 : 500
     const load = await startLoad({ broker: hostile.brokerUrl, library: 4, plain: 4, seed, pauseMs })
     const forgetting = options.forgets ? await startForgetting(hostile, createChance(seed + 2), log) : KEEPING_ALL

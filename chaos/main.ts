@@ -6,6 +6,7 @@ import { parseArgs } from 'node:util'
 import { isMissing } from '../test/support/hostile/tools.ts'
 import { runChaos } from './chaos.ts'
 import type { Fault } from './fault.ts'
+import { outage } from './pipeline/outage.ts'
 import { killAndWait } from './server-faults.ts'
 import { FAULTS } from './storm.ts'
 
@@ -29,7 +30,7 @@ async function main(): Promise<number> {
   const seed = number(values.seed ?? String(Date.now() % 1_000_000), 0, 2 ** 31)
   const servers = number(values.servers ?? '3', 1, 9)
   const kinds = values.faults?.split(',') ?? FAULTS.map(({ kind }) => kind)
-  const faults = jobs !== null && values.faults === undefined ? [killAndWait] : usable(kinds)
+  const faults = jobs !== null && values.faults === undefined ? [killAndWait, outage] : usable(kinds)
   const stop = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => stop.abort())
   const forgets = values['keep-all'] !== true

@@ -6,7 +6,11 @@ import { areEqual, linesOf, type PublicFiles } from '../../test/support/files.ts
 export const CHANNELS = ['step-1', 'step-2', 'outputs'] as const
 export const QUEUES = CHANNELS.slice(0, -1)
 
-export const isOfPipeline = ({ queue, channel }: Data): boolean => CHANNELS.some((name) => name === (queue ?? channel))
+/** The queue of living.ts. */
+export const LIVING = 'long-jobs'
+
+export const isOfPipeline = ({ queue, channel }: Data): boolean =>
+  [...CHANNELS, LIVING].some((name) => name === (queue ?? channel))
 
 export type Outputs = {
   missing: number

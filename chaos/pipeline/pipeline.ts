@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../src/client/client.ts'
 import type { Chance } from '../chance.ts'
+import { startLiving } from './living.ts'
 import { CHANNELS, type Outputs, QUEUES } from './outputs.ts'
 import { LEASE_MS, startWorkers } from './workers.ts'
 
@@ -9,6 +10,8 @@ export type PipelineOptions = {
   brokers: string[]
   /** null: a few jobs a second, until `calm`. */
   jobs: number | null
+  /** Whether no fault of the run may cost a living worker its lease. A wrong clock or a partition may. */
+  sparesLiving: boolean
   chance: Chance
   log(line: string): void
 }
@@ -31,7 +34,7 @@ const MOST_UNANSWERED = 3000
 const STILL_LIMIT_MS = 120_000
 const REPORT_EVERY = 10_000
 
-export async function startPipeline({ brokers, jobs, chance, log }: PipelineOptions): Promise<Pipeline> {
+export async function startPipeline({ brokers, jobs, sparesLiving, chance, log }: PipelineOptions): Promise<Pipeline> {
   const client = connect({ broker: brokers })
   const patient = { deadlineMs: 60_000 }
   for (const queue of QUEUES)
@@ -42,6 +45,8 @@ export async function startPipeline({ brokers, jobs, chance, log }: PipelineOpti
   const onFailure = (what: string): void => void failures.push(what)
   const [calm, over] = [new AbortController(), new AbortController()]
   const workers = startWorkers({ brokers, chance, calm: calm.signal, log, onFailure })
+  const stopLiving = sparesLiving ? await startLiving(client, brokers, onFailure) : null
+  let living = ''
   let [sent, unanswered, passed] = [0, 0, 0]
 
   async function send(): Promise<void> {
@@ -84,11 +89,12 @@ export async function startPipeline({ brokers, jobs, chance, log }: PipelineOpti
     async finish() {
       const hasPassed = await follow(() => passed >= sent && unanswered === 0)
       await workers.stop()
+      if (stopLiving !== null) living = `\n${await stopLiving()}`
       await client.close(0)
       if (!hasPassed) throw new Error(`only ${passed} of ${sent} have`)
     },
     describe: ({ missing, doubled, madeUp, repeated }) =>
       `pipeline: ${sent} jobs; without an output ${missing}, with several ${doubled}, made up ${madeUp}
-${workers.describe()}, ${repeated} repeated attempts`,
+${workers.describe()}, ${repeated} repeated attempts${living}`,
   }
 }

@@ -1,8 +1,8 @@
-/** What steps.py does, for a machine without Python. */
+/** What steps.py does, in Node. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError, connect, type Job } from '../../src/client/client.ts'
 
-const [brokers, ...channels] = process.argv.slice(2)
+const [brokers, jobMs, ...channels] = process.argv.slice(2)
 const client = connect({ broker: brokers!.split(',') })
 process.stdin.on('end', () => process.exit(0)).resume()
 
@@ -13,7 +13,7 @@ await Promise.all(
   channels.slice(0, -1).map(
     (queue, step) =>
       client.work(queue, { concurrency: 30, onError }, async (job) => {
-        await sleep(50)
+        await sleep(Number(jobMs))
         job.send(channels[step + 1]!, job.payload)
       }).done,
   ),

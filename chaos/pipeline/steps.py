@@ -9,12 +9,11 @@ from itertools import pairwise
 
 from compasso import CallError, Client, Job
 
-brokers, *channels = sys.argv[1:]
+brokers, job_ms, *channels = sys.argv[1:]
 
 
 def pass_on(channel: str, job: Job) -> None:
-    # Long enough that a kill often finds a job running.
-    time.sleep(0.003)
+    time.sleep(int(job_ms) / 1000)
     job.send(channel, job.payload)
 
 

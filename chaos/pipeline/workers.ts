@@ -1,5 +1,5 @@
 /** The pipeline's workers, which are killed and paused at random. */
-import { spawn } from 'node:child_process'
+import { type ChildProcess, spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -25,25 +25,32 @@ export type WorkersOptions = {
 
 export type Workers = { describe(): string; stop(): Promise<unknown> }
 
+type WorkerPlan = { inPython: boolean; brokers: readonly string[]; jobMs: number; channels: readonly string[] }
+
+/** The worker ends when its standard input closes, and Ctrl-C does not reach it. */
+export function spawnWorker(plan: WorkerPlan, onLine: (line: string) => void): ChildProcess {
+  const [command, program] = plan.inPython
+    ? [PYTHON, join(CHECKOUT, 'chaos', 'pipeline', 'steps.py')]
+    : [process.execPath, join(import.meta.dirname, 'steps-main.js')]
+  const args = [program, plan.brokers.join(), String(plan.jobMs), ...plan.channels]
+  const child = spawn(command, args, { env: PYTHON_ENV, detached: true })
+  createInterface({ input: child.stdout }).on('line', onLine)
+  return child
+}
+
 export function startWorkers({ brokers, chance, calm, log, onFailure }: WorkersOptions): Workers {
   const missing = packageIsMissing()
   if (missing !== false) log(`the pipeline's workers use Node instead of Python: ${missing}`)
-  const [command, program] =
-    missing === false
-      ? [PYTHON, join(CHECKOUT, 'chaos', 'pipeline', 'steps.py')]
-      : [process.execPath, join(import.meta.dirname, 'steps-main.js')]
+  // Long enough that a kill often finds a job running. Python runs the jobs of a lease one after the other.
+  const plan = { inPython: missing === false, jobMs: missing === false ? 3 : 50, channels: CHANNELS }
   const refused = new Set<string>()
   const workers = Array.from({ length: WORKERS }, (_, index) => {
     const name = `worker-${index + 1}`
     const order = index % 2 === 0 ? brokers : brokers.toReversed()
-    const start = () => {
-      // It ends when its standard input closes, and Ctrl-C does not reach it.
-      const child = spawn(command, [program, order.join(), ...CHANNELS], { env: PYTHON_ENV, detached: true })
-      createInterface({ input: child.stdout }).on('line', (line) =>
+    const start = () =>
+      spawnWorker({ ...plan, brokers: order }, (line) =>
         line.startsWith('refused ') ? refused.add(line) : onFailure(`${name}: ${line}`),
       )
-      return child
-    }
     return { name, ...supervise(name, start, onFailure) }
   })
 
