@@ -1,4 +1,4 @@
-/** What a worker says when something fails. Without a `log` it goes to standard error, so that no failure is invisible. */
+/** What a worker says when something fails. Without a `log` it goes to standard error. */
 import { escapeJson, escapeUnit } from '../protocol/escape.ts'
 import { textOf } from './error-text.ts'
 import type { ClientLog } from './types.ts'
@@ -26,11 +26,12 @@ export function createWarn(log: ClientLog | undefined): Warn {
   }
 }
 
-function writeLine(text: string, fields: Record<string, unknown>): void {
-  const details = Object.entries(fields)
-    .filter(([, value]) => value !== undefined)
-    .map(([name, value]) => `${name} ${typeof value === 'string' ? value : textOf(value)}`)
-  const line = `compasso: ${text}${details.length === 0 ? '' : `: ${details.join(', ')}`}`
+function writeLine(text: string, { why, ...fields }: Record<string, unknown>): void {
+  const shown = (value: unknown): string => (typeof value === 'string' ? value : textOf(value))
+  const details = Object.entries(fields).flatMap(([name, value]) =>
+    value === undefined ? [] : `${name} ${shown(value)}`,
+  )
+  const line = ['compasso', text, details.join(', '), shown(why ?? '')].filter(Boolean).join(': ')
   // Unlike a write to the stream, the console survives a standard error that is closed.
   console.error('%s', escapeJson(line.replaceAll('\n', '\\n').replace(/\p{Cc}/gu, escapeUnit)))
 }

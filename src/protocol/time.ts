@@ -8,6 +8,10 @@ const DAY = /(\d{4})-?(\d\d)-?(\d\d)/.source
 const TIME_OF_DAY = /(\d\d):?(\d\d)(?::?(\d\d)(?:[.,](\d+))?)?/.source
 const ZONE = /(Z|UTC|GMT|([+-])(\d\d)(?::?(\d\d))?)/.source
 const ISO = new RegExp(`^${DAY}(?:[T ]${TIME_OF_DAY} ?${ZONE}?)?$`, 'i')
+const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec']
+/** As in the headers of mail and HTTP, and as JavaScript prints a `Date`. */
+const SPELT =
+  /^(?:\w{3},? )?(?:(\d\d?) (\w{3})|(\w{3}) (\d\d)) (\d{4}) ([\d:]{5,8}) (?:(?:GMT)?([+-]\d{4})|GMT|UTC)(?: \(.*\))?$/
 const NOT_ISO = { why: 'it is neither ISO 8601 nor a number since 1970' }
 const MINUTE_MS = 60_000
 const DAY_MS = 86_400_000
@@ -23,7 +27,8 @@ const inMs = (number: number): number => Math.round(number < 1e11 ? number * 100
  * @returns milliseconds since 1970
  */
 export function readTime(value: unknown, isLocal = false): number | NoTime {
-  if (typeof value === 'string') return NUMBER.test(value) ? readTime(Number(value)) : readIso(value.trim(), isLocal)
+  if (typeof value === 'string')
+    return NUMBER.test(value) ? readTime(Number(value)) : readIso(asIso(value.trim()), isLocal)
   if (value instanceof Date) return Number.isNaN(value.getTime()) ? { why: 'it is out of range' } : value.getTime()
   if (typeof value !== 'number' || !Number.isFinite(value)) return NOT_ISO
   if (value === 0 || inMs(value) >= EARLIEST_MS) return inMs(value)
@@ -35,6 +40,13 @@ export function readTimestamp(value: unknown): number | null {
   if (typeof value === 'number') return Number.isFinite(value) && value >= 0 ? inMs(value) : null
   const time = readTime(value, true)
   return typeof time === 'number' ? time : null
+}
+
+/** Rewrites a time with the name of its month, a year and a zone. Any other text stays as it is. */
+function asIso(text: string): string {
+  const [, dayFirst, nameSecond, name = nameSecond, day = dayFirst, year, time, zone = 'Z'] = SPELT.exec(text) ?? []
+  const month = MONTHS.indexOf(name ?? '') + 1
+  return month === 0 ? text : `${year}-${String(month).padStart(2, '0')}-${day!.padStart(2, '0')}T${time}${zone}`
 }
 
 function readIso(text: string, isLocal: boolean): number | NoTime {

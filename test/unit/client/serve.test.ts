@@ -36,7 +36,7 @@ test('a worker says why its handler has failed, and that it has no broker', asyn
     throw new TypeError('fetch failed', { cause: new Error('no route') })
   })
   assert.equal(description, 'TypeError: fetch failed; caused by no route')
-  assert.ok(said.includes(`compasso: the handler of price has failed: why ${description}`), said.join())
+  assert.ok(said.includes(`compasso: the handler of price has failed: ${description}`), said.join())
   broker.close()
   await waitFor(() => said.at(-1)!.includes('has no connection'), 'the warning')
 })

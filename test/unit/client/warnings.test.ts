@@ -44,6 +44,6 @@ test('warnings are escaped lines, and a flood of them is counted', (t) => {
   for (let n = 0; n < 25; n++) warn('a job has failed', { n, key: undefined, why: 'a\n\u001b\u202e' })
   t.mock.timers.tick(5000)
   warn('later')
-  assert.equal(lines[0], String.raw`compasso: a job has failed: n 0, why a\n\u001b\u202e`)
+  assert.equal(lines[0], String.raw`compasso: a job has failed: n 0: a\n\u001b\u202e`)
   assert.deepEqual(lines.slice(20), ['compasso: further warnings were left out: count 5', 'compasso: later'])
 })

@@ -29,6 +29,7 @@ test('due is read in every form that names one moment', () => {
   const due = Date.UTC(2027, 1, 3, 9)
   const texts = ['T09:00Z', 't09:00:00z', 'T12:00:00+03', ' 06:00:00 -0300', 'T14:30:00.000000+05:30', ' 09:00:00 UTC']
   const forms = [...texts.map((text) => `2027-02-03${text}`), '20270203T090000Z', '2027-02-02T24:00-09:00']
+  forms.push('Wed, 03 Feb 2027 09:00:00 GMT', '3 Feb 2027 10:00 +0100', 'Wed Feb 03 2027 06:00:00 GMT-0300 (Brasília)')
   for (const form of [...forms, due, due / 1000, `${due}`, new Date(due)])
     assert.equal(check('enqueue', { ...job, due: form }).due, due, String(form))
   assert.equal(check('enqueue', { ...job, due: '2028-02-29T00:00:00,57Z' }).due, Date.UTC(2028, 1, 29) + 570)
