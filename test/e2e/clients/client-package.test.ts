@@ -150,7 +150,10 @@ test('every example in docs/client.md runs, ends by itself, and prints what the 
     const { stdout, stderr } = await run(process.execPath, [file], { cwd: project, timeout: LIMIT_MS })
     const form = output.replace(/[.*+?^${}()|[\]\\]/g, '\\$&').replaceAll('…', '\\S+')
     assert.match(stdout, new RegExp(`^${form}$`), `example ${i + 1}:\n${code}`)
-    assert.equal(stderr, '')
+    assert.match(
+      stderr,
+      code.includes('throw new JobError') ? /^compasso: an attempt at a job has failed: .*\n$/ : /^$/,
+    )
   }
 })
 

@@ -105,7 +105,14 @@ test('an outcome that is refused fails its own job with the reason, and no other
     return job.payload === 'large' ? 'x'.repeat(270_000) : job.payload === 'function' ? () => {} : 'fine'
   })
   const ends = await Promise.all(numbers.map((n) => endOf('refused', n)))
-  const reasons = [/^fine$/, /too_large/, /^fine$/, /no channel "no-such-channel"/, /cannot be encoded/, /deep|levels/]
+  const reasons = [
+    /^fine$/,
+    /at most 262144 bytes/,
+    /^fine$/,
+    /no channel "no-such-channel"/,
+    /no value for a function/,
+    /deep|levels/,
+  ]
   reasons.push(/at most 1000/, /too soon/, /^fine$/)
   for (const [index, end] of ends.entries()) assert.match(String(end), reasons[index]!)
   assert.deepEqual([leases.size, runs.filter((kind) => kind === 'good').length], [1, 3])
