@@ -24,7 +24,7 @@ export function createWitness(sizes: Sizes, { bytesOf, identity }: Check): Witne
     state,
     follow(line) {
       if (line.n === 1) inCluster(state, identity())
-      if (line.n % SNAPSHOT_EVERY === 0) state.queues = readQueues(Buffer.concat(showQueues(state.queues)))
+      if (line.n % SNAPSHOT_EVERY === 0) state.queues = readQueues([Buffer.concat(showQueues(state.queues))])
       if (line.skipped !== null) return
       if (line.log !== PUBLICATIONS) return void app.folds.get(line.log)?.apply?.(line, state)
       const blob = bytesOf(line)

@@ -21,6 +21,8 @@ export const LIMITS = {
   queues: 1000,
   /** Most jobs in a lease, and most follow-ups of one `queue.finish`. */
   leaseJobs: 1000,
+  /** The default of JOBS_IN_MEMORY. It is part of the rules: see services/queues/room.ts. */
+  jobsInMemory: 200_000,
   /** Most bytes in the lines of one lease. As MessagePack, a list of floats can take more than twice as much. */
   leaseBytes: 384 * 1024,
   /** Most bytes in the lines of one `queue.finish` and its follow-ups. */

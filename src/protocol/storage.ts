@@ -142,8 +142,19 @@ export type StorageState = {
 export type Holds = {
   /** For each channel with queues, the position up to which all of them have loaded it. */
   loaded: Map<string, number>
-  /** For each public file, the positions of the lines that open jobs need. */
-  pinned: Map<string, Set<number>>
+  /** For each public file, the positions of the lines that open jobs need, in ascending order. */
+  pinned: Map<string, Float64Array>
+}
+
+export function isPinned({ pinned }: Holds, log: string, n: number): boolean {
+  const positions = pinned.get(log) ?? []
+  let low = 0
+  for (let high = positions.length; low < high; ) {
+    const middle = (low + high) >> 1
+    if (positions[middle]! < n) low = middle + 1
+    else high = middle
+  }
+  return positions[low] === n
 }
 
 /** How the core finds these in an application's state. */

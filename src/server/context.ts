@@ -21,6 +21,7 @@ export type ServerContext = {
   /** The process's Lamport clock. */
   readonly clock: Clock
   readonly time: ClusterTime
+  readonly jobsInMemory: number
 }
 
 const WRONG_PORT = 'an address leads to the wrong port'

@@ -83,7 +83,18 @@ export async function startServer({
     holder.clock = merge(holder.clock, clock.now)
     lamport = holder
   }
-  const context: ServerContext = { name, instance, logger, messages, complain, audit, clusterKey, clock, time }
+  const context: ServerContext = {
+    name,
+    instance,
+    logger,
+    messages,
+    complain,
+    audit,
+    clusterKey,
+    clock,
+    time,
+    jobsInMemory: config.jobsInMemory,
+  }
 
   // Messages may arrive before the engine runs. Until then, they are ignored.
   let engine: Engine | null = null

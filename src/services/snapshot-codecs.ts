@@ -36,12 +36,12 @@ export const small = <T>(): Codec<T> => ({
 })
 
 /** A value that has its own encoding. @param show makes a copy */
-export const encoded = <T>(show: (value: T) => Uint8Array[], read: (bytes: Uint8Array) => T): Codec<T> => ({
+export const encoded = <T>(show: (value: T) => Uint8Array[], read: (pieces: Buffer[]) => T): Codec<T> => ({
   show: (value) =>
     show(value).flatMap((part) =>
       Array.from({ length: Math.ceil(part.length / PIECE) }, (_, i) => part.subarray(i * PIECE, (i + 1) * PIECE)),
     ),
-  read: (pieces) => read(Buffer.concat(pieces)),
+  read,
 })
 
 /** A list whose items JSON can hold, and are replaced but never changed. */

@@ -44,7 +44,7 @@ const FIELDS: { [Field in keyof OwnState]: Codec<OwnState[Field]> } = {
   checksPlaylists: small(),
   queues: encoded(showQueues, readQueues),
   served: list(),
-  storage: encoded(showStorage, readStorage),
+  storage: encoded(showStorage, (pieces) => readStorage(Buffer.concat(pieces))),
   level: small(),
   barrier: small(),
   claims: map(),

@@ -60,7 +60,7 @@ export function bytesByOwner(parts: readonly Part[]): Map<string, number> {
 export class Expiry {
   readonly #floors: Map<string, number>
   readonly #cursors = new Map<string, Cursor>()
-  #firstPinned = Number.POSITIVE_INFINITY
+  readonly #firstPinned: number
 
   /**
    * @param floors those of this file, which are raised
@@ -76,7 +76,7 @@ export class Expiry {
     this.#floors = floors
     const { calendar, holds, now, undatedNow, eager } = limits
     const lastAsOldAs = (age: number): number => calendar.findLast(([, dated]) => dated <= now - age)?.[0] ?? 0
-    for (const n of holds.pinned.get(log) ?? []) this.#firstPinned = Math.min(this.#firstPinned, n)
+    this.#firstPinned = holds.pinned.get(log)?.[0] ?? Number.POSITIVE_INFINITY
     for (const [owner, bytes] of bytesByOwner(parts)) {
       const rule = ruleFor(limits, log, owner)
       const followed = DEPENDENT_LOGS.includes(log) && owner !== ALL ? (published.get(owner) ?? 0) : 0

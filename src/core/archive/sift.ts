@@ -1,7 +1,7 @@
 /** Finds out, for each piece and live file, which of its lines stay. It reads only those that may have changed. */
 
 import { LEVELS } from '../../protocol/levels.ts'
-import { CUTS_LOG, type Erasure } from '../../protocol/storage.ts'
+import { CUTS_LOG, type Erasure, isPinned } from '../../protocol/storage.ts'
 import { Authors } from './authors.ts'
 import { DEPENDENT_LOGS, Erasing, PERHAPS } from './erasing.ts'
 import { ALL, Expiry, type Limits, PUBLICATIONS } from './expiry.ts'
@@ -112,7 +112,7 @@ export class Sieve {
     const erasure = this.#erasing?.find(log, line, owner)
     if (erasure !== undefined) return erasure
     if (line.n > (floors.get(owner) ?? 0) && line.n > (floors.get(ALL) ?? 0)) return 'stays'
-    return this.#options.holds.pinned.get(log)?.has(line.n) ? 'held' : 'expired'
+    return isPinned(this.#options.holds, log, line.n) ? 'held' : 'expired'
   }
 
   /** Adds the lines since the last base to the head of a live file. */
@@ -147,7 +147,7 @@ export class Sieve {
     const channels = new Set(this.spans.all.map(([, channel]) => channel))
     this.#erasing = new Erasing(erasures, {
       hasQueues: (channel) => channels.has(channel),
-      isGone: (channel, n) => n <= (floors.get(channel) ?? 0) && !holds.pinned.get(PUBLICATIONS)?.has(n),
+      isGone: (channel, n) => n <= (floors.get(channel) ?? 0) && !isPinned(holds, PUBLICATIONS, n),
       mayHaveWritten: (user, channel, n) =>
         level < LEVELS.safeDeletion || this.authors.mayHaveWritten(user, channel, n),
       shared: previous?.shared ?? [],

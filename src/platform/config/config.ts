@@ -7,6 +7,7 @@ import { isIPv4 } from 'node:net'
 import { homedir, hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { quote } from '../../protocol/errors.ts'
+import { LIMITS } from '../../protocol/limits.ts'
 import { PORTS } from '../../protocol/ports.ts'
 import { readKeyFile } from '../keys/key-file.ts'
 import { TextError } from '../text/decode.ts'
@@ -63,6 +64,7 @@ export type Config = {
   serveNames: string[]
   redispatchMs: number
   requestTimeoutMs: number
+  jobsInMemory: number
   /** Whether publications also have `service` and `data`, and whether their `timestamp` is in seconds. */
   publicationEnvelope: boolean
   publicationSeconds: boolean
@@ -295,6 +297,7 @@ const VARIABLES = {
   SERVE_NAMES: listOf(/^(\*|[a-z][a-z0-9_.-]{0,63})$/, '* or the name of a service, in lower case'),
   REDISPATCH_MS: whole(10, 600_000, 500),
   REQUEST_TIMEOUT_MS: whole(10, 600_000, 5000),
+  JOBS_IN_MEMORY: whole(1000, 2_000_000, LIMITS.jobsInMemory),
   PUBLICATION_ENVELOPE: flag('0'),
   PUBLICATION_SECONDS: flag('0'),
   LOG_URL: variable(readLogUrl, null),
@@ -382,6 +385,7 @@ function assemble(given: Given): Config {
     serveNames: given.SERVE_NAMES,
     redispatchMs: given.REDISPATCH_MS,
     requestTimeoutMs: given.REQUEST_TIMEOUT_MS,
+    jobsInMemory: given.JOBS_IN_MEMORY,
     publicationEnvelope: given.PUBLICATION_ENVELOPE === '1',
     publicationSeconds: given.PUBLICATION_SECONDS === '1',
     logAddress: given.LOG_URL && logTls ? { ...given.LOG_URL, tls: logTls } : given.LOG_URL,

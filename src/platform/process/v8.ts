@@ -13,8 +13,15 @@ export function tuneV8(): void {
   setFlagsFromString(isOldV8 ? '--interrupt-budget=10000' : '--invocation-count-for-turbofan=1000')
 }
 
+let growth = 0
+
 /**
  * Makes V8 collect all garbage when the heap has grown by half. The buffers of batches count towards that, and under
  * heavy load a server would otherwise hold some 15 MB more of them.
+ * @param isLarge whether half of the heap is too much; a tenth applies then, also in threads
  */
-export const keepHeapSmall = (): void => setFlagsFromString('--heap-growing-percent=50')
+export function keepHeapSmall(isLarge = false): void {
+  const percent = isLarge ? 10 : 50
+  if (percent !== growth) setFlagsFromString(`--heap-growing-percent=${percent}`)
+  growth = percent
+}

@@ -5,6 +5,7 @@
 
 import type { ClientRequest, Outcome } from '../../core/types.ts'
 import { readAgainIfMoved } from '../../platform/files/moved.ts'
+import { keepHeapSmall } from '../../platform/process/v8.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { Park, Wakes } from '../../protocol/park.ts'
@@ -52,6 +53,7 @@ export type DeskOptions = {
   onRequests(requests: readonly ClientRequest[]): void
 }
 
+const MANY_JOBS = 100_000
 const DEFAULT_APPLIES =
   "the operator's default applies in place of keep_ms, which may keep less; compasso keep can change that"
 
@@ -64,7 +66,7 @@ export type Desk = {
 }
 
 /** @returns null if queues are switched off */
-export function createDesk({ time, clock, complain }: ServerContext, options: DeskOptions): Desk | null {
+export function createDesk({ jobsInMemory, time, clock, complain }: ServerContext, options: DeskOptions): Desk | null {
   if (options.app.watch === undefined) return null
   const { state, rank, files, intake, position, canWrite } = options
   measureQueues(state, () => time.agreed())
@@ -200,6 +202,9 @@ export function createDesk({ time, clock, complain }: ServerContext, options: De
       return true
     },
     stepDone() {
+      // A rebase replaces the queues.
+      state.queues.accepted = jobsInMemory
+      keepHeapSmall(state.queues.entries > MANY_JOBS)
       if (state.queues.byName.size === 0) return
       timer ??= setInterval(tick, PROBE_MS).unref()
       sweeper.look()

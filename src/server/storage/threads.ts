@@ -24,6 +24,8 @@ export type Ended = { result: Local | Summary } | { error: string; damaged: stri
 /** With files of this size, a job is little more than the start of its thread, and is not slowed. */
 const SMALL_BYTES = 2 << 20
 const IDLE_MS = 5000
+/** A thread with a larger heap ends at once, or its next job would begin beside the garbage of this one. */
+const MOST_IDLE_BYTES = 48 << 20
 
 const sizeOf = ({ live, previous }: ShelfPlan): number =>
   sumOf([...Object.values(live), ...(previous === null ? [] : filesOf(previous).values())].map(({ bytes }) => bytes))
@@ -44,9 +46,10 @@ export async function runInThread(bases: Bases, job: Job, rest: Rest, signal: Ab
   signal.addEventListener('abort', end)
   let ended = { error: 'its thread has ended early', damaged: null } as Ended
   const hasEnded = await new Promise<boolean>((resolve) => {
-    worker.on('message', (message: Ended) => {
-      ended = message
-      if (!signal.aborted) resolve(false)
+    worker.on('message', (message: { ended: Ended; heapBytes: number }) => {
+      ended = message.ended
+      if (message.heapBytes > MOST_IDLE_BYTES) end()
+      else if (!signal.aborted) resolve(false)
     })
     worker.on('error', ({ message }: Error) => {
       ended = { error: message, damaged: null }

@@ -49,5 +49,5 @@ async function run(job: Job, pace: Pace): Promise<Ended> {
 }
 
 parentPort!.on('message', async ({ job, pace }: { job: Job; pace: Pace }) =>
-  parentPort!.postMessage(await run(job, pace)),
+  parentPort!.postMessage({ ended: await run(job, pace), heapBytes: process.memoryUsage().heapUsed }),
 )

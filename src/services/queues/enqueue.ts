@@ -30,7 +30,7 @@ function noQueueOn(channel: string, queues: Queues): string {
 }
 
 const noRoomFor = (job: string): string =>
-  `the servers have no memory for ${job}: too many jobs are delayed, dead or behind a key; try later, with a new id`
+  `the servers have no memory for ${job}: too many jobs are delayed, dead or behind a key (see JOBS_IN_MEMORY)`
 
 export const enqueue = orderedService({
   name: 'enqueue',

@@ -8,7 +8,7 @@ import { isCount } from '../../protocol/replica.ts'
 import type { Watch, WatchedLine } from '../../protocol/service.ts'
 import { Dedupe } from './dedupe.ts'
 import { addJob, letWait } from './jobs.ts'
-import { hasRoom, lowerLimit, type Memory, mostTail } from './room.ts'
+import { hasRoom, lowerLimit, type Memory, mostTail, raiseLimit } from './room.ts'
 import type { Channel, Message, Queue, QueueState, Queues } from './types.ts'
 
 export const PUBLICATIONS = 'publications'
@@ -54,6 +54,7 @@ function takeMessage(state: Memory, { n, rank, time, bytes, fields }: WatchedLin
     queue.unloaded++
     queue.stirredAt = n
     queue.stirredBy = rank
+    if (isCount(due) && due > time && fields.with === undefined) raiseLimit(state)
     refill(state, queue, time)
   }
   trimTail(state, channel)

@@ -6,20 +6,22 @@ import type { QueueState } from './types.ts'
 
 export function holdsOf({ queues }: QueueState): Holds {
   const loaded = new Map<string, number>()
-  const [messages, stories] = [new Set<number>(), new Set<number>()]
+  const [messages, stories] = [new Float64Array(queues.entries), new Float64Array(2 * queues.entries)]
+  let [jobs, lines] = [0, 0]
   for (const queue of queues.byName.values()) {
     const { name } = queue.channel
     loaded.set(name, Math.min(queue.loaded, loaded.get(name) ?? Number.POSITIVE_INFINITY))
     for (const { n, failedAt, namedAt } of queue.jobs.values()) {
-      messages.add(n)
-      for (const line of [failedAt, namedAt]) if (line > 0) stories.add(line)
+      messages[jobs++] = n
+      if (failedAt > 0) stories[lines++] = failedAt
+      if (namedAt > 0 && namedAt !== failedAt) stories[lines++] = namedAt
     }
   }
   return {
     loaded,
     pinned: new Map([
-      [PUBLICATIONS, messages],
-      [QUEUES_LOG, stories],
+      [PUBLICATIONS, messages.sort()],
+      [QUEUES_LOG, stories.slice(0, lines).sort()],
     ]),
   }
 }

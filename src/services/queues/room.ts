@@ -1,13 +1,13 @@
 /** Q10: how many jobs and messages the queues keep in memory. `e2e/overload/jobs` measures what these numbers cost. */
 import { LEVELS } from '../../protocol/levels.ts'
+import { LIMITS } from '../../protocol/limits.ts'
 import type { Queue, QueueState } from './types.ts'
 
 export type Memory = Pick<QueueState, 'queues' | 'level'>
 
-/** From so many jobs on, `enqueue` refuses those that would stay in memory. */
-const FULL = 400_000
+const FULL = LIMITS.jobsInMemory
 /** The queues load so many more, so that jobs which can run still pass. */
-const HEADROOM = 40_000
+const HEADROOM = 20_000
 /** Short queues may exceed the limit by so many jobs together, and then each may have SHORTEST. */
 const SPARE = 20_000
 const SHORTEST = 20
@@ -16,15 +16,24 @@ const TAILS = 20_000
 
 const isTight = ({ level }: Memory): boolean => level >= LEVELS.fairAttempts
 
-/** The limit of earlier levels is too high. It follows the jobs down, so that a cluster with more of them works on. */
+/** A higher limit, as earlier levels have it, follows the jobs down. So a cluster with more of them works on. */
 export function lowerLimit(state: Memory): void {
   const { sizes, entries } = state.queues
   const limit = Math.max(FULL, entries) + HEADROOM
   if (limit < sizes.entries && isTight(state)) state.queues.sizes = { ...sizes, entries: limit }
 }
 
-export const fullAt = (state: Memory): number =>
-  isTight(state) ? Math.min(FULL, state.queues.sizes.entries) : state.queues.sizes.entries
+/** Call this for a delayed job that `enqueue` has accepted. Its server may have a higher JOBS_IN_MEMORY. */
+export function raiseLimit(state: Memory): void {
+  const { sizes, entries } = state.queues
+  if (entries >= FULL && isTight(state)) state.queues.sizes = { ...sizes, entries: sizes.entries + 1 }
+}
+
+/** From so many jobs on, this server refuses those that would stay in memory. No event may depend on it. */
+export function fullAt(state: Memory): number {
+  const { sizes, accepted } = state.queues
+  return isTight(state) && sizes.entries >= FULL ? accepted : sizes.entries
+}
 
 /** The jobs that count as ready. In a serial queue nearly all are behind another one, so all count. */
 export const stockOf = (queue: Queue): number => (queue.settings.serial ? queue.jobs.size : queue.ready.size)
@@ -32,7 +41,7 @@ export const stockOf = (queue: Queue): number => (queue.settings.serial ? queue.
 /** Ready jobs can as well wait in the files, so they leave half of the memory to the others. */
 export function mostStock(state: Memory): number {
   const { sizes, entries } = state.queues
-  return isTight(state) && 2 * entries > fullAt(state) ? Math.min(sizes.ready, sizes.load) : sizes.ready
+  return isTight(state) && 2 * entries > Math.min(FULL, sizes.entries) ? Math.min(sizes.ready, sizes.load) : sizes.ready
 }
 
 /** How many more jobs the limit of all queues allows this one. */

@@ -1,4 +1,6 @@
 /** The state of all queues as bytes. Equal states have equal bytes, however their heaps are arranged. */
+
+import { LIMITS } from '../../protocol/limits.ts'
 import { Dedupe } from './dedupe.ts'
 import { addJob, addLease, addQueue, move } from './jobs.ts'
 import { createUptime } from './outages.ts'
@@ -31,6 +33,7 @@ export function createQueues(sizes: Sizes = SIZES): Queues {
     entries: 0,
     dedupe: null,
     swept: 0,
+    accepted: LIMITS.jobsInMemory,
     uptime: createUptime(),
   }
   // Jobs refer to each other, so states are compared by this.
@@ -87,14 +90,18 @@ export function showQueues(all: Queues): Uint8Array[] {
   return [Buffer.from(`${JSON.stringify(headOf(all))}\n`), ...numbers.map(({ buffer }) => new Uint8Array(buffer))]
 }
 
-/** @param shown the joined parts of `showQueues` */
-export function readQueues(shown: Uint8Array): Queues {
-  const bytes = Buffer.from(shown.buffer, shown.byteOffset, shown.length)
-  let at = bytes.indexOf('\n') + 1
-  const head = JSON.parse(bytes.toString('utf8', 0, at)) as Head
+/** @param pieces the parts of `showQueues`, joined or split anywhere but inside a number */
+export function readQueues(pieces: readonly Buffer[]): Queues {
+  let index = pieces.findIndex((piece) => piece.includes('\n'))
+  let at = pieces[index]!.indexOf('\n') + 1
+  const head = JSON.parse(`${Buffer.concat([...pieces.slice(0, index), pieces[index]!.subarray(0, at)])}`) as Head
+  const hasMore = (): boolean => at < pieces[index]!.length || index + 1 < pieces.length
   const next = (): number => {
+    if (at === pieces[index]!.length) [index, at] = [index + 1, 0]
+    const number = pieces[index]!.readDoubleLE(at)
     at += 8
-    return bytes.readDoubleLE(at - 8)
+    // V8 would keep a small integer that was read as a float in 16 more bytes.
+    return (number | 0) === number ? number | 0 : number
   }
   const all = createQueues(head.sizes)
   const channels = new Map(head.channels.map((one): [string, Channel] => [one.name, { ...one, queues: [], skip: 0 }]))
@@ -104,8 +111,8 @@ export function readQueues(shown: Uint8Array): Queues {
     for (const lease of leases) addLease(queue, ...lease)
     for (let left = jobs; left > 0; left--) readJob(all, queue, next)
   }
-  if (at < bytes.length) all.dedupe = new Dedupe(head.sizes.dedupe)
-  while (at < bytes.length) all.dedupe!.add(next(), next())
+  if (hasMore()) all.dedupe = new Dedupe(head.sizes.dedupe)
+  while (hasMore()) all.dedupe!.add(next(), next())
   return all
 }
 

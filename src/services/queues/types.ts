@@ -122,7 +122,7 @@ export type Sizes = {
   tail: number
   /** The most messages in one `load`. A queue with fewer jobs may always load. */
   load: number
-  /** The jobs of all queues together. room.ts lowers it. */
+  /** The jobs of all queues together. room.ts moves it. */
   entries: number
   dedupe: number
 }
@@ -136,6 +136,8 @@ export type Queues = {
   dedupe: Dedupe | null
   /** The last erasure for which this server has dropped the leased jobs (erased.ts). No event or snapshot has it. */
   swept: number
+  /** This server's JOBS_IN_MEMORY. */
+  accepted: number
   uptime: Uptime
 }
 

@@ -11,6 +11,17 @@ const BOUND_MIB = 450
 const MOST_JOBS = 2_100_000
 const PATIENT = { deadlineMs: 120_000 }
 
+test('JOBS_IN_MEMORY sets the limit', async (t) => {
+  const cluster = await startCluster({ servers: 1, env: { JOBS_IN_MEMORY: '1000' } })
+  const client = connect({ broker: `tcp://127.0.0.1:${cluster.config.brokerPort}` })
+  t.after(() => client.close(0).then(() => cluster.stop()))
+  await cluster.ready
+  await client.call('queue.set', { queue: 'jobs' })
+  const add = () => client.call('enqueue', { channel: 'jobs', payload: 1, delay_ms: 3_600_000 })
+  await Promise.all(Array.from({ length: 1000 }, add))
+  await assert.rejects(add(), { code: 'full', message: /JOBS_IN_MEMORY/ })
+})
+
 async function fill(t: TestContext, fieldsOf: (i: number) => object, prepare?: (client: Client) => unknown) {
   const cluster = await startCluster({ servers: 1, asShipped: true })
   const client = connect({ broker: `tcp://127.0.0.1:${cluster.config.brokerPort}` })
@@ -36,10 +47,13 @@ async function fill(t: TestContext, fieldsOf: (i: number) => object, prepare?: (
   assertPeak(`after ${sent} jobs`)
   assert.match(String(refusal?.message), /^full: the servers have no memory/)
 
-  const { position } = await reportOf(cluster)
-  await useTool(cluster, 'keep', { default: true, bytes: 1_000_000 })
-  await until(cluster, async () => ((await reportOf(cluster)).base?.position ?? 0) > position, 'a cut')
-  assertPeak('after a cut')
+  // The second cut begins with the snapshot of the first.
+  for (const cut of ['a cut', 'another cut']) {
+    const { position } = await reportOf(cluster)
+    await useTool(cluster, 'keep', { default: true, bytes: 1_000_000 })
+    await until(cluster, async () => ((await reportOf(cluster)).base?.position ?? 0) > position, cut)
+    assertPeak(`after ${cut}`)
+  }
 
   cluster.kill('server-1')
   client.work('other', {}, () => 'still works')

@@ -23,7 +23,7 @@ function setUp(others: number, level?: typeof LEVELS.safeDeletion) {
 
 for (const [kind, more] of Object.entries({ 'a delayed job': { delay_ms: 1000 }, 'a job behind others': { key: 'k' } }))
   test(`${kind} is refused at the limit, and a job that can run still passes`, () => {
-    const { add, fill, take } = setUp(398_000)
+    const { add, fill, take } = setUp(198_000)
     const [count, refusal] = fill(more)
     assert.equal(count, 2000)
     assert.match(refusal, new RegExp(`^full: .*${kind}`))
@@ -33,7 +33,7 @@ for (const [kind, more] of Object.entries({ 'a delayed job': { delay_ms: 1000 },
 
 test('a queue that its dead jobs keep from loading refuses more, until some are dropped', () => {
   const { bench, add, take } = setUp(0)
-  bench.state.queues.entries = 439_000
+  bench.state.queues.entries = 219_000
   const jobs = Array.from({ length: 1000 }, () => add().n)
   const failed = jobs.map((n) => ({ n, error: 'no', final: true }))
   assert.equal(bench.call('queue.finish', { queue: 'q', lease: take().lease, failed }).status, 'OK')
@@ -48,18 +48,26 @@ test('a cluster with more jobs from an earlier level works on, and its limit fol
   bench.call('(rules)', { level: LEVELS.fairAttempts })
   assert.equal(add({ delay_ms: 1000 }).code, 'full')
   assert.equal(add().n, take().jobs[0].n)
-  assert.equal(bench.state.queues.sizes.entries, 1_541_500)
+  assert.equal(bench.state.queues.sizes.entries, 1_521_500)
   bench.state.queues.entries -= 1_500_000
   add()
-  assert.equal(readQueues(Buffer.concat(showQueues(bench.state.queues))).sizes.entries, 440_000)
+  assert.equal(readQueues([Buffer.concat(showQueues(bench.state.queues))]).sizes.entries, 220_000)
 })
 
 test('a thousand queues share the room for jobs and for tails', () => {
   const { bench, add } = setUp(0)
   for (let i = 1; i < 1000; i++) bench.call('queue.set', { queue: `q${i}` })
-  bench.state.queues.entries = 460_000
+  bench.state.queues.entries = 240_000
   for (let i = 0; i < 500; i++) add()
   const { jobs, channel, unloaded } = bench.state.queues.byName.get('q')!
   assert.deepEqual([jobs.size, unloaded, channel.tail.length - channel.skip], [20, 480, 20])
   assert.ok(channel.tail.length <= 40)
+})
+
+test('servers that accept more delayed jobs load them all, and keep room for the others', () => {
+  const { bench, add, take } = setUp(199_000)
+  bench.state.queues.accepted = 222_000
+  while (add({ delay_ms: 1000 }).status === 'OK');
+  assert.equal(bench.state.queues.entries, 222_000)
+  assert.equal(add().n, take().jobs[0].n)
 })

@@ -243,7 +243,7 @@ test('an event with any body neither throws nor spoils the state', () => {
         const code = bench.apply('queues', { op, queue, ...usual, [field]: value })
         const after = JSON.stringify(bench.state.queues)
         if (code !== null) assert.equal(after, before)
-        assert.equal(JSON.stringify(readQueues(Buffer.concat(showQueues(bench.state.queues)))), after)
+        assert.equal(JSON.stringify(readQueues([Buffer.concat(showQueues(bench.state.queues))])), after)
       }
 })
 

@@ -57,7 +57,7 @@ test("an erased user's jobs are dropped wherever they are, and no result is writ
   call('(erase)', { kind: 'user', user: 'eva' })
   assert.deepEqual([finish(leased).code, finish(other).code], ['unavailable', 'unavailable'])
   await until(() => open().length === 1)
-  state.queues = readQueues(Buffer.concat(showQueues(state.queues)))
+  state.queues = readQueues([Buffer.concat(showQueues(state.queues))])
   assert.equal(finish(other).code, 'unavailable', 'a rebase may have brought other jobs')
   await until(() => state.queues.swept > 0)
   assert.deepEqual([finish(leased).code, finish(other).status], ['lease_lost', 'OK'])

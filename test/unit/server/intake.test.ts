@@ -64,6 +64,7 @@ async function setUp(t: TestContext) {
     instance: 'server-1' as Instance,
     logger: null as never,
     messages: null,
+    jobsInMemory: 1000,
     complain: assert.fail,
     clock,
     time: createTime(),
