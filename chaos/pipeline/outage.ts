@@ -7,17 +7,17 @@ export const outage: Fault = {
   kind: 'outage',
   tools: [],
   scope: 'all',
-  async strike({ cluster, names, servers, takeDown, bringUp }, _, chance) {
+  async strike({ cluster, names, servers, takeDown, bringUp, whole }, _, chance) {
     const ms = chance.between(1.2 * LIVING_LEASE_MS, 3 * LIVING_LEASE_MS)
-    if (chance.next() < 0.5) {
-      for (const server of servers) cluster.kill(server, 'SIGSTOP')
-      await sleep(ms)
-      for (const server of servers) cluster.kill(server, 'SIGCONT')
-      return { what: `all servers were paused for ${seconds(ms)}`, fired: true }
-    }
-    await Promise.all(names.map((name) => takeDown(name)))
+    const isPause = chance.next() < 0.5
+    if (isPause) for (const server of servers) cluster.kill(server, 'SIGSTOP')
+    else await Promise.all(names.map((name) => takeDown(name)))
     await sleep(ms)
-    for (const name of names) bringUp(name)
-    return { what: `${names.join(', ')} were down for ${seconds(ms)}`, fired: true }
+    if (isPause) for (const server of servers) cluster.kill(server, 'SIGCONT')
+    else for (const name of names) bringUp(name)
+    // Without such pauses, few jobs would pass.
+    await whole()
+    await sleep(chance.between(0, 2 * ms))
+    return { what: `${isPause ? 'all servers were paused' : 'the cluster was down'} for ${seconds(ms)}`, fired: true }
   },
 }

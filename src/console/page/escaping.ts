@@ -1,11 +1,12 @@
 /** Users' text must not hide or reverse the words around it. So every text of the page is escaped, as in a terminal. */
 import { type ComponentChildren, options } from 'preact'
-import { escapeJson, escapeUnit } from '../../protocol/escape.ts'
 
-const CONTROLS = /[^\P{Cc}\t\n\r]/gu
+const UNSAFE = /[^\P{Cc}\t\n\r]|[\p{Bidi_Control}\p{Zl}\p{Zp}]/gu
+
+const escapeUnit = (c: string): string => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`
 
 function escaped(children: ComponentChildren): ComponentChildren {
-  if (typeof children === 'string') return escapeJson(children.replace(CONTROLS, escapeUnit))
+  if (typeof children === 'string') return children.replace(UNSAFE, escapeUnit)
   return Array.isArray(children) ? children.map(escaped) : children
 }
 

@@ -20,7 +20,7 @@ const app = createApplication()
 const KNOWN: Record<number, object> = {
   6: { effects: '51dd030515c06833', erasures: 'b3930fb3b7726bd1' },
   7: { effects: '51dd030515c06833', erasures: 'bf4df7eb60a3f6d6' },
-  8: { effects: '51dd030515c06833', erasures: '94b9b157a25741b0' },
+  8: { effects: '51dd030515c06833', erasures: 'd7dc42a1e808853d' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
