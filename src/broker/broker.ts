@@ -28,6 +28,8 @@ const MAX_BYTES = 32 << 20
 /** The time allowed for sending the last replies. */
 const LINGER_MS = 500
 const SWEEP_MS = 25
+/** The longest time between two sweeps while all requests are parked. */
+const PARKED_SWEEP_MS = 200
 const SERVED_SWEEP_MS = 100
 const SUMMARY_MS = 5000
 
@@ -54,6 +56,13 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
   let stopping = false
   /** Runs only while requests are unanswered or parked. */
   let sweeper: NodeJS.Timeout | null = null
+  let sweepMs = 0
+  const sweepEvery = (ms: number): void => {
+    if (ms === sweepMs) return
+    sweepMs = ms
+    if (sweeper !== null) clearInterval(sweeper)
+    sweeper = ms === 0 ? null : setInterval(sweep, ms)
+  }
   const sweep = (): void => {
     const now = performance.now()
     traffic.sweep(now)
@@ -62,9 +71,9 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
       for (const worker of backEnd.findStalled(now, config.redispatchMs)) traffic.workerLost(index, worker)
     }
     front.resume()
-    if (traffic.unanswered + traffic.parking.size > 0) return
-    clearInterval(sweeper!)
-    sweeper = null
+    const { unanswered, parking } = traffic
+    if (unanswered + parking.size === 0) sweepEvery(0)
+    else sweepEvery(unanswered === 0 && parking.nextAt > now + PARKED_SWEEP_MS ? PARKED_SWEEP_MS : SWEEP_MS)
   }
   /** Runs only while there are workers by name. */
   let servedSweeper: NodeJS.Timeout | null = null
@@ -81,7 +90,7 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
     isOpen: () => !stopping && !traffic.full,
     onMessage(frames, _hasKey, peer) {
       traffic.request(frames, performance.now(), peer)
-      sweeper ??= setInterval(sweep, SWEEP_MS)
+      sweepEvery(SWEEP_MS)
     },
     onClose: (identity) => traffic.parking.clientLost(identity),
     onEnd: (peer) => traffic.served.closed(peer, performance.now()),

@@ -55,6 +55,10 @@ export class Parking {
     return this.#byNumber.size
   }
 
+  get nextAt(): number {
+    return this.#nextAt
+  }
+
   get bytes(): number {
     return this.#bytes
   }

@@ -35,6 +35,8 @@ export type Requests = {
 
 const DEADLINE_MS = 15_000
 const SWEEP_MS = 50
+/** A sweep looks at every call. While all wait in a broker, and are so many, only every eighth sweep is made. */
+const MANY_WAITING = 200
 /** The most calls of one client that may wait for an answer. Further calls fail at once. */
 const MAX_PENDING = 100_000
 const TOO_MANY = `more than ${MAX_PENDING} calls wait for an answer`
@@ -206,7 +208,9 @@ function createSchedule(table: CallTable, now: () => number) {
     table.flush(now())
     settled()
   }
+  let sweeps = 0
   const sweep = (): void => {
+    if (table.pending === table.waiting.size && table.pending > MANY_WAITING && ++sweeps % 8 !== 0) return
     table.sweep(now())
     settled()
     if (table.pending === 0) stop()
