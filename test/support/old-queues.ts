@@ -41,6 +41,12 @@ export async function fillQueues(client: Client, mayServe: boolean): Promise<Omi
   await write('queue.retry', { queue, jobs: [retried] })
   await write('queue.set', { queue: 'replay', channel: queue, serial: true })
   await write('queue.finish', { queue: 'replay', lease: await take('replay', 1), done: [{ n: done }] })
+  // The first lease runs out, so the job's last attempt goes to no busy worker.
+  await write('queue.set', { queue: 'crash', attempts: 2, backoff_ms: 0, lease_ms: 1000 })
+  const suspect = await write('enqueue', { channel: 'crash', payload: 1 })
+  await take('crash', 1)
+  await waitFor(async () => (await client.call('queue.take', { queue: 'crash', busy: true })).alone, 'a suspect')
+  await write('queue.finish', { queue: 'crash', lease: await take('crash', 1), done: [{ n: suspect }] })
   if (mayServe) {
     const serving = client.serve('old.echo', { summary: 'Answers.' }, (request) => request)
     await serving.ready
@@ -53,6 +59,7 @@ export async function fillQueues(client: Client, mayServe: boolean): Promise<Omi
   for (const name of [queue, 'replay', 'gone']) await read('queue.jobs', { queue: name })
   for (const channel of [queue, 'gone']) await read('history', { channel })
   await read('queue.job', { queue, dedupe: 'first' })
+  await read('queue.job', { queue: 'crash', n: suspect })
   await read('services', {})
   return { reads, writes }
 }
