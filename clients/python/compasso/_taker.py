@@ -20,7 +20,7 @@ from ._loop import Loop, Timer
 MOST_TAKES = 32
 OVERDUE_PAUSE_SECONDS = 0.1
 SUSPECT_PAUSE_SECONDS = 1
-# After this time a suspect runs beside other jobs, so that a handler that hangs cannot stop a queue.
+# A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue.
 SUSPECT_WAIT_SECONDS = 60
 
 # The leases of the suspects that each process runs.
@@ -141,12 +141,18 @@ class Taker:
         else:
             if taken.get("alone"):
                 self._suspects.add(lease)
+                self._brokers.loop.after(SUSPECT_WAIT_SECONDS, partial(self._end_isolation, lease))
             self._pace.reset()
             self._suspect_since, self._suspect_seen_at = math.inf, -math.inf
             # A late loop would leave replies unread while their leases run out.
             is_narrow = taken.get("serial") or self._brokers.loop.is_late
             self._width = 1 if is_narrow else min(self._width + 1, MOST_TAKES)
             self._on_lease(lease)
+
+    def _end_isolation(self, lease: Lease) -> None:
+        if lease in self._suspects:
+            self._suspects.remove(lease)
+            self.go_on()
 
     def _make_room(self) -> None:
         """Lets the worker become idle, because a suspect is next."""

@@ -20,8 +20,9 @@ export function readOutput(bytes: Buffer, warn: (text: string) => void): Output 
   const json = text.trim()
   if (json === '') return undefined
   try {
-    // A version such as 1.10 and a commit such as 4839e21 are valid JSON too.
-    if (typeof JSON.parse(text) !== 'number' || parsePayload(json).text === json) return new Payload(json)
+    // A version such as 1.10 and a commit such as 4839e21 are valid JSON too. Neither has a signed exponent.
+    if (typeof JSON.parse(text) !== 'number' || /e[+-]/i.test(json) || parsePayload(json).text === json)
+      return new Payload(json)
   } catch (error) {
     if (LIKE_JSON.test(text)) warn(`the output begins like JSON, but counts as text: ${(error as Error).message}`)
   }

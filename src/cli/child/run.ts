@@ -6,7 +6,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { unguard } from './guard.ts'
 import { lastLines, type Output, readOutput } from './output.ts'
-import { endProcesses, send } from './processes.ts'
+import { endProcesses } from './processes.ts'
 import { whyUnusable } from './program.ts'
 import { type Started, start } from './start.ts'
 
@@ -119,9 +119,9 @@ async function attend({ child, stdin, stdout, stderr }: Started, json: string, s
   await new Promise((resolve) => child.on('exit', resolve))
   forget()
   const isInterrupted = signal.aborted
-  const isClosed = await isSoon(closed)
+  await linger(closed)
   // What a failed attempt has left must not work beside the next one.
-  if (child.exitCode !== 0 && (!isClosed || send(child.pid!, 0))) end()
+  if (child.exitCode !== 0) end()
   await ending
   unguard(child.pid!)
   stdin.destroy()
@@ -132,13 +132,13 @@ async function attend({ child, stdin, stdout, stderr }: Started, json: string, s
   return { output, errors, isInterrupted, isHeld: !stdout.readableEnded }
 }
 
-function isSoon(closed: Promise<unknown>): Promise<boolean> {
+function linger(closed: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {
     // If this process was paused, it first reads what has arrived meanwhile.
-    const timer = setTimeout(() => setImmediate(resolve, false), LINGER_MS)
+    const timer = setTimeout(() => setImmediate(resolve), LINGER_MS)
     void closed.then(() => {
       clearTimeout(timer)
-      resolve(true)
+      resolve()
     })
   })
 }

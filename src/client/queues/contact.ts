@@ -4,6 +4,7 @@ import type { Warn } from '../warnings.ts'
 
 /** A change of view is over sooner, and is not worth a warning. */
 const WARN_AFTER_SECONDS = 4
+const NO_CONNECTION = 'there is no connection to a broker'
 
 export type Contact = {
   /** Whether something has failed since the last answer. A take must not wait then: only an answer ends the doubt. */
@@ -21,8 +22,9 @@ export function createContact(isConnected: () => boolean, warn: Warn): Contact {
   let stop = (): void => {}
 
   const look = (): void => {
-    if (!isConnected()) why = 'there is no connection to a broker'
-    if (why === null) return
+    if (!isConnected()) why = NO_CONNECTION
+    // A busy worker may have nothing to ask after it has reconnected.
+    else if (why === null || why === NO_CONNECTION) return
     if (++seconds === 2) for (const onDoubt of workers) onDoubt()
     if (seconds === WARN_AFTER_SECONDS) warn('the cluster does not answer, and the workers keep trying', { why })
   }

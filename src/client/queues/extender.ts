@@ -70,6 +70,7 @@ export class Extender {
       },
       (refusal) => {
         if (signal.aborted) return
+        if (refusal?.code === 'internal') return this.#whenDue(() => this.#extend())
         this.stop()
         this.#host.onRefused(refusal)
       },

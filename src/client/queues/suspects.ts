@@ -4,7 +4,7 @@
  */
 import type { Lease, Taken } from './lease.ts'
 
-/** After this time a suspect runs beside other jobs, so that a handler that hangs cannot stop the queue. */
+/** A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue. */
 const PATIENCE_MS = 60_000
 
 const inProcess = new Set<Lease>()
@@ -14,11 +14,14 @@ export class Suspects {
   /** Servers that do not say `alone` refuse a take with `busy`. */
   areKnown = false
   readonly #leases: ReadonlySet<Lease>
+  readonly #onOver: () => void
   #own: Lease | null = null
+  #timer: NodeJS.Timeout | undefined
   #waitingSince: number | null = null
 
-  /** @param leases those of the worker */
-  constructor(leases: ReadonlySet<Lease>) {
+  /** @param leases those of the worker  @param onOver called when a suspect has run alone for long enough */
+  constructor(leases: ReadonlySet<Lease>, onOver: () => void) {
+    this.#onOver = onOver
     this.#leases = leases
   }
 
@@ -45,11 +48,17 @@ export class Suspects {
     if (alone === true) {
       this.#own = lease
       inProcess.add(lease!)
+      this.#timer = setTimeout(() => {
+        this.ended(lease!)
+        this.#onOver()
+      }, PATIENCE_MS)
     }
     return true
   }
 
   ended(lease: Lease): void {
-    if (inProcess.delete(lease)) this.#own = null
+    if (!inProcess.delete(lease)) return
+    this.#own = null
+    clearTimeout(this.#timer)
   }
 }

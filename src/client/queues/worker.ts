@@ -38,7 +38,7 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
   const { concurrency = 1, name = defaultName(), onError } = options
   const most = Math.min(LIMITS.leaseJobs, Math.max(Math.min(concurrency, WHOLE_TAKE), Math.ceil(concurrency / 2)))
   const leases = new Set<Lease>()
-  const suspects = new Suspects(leases)
+  const suspects = new Suspects(leases, goOn)
   const stopping = new AbortController()
   /** Ends the wait of the takes under way. */
   let hurrying = new AbortController()

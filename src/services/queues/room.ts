@@ -65,9 +65,9 @@ export function lackOfRoom(state: Memory, queues: readonly Queue[], isDelayed: b
   if (isDelayed) return 'a delayed job'
   if (!isTight(state)) return null
   for (const queue of queues) {
-    if (queue.jobs.size - stockOf(queue) < state.queues.sizes.load) continue
-    if (queue.lastOfKey.has(key)) return 'a job behind others with its key'
-    if (stockOf(queue) === 0 && !hasRoom(state, queue)) return 'another job in this queue'
+    const notReady = queue.jobs.size - stockOf(queue)
+    if (notReady >= state.queues.sizes.load && queue.lastOfKey.has(key)) return 'a job behind others with its key'
+    if (stockOf(queue) + queue.leased === 0 && !hasRoom(state, queue)) return 'another job in this queue'
   }
   return null
 }

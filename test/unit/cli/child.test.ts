@@ -66,6 +66,12 @@ describe('a command', { concurrency: true }, () => {
     await hasEnded(await pidOf(t, script))
   })
 
+  test('leaves no other process group behind if it fails', { skip: process.platform !== 'linux' }, async (t) => {
+    const script = writeScript(t, 'set -m; sleep 90 >/dev/null 2>&1 & echo $! >$0.pid; exit 1')
+    await assert.rejects(run(['bash', script]), { exitCode: 1 })
+    await hasEnded(await pidOf(t, script))
+  })
+
   test('fails with the cause that stands above a stack trace', async (t) => {
     t.mock.method(process.stderr, 'write', () => true)
     const script = writeScript(t, `console.error('noise\\n'.repeat(9999)); require('fs').readFileSync('/no/such')`)
@@ -76,6 +82,7 @@ describe('a command', { concurrency: true }, () => {
     ['a commit', '4839e21\n', '4839e21'],
     ['a version', '1.10\r\n', '1.10'],
     ['a huge exponent', '12e4567\n', '12e4567'],
+    ['a small float', '1e-05\n', new Payload('1e-05')],
     ['a count', '   42\n', new Payload('42')],
     ['a float', '21.0\n', new Payload('21.0')],
     ['a long integer', '9007199254740993', new Payload('9007199254740993')],

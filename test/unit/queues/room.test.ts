@@ -71,3 +71,10 @@ test('servers that accept more delayed jobs load them all, and keep room for the
   assert.equal(bench.state.queues.entries, 222_000)
   assert.equal(add().n, take().jobs[0].n)
 })
+
+test('a short queue that could not reach a new job refuses it', () => {
+  const { bench, add } = setUp(0)
+  for (let i = 0; i < 20; i++) add({ delay_ms: 1000 })
+  bench.state.queues.entries = 240_000
+  assert.equal(add().code, 'full')
+})
