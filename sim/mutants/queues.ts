@@ -117,7 +117,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   {
     name: 'queues: nobody is woken',
     file: 'services/queues/waking.js',
-    find: 'queue.stirredBy === rank',
+    find: 'wakes[key] = count',
     replace: 'false',
     ...CALM,
   },

@@ -209,7 +209,8 @@ const FAULTS: Record<Planned, (cluster: Cluster) => void> = {
   'broker restart': ({ world, broker }) => {
     countFault(world, 'broker restart')
     broker.kill()
-    world.schedule.after(world.random.between(50, 1000), () => broker.start())
+    // With queues, the outage may be longer than a lease.
+    world.schedule.after(world.random.between(50, world.weather.queues === null ? 1000 : 2500), () => broker.start())
   },
   'proxy restart': ({ world, proxy }) => {
     countFault(world, 'proxy restart')

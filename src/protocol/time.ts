@@ -12,7 +12,7 @@ const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', '
 /** As in the headers of mail and HTTP, and as JavaScript prints a `Date`. */
 const SPELT =
   /^(?:\w{3},? )?(?:(\d\d?) (\w{3})|(\w{3}) (\d\d)) (\d{4}) ([\d:]{5,8}) (?:(?:GMT)?([+-]\d{4})|GMT|UTC)(?: \(.*\))?$/
-const NOT_ISO = { why: 'it is neither ISO 8601 nor a number since 1970' }
+const NOT_ISO = { why: 'it is not ISO 8601, a date of HTTP in GMT, or a number since 1970' }
 const MINUTE_MS = 60_000
 const DAY_MS = 86_400_000
 /** September 2001. A number that stands for an earlier time is a duration, or the digits of a date. */

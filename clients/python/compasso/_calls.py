@@ -179,7 +179,7 @@ class Call:
 
     def _miss(self) -> None:
         """Sends another copy. The reply to an earlier one still counts."""
-        error = self._no_reply(f"{self._broker} is silent")
+        error = self._no_reply(f"{self._broker} is silent, or its servers are")
         if time.monotonic() > max(self._heard_at, self._wait_until) + SILENCE_SECONDS:
             self._retry(error)
             return

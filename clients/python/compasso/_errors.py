@@ -1,7 +1,9 @@
 """The exceptions of the library, and its log."""
 
 import logging
+import subprocess
 from collections.abc import Iterator
+from datetime import timedelta
 from itertools import islice
 
 log = logging.getLogger("compasso")
@@ -36,10 +38,14 @@ class JobError(Exception):
     final = False
     delay_ms: float | None = None
 
-    def __init__(self, message: str, *, final: bool = False, delay_ms: float | None = None) -> None:
+    def __init__(self, message: str, *, final: bool = False, delay_ms: float | timedelta | None = None) -> None:
         super().__init__(message)
         self.final = final
-        self.delay_ms = delay_ms
+        self.delay_ms = in_ms(delay_ms)
+
+
+def in_ms(duration: float | timedelta | None) -> float | None:
+    return duration / timedelta(milliseconds=1) if isinstance(duration, timedelta) else duration
 
 
 def forked(what: str) -> RuntimeError:
@@ -68,6 +74,9 @@ def _parts(error: object, lead: str, seen: set[int]) -> Iterator[str]:
         text = str(error)
     except Exception:
         text = ""
+    if isinstance(error, subprocess.CalledProcessError) and isinstance(error.stderr, str | bytes):
+        said = error.stderr[-ERROR_LENGTH // 2 :]
+        text = f"{text} {said if isinstance(said, str) else said.decode(errors='replace')}".strip()
     is_worded = isinstance(error, JobError)
     yield lead + (text if text and is_worded else f"{type(error).__name__}: {text}".removesuffix(": "))
     # Python 3.10 has groups only from other packages, so they have no common class.

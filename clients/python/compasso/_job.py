@@ -4,11 +4,11 @@ import math
 import os
 import threading
 from collections.abc import Callable, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Literal, NamedTuple
 
 from ._codec import Data, encode
-from ._errors import CallError, JobError, forked, text_of
+from ._errors import CallError, JobError, forked, in_ms, text_of
 from ._threads import run_handler
 
 LONGEST_DELAY_MS = 400 * 86_400_000
@@ -44,7 +44,7 @@ class Job:
         payload: Any,
         *,
         key: str | None = None,
-        delay_ms: float | None = None,
+        delay_ms: float | timedelta | None = None,
         due: float | str | datetime | None = None,
     ) -> None:
         """Adds a follow-up. It is sent with the result, exactly once, and only if this attempt is the one that counts.
@@ -57,7 +57,7 @@ class Job:
             raise forked(f"job {self.n}")
         if isinstance(due, datetime) and due.utcoffset() is None:
             due = due.astimezone()
-        options = _given(key=key, delay_ms=_rounded(delay_ms), due=due)
+        options = _given(key=key, delay_ms=_rounded(in_ms(delay_ms)), due=due)
         try:
             self._send.append(encode({"channel": channel, **options, "payload": payload}, "a follow-up"))
         except CallError as error:

@@ -2,7 +2,7 @@
 import { accessSync, closeSync, constants, openSync, readSync, statSync } from 'node:fs'
 import { basename, delimiter, resolve } from 'node:path'
 import { encodingOf } from '../../platform/text/decode.ts'
-import { quote } from '../../protocol/errors.ts'
+import { escapeJson } from '../../protocol/escape.ts'
 
 const HEAD_BYTES = 512
 const SHELL = /^(a|ba|da|k|z)?sh$/
@@ -17,12 +17,12 @@ export function whyUnusable(program: string): string | null {
   const path = findProgram(program)
   if (path !== undefined) {
     const flaw = flawOf(path)
-    return flaw === null ? null : `${quote(program)} ${flaw}`
+    return flaw === null ? null : `${quoteWhole(program)} ${flaw}`
   }
   const isPath = program.includes('/')
-  if (!isFile(program, constants.F_OK)) return `there is no ${isPath ? 'file' : 'program'} ${quote(program)}`
-  if (isPath) return `${quote(program)} is not executable — run chmod +x on it`
-  return `there is no program ${quote(program)} — for the file in this folder, put ./ before its name`
+  if (!isFile(program, constants.F_OK)) return `there is no ${isPath ? 'file' : 'program'} ${quoteWhole(program)}`
+  if (isPath) return `${quoteWhole(program)} is not executable — run chmod +x on it`
+  return `there is no program ${quoteWhole(program)} — for the file in this folder, put ./ before its name`
 }
 
 export function findProgram(name: string): string | undefined {
@@ -60,7 +60,7 @@ function flawOfInterpreter(line: string): string | null {
   const missing = needed.find((name) => findProgram(name) === undefined)
   if (missing === undefined) return null
   const advice = missing.includes(' ') ? 'write env -S in its first line' : 'install it, or change the first line'
-  return `needs the interpreter ${quote(missing)}, which is missing or not executable — ${advice}`
+  return `needs the interpreter ${quoteWhole(missing)}, which is missing or not executable — ${advice}`
 }
 
 function readHead(path: string): Buffer {
@@ -85,3 +85,5 @@ function isFile(path: string, mode: number): boolean {
     return false
   }
 }
+
+const quoteWhole = (path: string): string => escapeJson(JSON.stringify(path))

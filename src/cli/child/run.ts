@@ -1,4 +1,5 @@
 /** Runs a user's command for one call or job: JSON on its standard input, and JSON or text on its standard output. */
+import { isUtf8 } from 'node:buffer'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { getSystemErrorMap } from 'node:util'
 import { onAbort } from '../../platform/base/waiting.ts'
@@ -63,7 +64,7 @@ export async function runChild(command: readonly string[], json: string, options
   // `env` and `sh` report a missing interpreter only with an exit code.
   const flaw = whyUnusable(program)
   if (flaw !== null) throw new CannotStart(flaw)
-  const said = lastLines(errors)
+  const said = lastLines(errors) || (isUtf8(output) ? lastLines(output.subarray(-TAIL_BYTES)) : '')
   const how = exitCode === null ? `was ended by ${signalCode}` : `ended with exit code ${exitCode}`
   throw new ChildError(`${program} ${how}${said === '' ? '' : `: ${said}`}`, exitCode)
 }

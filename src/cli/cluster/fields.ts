@@ -140,6 +140,7 @@ const tooMany = (service: KnownService, word: string): string =>
  */
 export function readValue(field: Field, text: string): unknown {
   const { name, types } = field
+  if (text === 'null' && !field.required && types.size > 0 && !types.has('string') && !types.has('array')) return null
   if (LIKE_JSON.test(text) && (types.size === 0 || types.has('array'))) return readAny(name, text)
   if (types.has('array')) {
     refuseAmbiguity(field, text)

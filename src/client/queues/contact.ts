@@ -36,7 +36,7 @@ export function createContact(isConnected: () => boolean, warn: Warn): Contact {
       why = cause
     },
     answered() {
-      if (seconds >= WARN_AFTER_SECONDS) warn('the cluster answers again', { seconds })
+      if (seconds >= WARN_AFTER_SECONDS) warn('the cluster answers again', { after: `${seconds} s` })
       why = null
       seconds = 0
     },

@@ -22,11 +22,12 @@ export class JobError extends Error {
   readonly final: boolean
   readonly delayMs: number | undefined
 
-  constructor(message: string, { final = false, delayMs, cause }: JobErrorOptions = {}) {
+  constructor(message: string, { final = false, delayMs, cause, ...others }: JobErrorOptions = {}) {
     super(message, cause === undefined ? {} : { cause })
     this.name = 'JobError'
     this.final = final
-    this.delayMs = delayMs
+    // A refusal of the protocol's spelling would hide the error itself.
+    this.delayMs = delayMs ?? (others as { delay_ms?: number }).delay_ms
   }
 }
 
@@ -138,9 +139,11 @@ export class Attempt implements Job {
   }
 }
 
-function followUpOf(channel: string, payload: unknown, { key, delayMs, due, ...others }: SendOptions): Data {
-  const misspelt = Object.keys(others).find((name) => /^delay/i.test(name))
-  if (misspelt !== undefined) throw new TypeError(`there is no option ${quote(misspelt)}; use delayMs`)
+function followUpOf(channel: string, payload: unknown, options: SendOptions): Data {
+  if (typeof options !== 'object') throw new TypeError(`its options must be an object, got ${quote(options)}`)
+  const { key, delayMs, due, ...others } = options
+  const unknown = Object.entries(others).find(([name, value]) => /^(delay|dedupe)/i.test(name) && value != null)
+  if (unknown !== undefined) throw new TypeError(`there is no option ${quote(unknown[0])}; use delayMs, due or key`)
   const delay = typeof delayMs === 'number' ? Math.max(0, Math.ceil(delayMs)) : delayMs
   return capture({ channel, key, delay_ms: delay, due, payload }) as Data
 }

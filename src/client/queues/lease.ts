@@ -8,7 +8,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { Extender } from './extender.ts'
 import { countFitting, type Finishing, finishAll } from './finish.ts'
 import { Attempt, JobError, type Outcome } from './job.ts'
-import { betweenHandlers, openLeases } from './turns.ts'
+import { betweenHandlers, openLeases, watchPromises } from './turns.ts'
 import type { Handler } from './types.ts'
 
 export type Taken = {
@@ -80,6 +80,7 @@ export class Lease {
 
   /** Starts the jobs. Each gets a callback of its own, so that what its promises do is over before the next begins. */
   run(): void {
+    if (this.held > 1 || openLeases.size > 1) watchPromises()
     if (!this.#finishing.isSerial) for (let i = 1; i < this.#unstarted.length; i++) setImmediate(this.#startNext)
     this.#startNext()
   }

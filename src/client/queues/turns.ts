@@ -1,7 +1,9 @@
 /**
  * Handlers that compute keep the event loop from its timers and sockets, so that no lease of the process would be
- * extended. Workers therefore call `betweenHandlers` before and after each one.
+ * extended. Workers therefore call `betweenHandlers` before and after each one. Handlers that wake together, as from
+ * one batch of replies, run as one row of promise callbacks, and only a hook of V8 gets between those.
  */
+import v8 from 'node:v8'
 
 /** A turn of the event loop that has run handlers for longer than this starts no further ones. */
 const TURN_MS = 20
@@ -17,16 +19,36 @@ const endTurn = (): void => {
 }
 
 /** @returns whether another handler may start in this turn */
-export function betweenHandlers(): boolean {
+export function betweenHandlers(onlyIfBlocked = false): boolean {
   const now = performance.now()
   if (turnBeganAt === null) {
     turnBeganAt = now
     setImmediate(endTurn)
   }
   const isBlocked = now - turnBeganAt > TURN_MS
-  if (now - caughtUpAt > TURN_MS) {
+  if (now - caughtUpAt > TURN_MS && (isBlocked || !onlyIfBlocked)) {
     caughtUpAt = now
     for (const flush of new Set([...openLeases].map((lease) => lease.catchUp(isBlocked)))) flush?.()
   }
   return !isBlocked
+}
+
+const UNHOOK_MS = 1000
+let isHooked = false
+
+/** Call this before handlers run beside each other. The hook stays until the process has no leases. */
+export function watchPromises(): void {
+  if (isHooked) return
+  isHooked = true
+  try {
+    const unhook = v8.promiseHooks.onBefore(() => void betweenHandlers(true))
+    const timer = setInterval(() => {
+      if (openLeases.size > 0) return
+      clearInterval(timer)
+      unhook()
+      isHooked = false
+    }, UNHOOK_MS).unref()
+  } catch {
+    // Other runtimes than Node lack these hooks.
+  }
 }

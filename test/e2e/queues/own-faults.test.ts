@@ -51,9 +51,18 @@ function supervise(t: TestContext, ...queues: string[]): () => string {
 
 const block = (ms: number): unknown => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 
+let shared: Promise<void> | undefined
 const BLOCKING = {
   'at once': () => block(300),
   'after a promise': () => Promise.resolve().then(() => block(300)),
+  'after one promise that they share': async () => {
+    shared ??= sleep(300).then(async () => {
+      client.call('queue.take', { queue: 'after one promise that they share', wait_ms: 4000 }).catch(() => {})
+      await sleep(50)
+    })
+    await shared
+    return block(500)
+  },
   'after a timer': () => sleep(50).then(() => block(300)),
 }
 for (const [when, handler] of Object.entries(BLOCKING))

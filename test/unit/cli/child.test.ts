@@ -29,6 +29,7 @@ describe('a command', { concurrency: true }, () => {
     assert.equal(await run(sh('while :; do echo y; done | head -n 1')), 'y')
     assert.equal(await run(['printenv', 'odd.name']), 'kept')
     assert.equal(await run([writeScript(t, 'cat\n')]), 'in')
+    await assert.rejects(run(sh('echo why; exit 1')), /exit code 1: why$/)
     await assert.rejects(run(['yes']), /more than 1 MiB/)
     await assert.rejects(run(sh('kill -9 $$')), /was ended by SIGKILL$/)
   })
