@@ -75,16 +75,16 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     file: 'services/queues/outages.js',
     find: 'at + graceMs',
     replace: 'at',
-    profile: 'storm, queues',
-    seeds: 200,
+    profile: 'broker restarts, queues',
+    seeds: 100,
   },
   {
     name: 'queues: a lease runs out without a probe',
     file: 'services/queues/outages.js',
     find: 'uptime.provenAt + VOUCHES_MS',
     replace: 'now',
-    profile: 'storm, queues',
-    seeds: 200,
+    profile: 'broker restarts, queues',
+    seeds: 100,
   },
   {
     name: 'queues: a load forgets the jobs that it has no room for',
@@ -99,6 +99,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: '.jobs.sort((a, b) => a.n - b.n)',
     replace: '.jobs',
     ...CALM,
+    seeds: 100,
   },
   {
     name: 'queues: a snapshot forgets the keys of jobs',
@@ -113,6 +114,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     find: 'placesFor(state, queue) > 0',
     replace: 'true',
     ...CALM,
+    seeds: 100,
   },
   {
     name: 'queues: nobody is woken',

@@ -176,7 +176,9 @@ export class Oracle {
     let entries = 0
     for (const { jobs } of byName.values()) entries += jobs.size
     if (entries >= sizes.entries) this.#judge.count('entry limit met')
-    if (entries > sizes.entries + byName.size * sizes.load) this.#judge.fail(`Q10: the queues have ${entries} entries`)
+    // Only short queues may exceed the limit.
+    for (const { jobs } of byName.values()) if (jobs.size <= sizes.load) entries -= jobs.size
+    if (entries > sizes.entries) this.#judge.fail(`Q10: the long queues have ${entries} entries`)
     for (const { name, tail } of channels.values())
       if (tail.length > 2 * sizes.tail) this.#judge.fail(`Q10: the tail of ${name} has ${tail.length} messages`)
   }

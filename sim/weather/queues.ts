@@ -23,7 +23,7 @@ export function withQueues<Weather extends Changed>(weather: Weather, random: Ra
     ready: random.between(3, 8),
     tail: random.between(1, 5),
     load: random.between(2, 3),
-    entries: random.between(8, 24),
+    entries: random.pick([8, 12, 24, 48, 96]),
     dedupe: random.between(3, 8),
   }
   return {

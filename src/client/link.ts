@@ -88,7 +88,7 @@ export function connectBroker(url: string, options: LinkOptions): BrokerLink {
       if (waiting.length === 0 && isOpen()) write({ batch, body })
       else wait({ batch, body })
     },
-    flush: () => connection.flush(),
+    flush: () => connection.flushEagerly(),
     isConnected: () => connection.isOpen,
     close() {
       waiting = []

@@ -4,6 +4,7 @@ import copy
 import pickle
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
+from subprocess import CalledProcessError
 from types import MappingProxyType
 from typing import Any
 
@@ -14,6 +15,9 @@ from compasso import Data, Job, JobError
 
 
 class Values(Case):
+    def test_a_delay_may_be_a_timedelta(self) -> None:
+        self.assertEqual(JobError("later", delay_ms=timedelta(minutes=1)).delay_ms, 60_000)
+
     def test_results_and_follow_ups_are_what_they_were_at_the_call(self) -> None:
         numbers = self.fill("ana", "rui")
         self.client.call("channel", {"channel": f"{self.name}x"})
@@ -92,6 +96,7 @@ class Errors(Case):
             (having(JobError("later"), __context__=EOFError()), "^later$"),
             (having(Exception("two"), exceptions=(OSError("a"), EOFError("b"))), "OSError: a.*EOFError: b$"),
             (having(OSError("🎷" * 2000), __cause__=EOFError("root")), "^OSError: 🎷{490,}; caused by EOFError: root$"),
+            (CalledProcessError(2, "ls", stderr=b"no such file\n"), "status 2. no such file$"),
             (having(loop, __cause__=loop), "^OSError: again$"),
         ]
 

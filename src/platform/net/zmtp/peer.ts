@@ -362,6 +362,15 @@ export class Peer {
     this.#isFlushing = false
   }
 
+  /** As `flush`, but also after a write whose end Node has not reported, because promise callbacks still run. */
+  flushEagerly(): void {
+    this.flush()
+    if (!this.isOpen || this.#out.length === 0 || this.#rest !== null || this.#socket.writableLength > 0) return
+    const size = this.unsent - this.#given
+    this.unsent = this.#given
+    this.#socket.write(this.#framing.pack(this.#out.splice(0), size, null))
+  }
+
   #write(): void {
     if (!this.isOpen) return
     const bytes = this.#rest ?? this.#pack()

@@ -165,8 +165,9 @@ export type Connection = {
   send(frames: Frames): void
   /** See `Peer.hear`. */
   hear(limitMs: number): Promise<void>
-  /** See `Peer.flush`. */
+  /** See `Peer`. */
   flush(): void
+  flushEagerly(): void
   resume(): void
   /** @param lingerMs the time allowed for sending what is queued */
   close(lingerMs?: number): void
@@ -250,6 +251,7 @@ export function dial(
     send: (frames) => peer.send(frames),
     hear: (limitMs) => peer.hear(limitMs),
     flush: () => peer.flush(),
+    flushEagerly: () => peer.flushEagerly(),
     resume: reader.resume,
     close(lingerMs) {
       closed = true
