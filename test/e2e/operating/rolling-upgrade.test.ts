@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { describeRules, NEWEST_LEVEL, type RulesStatus } from '../../../src/protocol/levels.ts'
+import { describeRules, LEVELS, NEWEST_LEVEL, type RulesStatus } from '../../../src/protocol/levels.ts'
 import type { Cluster } from '../../support/cluster.ts'
 import { compasso } from '../../support/command.ts'
 import { ENGINES, type TestLog } from '../../support/engines.ts'
@@ -222,7 +222,7 @@ for (const engine of ENGINES) {
       const { entries, jobs } = await shop.finish()
       assert.deepEqual(
         storedLines(cluster, 'server-3', '_rules').map(({ level }) => level),
-        [7],
+        Object.values(LEVELS).slice(1),
       )
       const { code, out, errors } = await compasso(['verify'], variablesOf(cluster))
       assert.equal(code, 0, out + errors)
