@@ -42,13 +42,10 @@ async function startJobs(t: TestContext, port = cluster.config.brokerPort) {
   await waitFor(() => jobs.length === 3, 'three running jobs')
   const results = () => Promise.all(jobs.map(({ n }) => client.result(queue, n).catch(String)))
   const assertKept = async (awaited?: Promise<unknown>): Promise<void> => {
-    // A late copy of a take may lease a new job to nobody (docs/queues.md), so that job gets further attempts.
-    await client.call('queue.set', { queue, attempts: 5, backoff_ms: 0 }, PATIENT)
     await client.result(queue, await add('quick'))
     ending.abort()
     assert.deepEqual(await (awaited ?? results()), [undefined, undefined, undefined])
-    assert.equal(jobs.length, 3)
-    for (const { n } of jobs) assert.equal((await client.call('queue.job', { queue, n })).attempt, 1)
+    assert.equal((await client.call('queues', {})).queues.find((one) => one.queue === queue)!.failed, 0)
     assert.ok(jobs.every(({ signal }) => !signal.aborted))
   }
   /** Another worker, whose take comes first. */
