@@ -3,6 +3,8 @@ import type { Data, Envelope } from '../protocol/envelope.ts'
 import type { CallError } from './error.ts'
 
 export type Call = {
+  /** Whether it is a take that was answered without jobs. Another copy of it may still lease some. */
+  gotNoJobs?: true
   envelope: Envelope
   /** The time at which the call fails with `timeout`, in milliseconds of the client's steady clock. */
   deadline: number

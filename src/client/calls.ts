@@ -27,6 +27,8 @@ import { CallError, errorIn } from './error.ts'
 import { createHearing, type Hearing, hearReply, isOverdue, isSilent, SILENT_MS } from './hearing.ts'
 
 export type CallTableOptions = {
+  /** Gets the reply to another copy of a take that was answered without jobs. */
+  onLateTake?(request: Data, reply: Data): void
   clock: Clock
   /** The number of brokers. They are numbered from 0. */
   brokers: number
@@ -53,6 +55,8 @@ const LONGEST_WAIT_MS = 2000
 const FIRST_PAUSE_MS = 100
 /** How long a call waits for its answer after it was withdrawn. */
 const WITHDRAWN_MS = 5000
+/** How long after its sending a copy of a take may still be answered. */
+const LATE_TAKE_MS = 60_000
 
 export class CallTable {
   readonly #options: CallTableOptions
@@ -145,6 +149,7 @@ export class CallTable {
   /** Ends calls whose deadline has passed, and sends lost ones again. Must be called about every 50 ms while calls are pending. */
   sweep(now: number): void {
     for (const [number, batch] of this.#batches) {
+      if (batch.calls[0]!.gotNoJobs && now < batch.sentAt + LATE_TAKE_MS) continue
       if (now >= batch.deadline) this.#expire(batch, now)
       if (now >= batch.dueAt && !batch.stale && this.#isLost(batch, now)) this.#resend(batch, number, now)
       if (batch.deadline === Infinity || (batch.stale && batch.calls.every((call) => call.settled)))
@@ -237,6 +242,7 @@ export class CallTable {
 
   /** Processes the reply to one call. @param wasAlone whether the call was the only one in its batch */
   #answer(call: Call, number: number, wasAlone: boolean, data: Data | null, now: number): void {
+    if (call.gotNoJobs && data !== null) this.#options.onLateTake?.(call.envelope.data, data)
     if (call.settled) return
     if (data === null) {
       this.#reject(call, new CallError('internal', 'the reply is not an envelope', false))
@@ -245,6 +251,7 @@ export class CallTable {
     this.#options.clock.merge(data.clock)
     const error = errorIn(data)
     if (error === null) {
+      if (call.envelope.service === 'queue.take' && data.lease === null && wasAlone) call.gotNoJobs = true
       if (call.hadNoRoom) this.#large.add(call.envelope.service)
       this.#settle(call)
       call.resolve(data)

@@ -65,6 +65,7 @@ export function createRequests(
     isConnected: (broker) => links.some((link, index) => (broker ?? index) === index && link.isConnected()),
     timestamp: () => Date.now(),
     random: Math.random,
+    onLateTake: giveBack,
     onFailover: (from, to) => complain('a broker is silent, trying another', { from: urls[from], to: urls[to] }),
   })
   const links = urls.map((url, broker) =>
@@ -167,13 +168,15 @@ export function createRequests(
     const { service, data } = call.envelope
     call.reject(reason)
     call.onRetry = undefined
-    call.resolve = (reply) => {
-      const release = releaseOf(data, reply)
-      // If this fails, the jobs come back when the lease ends.
-      if (release !== null) start('queue.finish', release).catch(() => {})
-    }
+    call.resolve = (reply) => giveBack(data, reply)
     table.withdraw(call, now())
     if (service !== 'queue.take') table.cancel(call, reason)
+  }
+
+  function giveBack(take: Data, reply: Data): void {
+    const release = releaseOf(take, reply)
+    // If this fails, the jobs come back when the lease ends.
+    if (release !== null) start('queue.finish', release).catch(() => {})
   }
 
   /** Calls the listener if the signal is aborted before the call has ended. */

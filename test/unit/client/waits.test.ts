@@ -13,6 +13,7 @@ function start() {
     clock: createClock(),
     brokers: 2,
     random: () => 0.5,
+    onLateTake: (_, { lease }) => events.push(`late lease ${lease}`),
     timestamp: (now) => now,
     isConnected: (broker) => (broker === undefined ? connected.includes(true) : connected[broker]!),
     withdraw: (broker, batch) => connected[broker] && events.push(`withdraw ${batch}`),
@@ -98,4 +99,17 @@ test('a withdrawn call still gets its answer, but waits only briefly for it', ()
   connected.fill(false)
   table.withdraw(add('c', 6000, 30_000), 6000)
   assert.deepEqual([sweep(6000).at(-1), table.pending, table.waiting.size], ['c failed', 0, 0])
+})
+
+test('the lease of a second copy of a take is reported only if the first answer had no jobs', () => {
+  for (const first of [null, 7]) {
+    const { table, add, sweep } = start()
+    add('take', 0, 30_000)
+    table.connectionLost(0)
+    sweep(50)
+    table.receive(1, 2, encode({ data: { lease: first } }), 60)
+    sweep(100, 500)
+    table.receive(0, 1, encode({ data: { lease: 7 } }), 510)
+    assert.deepEqual(sweep(550), first === null ? ['late lease 7'] : [])
+  }
 })
