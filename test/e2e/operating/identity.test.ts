@@ -1,6 +1,6 @@
 /** Disks keep their rank and their cluster. Each server has a data directory of its own, as on separate machines. */
 import assert from 'node:assert/strict'
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { test } from 'node:test'
@@ -62,11 +62,22 @@ async function startSite(atEnd: AtEnd): Promise<Site> {
 const serversIn = (folder: string): string[] => readdirSync(folder).filter((name) => name.startsWith('server-'))
 const MACHINES = ['ana', 'bia', 'caio']
 
+/** A majority answers while the third server may still be starting, so this waits until all have stored the channel. */
+async function createOnAll(site: Site, channel: string): Promise<void> {
+  await site.ask('channel', { channel })
+  const hasChannel = (folder: string): boolean =>
+    existsSync(folder) &&
+    serversIn(folder)
+      .map((server) => join(folder, server, 'channels.jsonl'))
+      .some((file) => existsSync(file) && readFileSync(file, 'utf8').includes(channel))
+  await until(() => MACHINES.map(site.folder).every(hasChannel), `${channel} on every disk`)
+}
+
 test('if ref loses its state while all servers are down, each server finds its data again', async () => {
   await withCleanup(async (atEnd) => {
     const site = await startSite(atEnd)
     for (const machine of MACHINES) site.start(machine)
-    await site.ask('channel', { channel: 'choro' })
+    await createOnAll(site, 'choro')
     const folders = MACHINES.map((machine) => serversIn(site.folder(machine)))
     await site.killAll()
     rmSync(site.folder('ref'), { recursive: true })
@@ -88,8 +99,8 @@ test('a server with the disk of another cluster does not start, names both clust
       one.start(machine)
       other.start(machine)
     }
-    await one.ask('channel', { channel: 'choro' })
-    await other.ask('channel', { channel: 'frevo' })
+    await createOnAll(one, 'choro')
+    await createOnAll(other, 'frevo')
     await other.killAll()
     const disk = other.folder('caio')
     // Without the lock of the process that used the directory.
