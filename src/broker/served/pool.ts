@@ -14,7 +14,7 @@ import { type Memory, REMEMBER_MS } from './memory.ts'
 
 export const MAX_DEATHS = 3
 /** This is longer than the libraries pause before a retry. */
-export const ABANDON_MS = 5000
+const ABANDON_MS = 5000
 /** Limits for all names together. One name may use half of the callers and of the bytes. */
 export const MAX_CALLERS = 20_000
 export const MAX_CALL_BYTES = 32 << 20

@@ -65,7 +65,7 @@ export const METRICS = {
   },
   job_oldest_seconds: { type: 'gauge', label: 'queue', help: 'How long the oldest job that is due has waited.' },
   job_entries: { type: 'gauge', help: 'Jobs of all queues that are in memory.' },
-  job_entries_limit: { type: 'gauge', help: 'The number of jobs in memory at which long queues read no further.' },
+  job_entries_limit: { type: 'gauge', help: 'The number of jobs in memory at which enqueue answers full.' },
 } as const satisfies Record<string, Metric>
 
 export type MetricName = keyof typeof METRICS

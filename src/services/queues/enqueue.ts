@@ -4,9 +4,9 @@ import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { orderedService } from '../../protocol/own-service.ts'
 import { publicationOf } from '../publication.ts'
-import { name, optionalText } from '../schema.ts'
+import { name, omissible, optionalText } from '../schema.ts'
 import { findDedupe, isAtLimit, keyOf, PUBLICATIONS } from './feed.ts'
-import { dueOf, message, omissible } from './fields.ts'
+import { dueOf, message } from './fields.ts'
 import { describeFull } from './full.ts'
 import { lackOfRoom } from './room.ts'
 import type { QueueState, Queues } from './types.ts'
@@ -29,8 +29,10 @@ function noQueueOn(channel: string, queues: Queues): string {
   return `channel ${quote(channel)} has no queue; ${advice}`
 }
 
-const noRoomFor = (job: string): string =>
-  `the servers have no memory for ${job}: too many jobs are delayed, dead or behind a key (see JOBS_IN_MEMORY)`
+function noRoomFor(job: string, isDelayed: boolean): string {
+  const advice = isDelayed ? ' (see JOBS_IN_MEMORY)' : ''
+  return `the servers have no memory for ${job}: too many jobs are delayed, dead or behind a key${advice}`
+}
 
 export const enqueue = orderedService({
   name: 'enqueue',
@@ -49,8 +51,9 @@ export const enqueue = orderedService({
     if (dedupe != null && findDedupe(queues, channel.name, dedupe) !== 0) return refused('already_exists')
     const limited = channel.queues.some(({ settings }) => settings.limit > 0) || undefined
     if (limited && channel.queues.some(isAtLimit)) return refused('full')
-    const lack = lackOfRoom(state, channel.queues, due !== undefined && due > now, keyOf(key))
-    if (lack !== null) return { refusal: refuse('full', noRoomFor(lack)) }
+    const isDelayed = due !== undefined && due > now
+    const lack = lackOfRoom(state, channel.queues, isDelayed, keyOf(key))
+    if (lack !== null) return { refusal: refuse('full', noRoomFor(lack, isDelayed)) }
     return {
       body: {
         user: user ?? undefined,

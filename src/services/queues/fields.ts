@@ -7,8 +7,6 @@ import { name, optional, optionalText, payloadField, shown, whole } from '../sch
 import { unknownField } from './strict.ts'
 import type { Queue, QueueState } from './types.ts'
 
-export { omissible } from '../schema.ts'
-
 export const QUEUES_LOG = 'queues'
 
 export const queueField = name('queue', 'the queue')

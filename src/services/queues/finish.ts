@@ -7,7 +7,7 @@ import { type FollowUp, type Occasion, orderedService } from '../../protocol/own
 import { stringify } from '../../protocol/payload/text.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { WriteService } from '../../protocol/service.ts'
-import { payloadField, shown } from '../schema.ts'
+import { omissible, payloadField, shown } from '../schema.ts'
 import { enqueue } from './enqueue.ts'
 import { awaitsSweep } from './erased.ts'
 import {
@@ -22,7 +22,6 @@ import {
   mapOf,
   message,
   noQueue,
-  omissible,
   QUEUES_LOG,
   queueField,
 } from './fields.ts'

@@ -11,43 +11,58 @@ const HEADROOM = 20_000
 /** Short queues may exceed the limit by so many jobs together, and then each may have SHORTEST. */
 const SPARE = 20_000
 const SHORTEST = 20
+/** Near the limit, the queues share so many places for ready jobs. */
+const STOCKS = 40_000
 /** The messages in the tails of all channels. */
 const TAILS = 20_000
 
-const isTight = ({ level }: Memory): boolean => level >= LEVELS.fairAttempts
+const hasSmallLimits = ({ level }: Memory): boolean => level >= LEVELS.fairAttempts
 
 /** A higher limit, as earlier levels have it, follows the jobs down. So a cluster with more of them works on. */
 export function lowerLimit(state: Memory): void {
   const { sizes, entries } = state.queues
   const limit = Math.max(FULL, entries) + HEADROOM
-  if (limit < sizes.entries && isTight(state)) state.queues.sizes = { ...sizes, entries: limit }
+  if (limit < sizes.entries && hasSmallLimits(state)) state.queues.sizes = { ...sizes, entries: limit }
 }
 
 /** Call this for a delayed job that `enqueue` has accepted. Its server may have a higher JOBS_IN_MEMORY. */
 export function raiseLimit(state: Memory): void {
   const { sizes, entries } = state.queues
-  if (entries >= FULL && isTight(state)) state.queues.sizes = { ...sizes, entries: sizes.entries + 1 }
+  if (entries >= FULL && hasSmallLimits(state)) state.queues.sizes = { ...sizes, entries: sizes.entries + 1 }
 }
 
-/** From so many jobs on, this server refuses those that would stay in memory. No event may depend on it. */
-export function fullAt(state: Memory): number {
+/** From so many jobs on, this server refuses delayed ones. No event may depend on it. */
+function delayedFullAt(state: Memory): number {
   const { sizes, accepted } = state.queues
-  return isTight(state) && sizes.entries >= FULL ? accepted : sizes.entries
+  return hasSmallLimits(state) && sizes.entries >= FULL ? accepted : sizes.entries
 }
+
+/** The same for other jobs that would stay in memory. They do not raise the limit, so they must stop short of it. */
+function othersFullAt(state: Memory): number {
+  const { sizes } = state.queues
+  if (!hasSmallLimits(state)) return Number.POSITIVE_INFINITY
+  return Math.min(delayedFullAt(state), sizes.entries >= FULL ? sizes.entries - HEADROOM / 2 : sizes.entries)
+}
+
+/** The limit that the metrics show: the lower one as soon as the jobs have reached it. */
+export const fullAt = (state: Memory): number =>
+  state.queues.entries >= othersFullAt(state) ? othersFullAt(state) : delayedFullAt(state)
 
 /** The jobs that count as ready. In a serial queue nearly all are behind another one, so all count. */
 export const stockOf = (queue: Queue): number => (queue.settings.serial ? queue.jobs.size : queue.ready.size)
 
-/** Ready jobs can as well wait in the files, so they leave half of the memory to the others. */
+/** Ready jobs can as well wait in the files. So a queue keeps fewer as memory fills, and they alone never fill it. */
 export function mostStock(state: Memory): number {
-  const { sizes, entries } = state.queues
-  return isTight(state) && 2 * entries > Math.min(FULL, sizes.entries) ? Math.min(sizes.ready, sizes.load) : sizes.ready
+  const { sizes, entries, byName } = state.queues
+  const used = entries / Math.min(FULL, sizes.entries)
+  if (!hasSmallLimits(state) || used <= 1 / 2) return sizes.ready
+  return Math.min(sizes.ready, sizes.load, used <= 3 / 4 ? sizes.load : Math.floor(STOCKS / byName.size))
 }
 
 /** How many more jobs the limit of all queues allows this one. */
 export function placesFor(state: Memory, queue: Queue): number {
   const { sizes, entries } = state.queues
-  const short = isTight(state) && entries >= sizes.entries + SPARE ? SHORTEST : sizes.load
+  const short = hasSmallLimits(state) && entries >= sizes.entries + SPARE ? SHORTEST : sizes.load
   return Math.max(sizes.entries - entries, short - queue.jobs.size)
 }
 
@@ -56,14 +71,14 @@ export const hasRoom = (state: Memory, queue: Queue): boolean =>
 
 export function mostTail(state: Memory): number {
   const { sizes, channels } = state.queues
-  return isTight(state) ? Math.min(sizes.tail, Math.ceil(TAILS / channels.size)) : sizes.tail
+  return hasSmallLimits(state) ? Math.min(sizes.tail, Math.ceil(TAILS / channels.size)) : sizes.tail
 }
 
 /** @returns which kind of job cannot be added to these queues now, or null if this one can */
 export function lackOfRoom(state: Memory, queues: readonly Queue[], isDelayed: boolean, key: number): string | null {
-  if (state.queues.entries < fullAt(state)) return null
-  if (isDelayed) return 'a delayed job'
-  if (!isTight(state)) return null
+  const { entries } = state.queues
+  if (isDelayed) return entries < delayedFullAt(state) ? null : 'a delayed job'
+  if (entries < othersFullAt(state)) return null
   for (const queue of queues) {
     const notReady = queue.jobs.size - stockOf(queue)
     if (notReady >= state.queues.sizes.load && queue.lastOfKey.has(key)) return 'a job behind others with its key'

@@ -8,8 +8,8 @@ import type { Queue, Queues } from './types.ts'
 import { isDead } from './view.ts'
 
 const MAX_AWAITED = 20_000
-/** A count that wakes all requests of a key. */
-const ALL = MAX_AWAITED
+/** A count that wakes all requests of a key: no broker parks so many. */
+const ALL = 20_000
 /** The time between two reviews, ms. */
 const REVIEW_MS = 400
 

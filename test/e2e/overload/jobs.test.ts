@@ -77,5 +77,10 @@ test('dead jobs', { skip: leftToSoak }, (t) => {
 test('jobs in a thousand queues', { skip: leftToSoak }, (t) => {
   const names = Array.from({ length: 998 }, (_, i) => `queue-${i}`)
   const make = (client: Client) => Promise.all(names.map((queue) => client.call('queue.set', { queue })))
-  return fill(t, (i) => ({ channel: names[i % names.length], delay_ms: i < 1_500_000 ? 0 : 60_000 }), make)
+  // The queues with even numbers get backlogs, and then the others get delayed jobs.
+  const fieldsOf = (i: number, isDelayed: boolean) => ({
+    channel: names[(2 * i + Number(isDelayed)) % names.length],
+    delay_ms: isDelayed ? 3_600_000 : 0,
+  })
+  return fill(t, (i) => fieldsOf(i, i >= 750_000), make)
 })

@@ -11,6 +11,8 @@ import { type Park, type Wakes, WITHDRAW, writePark, writeWakes } from '../../..
 import { mayPark, stampNumber, takesWakes } from '../../../src/protocol/stamp.ts'
 
 const EMPTY = Buffer.alloc(0)
+/** The server that gets all requests. */
+const SERVER = 7
 const TAKE = encode({ service: 'queue.take', id: 'i', data: {} })
 
 type Sent = { frames: Buffer[]; client: string; stamp: Buffer; prefers: number }
@@ -28,6 +30,7 @@ function start() {
     isConnected: (identity) => !gone.has(`${identity}`),
   })
   const send = (request: Request): void => {
+    request.worker = SERVER
     const frames = traffic.toFrames(request, time.now)
     sent.push({ frames, client: `${frames[0]}`, stamp: frames.at(-3)!, prefers: request.prefers })
   }
@@ -232,6 +235,8 @@ test('a thousand keys cause few looks, and all are asked again when their server
       park(sent, { key: sent.client })
     }
   assert.ok(looks <= 100, `${looks} looks`)
-  traffic.parking.workerLost(NO_WORKER)
-  assert.equal(sweep(10_000).length, 1000)
+  traffic.workerLost(0, SERVER + 1)
+  assert.deepEqual(sweep(9900), [])
+  traffic.workerLost(0, SERVER)
+  assert.equal(sweep(9900).length, 1000)
 })

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LEVELS } from '../../../src/protocol/levels.ts'
+import { fullAt } from '../../../src/services/queues/room.ts'
 import { readQueues, showQueues } from '../../../src/services/queues/snapshot.ts'
 import { createBench } from './harness.ts'
 
@@ -77,4 +78,25 @@ test('a short queue that could not reach a new job refuses it', () => {
   for (let i = 0; i < 20; i++) add({ delay_ms: 1000 })
   bench.state.queues.entries = 240_000
   assert.equal(add().code, 'full')
+})
+
+test('a higher limit for delayed jobs accepts no other job that its queue could never reach', () => {
+  const { bench, add, fill, take } = setUp(199_000)
+  add()
+  bench.state.queues.entries = 209_000
+  bench.state.queues.accepted = 1_000_000
+  assert.equal(fullAt(bench.state), 1_000_000)
+  assert.equal(fill({ key: 'k' })[0], 1001)
+  assert.equal(fullAt(bench.state), 210_000)
+  assert.equal(add({ delay_ms: 1000 }).status, 'OK')
+  const { n } = add({ key: 'other' })
+  assert.equal(take().jobs.at(-1).n, n)
+})
+
+test('the backlogs of many queues leave room for delayed jobs', () => {
+  const { bench, add } = setUp(150_000)
+  for (let i = 0; i < 200; i++) bench.call('queue.set', { queue: `q${i}`, channel: `c${i % 20}`, from: 'last' })
+  for (let i = 0; i < 20 * 300; i++) assert.equal(add({ channel: `c${i % 20}` }).status, 'OK')
+  assert.equal(bench.state.queues.entries, 150_000 + 200 * 199)
+  assert.equal(add({ delay_ms: 1000 }).status, 'OK')
 })

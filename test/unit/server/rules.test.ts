@@ -20,7 +20,7 @@ const app = createApplication()
 const KNOWN: Record<number, object> = {
   6: { effects: '51dd030515c06833', erasures: 'b3930fb3b7726bd1' },
   7: { effects: '51dd030515c06833', erasures: 'bf4df7eb60a3f6d6' },
-  8: { effects: '51dd030515c06833', erasures: 'd7dc42a1e808853d' },
+  8: { effects: '4d9a3f1458b94e86', erasures: 'd7dc42a1e808853d' },
 }
 const CHANGED = 'the rules have changed: see "Change the rules" in CONTRIBUTING.md'
 
@@ -103,6 +103,7 @@ function effects(level: number): unknown {
   for (const name of ['resize', 'resize', 'Resize']) apply('services', { name, summary: '', schema: null })
   logs.add('queues').add('cuts').add('_rules')
   outcomes.push(queues(level))
+  if (level >= LEVELS.fairAttempts) outcomes.push(suspects(level), jobsInMemory(level))
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
@@ -134,6 +135,29 @@ function queues(level: number): unknown {
   // What a view says of a queue that is held back is no rule.
   for (const view of list.queues) if (view.held_by) Object.assign(view, { held_by: undefined, oldest_ms: 0 })
   return [SIZES, LIMITS.leaseBytes, taken, list]
+}
+
+/** Which jobs a busy worker gets after leases have run out. */
+function suspects(level: number): unknown {
+  const bench = createBench({}, level)
+  bench.call('queue.set', { queue: 'a', attempts: 2, lease_ms: 1000, backoff_ms: 0 })
+  for (let i = 0; i < 6; i++) bench.call('enqueue', { channel: 'a', payload: i })
+  return Array.from({ length: 12 }, (_, i) => {
+    bench.now += 700
+    return bench.call('queue.take', { queue: 'a', max: 2, busy: i % 3 > 0 })
+  })
+}
+
+/** How many messages a queue loads, by the number of jobs that other queues have in memory. */
+function jobsInMemory(level: number): unknown {
+  return [99_500, 149_500, 219_500, 239_500].map((entries) => {
+    const { call, apply, state } = createBench({}, level)
+    state.queues.entries = entries
+    for (let i = 0; i < 50; i++) call('queue.set', { queue: `q${i}` })
+    for (let i = 0; i < 1200; i++) apply('publications', { channel: 'q0', payload: i })
+    const { jobs, channel } = state.queues.byName.get('q0')!
+    return [jobs.size, channel.tail.length - channel.skip, state.queues.sizes.entries]
+  })
 }
 
 /** The state after rules, erasures and a cut. All servers must make the same snapshot of it. */
