@@ -174,13 +174,18 @@ function hidesState(value: object): boolean {
   return Object.keys(value).length === 0 && (hasValues || Reflect.ownKeys(value).length > 0)
 }
 
-/** `hasValues`: a prototype has getters or data, and not only methods. */
+/** `hasValues`: a prototype has getters or data, or its methods look their object up. */
 type Traits = { hasPrivateFields: boolean; hasValues: boolean }
 
 const NO_TRAITS: Traits = { hasPrivateFields: false, hasValues: false }
 const knownTraits = new WeakMap<object, Traits>()
-/** Only the source of a class shows its private fields. A name that is called is a private method. */
-const PRIVATE_FIELD = /\bthis\.#[\w$]+(?![\w$(])/
+/**
+ * Only the source of a class shows its private fields. A name that is called is a private method. For older targets,
+ * TypeScript, Babel and esbuild read such a field with a helper.
+ */
+const PRIVATE_FIELD = /\bthis\.#[\w$]+(?![\w$(])|_(?:classPrivateField|private)Get\w*\)?\((?:\w+, ?)?this\b/
+/** A class can also keep its state in a WeakMap. */
+const LOOKS_ITSELF_UP = /\.get\(this\)/
 
 function traitsOf(prototype: object | null): Traits {
   if (prototype === null) return NO_TRAITS
@@ -192,7 +197,10 @@ function traitsOf(prototype: object | null): Traits {
   const source = typeof maker === 'function' ? Function.prototype.toString.call(maker) : ''
   const traits = {
     hasPrivateFields: inherited.hasPrivateFields || PRIVATE_FIELD.test(source),
-    hasValues: inherited.hasValues || members.some(([, { value }]) => typeof value !== 'function'),
+    hasValues:
+      inherited.hasValues ||
+      LOOKS_ITSELF_UP.test(source) ||
+      members.some(([, { value }]) => typeof value !== 'function'),
   }
   knownTraits.set(prototype, traits)
   return traits

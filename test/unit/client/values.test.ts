@@ -125,3 +125,16 @@ test("an integer in a worker's reply keeps its digits", async (t) => {
   const exact = await start(t, answer, { exactPayloads: true })
   assert.equal(toJson(await exact('find', {})), toJson(answer()))
 })
+
+test('private fields are also noticed after a compiler has moved them into a WeakMap', async (t) => {
+  const call = await start(t)
+  const sources = [
+    'class { constructor() { cents.set(this, 1) } amount() { return cents.get(this) } }',
+    'class { currency = "BRL"; amount() { return __classPrivateFieldGet(this, cents, "f") } }',
+    'class { currency = "BRL"; amount() { return __privateGet(this, cents) } }',
+  ]
+  for (const source of sources) {
+    const payload = runInNewContext(`new (${source})()`, { cents: new WeakMap() })
+    await assert.rejects(call('enqueue', { payload }), { code: 'bad_request', description: /toJSON/ }, source)
+  }
+})
