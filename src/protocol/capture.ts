@@ -12,13 +12,18 @@ import { Payload } from './payload/payload.ts'
  * @param name what an error calls the value; without it, a path begins with the value's own field
  * @throws {TypeError} with the path and the kind of a part that cannot arrive unchanged
  */
-export const capture = (value: unknown, name = ''): unknown => captureAs(value, name, true)
+export const capture = (value: unknown, name = ''): unknown => captureAs(value, name, 'payload')
 
 /**
  * As `capture`, for a value that is no payload. Its reader would round an integer beyond 2^53, and turn every key into
  * text, so these are refused too.
  */
-export const capturePlain = (value: unknown, name = ''): unknown => captureAs(value, name, false)
+export const capturePlain = (value: unknown, name = ''): unknown => captureAs(value, name, 'plain')
+
+/** As `capturePlain`, for the reply of a worker by name, whose callers read all digits of an integer. */
+export const captureReply = (value: unknown): unknown => captureAs(value, 'reply', 'reply')
+
+type Use = 'payload' | 'reply' | 'plain'
 
 /** Far beyond what the protocol allows, and within the encoder's limit. It ends a cycle. */
 const MAX_DEPTH = 64
@@ -35,9 +40,9 @@ class Unfit {
   }
 }
 
-function captureAs(value: unknown, name: string, isPayload: boolean): unknown {
+function captureAs(value: unknown, name: string, use: Use): unknown {
   try {
-    return copy(value, 0, isPayload)
+    return copy(value, 0, use)
   } catch (thrown) {
     const { why, steps } = asUnfit(thrown)
     const again = steps.findIndex(({ holder }, at) => steps.findIndex((step) => step.holder === holder) < at)
@@ -66,43 +71,43 @@ const withArticle = (kind: string): string => `${/^[AEIO]/.test(kind) ? 'an' : '
 const noValueFor = (kind: string, advice = ''): Unfit =>
   new Unfit(`cannot be sent: MessagePack has no value for ${withArticle(kind)}${advice}`)
 
-function copy(value: unknown, depth: number, isPayload: boolean): unknown {
+function copy(value: unknown, depth: number, use: Use): unknown {
   if (typeof value === 'string') {
     if (value.isWellFormed()) return value
     throw new Unfit(NOT_UNICODE)
   }
   if (typeof value === 'number' || typeof value === 'boolean' || value === undefined || value === null) return value
-  if (typeof value === 'bigint') return copyBigInt(value, isPayload)
+  if (typeof value === 'bigint') return copyBigInt(value, use)
   if (typeof value !== 'object') throw noValueFor(typeof value)
   if (depth > MAX_DEPTH) throw new Unfit(TOO_DEEP)
   const { toJSON } = value as Data
   if (typeof toJSON === 'function') {
     if (value instanceof Payload) return value
     const meant = ArrayBuffer.isView(value) || types.isDate(value) ? value : toJSON.call(value)
-    if (meant !== value) return copy(withoutMethod(meant, toJSON), depth + 1, isPayload)
+    if (meant !== value) return copy(withoutMethod(meant, toJSON), depth + 1, use)
   }
-  if (Array.isArray(value)) return copyList(value, depth + 1, isPayload)
-  if (Object.getPrototypeOf(value) === Object.prototype) return copyFields(value, depth + 1, isPayload)
-  return copyInstance(value, depth + 1, isPayload)
+  if (Array.isArray(value)) return copyList(value, depth + 1, use)
+  if (Object.getPrototypeOf(value) === Object.prototype) return copyFields(value, depth + 1, use)
+  return copyInstance(value, depth + 1, use)
 }
 
 /** A `toJSON` that returns `{ ...this }` may return itself with the fields, and must not be applied again. */
 const withoutMethod = (meant: unknown, toJSON: unknown): unknown =>
   Object(meant).toJSON === toJSON ? { ...Object(meant), toJSON: undefined } : meant
 
-function copyBigInt(value: bigint, isPayload: boolean): bigint | number {
+function copyBigInt(value: bigint, use: Use): bigint | number {
   if (Number.isSafeInteger(Number(value))) return Number(value)
-  if (!isPayload) throw new Unfit('is an integer beyond 2^53, which only a payload keeps exact; send it as text')
+  if (use === 'plain') throw new Unfit('is an integer beyond 2^53, which only a payload keeps exact; send it as text')
   if (value < -(2n ** 63n) || value >= 2n ** 64n) throw new Unfit('is an integer that does not fit into 64 bits')
   return value
 }
 
-function copyList(list: readonly unknown[], depth: number, isPayload: boolean): unknown[] {
+function copyList(list: readonly unknown[], depth: number, use: Use): unknown[] {
   // `push` would reserve 17 places even for one item.
   const items = new Array<unknown>(list.length)
   let i = 0
   try {
-    for (; i < items.length; i++) items[i] = copy(list[i], depth, isPayload)
+    for (; i < items.length; i++) items[i] = copy(list[i], depth, use)
   } catch (thrown) {
     throw inside(list, i, thrown)
   }
@@ -110,7 +115,7 @@ function copyList(list: readonly unknown[], depth: number, isPayload: boolean): 
 }
 
 /** The spread is V8's fastest copy, and keeps a field that is named `__proto__`. */
-function copyFields(holder: object, depth: number, isPayload: boolean): Data {
+function copyFields(holder: object, depth: number, use: Use): Data {
   const fields: Data = { ...holder }
   for (const key in fields) {
     // biome-ignore lint/suspicious/noPrototypeBuiltins: inside `for … in`, only this form of the check costs nothing
@@ -118,7 +123,7 @@ function copyFields(holder: object, depth: number, isPayload: boolean): Data {
     try {
       if (!key.isWellFormed()) throw new Unfit(`has a key that ${NOT_UNICODE}`)
       const value = fields[key]
-      const copied = copy(value, depth, isPayload)
+      const copied = copy(value, depth, use)
       if (copied !== value) fields[key] = copied
     } catch (thrown) {
       throw inside(holder, key, thrown)
@@ -127,33 +132,33 @@ function copyFields(holder: object, depth: number, isPayload: boolean): Data {
   return fields
 }
 
-function copyMap(map: ReadonlyMap<unknown, unknown>, depth: number, isPayload: boolean): unknown {
+function copyMap(map: ReadonlyMap<unknown, unknown>, depth: number, use: Use): unknown {
   const entries = new Map<unknown, unknown>()
   for (const [key, value] of map) {
     try {
-      if (!isPayload && typeof key !== 'string')
+      if (use !== 'payload' && typeof key !== 'string')
         throw new Unfit('has a key that is not text, which only a Map in a payload may have')
-      entries.set(copy(key, depth, isPayload), copy(value, depth, isPayload))
+      entries.set(copy(key, depth, use), copy(value, depth, use))
     } catch (thrown) {
       throw inside(map, key, thrown)
     }
   }
   if (entries.size < map.size) throw new Unfit('is a Map with two keys that would arrive as one')
-  return isPayload ? entries : Object.fromEntries(entries)
+  return use === 'payload' ? entries : Object.fromEntries(entries)
 }
 
 const BYTES = new Set(['Uint8Array', 'Uint8ClampedArray', 'DataView'])
 const ADVICE: Readonly<Record<string, string>> = { Promise: '; await it', Set: '; send [...set]' }
 
 /** Nothing here asks `instanceof`, which fails for the values of another realm, as under Jest. */
-function copyInstance(value: object, depth: number, isPayload: boolean): unknown {
+function copyInstance(value: object, depth: number, use: Use): unknown {
   const kind = Object.prototype.toString.call(value).slice('[object '.length, -1)
   if (ArrayBuffer.isView(value)) {
     if (BYTES.has(kind)) return Buffer.from(new Uint8Array(value.buffer, value.byteOffset, value.byteLength))
     throw noValueFor(kind, '; send its numbers as an array, or its bytes as a Uint8Array')
   }
   if (kind === 'Object') {
-    if (!hidesState(value)) return copyFields(value, depth, isPayload)
+    if (!hidesState(value)) return copyFields(value, depth, use)
     const name = withArticle(value.constructor?.name || 'Object')
     throw new Unfit(`is ${name} whose private or inherited fields would be lost; give it a toJSON`)
   }
@@ -161,9 +166,9 @@ function copyInstance(value: object, depth: number, isPayload: boolean): unknown
     if (Number.isNaN(value.getTime())) throw new Unfit('is an invalid Date')
     return new Date(value.getTime())
   }
-  if (types.isMap(value)) return copyMap(value as Map<unknown, unknown>, depth, isPayload)
+  if (types.isMap(value)) return copyMap(value as Map<unknown, unknown>, depth, use)
   if (types.isAnyArrayBuffer(value)) return Buffer.from(new Uint8Array(value))
-  if (types.isBoxedPrimitive(value)) return copy(value.valueOf(), depth, isPayload)
+  if (types.isBoxedPrimitive(value)) return copy(value.valueOf(), depth, use)
   throw noValueFor(kind, ADVICE[kind])
 }
 

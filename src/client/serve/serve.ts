@@ -7,12 +7,15 @@ import type { Clock } from '../../core/lamport.ts'
 import { onAbort } from '../../platform/base/waiting.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { createComplaints } from '../../platform/logger/complaints.ts'
-import { capturePlain } from '../../protocol/capture.ts'
+import { capturePlain, captureReply } from '../../protocol/capture.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
+import { hasLongNumber } from '../../protocol/payload/input.ts'
+import { decodeLongIntegers } from '../../protocol/payload/integers.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 import { memberAt, valueAt } from '../../protocol/payload/text.ts'
 import { toPayload } from '../../protocol/payload/to-json.ts'
+import { asValue } from '../../protocol/payload/values.ts'
 import { isServedName, SERVED_LIMITS, SERVED_NAME_FORM, type WorkerError } from '../../protocol/served.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { CallError, errorIn } from '../error.ts'
@@ -105,7 +108,7 @@ export function startServing(
       const reply = await inTurn(() => {
         if (session.signal.aborted) abort(session.signal.reason)
         if (isAborted) throw ending.signal.reason
-        return replyOf(handler(data.request as Data, call))
+        return replyOf(handler(requestOf(body, data), call))
       })
       return { call: data.call, reply }
     } catch (error) {
@@ -209,9 +212,7 @@ function checkArguments(name: unknown, options: ServeOptions, handler: unknown):
 
 /** Copies what a handler has returned at once, because the next call may change the same object. */
 const replyOf = (returned: unknown): unknown =>
-  typeof Object(returned).then === 'function'
-    ? Promise.resolve(returned).then(replyOf)
-    : capturePlain(returned, 'reply')
+  typeof Object(returned).then === 'function' ? Promise.resolve(returned).then(replyOf) : captureReply(returned)
 
 /** Only a `CallError` chooses its code: that of a system error, such as ENOENT, would mean nothing to a caller. */
 const errorOf = (error: unknown): WorkerError =>
@@ -232,6 +233,15 @@ function createTurns(most: number): (task: () => unknown) => Promise<unknown> {
       waiting.shift()?.()
     }
   }
+}
+
+/** The request with a bigint for each integer beyond 2^53. Its `timestamp` stays a number, as in a reply. */
+function requestOf(body: Buffer, data: Data): Data {
+  const rounded = data.request as Data
+  if (!hasLongNumber(rounded)) return rounded
+  const { request } = (decodeLongIntegers(body, asValue) as { data: { request: Data } }).data
+  if (request.timestamp != null) request.timestamp = rounded.timestamp
+  return request
 }
 
 function requestJson(body: Buffer, data: Data): string {

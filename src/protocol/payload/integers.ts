@@ -1,6 +1,6 @@
 /**
- * Integers beyond 2^53 in the replies of workers. These are no payloads, so `decode` rounds them. They are rare, so a
- * reply is read a second time only if it has a number of that size.
+ * Integers beyond 2^53 in the requests and replies of workers. These are no payloads, so `decode` rounds them. They are
+ * rare, so a message is read a second time only if it has a number of that size.
  */
 import { Unpackr } from 'msgpackr'
 import { encodeExactly } from '../encoder.ts'

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { connect, type Data, type ServeHandler } from '../../../src/client/client.ts'
+import { connect, type Data, parsePayload, type ServeHandler } from '../../../src/client/client.ts'
 import { waitFor } from '../../support/wait.ts'
 import { fakeBroker } from './fake-broker.ts'
 
 /** Gives one call to a worker that has the default options. */
-async function serveOnce(t: TestContext, handler: ServeHandler) {
+async function serveOnce(t: TestContext, handler: ServeHandler, request: Data = {}) {
   const said: string[] = []
   t.mock.method(console, 'error', (_: string, line: string) => said.push(line))
-  const broker = await fakeBroker(() => (broker.bodies.length === 1 ? { call: 'c', request: {} } : null))
+  const broker = await fakeBroker(() => (broker.bodies.length === 1 ? { call: 'c', request } : null))
   const client = connect({ broker: broker.url })
   t.after(() => client.close(0).finally(broker.close))
   client.serve('price', {}, handler)
@@ -39,4 +39,16 @@ test('a worker says why its handler has failed, and that it has no broker', asyn
   assert.ok(said.includes(`compasso: the handler of price has failed: ${description}`), said.join())
   broker.close()
   await waitFor(() => said.at(-1)!.includes('has no connection'), 'the warning')
+})
+
+test('a handler gets all digits of an integer, and can reply with it', async (t) => {
+  let got: unknown
+  const handler: ServeHandler = ({ ids, timestamp }) => {
+    got = { ids, timestamp }
+    return { ids }
+  }
+  const request = { ids: parsePayload('[9007199254740993,1]'), timestamp: parsePayload('1800000000000000001') }
+  const { description } = await serveOnce(t, handler, request)
+  assert.deepEqual(got, { ids: [9007199254740993n, 1], timestamp: 1.8e18 })
+  assert.equal(description, undefined)
 })
