@@ -1,7 +1,7 @@
 /** Describes the services as JSON-RPC methods. Their parameters come from the services' schemas. */
 import { z } from 'zod'
 import { type Data, isMap } from '../protocol/envelope.ts'
-import { quote, type Refusal } from '../protocol/errors.ts'
+import { quote, type Refusal, refuse } from '../protocol/errors.ts'
 import { hasLongNumber, hasPayloads, keepDigits, makeExact } from '../protocol/payload/input.ts'
 import { elementsAt, valueAt } from '../protocol/payload/text.ts'
 import { isOfPlugin } from '../protocol/plugin.ts'
@@ -82,15 +82,17 @@ export function dataOf(methods: Methods, name: string, params: Params | undefine
 
 /**
  * Makes the payloads in the result of `dataOf` exact, or else its integers.
- * @returns why a value cannot be a payload, or null
+ * @returns why a value cannot arrive unchanged, or null
  */
 export function keepPayloads(methods: Methods, { method, paramsText }: Invocation, data: Data): Refusal | null {
   if (paramsText === undefined || methods.get(method)?.isOfPlugin) return null
   if (!hasPayloads(method, data) && !hasLongNumber(data)) return null
   const json = byName(paramsText(), methods.get(method))
   if (hasPayloads(method, data)) return makeExact(method, data, json)
-  keepDigits(data, json)
-  return null
+  const changed = keepDigits(data, json)
+  // The servers' own services take floats, and check their range.
+  const isOfServers = methods.has(method) && methods.get(method)!.workers === undefined
+  return changed === null || isOfServers ? null : refuse('bad_request', changed)
 }
 
 function byName(params: string, method: Method | undefined): string {

@@ -1,6 +1,14 @@
 import { escapeControls } from '../../platform/logger/phrases.ts'
 import { type Data, isMap, parseJson } from '../../protocol/envelope.ts'
-import { hasPayloads, keepDigits, makeExact, withAllDigits } from '../../protocol/payload/input.ts'
+import {
+  findChangedNumber,
+  hasPayloads,
+  keepDigits,
+  makeExact,
+  parsePayload,
+  withAllDigits,
+} from '../../protocol/payload/input.ts'
+import { stringify } from '../../protocol/payload/text.ts'
 import { EXIT, Failure } from './failure.ts'
 import { DECIMAL, type Refuse, readDuration, splitUnit } from './units.ts'
 
@@ -65,14 +73,24 @@ export function usageOf({ fields }: KnownService): string {
 }
 
 const NAMED = /^([\p{L}_][\p{L}\p{M}\w.-]*)=(.*)$/su
+const MAY_BE_TEXT = /^(0|[1-9]\d*)(\.\d+|e\d+)$/i
 
 /**
  * Reads `field=value` as that field. All other words are the remaining fields, in order; a list takes all words that are left.
  * @param service null if its fields are not known. Then every word must be `field=value`, and a value that is valid JSON is read as JSON
+ * @param note told of a number that may have been meant as a text
  * @throws {Failure} if there are more words than fields, a field is given twice, or a list is ambiguous
  */
-export function readWords(service: KnownService | null, words: readonly string[]): Data {
+export function readWords(service: KnownService | null, words: readonly string[], note?: (text: string) => void): Data {
   const data: Data = {}
+  const read = (name: string, field: Field | null, text: string): unknown => {
+    const value = field === null ? readAny(name, text) : readField(service!, field, text)
+    const takesAny = field === null || field.types.size === 0 || isPayloadField(service, name)
+    // A version such as 1.10 and a commit such as 4839e21 are numbers in JSON. Neither has a signed exponent.
+    if (takesAny && MAY_BE_TEXT.test(text) && parsePayload(text).text !== text)
+      note?.(`${name} is sent as the number ${stringify(value)} — for a text, write '"${text}"'`)
+    return value
+  }
   const rest: string[] = []
   const given = new Set<string>()
   for (const word of words) {
@@ -85,13 +103,13 @@ export function readWords(service: KnownService | null, words: readonly string[]
     const ownName = field?.ownName ?? name
     if (given.has(ownName)) throw new Failure(`the field ${ownName} is given twice`, EXIT.usage)
     given.add(ownName)
-    data[name] = field === null ? readAny(name, text) : readField(service!, field, text)
+    data[name] = read(name, field, text)
   }
   const fields = inOrder(service?.fields ?? []).filter(({ name }) => !given.has(name))
   for (const field of fields) {
     if (rest.length === 0) break
     const takesAll = field.types.has('array') && !field.types.has('string') && rest.length > 1
-    data[field.name] = takesAll ? readItems(field, rest.splice(0)) : readField(service!, field, rest.shift()!)
+    data[field.name] = takesAll ? readItems(field, rest.splice(0)) : read(field.name, field, rest.shift()!)
   }
   if (rest.length === 0) return data
   const wrong = 'the fields of this service are not known — give each value as field=value'
@@ -111,11 +129,16 @@ function readField(service: KnownService, field: Field, text: string): unknown {
   return withExactPayloads(service.name, data, `{"${field.name}":${text}}`)[field.name]
 }
 
-/** @param json the text of `data` @throws {Failure} if a value cannot be a payload */
-export function withExactPayloads(service: string, data: Data, json: string): Data {
+/**
+ * @param json the text of `data`
+ * @param takesFloats whether the service reads every number as a float, as those of the servers do
+ * @throws {Failure} if a value cannot arrive unchanged
+ */
+export function withExactPayloads(service: string, data: Data, json: string, takesFloats = false): Data {
   const refusal = makeExact(service, data, json)
   if (refusal !== null) throw new Failure(refusal.description, EXIT.usage)
-  keepDigits(data, json)
+  const changed = keepDigits(data, json)
+  if (changed !== null && !takesFloats) throw new Failure(changed, EXIT.usage)
   return data
 }
 
@@ -172,7 +195,12 @@ function parseField(name: string, text: string): unknown {
 }
 
 /** Reads a value of any type: JSON other than `null`, or else a text. */
-const readAny = (name: string, text: string): unknown => withAllDigits(parseField(name, text) ?? text, text)
+function readAny(name: string, text: string): unknown {
+  const value = withAllDigits(parseField(name, text) ?? text, text)
+  const changed = findChangedNumber(name, value, text)
+  if (changed !== null) throw new Failure(changed, EXIT.usage)
+  return value
+}
 
 /** Items are separated by commas; numbers also by spaces. */
 const separatorOf = ({ itemTypes }: Field): RegExp => (itemTypes.has('number') ? /[\s,]+/ : /,/)

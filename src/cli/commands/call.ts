@@ -81,7 +81,8 @@ async function call(
     if (unloaded !== null && (await servicesOfGateway()) !== null) throw new Failure(unloaded, EXIT.usage)
     if (meant !== undefined) throw typo
   }
-  const all = { ...withExactPayloads(name, JSON.parse(data), data), ...readWords(service, words) }
+  const isOfServers = service !== null && service.workers === undefined
+  const all = { ...withExactPayloads(name, JSON.parse(data), data, isOfServers), ...readWords(service, words, say) }
   // Such a worker may also replace a service of the servers, and have further fields.
   if (service !== null && !loadConfig().brokerRoutes.has(name)) refuseUnknownFields(service, all)
   if (service?.workers !== undefined && !loadConfig().brokerRoutes.has(name)) refuseMissingFields(service, all)

@@ -1,6 +1,6 @@
 /** Reads the payloads in JSON that people and programs send. */
 import { type Data, isMap } from '../envelope.ts'
-import { type Refusal, refuse } from '../errors.ts'
+import { quote, type Refusal, refuse } from '../errors.ts'
 import { PayloadError, packJson } from './from-json.ts'
 import { Payload } from './payload.ts'
 import { IN_REQUESTS, placesOf } from './places.ts'
@@ -66,7 +66,7 @@ export function hasLongNumber(value: unknown): boolean {
 
 /**
  * Gives a field that is no payload the digits that `JSON.parse` has rounded. Beyond 64 bits a number stays a float,
- * because JavaScript writes 1e20 with all its zeros.
+ * which `findChangedNumber` can refuse.
  * @param json the text of the value
  */
 export function withAllDigits(value: unknown, json: string): unknown {
@@ -78,8 +78,39 @@ export function withAllDigits(value: unknown, json: string): unknown {
   }
 }
 
-/** Applies `withAllDigits` to each field of a request. @param json the text of the data */
-export function keepDigits(data: Data, json: string): void {
-  for (const [name, at] of membersAt(json, nextToken(json, 0)))
-    data[name] = withAllDigits(data[name], valueAt(json, at))
+const TEXT_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/gi
+
+/** JavaScript writes 1e20 with all its zeros, so an integer that prints back the same counts as that float. */
+function isChanged(token: string): boolean {
+  if (token.startsWith('"')) return false
+  const number = Number(token)
+  if (!Number.isFinite(number)) return true
+  return /^-?\d+$/.test(token) && String(number) !== token && BigInt(number) !== BigInt(token)
+}
+
+/**
+ * Looks for a number that even `withAllDigits` could not keep.
+ * @param value what that function has returned  @param json its text
+ * @returns why the field cannot be sent, or null
+ */
+export function findChangedNumber(name: string, value: unknown, json: string): string | null {
+  if (value instanceof Payload || !hasLongNumber(value)) return null
+  const changed = json.match(TEXT_OR_NUMBER)?.find(isChanged)
+  return changed === undefined
+    ? null
+    : `${name} has a number that does not fit into 64 bits: ${quote(changed)}; send it as text`
+}
+
+/**
+ * Applies `withAllDigits` to each field of a request.
+ * @param json the text of the data  @returns as `findChangedNumber`
+ */
+export function keepDigits(data: Data, json: string): string | null {
+  let changed: string | null = null
+  for (const [name, at] of membersAt(json, nextToken(json, 0))) {
+    const text = valueAt(json, at)
+    data[name] = withAllDigits(data[name], text)
+    changed ??= findChangedNumber(name, data[name], text)
+  }
+  return changed
 }

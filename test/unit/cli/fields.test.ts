@@ -108,3 +108,15 @@ test('numbers are neither rounded nor guessed', () => {
   assert.deepEqual(readWords(enqueue, ['delay_ms=5m']), { delay_ms: 300_000 })
   assert.deepEqual(readWords(add, ['1.125', '2']), { a: 1.125, b: 2 })
 })
+
+test('a number that no type can hold is refused, and one that may be meant as a text gets a note', () => {
+  for (const text of ['12e4567', '123456789012345678901234567890', '{"x":[1e400]}', `[9007199254740993,${1e20}]`])
+    assert.throws(() => readWords(null, [`id=${text}`]), { message: /^id has .* fit/, exitCode: 2 }, text)
+  assert.equal(stringify(readWords(null, [`a=${1e20}`, 'b=["1e400",1e30]'])), `{"a":${1e20},"b":["1e400",1e+30]}`)
+  const notes: string[] = []
+  const note = (text: string) => notes.push(text.split(' — ')[0]!)
+  readWords(null, ['commit=4839e21', 'a=21.0', 'b=1e-7', 'c=[1.10]', 'd=007'], note)
+  readWords(enqueue, ['payload=1.10', 'key=1.10'], note)
+  readWords(add, ['1.10', '2'], note)
+  assert.deepEqual(notes, ['commit is sent as the number 4.839e+24', 'payload is sent as the number 1.1'])
+})

@@ -133,3 +133,17 @@ test('a worker gets all digits of an integer, and its reply keeps a time beside 
   )
   assert.match(String(await response), /"ids":\[9007199254740993\],"more":\["1970-01-01T00:00:00.000Z","\/w=="\]/)
 })
+
+test('a number that would reach a worker changed is refused', async () => {
+  const call = async (_: string, data: Data) => data
+  const options = { client: { call } as Pick<Client, 'call'>, methods, discover: () => ({}), turns: createTurns(1) }
+  const invoke = createInvoke(options, null, () => null)
+  const send = async (method: string, number: string) => {
+    const body = Buffer.from(`{"jsonrpc":"2.0","id":1,"method":"${method}","params":{"a":${number}}}`)
+    return String(await answer(readMessage(body), invoke).response)
+  }
+  const long = '123456789012345678901234567890'
+  for (const number of [long, '1e400']) assert.match(await send('echo', number), /"bad_request".*"a has .* fit/)
+  assert.match(await send('echo', String(1e20)), /"result"/)
+  assert.match(await send('sum', long), /"result"/)
+})
