@@ -12,6 +12,9 @@ const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', '
 /** As in the headers of mail and HTTP, and as JavaScript prints a `Date`. */
 const SPELT =
   /^(?:\w{3},? )?(?:(\d\d?) (\w{3})|(\w{3}) (\d\d)) (\d{4}) ([\d:]{5,8}) (?:(?:GMT)?([+-]\d{4})|GMT|UTC)(?: \(.*\))?$/
+/** As people write a time of day after an ISO day, and as Go prints it, with the zone's name after its offset. */
+const LOOSE =
+  /^(\d{4}-\d\d-\d\d) +(\d\d?)(:[\d:.]+) ?([AP]M)? ?(?:(?:GMT|UTC)?([+-][\d:]+)(?: (?![AP]M)[\w+-]+)?|(Z|UTC|GMT))?$/i
 const NOT_ISO = { why: 'it is not ISO 8601, a date of HTTP in GMT, or a number since 1970' }
 const MINUTE_MS = 60_000
 const DAY_MS = 86_400_000
@@ -28,7 +31,7 @@ const inMs = (number: number): number => Math.round(number < 1e11 ? number * 100
  */
 export function readTime(value: unknown, isLocal = false): number | NoTime {
   if (typeof value === 'string')
-    return NUMBER.test(value) ? readTime(Number(value)) : readIso(asIso(value.trim()), isLocal)
+    return NUMBER.test(value) ? readTime(Number(value)) : readIso(withIsoClock(asIso(value.trim())), isLocal)
   if (value instanceof Date) return Number.isNaN(value.getTime()) ? { why: 'it is out of range' } : value.getTime()
   if (typeof value !== 'number' || !Number.isFinite(value)) return NOT_ISO
   if (value === 0 || inMs(value) >= EARLIEST_MS) return inMs(value)
@@ -47,6 +50,15 @@ function asIso(text: string): string {
   const [, dayFirst, nameSecond, name = nameSecond, day = dayFirst, year, time, zone = 'Z'] = SPELT.exec(text) ?? []
   const month = MONTHS.indexOf(name ?? '') + 1
   return month === 0 ? text : `${year}-${String(month).padStart(2, '0')}-${day!.padStart(2, '0')}T${time}${zone}`
+}
+
+/** Rewrites a time of day that matches `LOOSE`. Any other text stays as it is. */
+function withIsoClock(text: string): string {
+  const [, day, shown, rest, half, offset, zone = offset ?? ''] = LOOSE.exec(text) ?? []
+  let hour = Number(shown)
+  if (day === undefined || (half !== undefined && (hour < 1 || hour > 12))) return text
+  if (half !== undefined) hour = (hour % 12) + (/p/i.test(half) ? 12 : 0)
+  return `${day}T${String(hour).padStart(2, '0')}${rest}${zone}`
 }
 
 function readIso(text: string, isLocal: boolean): number | NoTime {
