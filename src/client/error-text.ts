@@ -35,6 +35,12 @@ function collect(thrown: unknown, lead: string, parts: string[], seen: Set<unkno
       for (const [index, member] of errors.slice(0, MOST_MEMBERS).entries())
         collect(member, `; ${index + 1} of ${errors.length}: `, parts, seen)
     if (cause != null) collect(cause, '; caused by ', parts, seen)
+    // `using` throws this if a clean-up fails after another error.
+    if (thrown.name === 'SuppressedError') {
+      const { error, suppressed } = thrown as Error & { error?: unknown; suppressed?: unknown }
+      collect(error, '; caused by ', parts, seen)
+      collect(suppressed, '; after ', parts, seen)
+    }
   } catch {
     // A getter or a proxy has thrown. What was read so far stays.
   }

@@ -1,5 +1,6 @@
 /** One attempt at a job: what its handler sees, and what comes of it. */
 
+import { types } from 'node:util'
 import { capture } from '../../protocol/capture.ts'
 import { encodeExactly } from '../../protocol/codec.ts'
 import type { Data } from '../../protocol/envelope.ts'
@@ -141,8 +142,9 @@ export class Attempt implements Job {
 
 function followUpOf(channel: string, payload: unknown, options: SendOptions): Data {
   if (typeof options !== 'object') throw new TypeError(`its options must be an object, got ${quote(options)}`)
+  if (types.isDate(options)) throw new TypeError('its options must be an object with delayMs, due or key, got a Date')
   const { key, delayMs, due, ...others } = options
-  const unknown = Object.entries(others).find(([name, value]) => /^(delay|dedupe)/i.test(name) && value != null)
+  const unknown = Object.entries(others).find(([name, value]) => /^(delay|due|dedupe)/i.test(name) && value != null)
   if (unknown !== undefined) throw new TypeError(`there is no option ${quote(unknown[0])}; use delayMs, due or key`)
   const delay = typeof delayMs === 'number' ? Math.max(0, Math.ceil(delayMs)) : delayMs
   return capture({ channel, key, delay_ms: delay, due, payload }) as Data
