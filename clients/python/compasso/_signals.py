@@ -41,6 +41,9 @@ def catching(on_signal: Callable[[bool], None]) -> Iterator[None]:
                 _earlier[number] = signal.getsignal(number) or signal.SIG_DFL
                 signal.signal(number, handle)
         yield
+        # An idle worker stops at once, and a copy of its signal would then end the program.
+        if first_at < math.inf:
+            time.sleep(max(0, first_at + SAME_SIGNAL_SECONDS - time.monotonic()))
     finally:
         _restore()
 

@@ -171,6 +171,22 @@ class Signals(Case):
         self.assertEqual([self.job(second)[field] for field in ("state", "attempt")], ["waiting", 0])
         self.assertEqual(errors.count("a second signal"), 1)
 
+    def test_a_signal_that_is_passed_on_does_not_end_a_program_whose_idle_worker_has_stopped(self) -> None:
+        self.fill()
+        child = self.program("""
+            def interrupt():
+                while signal.getsignal(signal.SIGTERM) == signal.SIG_DFL: time.sleep(0.01)
+                os.kill(os.getpid(), signal.SIGTERM)
+                worker._ended.wait()
+                time.sleep(0.1)
+                os.kill(os.getpid(), signal.SIGTERM)
+            compasso._signals.SAME_SIGNAL_SECONDS = 2
+            worker = client.work(NAME, print)
+            threading.Thread(target=interrupt).start()
+            worker.wait()
+        """)
+        self.output(child)
+
     def test_a_later_signal_releases_the_running_job(self) -> None:
         [n] = self.fill(1)
         child = self.stopping()
