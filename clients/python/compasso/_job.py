@@ -1,5 +1,6 @@
 """One attempt at a job: what its handler sees, and what comes of it."""
 
+import inspect
 import math
 import os
 import threading
@@ -78,13 +79,19 @@ class Outcome(NamedTuple):
 
 
 def attempt(handler: Handler, job: Job) -> tuple[Outcome, BaseException | None]:
-    """Runs the handler. Returns the outcome, and the error if that is a failure."""
+    """Runs the handler. Returns the outcome, and the error if that is a failure.
+
+    Raises TypeError if the handler turns out to be async, as behind a decorator. That is not the job's fault.
+    """
     try:
         result = run_handler(handler, job)
     except BaseException as error:
         return failed(job, error), error
     finally:
         job._has_ended = True
+    if inspect.iscoroutine(result):
+        result.close()
+        raise TypeError("the handler has returned a coroutine; run that with asyncio.run in the handler")
     try:
         if job._unsendable is not None:
             raise job._unsendable

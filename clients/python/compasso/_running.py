@@ -16,8 +16,9 @@ class Running:
     """A worker, whose state belongs to the loop."""
 
     def __init__(self, loop: Loop, title: str, handler: object, concurrency: int) -> None:
-        if not callable(handler) or inspect.iscoroutinefunction(handler):
-            raise TypeError(f"the handler must be a function that is not async, got {handler!r}")
+        deferring = (inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction)
+        if not callable(handler) or any(is_kind(handler) for is_kind in deferring):
+            raise TypeError(f"the handler must be a function that is not async and does not yield, got {handler!r}")
         self._loop = loop
         self._title = title
         self._pool = Pool(concurrency)

@@ -199,6 +199,21 @@ class Workers(Case):
         with self.refused("job_dropped"):
             self.result(n)
 
+    def test_a_handler_whose_body_cannot_run_is_refused_and_costs_no_attempt(self) -> None:
+        async def later(_: Job) -> None: ...
+
+        def generate(_: Job) -> Any:
+            yield
+
+        [n] = self.fill(1)
+        worker = self.client.work(self.name, lambda job: later(job))
+        self.until(lambda: self.log.lines)
+        self.assertEqual(self.log.count("cannot go on"), 1)
+        self.assertRaisesRegex(TypeError, "asyncio.run", worker.wait)
+        self.assertEqual([self.job(n)["state"], self.job(n)["attempt"]], ["waiting", 0])
+        for handler in (later, generate):
+            self.assertRaises(TypeError, self.client.work, self.name, handler)
+
     def test_a_worker_without_a_queue_ends_with_the_reason(self) -> None:
         with self.refused("not_found", self.name):
             self.client.work(self.name, print).wait()
