@@ -28,6 +28,8 @@ class Serving(Running):
 
     def __init__(self, brokers: Brokers, name: str, handler: ServeHandler, about: Data, concurrency: int) -> None:
         check_count("concurrency", concurrency, MOST_CALLS)
+        if brokers.is_closed:
+            raise CallError("closed", "the client is closed")
         super().__init__(brokers.loop, f"the worker of {name}", handler, concurrency)
         self.ready = threading.Event()
         """Set when a broker has accepted the worker."""

@@ -51,7 +51,8 @@ class Subscription:
             raise CallError("bad_request", f"a topic has at most {TOPIC_BYTES} bytes")
         self._topics = {topic.encode() for topic in topics_of(brokers, kind, name)}
         self._items = self._run(proxies, start)
-        next(self._items)
+        if next(self._items, None) is None:
+            raise CallError("closed", "the client is closed")
 
     def __iter__(self) -> Iterator[Data]:
         return self

@@ -50,6 +50,16 @@ class Calls(Case):
         """
         self.output(self.program(source, "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (200, 200))"))
 
+    def test_a_closed_client_starts_nothing(self) -> None:
+        self.fill()
+        self.client.close()
+        with self.refused("closed"):
+            self.client.subscribe(self.name)
+        with self.refused("closed"):
+            self.client.serve("halve", print).wait()
+        with self.refused("closed"):
+            self.client.work(self.name, print).wait()
+
     def test_silence_is_a_timeout(self) -> None:
         relay = self.relay()
         relay.is_deaf = True
