@@ -118,6 +118,9 @@ class Call:
         """Makes the call, and tries for `seconds` after its `wait_ms`. Raises CallError."""
         if not self._loop.is_running:
             raise CallError("closed", "the client is closed")
+        # The garbage collector runs finalizers in any thread.
+        if threading.current_thread() is self._loop.thread:
+            raise RuntimeError("a finalizer cannot make a call here, in the thread that would have to send it")
         seconds = max(SHORTEST_DEADLINE_SECONDS, seconds + self._wait)
         ended = threading.Event()
         replies: list[Data | CallError] = []

@@ -33,7 +33,7 @@ class Timer:
 
 
 class Loop:
-    """Other threads may use only `context`, `is_running`, `soon` and `give_way`."""
+    """Other threads may use only `context`, `thread`, `is_running`, `soon` and `give_way`."""
 
     def __init__(self) -> None:
         self.context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
@@ -57,7 +57,8 @@ class Loop:
         self.readers[ear.fileno()] = partial(ear.recv, 4096)
         # Its thread starts now, so that it can tell of a lack of threads.
         self.notices.run(lambda: None)
-        threading.Thread(target=self._run, name="compasso-loop", daemon=True).start()
+        self.thread = threading.Thread(target=self._run, name="compasso-loop", daemon=True)
+        self.thread.start()
 
     @property
     def is_running(self) -> bool:

@@ -48,7 +48,7 @@ class Running:
                 wait_for(self._ended)
 
     def _needs_this_thread(self) -> bool:
-        return threading.current_thread() in (*self._pool.threads, *self._loop.notices.threads)
+        return threading.current_thread() in (*self._pool.threads, *self._loop.notices.threads, self._loop.thread)
 
     def _begin_stop(self, grace_ms: float | None) -> None:
         """Any thread may call this, and so may the handler of a signal."""

@@ -115,6 +115,23 @@ class Threads(Case):
         """
         self.assertEqual(self.output(self.program(source, FEW_FILES)).split(), ["1000", "1000"])
 
+    def test_a_finalizer_that_runs_in_the_loop_does_not_block_it(self) -> None:
+        self.fill()
+        child = self.program("""
+            import gc
+            class Session:
+                def __del__(self):
+                    worker.stop()
+                    try: client.call("users")
+                    except RuntimeError as error: print("finalizer" in str(error))
+            worker = client.work(NAME, print)
+            gc.disable()
+            session = Session(); session.cycle = session; del session
+            client._brokers.loop.soon(gc.collect)
+            worker.wait()
+        """)
+        self.assertEqual(self.output(child), "True")
+
     def test_a_lack_of_files_is_named(self) -> None:
         source = """
             client.call("users")
