@@ -16,6 +16,7 @@ from ._calls import Brokers, Call, Pace
 from ._codec import Data, encode_fields
 from ._errors import CallError, text_of
 from ._job import Handler, OnError
+from ._process import Process, this_process
 from ._running import Running, wait_for_all
 from ._serving import ServeHandler, Serving
 from ._subscription import Subscription
@@ -47,18 +48,18 @@ class Client:
         self._proxies = _endpoints(proxy) or proxies
         if not brokers:
             raise ValueError('a client needs a broker, as in Client("tcp://127.0.0.1:5555"), or a key')
-        self._processes: dict[int, tuple[Brokers, list[Running]]] = {
-            os.getpid(): (Brokers(Wire(self._curve, 0), brokers), [])
+        self._processes: dict[Process, tuple[Brokers, list[Running]]] = {
+            this_process(): (Brokers(Wire(self._curve, 0), brokers), [])
         }
 
     def _own(self) -> tuple[Brokers, list[Running]]:
         """The connections and the workers of this process. The child of a fork begins without any."""
-        if (own := self._processes.get(os.getpid())) is not None:
+        if (own := self._processes.get(this_process())) is not None:
             return own
         parent, _ = list(self._processes.values())[-1]
         brokers = Brokers(Wire(self._curve, parent.wire.clock), parent.endpoints)
         brokers.is_closed = parent.is_closed
-        return self._processes.setdefault(os.getpid(), (brokers, []))
+        return self._processes.setdefault(this_process(), (brokers, []))
 
     @property
     def _brokers(self) -> Brokers:

@@ -6,7 +6,6 @@ It runs no code of the program, not even a handler of the log, so nothing keeps 
 import heapq
 import itertools
 import math
-import os
 import socket
 import sys
 import threading
@@ -18,6 +17,7 @@ from functools import partial
 import zmq
 
 from ._errors import log
+from ._process import Process, this_process
 from ._threads import Pool, Task, readable, run_guarded
 
 LONGEST_SLEEP_SECONDS = 3600
@@ -44,7 +44,7 @@ class Loop:
         """These count as readable once. After a socket was used, ZeroMQ may not announce what has arrived."""
         self.notices = Pool(1)
         """The thread that writes to the log for the loop."""
-        self._pid = os.getpid()
+        self._process = this_process()
         self._tasks: deque[Task] = deque()
         self._timers: list[tuple[float, int, Timer]] = []
         self._order = itertools.count()
@@ -62,7 +62,7 @@ class Loop:
 
     @property
     def is_running(self) -> bool:
-        return self._pid == os.getpid() and not sys.is_finalizing()
+        return self._process == this_process() and not sys.is_finalizing()
 
     @property
     def is_late(self) -> bool:
@@ -126,14 +126,14 @@ class Loop:
                 run_guarded(task)
 
 
-# By process id, because a child can use neither the threads, nor the sockets, nor the locks of its parent.
-_loops: dict[int, Loop] = {}
-_locks: dict[int, threading.Lock] = {}
+# By process, because a child can use neither the threads, nor the sockets, nor the locks of its parent.
+_loops: dict[Process, Loop] = {}
+_locks: dict[Process, threading.Lock] = {}
 
 
 def current_loop() -> Loop:
-    pid = os.getpid()
-    with _locks.setdefault(pid, threading.Lock()):
-        if pid not in _loops:
-            _loops[pid] = Loop()
-        return _loops[pid]
+    process = this_process()
+    with _locks.setdefault(process, threading.Lock()):
+        if process not in _loops:
+            _loops[process] = Loop()
+        return _loops[process]

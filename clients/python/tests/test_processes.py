@@ -65,6 +65,18 @@ class Forks(Case):
         """)
         self.assertEqual(self.output(child), "True")
 
+    def test_a_child_may_get_the_id_of_a_dead_ancestor(self) -> None:
+        child = self.program("""
+            client.call("users")
+            first = os.getpid()
+            if os.fork() == 0:
+                os.getpid = lambda: first
+                print("users" in client.call("users"))
+                os._exit(0)
+            os.wait()
+        """)
+        self.assertEqual(self.output(child), "True")
+
     def test_a_child_does_not_keep_the_connections_of_its_dead_parent(self) -> None:
         child = self.program("""
             serve(print)
