@@ -18,14 +18,20 @@ Task = Callable[[], object]
 
 def wait_for(event: threading.Event) -> None:
     # Only the main thread runs the handlers of signals, and not every signal wakes it.
-    while not event.wait(0.25 if threading.current_thread() is threading.main_thread() else None):
+    # gevent takes a wait without a limit for a deadlock if the loop is a real thread, from before its patch.
+    is_limited = threading.current_thread() is threading.main_thread() or _has_greenlets()
+    while not event.wait(0.25 if is_limited else None):
         pass
+
+
+def _has_greenlets() -> bool:
+    is_patched = getattr(sys.modules.get("gevent.monkey"), "is_module_patched", None)
+    return bool(is_patched and is_patched("threading"))
 
 
 def readable(files: Iterable[int], seconds: float) -> list[int]:
     """Waits for file descriptors. ZeroMQ's own poll would block all greenlets."""
-    is_patched = getattr(sys.modules.get("gevent.monkey"), "is_module_patched", None)
-    module = importlib.import_module("gevent.select") if is_patched and is_patched("threading") else select
+    module = importlib.import_module("gevent.select") if _has_greenlets() else select
     if not hasattr(module, "poll"):
         return list(module.select(list(files), [], [], seconds)[0])
     poll = module.poll()

@@ -174,6 +174,18 @@ class Threads(Case):
         """
         self.assertEqual(self.output(self.program(source, GEVENT)), "[0, 1, 2, 3] 7")
 
+    @unittest.skipUnless(has("gevent"), "gevent is not installed")
+    def test_a_client_that_is_older_than_the_patch_of_gevent_goes_on(self) -> None:
+        self.fill()
+        child = self.program(f"""
+            client.call("users")
+            {GEVENT}
+            import gevent
+            client.work(NAME, lambda job: time.sleep(0.1) or job.payload, concurrency=4)
+            print([one.get() for one in [gevent.spawn(result, n) for n in range(4)]])
+        """)
+        self.assertEqual(self.output(child), "[0, 1, 2, 3]")
+
 
 class Signals(Case):
     def stopping(self, signals: int = 1) -> "subprocess.Popen[str]":
