@@ -17,7 +17,7 @@ from functools import partial
 import zmq
 
 from ._errors import log
-from ._process import Process, this_process
+from ._process import Process, halt_if_inherited, this_process
 from ._threads import Pool, Task, readable, run_guarded
 
 LONGEST_SLEEP_SECONDS = 3600
@@ -94,8 +94,8 @@ class Loop:
     def _run(self) -> None:
         while True:
             files = self._sleep()
-            # A greenlet outlives a fork.
             if not self.is_running:
+                halt_if_inherited()
                 return
             self._turn(files)
 

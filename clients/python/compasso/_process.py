@@ -1,10 +1,12 @@
 """Tells a process from its ancestors, whose memory it has inherited."""
 
 import os
+import threading
 
 Process = tuple[int, int]
 
 _forks = 0
+_forking_thread: int | None = None
 
 
 def this_process() -> Process:
@@ -12,9 +14,19 @@ def this_process() -> Process:
     return os.getpid(), _forks
 
 
+def halt_if_inherited() -> None:
+    """For a thread that finds itself in a child. Unless it has forked, it is a greenlet that has outlived the fork.
+
+    It then waits for ever, because its end would disturb the child.
+    """
+    if _forking_thread not in (None, threading.get_ident()):
+        threading.Event().wait()
+
+
 def _begin_child() -> None:
-    global _forks
+    global _forks, _forking_thread
     _forks += 1
+    _forking_thread = threading.get_ident()
 
 
 if hasattr(os, "register_at_fork"):

@@ -12,6 +12,7 @@ from contextlib import suppress
 from typing import Any
 
 from ._errors import log
+from ._process import halt_if_inherited
 
 Task = Callable[[], object]
 
@@ -55,6 +56,7 @@ def run_handler(handler: Callable[[Any], Any], argument: Any) -> Any:
         raise
     finally:
         if os.getpid() != pid:
+            halt_if_inherited()
             with suppress(Exception):
                 sys.stdout.flush()
             os._exit(code)

@@ -65,6 +65,29 @@ class Forks(Case):
         """)
         self.assertEqual(self.output(child), "True")
 
+    @unittest.skipUnless(has("gevent"), "gevent is not installed")
+    def test_the_greenlets_that_a_child_inherits_do_not_end_it(self) -> None:
+        self.fill("waits", "forks")
+        source = """
+            waiting, forked = threading.Event(), threading.Event()
+            def handle(job):
+                if job.payload == "waits":
+                    waiting.set()
+                    return forked.wait()
+                waiting.wait()
+                pid = os.fork()
+                forked.set()
+                time.sleep(0.1)
+                if pid == 0: sys.exit(7)
+                print(os.waitpid(pid, 0)[1] >> 8)
+                worker.stop()
+            worker = client.work(NAME, handle, concurrency=2)
+            worker.wait()
+        """
+        output, errors = self.program(source, GEVENT).communicate(timeout=LIMIT_SECONDS)
+        self.assertEqual(output.strip(), "7")
+        self.assertNotIn("Traceback", errors)
+
     def test_a_child_may_get_the_id_of_a_dead_ancestor(self) -> None:
         child = self.program("""
             client.call("users")
