@@ -26,6 +26,8 @@ SHORTEST_DEADLINE_SECONDS = 0.1
 REPEAT_SECONDS = 4
 # A broker answers every request within 10 s after its wait, if only with `unavailable`.
 SILENCE_SECONDS = 12
+# How long after the end of a call its other copies may still be answered.
+LATE_REPLY_SECONDS = 60
 
 # The program may have seeded the shared generator.
 _jitter = random.SystemRandom()
@@ -108,6 +110,7 @@ class Call:
         self._on_end: OnReply | None = None
         self._is_given_up = False
         self._copies: list[tuple[Connection, bytes]] = []
+        self._unanswered: list[tuple[Connection, bytes]] = []
         self._refusing: set[str] = set()
         self._error: CallError | None = None
         self._pause = FIRST_PAUSE_SECONDS
@@ -159,6 +162,12 @@ class Call:
             self._wait_until = 0
             for connection, frame in self._copies:
                 connection.send(frame, b"withdraw")
+
+    def hear_late(self, on_reply: OnReply) -> None:
+        """After the call's end, passes on the replies to its other copies."""
+        for connection, frame in self._unanswered:
+            connection.waiting[frame] = on_reply
+            self._loop.after(LATE_REPLY_SECONDS, partial(connection.waiting.pop, frame, None))
 
     def give_up(self) -> None:
         self._is_given_up = True
@@ -239,6 +248,7 @@ class Call:
         on_end, self._on_end = self._on_end, None
         if on_end is None:
             return
+        self._unanswered = [(connection, frame) for connection, frame in self._copies if frame in connection.waiting]
         self._forget_copies()
         for limit in self._limits:
             limit.cancel()

@@ -18,6 +18,7 @@ from ._lease import Lease
 from ._loop import Loop, Timer
 
 MOST_TAKES = 32
+GIVE_BACK_SECONDS = 15
 OVERDUE_PAUSE_SECONDS = 0.1
 SUSPECT_PAUSE_SECONDS = 1
 # A suspect waits at most so long for other jobs, and they for it, so that a handler that hangs stops no queue.
@@ -110,6 +111,8 @@ class Taker:
         self._takes.discard(take)
         if not isinstance(reply, CallError):
             self._knows_busy = "alone" in reply
+            if not reply["jobs"]:
+                take.hear_late(self._give_back)
             if reply["jobs"]:
                 self._begin(reply)
             elif reply.get("alone"):
@@ -124,6 +127,14 @@ class Taker:
         elif self._last_seconds is None:
             self._on_refusal(reply)
         self.go_on()
+
+    def _give_back(self, reply: Data | CallError) -> None:
+        """An answer without jobs is not recorded, so a late copy of that take may lease some."""
+        if not isinstance(reply, CallError) and reply.get("jobs"):
+            numbers = [job["n"] for job in reply["jobs"]]
+            fields = encode_fields({"queue": self._queue, "lease": reply["lease"], "released": numbers})
+            # If this fails, the jobs come back when the lease ends.
+            Call(self._brokers, "queue.finish", fields).start(lambda _: None, GIVE_BACK_SECONDS)
 
     def _begin(self, taken: Data) -> None:
         if taken.get("alone"):

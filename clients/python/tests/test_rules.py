@@ -139,6 +139,15 @@ class Rules(Case):
             self.broker.give(take, 2, alone=True)
             self.until(lambda: self.begun == [1, 2])
 
+    def test_the_jobs_of_a_late_copy_of_a_take_are_given_back(self) -> None:
+        with patch("compasso._worker.WAIT_MS", 0), patch("compasso._calls.REPEAT_SECONDS", 0.2):
+            self.work(self.broker)
+            late, copy = self.broker.next(), self.broker.next()
+            self.broker.answer(copy, jobs=[], lease=None)
+            self.broker.give(late, 1)
+            finish = self.broker.next("queue.finish")
+            self.assertEqual([finish.data["lease"], finish.data["released"], self.begun], [1, [1], []])
+
     def test_timestamps_that_msgpack_refuses_stop_no_reader(self) -> None:
         forms = {
             "d7ffee6b280000000001": 2,
