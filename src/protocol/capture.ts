@@ -23,7 +23,10 @@ export const capturePlain = (value: unknown, name = ''): unknown => captureAs(va
 /** As `capturePlain`, for the reply of a worker by name, whose callers read all digits of an integer. */
 export const captureReply = (value: unknown): unknown => captureAs(value, 'reply', 'reply')
 
-type Use = 'payload' | 'reply' | 'plain'
+/** As `capturePlain`, for what a plug-in returns. Its events are JSON, which keeps half of a surrogate pair too. */
+export const captureOfPlugin = (value: unknown, name: string): unknown => captureAs(value, name, 'plug-in')
+
+type Use = 'payload' | 'reply' | 'plain' | 'plug-in'
 
 /** Far beyond what the protocol allows, and within the encoder's limit. It ends a cycle. */
 const MAX_DEPTH = 64
@@ -73,7 +76,7 @@ const noValueFor = (kind: string, advice = ''): Unfit =>
 
 function copy(value: unknown, depth: number, use: Use): unknown {
   if (typeof value === 'string') {
-    if (value.isWellFormed()) return value
+    if (value.isWellFormed() || use === 'plug-in') return value
     throw new Unfit(NOT_UNICODE)
   }
   if (typeof value === 'number' || typeof value === 'boolean' || value === undefined || value === null) return value
@@ -97,7 +100,8 @@ const withoutMethod = (meant: unknown, toJSON: unknown): unknown =>
 
 function copyBigInt(value: bigint, use: Use): bigint | number {
   if (Number.isSafeInteger(Number(value))) return Number(value)
-  if (use === 'plain') throw new Unfit('is an integer beyond 2^53, which only a payload keeps exact; send it as text')
+  if (use === 'plain' || use === 'plug-in')
+    throw new Unfit('is an integer beyond 2^53, which only a payload keeps exact; send it as text')
   if (value < -(2n ** 63n) || value >= 2n ** 64n) throw new Unfit('is an integer that does not fit into 64 bits')
   return value
 }
@@ -121,7 +125,7 @@ function copyFields(holder: object, depth: number, use: Use): Data {
     // biome-ignore lint/suspicious/noPrototypeBuiltins: inside `for … in`, only this form of the check costs nothing
     if (!Object.prototype.hasOwnProperty.call(fields, key)) continue
     try {
-      if (!key.isWellFormed()) throw new Unfit(`has a key that ${NOT_UNICODE}`)
+      if (!key.isWellFormed() && use !== 'plug-in') throw new Unfit(`has a key that ${NOT_UNICODE}`)
       const value = fields[key]
       const copied = copy(value, depth, use)
       if (copied !== value) fields[key] = copied
@@ -154,6 +158,8 @@ const ADVICE: Readonly<Record<string, string>> = { Promise: '; await it', Set: '
 function copyInstance(value: object, depth: number, use: Use): unknown {
   const kind = Object.prototype.toString.call(value).slice('[object '.length, -1)
   if (ArrayBuffer.isView(value)) {
+    // JSON writes a Buffer and a Uint8Array differently, and `apply` gets that form.
+    if (use === 'plug-in' && kind === 'Uint8Array' && !Buffer.isBuffer(value)) return (value as Uint8Array).slice()
     if (BYTES.has(kind)) return Buffer.from(new Uint8Array(value.buffer, value.byteOffset, value.byteLength))
     throw noValueFor(kind, '; send its numbers as an array, or its bytes as a Uint8Array')
   }

@@ -3,7 +3,7 @@
  * or stored, the request is refused with `internal`. A function that never returns still blocks the server.
  */
 import { z } from 'zod'
-import { capturePlain } from '../protocol/capture.ts'
+import { captureOfPlugin } from '../protocol/capture.ts'
 import { type Data, isDeeper, isMap } from '../protocol/envelope.ts'
 import { type ErrorCode, quote, type Refusal, readCode, refuse } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
@@ -128,7 +128,7 @@ function onlyFinite(field: string, value: unknown): unknown {
 
 /** A reply is encoded later, when `apply` may have changed the state that it shows. */
 function captureMap(map: Data, name: string): Data {
-  const copy = capturePlain(map, name)
+  const copy = captureOfPlugin(map, name)
   if (isMap(copy)) return copy
   throw new Error(`${name} must be a map`)
 }

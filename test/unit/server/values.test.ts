@@ -149,3 +149,12 @@ test("a plug-in's reply and event have the meaning of their values, or the reque
   for (const outcome of outcomes(new Set([1]))) assert.match(String(outcome), /\.value .* a Set/)
   assert.match(String(outcomes(Number.NaN)[1]), /NaN/)
 })
+
+test('a plug-in may store and show a text that it has cut in the middle of an emoji, and bytes keep their form', () => {
+  const body = { text: 'a😀'.slice(0, 2), bytes: Uint8Array.of(7) }
+  const guarded = (service: object) => Object(guard({ name: 'x', ...service } as Service<unknown>, () => null))
+  assert.deepEqual(guarded({ ack: 'durable', prepare: () => ({ body }) }).prepare({}), {
+    body: { text: body.text, bytes: { 0: 7 } },
+  })
+  assert.equal(guarded({ ack: 'read', read: () => ({ data: body }) }).read({}).data.text, body.text)
+})
