@@ -149,7 +149,7 @@ export class CallTable {
   /** Ends calls whose deadline has passed, and sends lost ones again. Must be called about every 50 ms while calls are pending. */
   sweep(now: number): void {
     for (const [number, batch] of this.#batches) {
-      if (batch.calls[0]!.gotNoJobs && now < batch.sentAt + LATE_TAKE_MS) continue
+      if (batch.calls.length === 1 && batch.calls[0]!.gotNoJobs && now < batch.sentAt + LATE_TAKE_MS) continue
       if (now >= batch.deadline) this.#expire(batch, now)
       if (now >= batch.dueAt && !batch.stale && this.#isLost(batch, now)) this.#resend(batch, number, now)
       if (batch.deadline === Infinity || (batch.stale && batch.calls.every((call) => call.settled)))

@@ -18,7 +18,7 @@ function start() {
     isConnected: (broker) => (broker === undefined ? connected.includes(true) : connected[broker]!),
     withdraw: (broker, batch) => connected[broker] && events.push(`withdraw ${batch}`),
     transmit(broker, batch, body) {
-      const { id, data } = decode(body) as Envelope
+      const { id, data } = [decode(body)].flat()[0] as Envelope
       events.push(`${id} as ${batch} to ${broker}, wait ${data.wait_ms}`)
     },
   })
@@ -112,4 +112,15 @@ test('the lease of a second copy of a take is reported only if the first answer 
     table.receive(0, 1, encode({ data: { lease: 7 } }), 510)
     assert.deepEqual(sweep(550), first === null ? ['late lease 7'] : [])
   }
+})
+
+test('a take that was sent together with one that has got no jobs still meets its deadline', () => {
+  const { table, add, sweep } = start()
+  for (const id of ['first', 'second']) add(id, 0, 1000).alone = false
+  table.connectionLost(0)
+  sweep(50)
+  table.receive(0, 1, encode({ data: { lease: null } }), 60)
+  assert.equal(table.pending, 1)
+  sweep(100, 16_000)
+  assert.equal(table.pending, 0)
 })
