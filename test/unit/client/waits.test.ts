@@ -114,13 +114,12 @@ test('the lease of a second copy of a take is reported only if the first answer 
   }
 })
 
-test('a take that was sent together with one that has got no jobs still meets its deadline', () => {
+test('a take that was sent together with one that has got no jobs is sent again when it is lost', () => {
   const { table, add, sweep } = start()
   for (const id of ['first', 'second']) add(id, 0, 1000).alone = false
   table.connectionLost(0)
   sweep(50)
   table.receive(0, 1, encode({ data: { lease: null } }), 60)
-  assert.equal(table.pending, 1)
-  sweep(100, 16_000)
-  assert.equal(table.pending, 0)
+  table.connectionLost(1)
+  assert.match(sweep(100).at(-1)!, /^second as 4 to 0/)
 })
