@@ -97,6 +97,7 @@ test('a delayed job is refused when the queues keep as many jobs as they can', (
   const { bench, add } = withQueue({}, { entries: 3, load: 1 })
   for (let i = 0; i < 3; i++) add({ delay_ms: 1000 })
   assert.equal(bench.call('enqueue', { channel: queue, payload: 1, delay_ms: 1000 }).code, 'full')
+  assert.equal(bench.state.queues.entries, 3)
 })
 
 test('a job that comes due is handed out although the queue is always well stocked', () => {
