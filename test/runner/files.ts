@@ -31,12 +31,14 @@ function readModule(path: string): { text: string; imports: string[] } {
   return modules.get(path)!
 }
 
-/** The paths of a test file and of all compiled modules that it imports, directly or not. */
-export function modulesOf(name: string): Set<string> {
-  const found = new Set([pathOf(name)])
+/** The paths of a compiled module and of all that it imports, directly or not. */
+export function importsOf(first: string): Set<string> {
+  const found = new Set([first])
   for (const path of found) for (const imported of readModule(path).imports) found.add(imported)
   return found
 }
+
+export const modulesOf = (name: string): Set<string> => importsOf(pathOf(name))
 
 /** The code of a test file and of its helpers. */
 export function codeOf(name: string): string {

@@ -38,6 +38,7 @@ const SLOW_UNITS: readonly string[] = [
   'unit/platform/whole',
   'unit/protocol/payload',
   'unit/ref/ref',
+  'unit/server/own-code',
 ]
 /** The quick files of the other suites. */
 const QUICK: readonly string[] = ['e2e/first-job', 'e2e/processes/proxy', 'e2e/processes/ref', 'sim/trace']

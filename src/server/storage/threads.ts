@@ -10,7 +10,8 @@ import type { SurveyOptions } from '../../core/archive/survey.ts'
 import type { ShelfPlan } from '../../platform/archive/shelf.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import type { Bases } from '../../platform/store/bases.ts'
-import { createPace, keepPace } from './pacing.ts'
+import { digestCode, OTHER_CODE } from './own-code.ts'
+import { createPace, keepPace, type Pace } from './pacing.ts'
 import type { Summary } from './summary.ts'
 
 type Planned = { plan: ShelfPlan }
@@ -20,6 +21,12 @@ export type Job = BuildJob | SurveyJob
 type Rest = () => number
 
 export type Ended = { result: Local | Summary } | { error: string; damaged: string | null }
+
+/** `code` is the digest of the sender's code. A version that does not compare them sends none. */
+export type ToThread = { job: Job; pace: Pace; code?: string }
+export type FromThread = { ended: Ended; heapBytes: number; code?: string }
+
+const CODE = digestCode()
 
 /** With files of this size, a job is little more than the start of its thread, and is not slowed. */
 const SMALL_BYTES = 2 << 20
@@ -46,16 +53,17 @@ export async function runInThread(bases: Bases, job: Job, rest: Rest, signal: Ab
   signal.addEventListener('abort', end)
   let ended = { error: 'its thread has ended early', damaged: null } as Ended
   const hasEnded = await new Promise<boolean>((resolve) => {
-    worker.on('message', (message: { ended: Ended; heapBytes: number }) => {
-      ended = message.ended
-      if (message.heapBytes > MOST_IDLE_BYTES) end()
+    worker.on('message', (message: FromThread) => {
+      const isOwn = message.code === CODE
+      ended = isOwn ? message.ended : { error: OTHER_CODE, damaged: null }
+      if (!isOwn || message.heapBytes > MOST_IDLE_BYTES) end()
       else if (!signal.aborted) resolve(false)
     })
     worker.on('error', ({ message }: Error) => {
       ended = { error: message, damaged: null }
     })
     worker.on('exit', () => resolve(true))
-    worker.postMessage({ job, pace })
+    worker.postMessage({ job, pace, code: CODE } satisfies ToThread)
   })
   stopPacing?.()
   signal.removeEventListener('abort', end)

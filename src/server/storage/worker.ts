@@ -8,9 +8,10 @@ import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
 import { ShelfDamage, withShelf } from '../../platform/archive/shelf.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import { firstLine } from '../../protocol/service.ts'
+import { digestCode, OTHER_CODE } from './own-code.ts'
 import { followPace, type Pace } from './pacing.ts'
 import { type Summary, summarise } from './summary.ts'
-import type { BuildJob, Ended, Job, SurveyJob } from './threads.ts'
+import type { BuildJob, Ended, FromThread, Job, SurveyJob, ToThread } from './threads.ts'
 
 /** Nearly all of a job's work follows a read of at most a megabyte, so the thread rests before reads. */
 function paced(shelf: Shelf, pace: Pace): Shelf {
@@ -48,6 +49,11 @@ async function run(job: Job, pace: Pace): Promise<Ended> {
   }
 }
 
-parentPort!.on('message', async ({ job, pace }: { job: Job; pace: Pace }) =>
-  parentPort!.postMessage({ ended: await run(job, pace), heapBytes: process.memoryUsage().heapUsed }),
-)
+const LOADED = digestCode()
+
+parentPort!.on('message', async ({ job, pace, code }: ToThread) => {
+  const ended = code === LOADED ? await run(job, pace) : { error: OTHER_CODE, damaged: null }
+  // A build has loaded further modules.
+  const used = job.type === 'build' ? digestCode() : LOADED
+  parentPort!.postMessage({ ended, heapBytes: process.memoryUsage().heapUsed, code: used } satisfies FromThread)
+})
