@@ -18,6 +18,7 @@ import { crowd } from '../weather/crowd.ts'
 import { calm, unleash } from '../weather/faults.ts'
 import { planLoss } from '../weather/losses.ts'
 import { MOODY_SERVICES } from '../weather/moods.ts'
+import { planRot } from '../weather/rot.ts'
 import { scale } from '../weather/scale.ts'
 import { issueStale } from '../weather/stale-issuer.ts'
 import { isUpgraded, mixVersions } from '../weather/versions.ts'
@@ -93,7 +94,7 @@ export function runSeed(seed: number, options: RunOptions = {}): Outcome {
   let crashed = false
   options.watch?.(cluster)
   try {
-    wholeAfterMs = play(cluster)
+    wholeAfterMs = play(cluster, seed)
   } catch (error) {
     crashed = check.failures.length === 0 && !(error instanceof Violation)
     check.fail(error instanceof Error ? (error.stack ?? error.message) : String(error))
@@ -180,7 +181,7 @@ function createServer({ random, weather }: World, rank: Rank, wanted: boolean): 
 }
 
 /** @returns after how many virtual ms of calm the cluster was whole; -1 if it never was */
-function play(cluster: Whole): number {
+function play(cluster: Whole, seed: number): number {
   const { world, check, clients, servers } = cluster
   const { schedule, random, weather } = world
   const survivesUntil = (time: number): boolean => {
@@ -205,6 +206,7 @@ function play(cluster: Whole): number {
   crowd(cluster)
   planLoss(cluster)
   issueStale(cluster)
+  planRot(cluster, seed)
   if (weather.mixed) mixVersions(cluster)
   const troubles = unleash(cluster)
   if (!survivesUntil(weather.rage)) return -1

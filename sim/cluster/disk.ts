@@ -141,6 +141,14 @@ export function cutPower(disk: Disk, random: Random): string[] {
 }
 
 const DAMAGED_PARTS = ['journal', 'public file', 'server.json'] as const
+const DAMAGES = ['bit flip', 'zeroed sector'] as const
+
+/** @returns the kind of damage, or null if there was nothing to damage */
+export function damageArchive(disk: Disk, random: Random, kind = random.pick(DAMAGES)): string | null {
+  if (disk.archive.size === 0) return null
+  const file = random.pick([...disk.archive.values()])
+  return damage(file, random, 0, file.length, kind) ? `${kind} in archive` : null
+}
 
 /**
  * Damages durable bytes.
@@ -148,15 +156,12 @@ const DAMAGED_PARTS = ['journal', 'public file', 'server.json'] as const
  */
 export function damageDisk(disk: Disk, random: Random): string | null {
   const part = random.pick(DAMAGED_PARTS)
-  const kind = random.pick(['bit flip', 'zeroed sector'] as const)
+  const kind = random.pick(DAMAGES)
   if (part === 'journal') {
     const [number, segment] = random.pick([...disk.segments])
     return damage(segment, random, 0, lastGroup(segment, number), kind) ? `${kind} in ${part}` : null
   }
-  if (part === 'public file' && disk.archive.size > 0 && random.chance(0.5)) {
-    const file = random.pick([...disk.archive.values()])
-    return damage(file, random, 0, file.length, kind) ? `${kind} in archive` : null
-  }
+  if (part === 'public file' && disk.archive.size > 0 && random.chance(0.5)) return damageArchive(disk, random, kind)
   if (part === 'public file') {
     if (disk.files.size === 0) return null
     const file = random.pick([...disk.files.values()])

@@ -97,7 +97,7 @@ function missesRank({ servers }: Cluster): boolean {
 }
 
 /** Ends a process and damages its disk, if that disk may lose data. */
-function spoil(
+export function spoil(
   cluster: Cluster,
   spoilDisk: (server: SimServer) => string | null,
   server = cluster.world.random.pick(wanted(cluster)),
