@@ -178,17 +178,20 @@ function copyInstance(value: object, depth: number, use: Use): unknown {
   throw noValueFor(kind, ADVICE[kind])
 }
 
-/** Whether an object has state outside its own public fields. Beside such fields, a getter counts as derived. */
+/**
+ * Whether an object's value lies outside its own public fields. Beside such fields, a getter counts as derived unless it
+ * shows a private field, and a private field that nothing shows is meant to stay behind.
+ */
 function hidesState(value: object): boolean {
-  const { hasPrivateFields, hasValues } = traitsOf(Object.getPrototypeOf(value))
-  if (hasPrivateFields) return true
+  const { showsPrivateFields, hasValues } = traitsOf(Object.getPrototypeOf(value))
+  if (showsPrivateFields) return true
   return Object.keys(value).length === 0 && (hasValues || Reflect.ownKeys(value).length > 0)
 }
 
-/** `hasValues`: a prototype has getters or data, or its methods look their object up. */
-type Traits = { hasPrivateFields: boolean; hasValues: boolean }
+/** `hasValues`: a prototype has getters or data, or its methods read private fields or look their object up. */
+type Traits = { showsPrivateFields: boolean; hasValues: boolean }
 
-const NO_TRAITS: Traits = { hasPrivateFields: false, hasValues: false }
+const NO_TRAITS: Traits = { showsPrivateFields: false, hasValues: false }
 const knownTraits = new WeakMap<object, Traits>()
 /**
  * Only the source of a class shows its private fields. A name that is called is a private method. For older targets,
@@ -198,6 +201,14 @@ const PRIVATE_FIELD = /\bthis\.#[\w$]+(?![\w$(])|_(?:classPrivateField|private)G
 /** A class can also keep its state in a WeakMap. */
 const LOOKS_ITSELF_UP = /\.get\(this\)/
 
+const sourceOf = (code: unknown): string => (typeof code === 'function' ? Function.prototype.toString.call(code) : '')
+
+/** A getter, or a method that is like one: it has no parameters, and returns something. */
+function showsPrivateField(member: unknown): boolean {
+  const source = sourceOf(member)
+  return PRIVATE_FIELD.test(source) && /\breturn\b/.test(source) && (member as () => unknown).length === 0
+}
+
 function traitsOf(prototype: object | null): Traits {
   if (prototype === null) return NO_TRAITS
   const known = knownTraits.get(prototype)
@@ -205,11 +216,14 @@ function traitsOf(prototype: object | null): Traits {
   const inherited = traitsOf(Object.getPrototypeOf(prototype))
   const members = Object.entries(Object.getOwnPropertyDescriptors(prototype)).filter(([key]) => key !== '__proto__')
   const { constructor: maker } = prototype
-  const source = typeof maker === 'function' ? Function.prototype.toString.call(maker) : ''
+  const source = sourceOf(maker)
   const traits = {
-    hasPrivateFields: inherited.hasPrivateFields || PRIVATE_FIELD.test(source),
+    showsPrivateFields:
+      inherited.showsPrivateFields ||
+      members.some(([key, { get, value }]) => key !== 'constructor' && showsPrivateField(get ?? value)),
     hasValues:
       inherited.hasValues ||
+      PRIVATE_FIELD.test(source) ||
       LOOKS_ITSELF_UP.test(source) ||
       members.some(([, { value }]) => typeof value !== 'function'),
   }

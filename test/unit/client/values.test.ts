@@ -27,6 +27,19 @@ class Money extends Secret {
     return { cents: this.cents }
   }
 }
+class Login {
+  name = 'ana'
+  readonly #password = 'secret'
+  accepts(password: string): boolean {
+    return password === this.#password
+  }
+}
+class Sealed {
+  readonly #cents = 1999
+  format(): string {
+    return String(this.#cents)
+  }
+}
 class Point {
   x = 1
   get double(): number {
@@ -56,6 +69,7 @@ test('a value arrives with its meaning, in a payload and in any other field', as
     [new Money(), { cents: 1999 }],
     [spreading, { a: 1, b: 2 }],
     [new Point(), { x: 1 }],
+    [new Login(), { name: 'ana' }],
     [new URL('https://example.org/a'), 'https://example.org/a'],
     [new Map([['a', 1]]), shared],
     [Object('text'), 'text'],
@@ -102,6 +116,7 @@ test('a value that would change is refused with its path and its kind', async (t
     [{ '\ud800': 1 }, 'a key'],
     [cycle, 'cycle'],
     [new Secret(), 'a Secret .* toJSON'],
+    [new Sealed(), 'a Sealed .* toJSON'],
     [Object.create({ inherited: 1 }), 'inherited'],
     [Object.defineProperty({}, 'x', { enumerable: true, get: () => assert.fail('closed') }), 'cannot be read: closed'],
   ]
