@@ -8,10 +8,12 @@ const DAY = /(\d{4})-?(\d\d)-?(\d\d)/.source
 const TIME_OF_DAY = /(\d\d):?(\d\d)(?::?(\d\d)(?:[.,](\d+))?)?/.source
 const ZONE = /(Z|UTC|GMT|([+-])(\d\d)(?::?(\d\d))?)/.source
 const ISO = new RegExp(`^${DAY}(?:[T ]${TIME_OF_DAY} ?${ZONE}?)?$`, 'i')
-const MONTHS = ['Jan', 'Feb', 'Mar', 'Apr', 'May', 'Jun', 'Jul', 'Aug', 'Sep', 'Oct', 'Nov', 'Dec']
-/** As in the headers of mail and HTTP, and as JavaScript prints a `Date`. */
+const MONTHS = 'january february march april may june july august september october november december'.split(' ')
+/** As in the headers of mail and HTTP, as JavaScript prints a `Date`, and as people write in English. */
 const SPELT =
-  /^(?:\w{3},? )?(?:(\d\d?) (\w{3})|(\w{3}) (\d\d)) (\d{4}) ([\d:]{5,8}) (?:(?:GMT)?([+-]\d{4})|GMT|UTC)(?: \(.*\))?$/
+  /^(?:[a-z]{3,9},? )?(?:(\d\d?) ([a-z]{3,9})|([a-z]{3,9}) (\d\d?)),? (\d{4}),? ([^()]{4,40}?(?:Z|UTC|GMT|[+-][\d:]{2,5}))(?: \(.*\))?$/i
+/** As the command `date` prints it, with the year at the end. */
+const YEAR_LAST = /^([a-z]{3} [a-z]{3}) +(\d\d?) (.{4,40}) (\d{4})$/i
 /** As people write a time of day after an ISO day, and as Go prints it, with the zone's name after its offset. */
 const LOOSE =
   /^(\d{4}-\d\d-\d\d) +(\d\d?)(:[\d:.]+) ?([AP]M)? ?(?:(?:GMT|UTC)?([+-][\d:]+)(?: (?![AP]M)[\w+-]+)?|(Z|UTC|GMT))?$/i
@@ -47,9 +49,11 @@ export function readTimestamp(value: unknown): number | null {
 
 /** Rewrites a time with the name of its month, a year and a zone. Any other text stays as it is. */
 function asIso(text: string): string {
-  const [, dayFirst, nameSecond, name = nameSecond, day = dayFirst, year, time, zone = 'Z'] = SPELT.exec(text) ?? []
-  const month = MONTHS.indexOf(name ?? '') + 1
-  return month === 0 ? text : `${year}-${String(month).padStart(2, '0')}-${day!.padStart(2, '0')}T${time}${zone}`
+  const match = SPELT.exec(text.replace(YEAR_LAST, '$1 $2 $4 $3'))
+  if (match === null) return text
+  const [, dayFirst, nameSecond, name = nameSecond!, day = dayFirst!, year, time] = match
+  const month = MONTHS.findIndex((one) => one.startsWith(name.toLowerCase())) + 1
+  return month === 0 ? text : `${year}-${String(month).padStart(2, '0')}-${day.padStart(2, '0')} ${time}`
 }
 
 /** Rewrites a time of day that matches `LOOSE`. Any other text stays as it is. */

@@ -1,8 +1,8 @@
 /** The tool `keep`: sets a rule, or says what it would remove. */
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
-import { createStorage, hasLimits, type Rule, type Rules } from '../../protocol/storage.ts'
-import type { KeepPreview, KeepReply, KeepTarget } from '../../protocol/storage-tools.ts'
+import { createStorage, followsDefault, hasLimits, type Rule, type Rules } from '../../protocol/storage.ts'
+import type { KeepPreview, KeepReply, KeepTarget, Resumed } from '../../protocol/storage-tools.ts'
 import type { State } from '../../services/index.ts'
 import { keep } from '../../services/storage/keep.ts'
 import { Refused } from '../accounts/ask.ts'
@@ -12,6 +12,7 @@ import { catchUp, request, type Site } from './site.ts'
 import { storingOf, surveyFiles } from './surveys.ts'
 
 const MAX_HELD = 100
+const MAX_RESUMED = 10
 const NO_LIMIT: Rule = { ms: 0, bytes: 0 }
 
 /** @throws {Refused} */
@@ -37,7 +38,19 @@ export async function answerKeep(site: Site, data: Data, { id, signal }: Asked):
   const { lines = 0, bytes = 0 } = found?.goes ?? {}
   const heldBy = findHeld(state.queues, alone, found?.channels ?? new Map(), site.context.time.agreed())
   const room = { roomBytes: lines === 0 ? 0 : found!.room, freeBytes: await bases.free() }
-  return { target, rule, before, lines, bytes, ...room, openJobs: found?.held ?? 0, heldBy: heldBy.slice(0, MAX_HELD) }
+  const queues = { openJobs: found?.held ?? 0, heldBy: heldBy.slice(0, MAX_HELD) }
+  const resumed = 'default' in target ? findResumed(rules, rule) : null
+  return { target, rule, before, lines, bytes, ...room, ...queues, ...(resumed && { resumed }) }
+}
+
+/** The channels whose `keep_ms` the present default outweighs, and another default does not. */
+function findResumed(rules: Rules, other: Rule | null): Resumed | null {
+  const after = { ...rules, default: other }
+  const channels = [...rules.channels]
+    .filter(([channel]) => followsDefault(rules, channel) && !followsDefault(after, channel))
+    .map(([channel, { ms }]) => ({ channel, ms }))
+    .sort((a, b) => a.ms - b.ms)
+  return channels.length === 0 ? null : { count: channels.length, channels: channels.slice(0, MAX_RESUMED) }
 }
 
 function respelt({ channels, storage }: State, target: KeepTarget): KeepTarget {

@@ -119,6 +119,14 @@ test("a stranger's keep_ms does not undercut the default, and the reply and the 
   await times(10, (payload) => client.call('publish', { channel: 'ledger', payload }))
 })
 
+test('the question about a new default names the channels whose keep_ms would apply', async () => {
+  for (const change of ['--unset', '1h']) {
+    const { out } = await run(`keep --default ${change}`)
+    assert.match(out, /^Channel ledger will keep 1 hour, as a program has asked with keep_ms\.\nNothing would go yet;/m)
+  }
+  assert.doesNotMatch((await run('keep --default 2h')).out, /ledger/)
+})
+
 test('clocks a month ahead remove nothing until an operator confirms them', { skip: isMissing('proc') }, async (t) => {
   const assertNothingGoes = async (): Promise<void> => {
     await keepAndCut(cluster, { channel: 'orders', ms: 7 * DAY_MS })

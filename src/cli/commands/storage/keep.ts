@@ -4,7 +4,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
 import { isLimit, RULED_FILES, type Rule, type RuledFile } from '../../../protocol/storage.ts'
-import type { KeepPreview, KeepRequest, KeepTarget } from '../../../protocol/storage-tools.ts'
+import type { KeepPreview, KeepRequest, KeepTarget, Resumed } from '../../../protocol/storage-tools.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
 import { counted, readAge, readSize, showAmount, showRule } from './amounts.ts'
 import { ifUnknown, reachServers } from './asking.ts'
@@ -115,11 +115,12 @@ function nameOf(target: KeepTarget): string {
 }
 
 function describe(preview: KeepPreview): string[] {
-  const { target, rule, before, lines, openJobs, heldBy } = preview
+  const { target, rule, before, lines, openJobs, heldBy, resumed } = preview
   const what = rule === null && 'channel' in target ? 'follow the default' : `keep ${showRule(rule)}`
-  const later = isLimit(rule) ? ' yet; later, the oldest lines go for good' : ''
+  const later = isLimit(rule) || resumed !== undefined ? ' yet; later, the oldest lines go for good' : ''
   return [
     `${nameOf(target)} will ${what}${before === null ? '' : ` (until now: ${showRule(before)})`}.`,
+    ...(resumed === undefined ? [] : describeResumed(resumed)),
     lines === 0 ? `Nothing would go${later}.` : `${showAmount(preview)} would go now, for good.`,
     ...(openJobs > 0 ? [`${counted(openJobs, 'open job')} would leave the history, but stay for the workers.`] : []),
     ...heldBy.map(
@@ -127,6 +128,15 @@ function describe(preview: KeepPreview): string[] {
     ),
     ...describeRoom(preview),
   ]
+}
+
+function describeResumed({ count, channels }: Resumed): string[] {
+  const named = channels.map(
+    ({ channel, ms }) =>
+      `Channel ${channel} will keep ${showRule({ ms, bytes: 0 })}, as a program has asked with keep_ms.`,
+  )
+  const more = count - channels.length
+  return more === 0 ? named : [...named, `The keep_ms of ${counted(more, 'more channel')} will apply too.`]
 }
 
 async function list({ json }: Consent): Promise<void> {
