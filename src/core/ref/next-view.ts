@@ -71,7 +71,11 @@ function withoutSuspects(
   const rest = alive.filter((member) => member !== worst)
   const quorum = quorumOf(ranksOf(state).length)
   if (countsFor(state, rest) >= quorum) return rest
-  const replaced = [...rest, ...newcomers(state, rest, asking)]
+  // The newest view has answered the suspect's own wish to join. Each further view for it would only repeat that one.
+  const isAnswered = ({ heard: { report } }: Registered): boolean =>
+    report.instance === worst.instance && (report.known?.number ?? 0) < state.view!.number && !isAgainst(state, report)
+  const others = asking.filter((server) => !isAnswered(server))
+  const replaced = [...rest, ...newcomers(state, rest, others)]
   return !isInstalledByAll(state) && countsFor(state, replaced) >= quorum ? rest : alive
 }
 
