@@ -83,8 +83,8 @@ export type CutRun = {
   receive(identity: string, body: Uint8Array): boolean
   /** Whether a message had expired when a position was ordered. */
   hasExpired(n: number, position: number): boolean
-  /** Whether an erasure has removed a line that tells of a job. */
-  hasLostStory(job: number): boolean
+  /** Whether a line that tells of a job is gone in this way. */
+  hasLostStory(job: number, how: 'erased' | 'expired'): boolean
   /** Call this after the faults, whenever the cluster is whole and nothing is under way. */
   isOver(): boolean
   /** The last checks. */

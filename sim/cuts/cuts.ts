@@ -76,11 +76,11 @@ export function startCuts(cluster: Cluster): CutRun {
       history.catchUp()
       return (removals.expired.get(n) ?? position) < position
     },
-    hasLostStory: (job) =>
-      history.entries.some(
-        (entry) =>
-          jobsIn(entry).includes(job) && removals.missing.has(entry.line.n) && !removals.expired.has(entry.line.n),
-      ),
+    hasLostStory(job, how) {
+      const { missing, expired } = removals
+      const isGone = (n: number): boolean => (how === 'expired' ? expired.has(n) : missing.has(n) && !expired.has(n))
+      return history.entries.some((entry) => jobsIn(entry).includes(job) && isGone(entry.line.n))
+    },
     isOver() {
       const isOpen = whyOpen() !== null
       // Ages alone cause cuts for as long as any expired line is left, and the cluster would never rest.

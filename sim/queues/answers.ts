@@ -42,7 +42,8 @@ export function checkAnswers(calls: readonly Call[], oracle: Oracle, { lines, fa
 /** The result of each job is the number of the lease that did it. */
 function whyWrongStory({ queue, n }: Data, { code, state, result }: Data, oracle: Oracle): string | null {
   if (code === 'expired' && oracle.hasExpired(n as number, Number.POSITIVE_INFINITY)) return null
-  if (code === 'not_found' && oracle.hasLostStory(n as number)) return null
+  if (code === 'expired' && oracle.hasLostStory(n as number, 'expired')) return null
+  if ((code === 'not_found' || code === 'expired') && oracle.hasLostStory(n as number, 'erased')) return null
   const lease = oracle.ledgers.get(queue as string)!.closed.get(n as number)
   if (code !== undefined) return `${code} for job ${n}`
   if (state === 'done' && result !== lease) return `the result of lease ${result}, but ${lease} did job ${n}`

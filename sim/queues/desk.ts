@@ -1,4 +1,6 @@
 /** What a simulated server does for queues beside its core, as server/queues/desk.ts and completion.ts do. */
+
+import { storyFloorOf } from '../../src/core/archive/queue-spans.ts'
 import type { ClientRequest, Outcome } from '../../src/core/types.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { refuse } from '../../src/protocol/errors.ts'
@@ -100,8 +102,9 @@ export function createDesk(cluster: Cluster, server: SimServer): Desk {
       for (const line of itemsOf(server, QUEUES_LOG, Math.max(n, queue.since), position, String(n)))
         if (line.queue === queue.name && names(line, n)) tell(story, line)
       const exists = endStory(story, !isClosed) && n <= position
-      if (exists) reply({ data: story, stale }, park)
-      else reply({ refusal: refuse(stale ? 'unavailable' : 'not_found', `there is no job ${n}`) })
+      if (exists) return reply({ data: story, stale }, park)
+      const hasExpired = n <= storyFloorOf(server.keeper?.base?.manifest ?? null, queue.channel.name)
+      reply({ refusal: refuse(stale ? 'unavailable' : hasExpired ? 'expired' : 'not_found', `there is no job ${n}`) })
     })
   }
 

@@ -27,12 +27,12 @@ export class Oracle {
   readonly #fromStart = new WeakSet<Ledger>()
   /** Whether a cut before a position has let a message expire, as far as that is agreed. */
   readonly hasExpired: (n: number, position: number) => boolean
-  readonly hasLostStory: (job: number) => boolean
+  readonly hasLostStory: (job: number, how: 'erased' | 'expired') => boolean
 
   constructor(cluster: Cluster, calls: ReadonlyMap<string, Call>) {
     const { world, check } = cluster
     this.hasExpired = (n, position) => cluster.cuts?.hasExpired(n, position) ?? false
-    this.hasLostStory = (job) => cluster.cuts?.hasLostStory(job) ?? false
+    this.hasLostStory = (job, how) => cluster.cuts?.hasLostStory(job, how) ?? false
     this.#witness = createWitness(world.weather.queues!, check)
     this.#judge = {
       fail: (what) => check.fail(`${what} (at ${this.position})`),

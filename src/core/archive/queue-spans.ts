@@ -1,9 +1,16 @@
 /** A line of `queues.jsonl` names only its queue. Its channel follows from the lines that made and deleted queues. */
 import type { Erasure } from '../../protocol/storage.ts'
-import type { QueueSpan } from './manifest.ts'
+import { archivedOf, type Manifest, type QueueSpan } from './manifest.ts'
 import type { Line } from './shelf.ts'
 
 export const QUEUES = 'queues'
+
+/**
+ * The position up to which a channel's lines in `queues.jsonl` have expired. It may be above that of its messages, which
+ * stay for as long as another queue has not loaded them (K6).
+ */
+export const storyFloorOf = (manifest: Manifest | null, channel: string): number =>
+  archivedOf(manifest, QUEUES).floors.find(([name]) => name === channel)?.[1] ?? 0
 
 export class QueueSpans {
   readonly #byQueue = new Map<unknown, QueueSpan[]>()

@@ -3,6 +3,7 @@
  * in the brokers and wakes them, and watches for outages. The rules are in services/queues.
  */
 
+import { storyFloorOf } from '../../core/archive/queue-spans.ts'
 import type { ClientRequest, Outcome } from '../../core/types.ts'
 import { readAgainIfMoved } from '../../platform/files/moved.ts'
 import { keepHeapSmall } from '../../platform/process/v8.ts'
@@ -151,7 +152,11 @@ export function createDesk({ jobsInMemory, time, clock, complain }: ServerContex
 
   /** The lines that are gone do not say whether they were of this job. */
   const lacksJob = (queue: Queue, n: number): Refusal => {
-    const [missing, floor] = [noJob(queue.name, n), floorOf(files, queue.channel.name)]
+    const { name } = queue.channel
+    const [missing, floor] = [
+      noJob(queue.name, n),
+      Math.max(floorOf(files, name), storyFloorOf(files.manifest(), name)),
+    ]
     if (n <= floor) return refuse('expired', `${missing} any more: its channel has expired up to position ${floor}`)
     return refuse('not_found', hasErased(state.storage) ? `${missing}, or its lines were erased` : missing)
   }
