@@ -23,6 +23,10 @@ test('doctor advises a restart of a server whose time is far ahead', () => {
   assert.match(finding!.next, /^restart this server/)
 })
 
+test('doctor gives a large offset in days', () => {
+  assert.match(checkOwnClock(-720 * HOUR_MS, [right]).found, /^this machine's clock is 30 days ahead of/)
+})
+
 test("doctor does not blame a machine whose clock agrees with that of a server's machine", () => {
   assert.equal(checkOwnClock(3, [right]).state, 'ok')
   const { found, next } = checkOwnClock(HOUR_MS, [{ ...right, offsetMs: HOUR_MS }])

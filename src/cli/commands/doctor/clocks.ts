@@ -9,15 +9,20 @@ const FAR_AHEAD_MS = 10_000
 
 const RESTART = 'stop all servers and then start them again; they begin with the time of their machines'
 
+const DAY_MS = 86_400_000
+
+const showOffset = (ms: number): string =>
+  Math.abs(ms) < 2 * DAY_MS ? `${Math.round(ms)} ms` : `${Math.round(ms / DAY_MS)} days`
+
 export function checkServerClock(rank: number, time: ClockStatus | null): Finding[] {
   if (time === null || time.errorMs === null) return []
   const findings: Finding[] = []
   if (Math.abs(time.rawOffsetMs) >= CLOCK_OFF_MS) {
-    const off = `the clock of its machine is off by ${Math.round(time.rawOffsetMs)} ms; the cluster corrects this`
+    const off = `the clock of its machine is off by ${showOffset(time.rawOffsetMs)}; the cluster corrects this`
     findings.push(warning(`server ${rank}`, off, 'set that clock, for example with NTP'))
   }
   if (time.offsetMs > FAR_AHEAD_MS) {
-    const ahead = `its time is ${Math.round(time.offsetMs)} ms ahead of the agreed time, and never goes back`
+    const ahead = `its time is ${showOffset(time.offsetMs)} ahead of the agreed time, and never goes back`
     const next =
       "restart this server once its machine's clock is right; otherwise it needs twice that long to fall back"
     findings.push(warning(`server ${rank}`, ahead, next))
@@ -31,13 +36,13 @@ export function checkServerClock(rank: number, time: ClockStatus | null): Findin
  * @param servers the clocks of the servers that could be asked
  */
 export function checkOwnClock(offsetMs: number, servers: readonly ClockStatus[]): Finding {
-  const ms = Math.abs(Math.round(offsetMs))
-  const off = `this machine's clock is ${ms} ms ${offsetMs > 0 ? 'behind' : 'ahead of'} the cluster's`
+  const offset = showOffset(Math.abs(offsetMs))
+  const off = `this machine's clock is ${offset} ${offsetMs > 0 ? 'behind' : 'ahead of'} the cluster's`
   if (Math.abs(offsetMs) < CLOCK_OFF_MS) return fine('clock', off)
   // A server that is as far from its own machine as from this one shows that the two machines agree.
   const explains = (time: ClockStatus): boolean => Math.abs(time.offsetMs - time.rawOffsetMs - offsetMs) < CLOCK_OFF_MS
   if (!servers.some(explains))
     return warning('clock', off, `if this machine's clock is wrong, set it, for example with NTP; if not, ${RESTART}`)
-  const found = `the cluster's time is ${ms} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} the clocks of this machine and of a server's machine`
+  const found = `the cluster's time is ${offset} ${offsetMs > 0 ? 'ahead of' : 'behind'} the clocks of this machine and of a server's machine`
   return warning('clock', found, `if this lasts and those clocks are right, ${RESTART}`)
 }
