@@ -23,7 +23,19 @@ let sent: number[]
 
 const positions = (items: readonly Data[]): number[] => items.map(({ n }) => Number(n))
 const get = (path: string, headers: Record<string, string> = {}) => fetch(`${base}${path}`, { headers })
-const pastAt = async (position: number) => (await (await get(`/past?position=${position}`)).json()) as Past
+
+/** The console answers 503 if a busy server is slow to say how far it is. */
+async function pastAt(position: number): Promise<Past> {
+  let text = ''
+  const read = async (): Promise<Past | null> => {
+    const response = await get(`/past?position=${position}`)
+    text = await response.text()
+    if (response.status === 503) return null
+    assert.equal(response.status, 200, text)
+    return JSON.parse(text)
+  }
+  return waitFor(read, () => `the past, and not ${text}`)
+}
 
 async function run(line: string): Promise<void> {
   const { code, errors } = await compasso(line.split(' '), env)
