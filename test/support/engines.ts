@@ -37,14 +37,11 @@ type Setting = {
   prepare(cluster: Cluster): unknown
   /** Why the tests run only on the built-in engine. */
   skipsLogs?: string | false
-  /** Why they do not run on RabbitMQ, which takes longest to start. */
-  skipsRabbit?: string | false
 }
 
 /** Defines the same tests once for each engine. The tests of an engine share one cluster. */
-export function onEachEngine({ prepare, skipsLogs, skipsRabbit }: Setting, define: (engine: TestEngine) => void): void {
-  const skipOf = ({ name, isMissing }: TestEngine): string | false =>
-    (name !== 'built-in' && skipsLogs) || (name === 'rabbitmq' && skipsRabbit) || isMissing()
+export function onEachEngine({ prepare, skipsLogs }: Setting, define: (engine: TestEngine) => void): void {
+  const skipOf = ({ name, isMissing }: TestEngine): string | false => (name !== 'built-in' && skipsLogs) || isMissing()
   for (const engine of ENGINES)
     suite(`on the engine ${engine.name}`, { skip: skipOf(engine) }, () => {
       let log: TestLog | undefined

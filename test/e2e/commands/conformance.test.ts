@@ -74,7 +74,9 @@ test('a Compasso cluster keeps every rule', async () => {
   assert.equal(new Set(rules.map(({ id }) => id)).size, rules.length, 'every rule has an id of its own')
 })
 
-test("conformance leaves the user's cluster alone, and removes its temporary cluster", async (t) => {
+test("conformance leaves the user's cluster alone, and removes its temporary cluster", {
+  skip: leftToSoak,
+}, async (t) => {
   const env = { PORT_OFFSET: String(cluster.portOffset), DATA_DIR: cluster.dataDir, TMPDIR: temporaryFolder(t) }
   const channels = (await compasso(['channels'], env)).out
   const refused = await compasso(['conformance', cluster.config.brokerUrls[0]!], env)

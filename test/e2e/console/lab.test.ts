@@ -141,7 +141,7 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
     await waitFor(async () => (await count()) > before + 20, 'more messages with an OK')
   }
 
-  test('the promise holds against a kill, in Portuguese', async (t) => {
+  test('the promise holds against a kill, in Portuguese', { skip: leftToSoak }, async (t) => {
     const page = await openConsole(t, browser, cluster, 'lab/challenge', { locale: 'pt-BR' })
     await press(page, 'Começar os três minutos')
     await press(page, /^Matar/)

@@ -11,6 +11,7 @@ import { type Cluster, linesOf, startCluster, waitFor } from '../../support/clus
 import { compasso } from '../../support/command.ts'
 import { useLab } from '../../support/lab.ts'
 import { crossedLabels, isMarkInView } from '../../support/score.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 const skip = hasNoBrowser()
 let cluster: Cluster
@@ -248,7 +249,9 @@ test('the page reports a failed logout, and writes as guest after a successful o
   assert.equal(await page.inputValue('.composer label input'), 'guest')
 })
 
-test('Clocks matches `compasso clocks`, and wrong clocks make arrows run backwards', { skip }, async (t) => {
+test('Clocks matches `compasso clocks`, and wrong clocks make arrows run backwards', {
+  skip: leftToSoak || skip,
+}, async (t) => {
   const page = await openConsole(t, browser, cluster, 'clocks')
   await traced(page)
   await client.call('publish', { user: 'rui', channel: 'choro', message: 'In time' })

@@ -12,7 +12,7 @@ import { leftToSoak } from '../../support/soak.ts'
 const PROGRAM = join(import.meta.dirname, '..', '..', 'support', 'hosts-main.js')
 
 for (const engine of ENGINES) {
-  const skip = (engine.name !== 'built-in' && leftToSoak) || isMissing('namespaces', 'disks') || engine.isMissing()
+  const skip = leftToSoak || isMissing('namespaces', 'disks') || engine.isMissing()
   test(`three hosts on the engine ${engine.name} keep their promises`, { skip }, async (t) => {
     const child = startProcess(['unshare', '--net', process.execPath, PROGRAM, engine.name], process.env)
     const [out, errors, [code]] = await Promise.all([text(child.stdout!), text(child.stderr!), once(child, 'close')])

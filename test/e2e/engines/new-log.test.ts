@@ -177,7 +177,9 @@ test('a cluster moves to RabbitMQ, from there to etcd, and survives the loss of 
   await goOn(spare!.url, 'revived')
 })
 
-test('a wrong log or a missing answer changes nothing, and an interrupted move is finished', { skip }, async (t) => {
+test('a wrong log or a missing answer changes nothing, and an interrupted move is finished', {
+  skip: leftToSoak || skip,
+}, async (t) => {
   const { dataDir, start, newLog } = await newPlace(t)
   unpackData('format-4-stopped', dataDir)
   const before = contentsIn(dataDir)

@@ -17,11 +17,14 @@ import { expectProblem, openReader } from '../../support/drivers.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { freePorts } from '../../support/ports.ts'
 import { type Rabbit, rabbitIsMissing, startRabbit } from '../../support/rabbitmq.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 const PASSWORD = 'sécret@:/%#'
 const LOGIN = `ana:${encodeURIComponent(PASSWORD)}`
 
-suite('RabbitMQ with TLS and client certificates', { skip: rabbitIsMissing() || isMissing('openssl') }, () => {
+suite('RabbitMQ with TLS and client certificates', {
+  skip: leftToSoak || rabbitIsMissing() || isMissing('openssl'),
+}, () => {
   let folder: string
   let certificates: Certificates
   let rabbit: Rabbit

@@ -51,7 +51,7 @@ test('a short chaos run with rules and erasures passes', async (t) => {
   assert.match(run.text(), /^files equal: yes\nverdict: clean$/m)
 })
 
-test('Ctrl-C ends all faults and prints a verdict on the run so far', async (t) => {
+test('Ctrl-C ends all faults and prints a verdict on the run so far', { skip: leftToSoak }, async (t) => {
   const run = chaos(t, '--minutes', '60', '--faults', 'pause')
   await waitFor(
     () => /pause: server-\d/.test(run.text()),

@@ -6,6 +6,7 @@ import { type LogRecord, waitFor } from '../../support/cluster.ts'
 import { between, type Direction } from '../../support/hostile/network.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { startTrial, type Trial } from '../../support/hostile/trial.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 const skip = isMissing('proc')
 
@@ -41,7 +42,7 @@ test('one server is cut off from all processes, in both directions and in one', 
 })
 
 test('single links are cut: from a server to ref, to the broker, to the proxy, and to another server', {
-  skip,
+  skip: leftToSoak || skip,
 }, async (t) => {
   const trial = await startTrial(t, { network: true })
   const { cluster } = trial.hostile
@@ -64,7 +65,9 @@ test('single links are cut: from a server to ref, to the broker, to the proxy, a
   await trial.finish()
 })
 
-test('if two servers have no route to each other, ref excludes one and ordering continues', { skip }, async (t) => {
+test('if two servers have no route to each other, ref excludes one and ordering continues', {
+  skip: leftToSoak || skip,
+}, async (t) => {
   const trial = await startTrial(t, { network: true })
   const { cluster } = trial.hostile
   await cutWhile(trial, between('server-1', ['server-2', 'proxy']), async () => {

@@ -66,7 +66,7 @@ test('plain REQ clients get every answer while servers are killed in turn', { sk
 })
 
 test('a client in Python gets every answer while servers are killed in turn', {
-  skip: pythonIsMissing(),
+  skip: leftToSoak || pythonIsMissing(),
 }, async (t) => {
   const cluster = await startCluster()
   t.after(() => cluster.stop())

@@ -29,7 +29,9 @@ async function startSlowMachine(t: TestContext) {
   return { hostile, stall, count, finish }
 }
 
-test('servers that were alive when they were left out make the others wait for them, and the log says so once', async (t) => {
+test('servers that were alive when they were left out make the others wait for them, and the log says so once', {
+  skip: leftToSoak,
+}, async (t) => {
   const { hostile, stall, count, finish } = await startSlowMachine(t)
   const views = [await stall(1)]
   const isCalm = (): boolean => views.some((issued) => issued > 0) && views.slice(-3).join() === '0,0,0'

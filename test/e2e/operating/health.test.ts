@@ -13,6 +13,7 @@ import { compasso, type Ended } from '../../support/command.ts'
 import type { TestLog } from '../../support/engines.ts'
 import { startEtcd } from '../../support/etcd.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { waitFor } from '../../support/wait.ts'
 
 const LIMIT_MS = 90_000
@@ -145,7 +146,7 @@ suite('on the built-in engine', () => {
   })
 })
 
-suite('on a log, with ACCESS=keys', { skip: isMissing('etcd') }, () => {
+suite('on a log, with ACCESS=keys', { skip: leftToSoak || isMissing('etcd') }, () => {
   let log: TestLog
   before(async () => {
     log = await startEtcd(1)

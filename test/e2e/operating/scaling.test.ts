@@ -8,6 +8,7 @@ import { plainClient } from '../../support/clients.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
 import { assertOrder, assertSettled } from '../../support/history.ts'
 import { ask } from '../../support/keys.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 const SERVER = join(import.meta.dirname, '..', '..', '..', 'src', 'server', 'main.js')
 
@@ -52,7 +53,9 @@ async function untilMembers(cluster: Cluster, wanted: readonly number[], log: ()
   )
 }
 
-test('a fourth and a fifth server join while bots chat, get all files, and leave again', async (t) => {
+test('a fourth and a fifth server join while bots chat, get all files, and leave again', {
+  skip: leftToSoak,
+}, async (t) => {
   const cluster = await startCluster({ bots: 2, env: { BOT_RATE: '20' } })
   t.after(() => cluster.stop())
   await cluster.ready

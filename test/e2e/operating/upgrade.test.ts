@@ -14,13 +14,18 @@ import { contentsIn, publicFilesIn } from '../../support/files.ts'
 import { assertHistory, assertSettled } from '../../support/history.ts'
 import { isMissing } from '../../support/hostile/tools.ts'
 import { type Answered, answer, connectTo, KEY_FILE, oldData, resumeEtcd, unpackData } from '../../support/old-data.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { untilSame } from '../../support/storage.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const isOnLog = (name: string): boolean => name.endsWith('-etcd')
+/** The data of a killed cluster has the same formats as that of a stopped one, and a journal besides. */
+const skipOf = (name: string): string | false => name.endsWith('-stopped') && leftToSoak
 
 for (const name of oldData().filter((one) => !isOnLog(one)))
-  test(`${name}: this build continues with its data`, (t) => continueWith(t, name, (cluster) => cluster.ready))
+  test(`${name}: this build continues with its data`, { skip: skipOf(name) }, (t) =>
+    continueWith(t, name, (cluster) => cluster.ready),
+  )
 
 // Servers whose write services have changed wait for 20 s before they join a log (L7). These tests share that wait, but
 // take turns for all their work, so that they load the machine no more than one test does.
@@ -115,7 +120,7 @@ function withoutNewFields(now: unknown, then: unknown): unknown {
 /** The order in docs/operating.md. */
 const IN_TURN = ['server-1', 'server-2', 'server-3', 'ref', 'broker', 'proxy', 'console']
 
-test('every process is stopped and restarted in turn, and clients notice nothing', async (t) => {
+test('every process is stopped and restarted in turn, and clients notice nothing', { skip: leftToSoak }, async (t) => {
   const cluster = await startCluster()
   t.after(() => cluster.stop())
   await cluster.ready

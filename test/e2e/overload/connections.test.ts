@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { encode } from '../../../src/protocol/codec.ts'
 import { peakOf } from '../../support/memory.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { waitFor } from '../../support/wait.ts'
 import { openPeer, type RawPeer, requestFrames } from '../../support/zmtp.ts'
 import { until, withCleanup } from '../processes/broker-harness.ts'
@@ -71,7 +72,9 @@ test('a proxy works with two thousand idle subscribers', async (t) => {
   })
 })
 
-test('the broker stays small, disconnects clients that never read large replies, and serves others', async (t) => {
+test('the broker stays small, disconnects clients that never read large replies, and serves others', {
+  skip: leftToSoak,
+}, async (t) => {
   await withCleanup(async (atEnd) => {
     const { ports, broker } = await startBroker(atEnd)
     const large = encode({ service: 'large', data: { status: 'OK', items: 'x'.repeat(500_000) } })

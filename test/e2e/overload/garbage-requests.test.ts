@@ -11,6 +11,7 @@ import { plainClient } from '../../support/clients.ts'
 import { MALFORMED, MISTAKEN, sendTo } from '../../support/garbage.ts'
 import { assertSettled } from '../../support/history.ts'
 import { optionsFor } from '../../support/keys.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { startTarget, type Target } from '../../support/target.ts'
 
 const COUNT = 3000
@@ -91,7 +92,9 @@ function strayFiles(): string[] {
   return paths.filter((path) => !OWN_FILES.has(path.replace(/\d+/g, '')) && !basename(path).startsWith('lock-'))
 }
 
-test('names that look like paths or code are ordinary names: they create no files and survive a restart', async (t) => {
+test('names that look like paths or code are ordinary names: they create no files and survive a restart', {
+  skip: leftToSoak,
+}, async (t) => {
   const passwd = readFileSync('/etc/passwd', 'utf8')
   const client = plainClient(target.cluster.config.brokerUrls[0]!)
   t.after(client.close)

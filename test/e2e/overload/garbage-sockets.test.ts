@@ -9,6 +9,7 @@ import type { View } from '../../../src/protocol/replica.ts'
 import { waitFor } from '../../support/cluster.ts'
 import { bodies, greetings, noise, random, writeRaw } from '../../support/garbage.ts'
 import { ask, INSIDER, optionsFor } from '../../support/keys.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { NAMES, startTarget, type Target } from '../../support/target.ts'
 
 const COUNT = 3000
@@ -19,7 +20,7 @@ before(async () => {
 })
 after(() => target?.cluster.stop())
 
-test('the cluster survives a worker that answers with garbage', async (t) => {
+test('the cluster survives a worker that answers with garbage', { skip: leftToSoak }, async (t) => {
   const socket = new Dealer({ ...INSIDER, linger: 0, sendTimeout: 20_000 })
   t.after(() => socket.close())
   socket.connect(target.cluster.config.brokerBackUrls[0]!)

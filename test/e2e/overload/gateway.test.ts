@@ -11,6 +11,7 @@ import { type Ask, prepareChat, retrying, startWriter } from '../../support/clie
 import { startCluster } from '../../support/cluster.ts'
 import { assertSettled } from '../../support/history.ts'
 import { peakOf } from '../../support/memory.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 /** From docs/overload.md. */
 const BOUND_MIB = 512
@@ -53,7 +54,9 @@ function askOver(port: number, signal: AbortSignal): Ask {
 }
 type Reply = { result?: Record<string, unknown>; error?: { data?: { code: string; retriable: boolean } } }
 
-test('the gateway survives unread batch replies, endless bodies and unread streams', async (t) => {
+test('the gateway survives unread batch replies, endless bodies and unread streams', {
+  skip: leftToSoak,
+}, async (t) => {
   const cluster = await startCluster({ asShipped: true })
   const { httpPort } = cluster.config
   const client = connect({ broker: cluster.config.brokerUrls })

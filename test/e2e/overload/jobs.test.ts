@@ -62,8 +62,9 @@ async function fill(t: TestContext, fieldsOf: (i: number) => object, prepare?: (
   assertPeak('after a start')
 }
 
-test('delayed jobs with keys and dedupes of their own', (t) =>
-  fill(t, (i) => ({ delay_ms: 86_400_000, key: `key ${i}`, dedupe: `job ${i}` })))
+test('delayed jobs with keys and dedupes of their own', { skip: leftToSoak }, (t) =>
+  fill(t, (i) => ({ delay_ms: 86_400_000, key: `key ${i}`, dedupe: `job ${i}` })),
+)
 
 test('jobs behind one key', { skip: leftToSoak }, (t) => fill(t, () => ({ key: 'one' })))
 

@@ -8,6 +8,7 @@ import { prepareChat, retrying } from '../../support/clients.ts'
 import { startCluster, waitFor } from '../../support/cluster.ts'
 import { paddedText, textOf } from '../../support/flood.ts'
 import { assertPeaks, peaksOf } from '../../support/memory.ts'
+import { leftToSoak } from '../../support/soak.ts'
 import { openPeer } from '../../support/zmtp.ts'
 import { withCleanup } from '../processes/broker-harness.ts'
 import { collect } from '../processes/proxy-parts.ts'
@@ -52,7 +53,9 @@ async function readHistory(client: Client): Promise<Set<string>> {
   return texts
 }
 
-test('stalled subscribers do not affect the others, and one that resumes finds the rest in the history', async (t) => {
+test('stalled subscribers do not affect the others, and one that resumes finds the rest in the history', {
+  skip: leftToSoak,
+}, async (t) => {
   await withCleanup(async (atEnd) => {
     const cluster = await startCluster({ asShipped: true })
     atEnd(() => cluster.stop())

@@ -12,6 +12,7 @@ import { readClockStatus } from '../../../src/protocol/clock-status.ts'
 import { decode, encode } from '../../../src/protocol/codec.ts'
 import { areEqual, type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
 import { TEST_KEY } from '../../support/keys.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 type Reply = { service: string; id?: string; data: Record<string, unknown> }
 
@@ -180,7 +181,9 @@ test('the peer channel answers status, clock and election', async () => {
   })
 })
 
-test('servers are killed and stopped under load, and no acknowledged write is lost or doubled', async () => {
+test('servers are killed and stopped under load, and no acknowledged write is lost or doubled', {
+  skip: leftToSoak,
+}, async () => {
   await withCluster(async (cluster) => {
     const client = connect({ broker: cluster.config.brokerUrls })
     await client.call('login', { user: 'ana' })
@@ -230,7 +233,7 @@ async function assertKept(cluster: Cluster, acknowledged: readonly string[]): Pr
   assert.equal(new Set(published()).size, published().length)
 }
 
-test('all processes are killed, one disk is damaged, and no data is lost', async () => {
+test('all processes are killed, one disk is damaged, and no data is lost', { skip: leftToSoak }, async () => {
   const first = await startCluster()
   const acknowledged: string[] = []
   try {

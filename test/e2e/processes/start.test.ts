@@ -12,6 +12,7 @@ import { areEqual, linesOf, startCluster, waitFor } from '../../support/cluster.
 import { seemingly } from '../../support/container.ts'
 import { publicFilesIn } from '../../support/files.ts'
 import { freeOffset } from '../../support/ports.ts'
+import { leftToSoak } from '../../support/soak.ts'
 
 const project = join(import.meta.dirname, '..', '..', '..', '..')
 const root = mkdtempSync(join(tmpdir(), 'compasso-start-'))
@@ -46,7 +47,9 @@ test('the launcher starts nothing and ends if the process that started it is alr
   assert.equal(cluster.starts('ref'), 0)
 })
 
-test('while bots chat, each file is a prefix of the longest copy; after Ctrl-C all are equal', async (t) => {
+test('while bots chat, each file is a prefix of the longest copy; after Ctrl-C all are equal', {
+  skip: leftToSoak,
+}, async (t) => {
   const cluster = await startCluster({ asShipped: true, servers: 3, bots: 2 })
   t.after(() => cluster.stop())
   await cluster.ready

@@ -40,7 +40,7 @@ const done = (queue: string, { lease, jobs }: { lease: number; jobs: { n: number
 const view = async (name: string) => (await fresh('queues', {})).queues.find(({ queue }: never) => queue === name)
 const payloadsOf = (list: { payload: unknown }[]) => list.map(({ payload }) => payload)
 
-onEachEngine({ prepare, skipsRabbit: leftToSoak }, () => {
+onEachEngine({ prepare, skipsLogs: leftToSoak }, () => {
   after(() => client.close(0))
 
   test('a waiting worker gets a job, and a waiting caller its result', async () => {

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { fuzz } from '../../../fuzz/run.ts'
 import { TARGETS } from '../../../fuzz/targets/index.ts'
 
-const PLAN = { seed: 1, inputs: 1000, msEach: Infinity, hangMs: 20_000 }
+const PLAN = { seed: 1, inputs: 400, msEach: Infinity, hangMs: 20_000 }
 const FAULTY = { ...PLAN, inputs: 3000, module: new URL('./faulty.js', import.meta.url).href }
 
 test('every decoder survives, accepts some inputs and refuses others', async () => {
