@@ -203,10 +203,12 @@ const LOOKS_ITSELF_UP = /\.get\(this\)/
 
 const sourceOf = (code: unknown): string => (typeof code === 'function' ? Function.prototype.toString.call(code) : '')
 
-/** A getter, or a method that is like one: it has no parameters, and returns something. */
-function showsPrivateField(member: unknown): boolean {
-  const source = sourceOf(member)
-  return PRIVATE_FIELD.test(source) && /\breturn\b/.test(source) && (member as () => unknown).length === 0
+/** Whether a getter, or a method without parameters, may hand out a private field, also through a private method. */
+function showsPrivateField(prototype: object, key: string | symbol): boolean {
+  const { get, value: member = get } = Object.getOwnPropertyDescriptor(prototype, key)!
+  const source = key === 'constructor' ? '' : sourceOf(member)
+  const usesOne = PRIVATE_FIELD.test(source) || source.includes('this.#')
+  return usesOne && member.length === 0 && /\b(?:return|yield)\b(?! *[;}\n])/.test(source)
 }
 
 function traitsOf(prototype: object | null): Traits {
@@ -217,13 +219,14 @@ function traitsOf(prototype: object | null): Traits {
   const members = Object.entries(Object.getOwnPropertyDescriptors(prototype)).filter(([key]) => key !== '__proto__')
   const { constructor: maker } = prototype
   const source = sourceOf(maker)
+  const hasPrivateFields = PRIVATE_FIELD.test(source)
   const traits = {
     showsPrivateFields:
       inherited.showsPrivateFields ||
-      members.some(([key, { get, value }]) => key !== 'constructor' && showsPrivateField(get ?? value)),
+      (hasPrivateFields && Reflect.ownKeys(prototype).some((key) => showsPrivateField(prototype, key))),
     hasValues:
       inherited.hasValues ||
-      PRIVATE_FIELD.test(source) ||
+      hasPrivateFields ||
       LOOKS_ITSELF_UP.test(source) ||
       members.some(([, { value }]) => typeof value !== 'function'),
   }

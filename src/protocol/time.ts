@@ -11,7 +11,7 @@ const ISO = new RegExp(`^${DAY}(?:[T ]${TIME_OF_DAY} ?${ZONE}?)?$`, 'i')
 const MONTHS = 'january february march april may june july august september october november december'.split(' ')
 /** As in the headers of mail and HTTP, as JavaScript prints a `Date`, and as people write in English. */
 const SPELT =
-  /^(?:[a-z]{3,9},? )?(?:(\d\d?) ([a-z]{3,9})|([a-z]{3,9}) (\d\d?)),? (\d{4}),? ([^()]{4,40}?(?:Z|UTC|GMT|[+-][\d:]{2,5}))(?: \(.*\))?$/i
+  /^(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]{0,6},? )?(?:(\d\d?) ([a-z]{3,9})|([a-z]{3,9}) (\d\d?)),? (\d{4}),? ([^()]{4,40}?(?:Z|UTC|GMT|[+-]\d{4}|(?: |GMT|UTC)[+-][\d:]{2,5}))(?: \(.*\))?$/i
 /** As the command `date` prints it, with the year at the end. */
 const YEAR_LAST = /^([a-z]{3} [a-z]{3}) +(\d\d?) (.{4,40}) (\d{4})$/i
 /** As people write a time of day after an ISO day, and as Go prints it, with the zone's name after its offset. */

@@ -141,6 +141,20 @@ test("an integer in a worker's reply keeps its digits", async (t) => {
   assert.equal(toJson(await exact('find', {})), toJson(answer()))
 })
 
+test('private fields count if an iterator or a private method hands them out, but not if they only change', async (t) => {
+  const call = await start(t)
+  const withMembers = (members: string): unknown => runInNewContext(`new (class { id = 1; #c = [5]; ${members} })()`)
+  const showing = [
+    '[Symbol.iterator]() { return this.#c.values() }',
+    '*[Symbol.iterator]() { yield* this.#c }',
+    'get cents() { return this.#read() } #read() { return this.#c }',
+  ]
+  for (const members of showing)
+    await assert.rejects(call('enqueue', { payload: withMembers(members) }), { description: /toJSON/ }, members)
+  const payload = withMembers('touch() { if (this.#c.length > 1) return; this.#c.push(1) }')
+  assert.deepEqual((await call('enqueue', { payload })).got, { id: 1 })
+})
+
 test('private fields are also noticed after a compiler has moved them into a WeakMap', async (t) => {
   const call = await start(t)
   const sources = [

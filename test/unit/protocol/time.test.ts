@@ -22,5 +22,6 @@ test('a day may have the name of its month, if the time has a year and a zone wi
   ]
   for (const text of nine) assert.equal(readTime(text), Date.UTC(2027, 1, 3, 9), text)
   const unclear = ['Feb 3 09:00 UTC', 'Feb 3, 2027 09:00', 'Feb 3, 2027 09:00 CST', 'February 30, 2027 09:00 UTC']
-  for (const text of [...unclear, 'Febtember 3, 2027 09:00 UTC']) assert.equal(typeof readTime(text), 'object', text)
+  const others = ['Febtember 3, 2027 09:00 UTC', 'February 3, 2027 9:00-10:00', 'before Feb 3 2027 09:00 UTC']
+  for (const text of [...unclear, ...others]) assert.equal(typeof readTime(text), 'object', text)
 })
