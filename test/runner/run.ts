@@ -10,7 +10,7 @@ import { alone, type Job, share } from './sharing.ts'
 
 /**
  * How many test files run at the same time: one more than there are cores, because tests also wait for disks and timers.
- * An e2e test has many processes, but waits more, and docker tests share one Docker engine.
+ * An e2e test waits for half of its time, so four fill two cores. Docker tests share one Docker engine.
  */
 const AT_ONCE = { unit: availableParallelism() + 1, sim: availableParallelism() + 1, e2e: 4, docker: 1 }
 /** These files take all the processor that they can get, and would starve the others. They run afterwards. */

@@ -71,7 +71,7 @@ function withoutSuspects(
   const rest = alive.filter((member) => member !== worst)
   const quorum = quorumOf(ranksOf(state).length)
   if (countsFor(state, rest) >= quorum) return rest
-  // The newest view has answered the suspect's own wish to join. Each further view for it would only repeat that one.
+  // The suspect's last report may still ask to join. It must not replace itself, or each view would cause another.
   const isAnswered = ({ heard: { report } }: Registered): boolean =>
     report.instance === worst.instance && (report.known?.number ?? 0) < state.view!.number && !isAgainst(state, report)
   const others = asking.filter((server) => !isAnswered(server))

@@ -153,11 +153,10 @@ export function createDesk({ jobsInMemory, time, clock, complain }: ServerContex
   /** The lines that are gone do not say whether they were of this job. */
   const lacksJob = (queue: Queue, n: number): Refusal => {
     const { name } = queue.channel
-    const [missing, floor] = [
-      noJob(queue.name, n),
-      Math.max(floorOf(files, name), storyFloorOf(files.manifest(), name)),
-    ]
+    const [missing, floor] = [noJob(queue.name, n), floorOf(files, name)]
     if (n <= floor) return refuse('expired', `${missing} any more: its channel has expired up to position ${floor}`)
+    if (n <= storyFloorOf(files.manifest(), name))
+      return refuse('expired', `${missing} any more: the queue's own lines of that time have expired`)
     return refuse('not_found', hasErased(state.storage) ? `${missing}, or its lines were erased` : missing)
   }
 

@@ -53,7 +53,7 @@ const LOADED = digestCode()
 
 parentPort!.on('message', async ({ job, pace, code }: ToThread) => {
   const ended = code === LOADED ? await run(job, pace) : { error: OTHER_CODE, damaged: null }
-  // A build has loaded further modules.
+  // A build loads further modules, and the disk may have changed by then.
   const used = job.type === 'build' ? digestCode() : LOADED
   parentPort!.postMessage({ ended, heapBytes: process.memoryUsage().heapUsed, code: used } satisfies FromThread)
 })
