@@ -77,7 +77,7 @@ test('dead jobs', { skip: leftToSoak }, (t) => {
 
 test('jobs in a thousand queues', { skip: leftToSoak }, (t) => {
   const names = Array.from({ length: 998 }, (_, i) => `queue-${i}`)
-  const make = (client: Client) => Promise.all(names.map((queue) => client.call('queue.set', { queue })))
+  const make = (client: Client) => Promise.all(names.map((queue) => client.call('queue.set', { queue }, PATIENT)))
   // The queues with even numbers get backlogs, and then the others get delayed jobs.
   const fieldsOf = (i: number, isDelayed: boolean) => ({
     channel: names[(2 * i + Number(isDelayed)) % names.length],
