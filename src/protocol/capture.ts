@@ -179,8 +179,8 @@ function copyInstance(value: object, depth: number, use: Use): unknown {
 }
 
 /**
- * Whether an object's value lies outside its own public fields. Beside such fields, a getter counts as derived unless it
- * shows a private field, and a private field that nothing shows is meant to stay behind.
+ * Whether an object's value lies outside its own public fields. Beside such fields, a getter counts as derived unless
+ * it shows a private field, and a private field that nothing shows is meant to stay behind.
  */
 function hidesState(value: object): boolean {
   const { showsPrivateFields, hasValues } = traitsOf(Object.getPrototypeOf(value))

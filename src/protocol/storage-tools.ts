@@ -139,8 +139,8 @@ type Keeping = { target: KeepTarget; rule: Rule | null; before: Rule | null }
 
 /**
  * `openJobs` messages would leave `history`, but stay for the workers. `heldBy` has some of the queues that keep further
- * messages which the rule would remove. `resumed` counts the channels whose `keep_ms` would apply in place of the default,
- * and names those with the shortest ages.
+ * messages which the rule would remove. `resumed` counts the channels whose `keep_ms` would apply in place of the
+ * default, and names those with the shortest ages.
  */
 export type KeepPreview = Keeping &
   Preview & { openJobs: number; heldBy: { channel: string; queue: string }[]; resumed?: Resumed }

@@ -6,8 +6,8 @@ import type { Line } from './shelf.ts'
 export const QUEUES = 'queues'
 
 /**
- * The position up to which a channel's lines in `queues.jsonl` have expired. It may be above that of its messages, which
- * stay for as long as another queue has not loaded them (K6).
+ * The position up to which a channel's lines in `queues.jsonl` have expired. It may be above that of its messages,
+ * which stay for as long as another queue has not loaded them (K6).
  */
 export const storyFloorOf = (manifest: Manifest | null, channel: string): number =>
   archivedOf(manifest, QUEUES).floors.find(([name]) => name === channel)?.[1] ?? 0
