@@ -414,13 +414,13 @@ test('without a majority, publish says so while it waits, and then how to try ag
   }
   t.after(() => signal('SIGCONT'))
   signal('SIGSTOP')
-  const waiting = startCommand(words('publish patient once --deadline 2'), env)
-  await waiting.printed('no answer yet: ')
-  const { code, errors } = await waiting.ended
-  signal('SIGCONT')
+  const { code, errors } = await startCommand(words('publish patient once --deadline 2'), env).ended
   assert.equal(code, 3)
   const [, id] = /the message may still appear .* add --id (\w+)\n$/.exec(errors) ?? assert.fail(errors)
-  assert.equal(await done(`publish patient once --id ${id} --deadline 60`), 'OK\n')
+  const waiting = startCommand(words(`publish patient once --id ${id} --deadline 90`), env)
+  await waiting.printed('no answer yet: ')
+  signal('SIGCONT')
+  assert.equal((await waiting.ended).out, 'OK\n')
   // A server that is still catching up answers with what it has.
   const messages = await waitFor(async () => {
     const found = await messagesIn('patient')

@@ -166,7 +166,7 @@ describe('the Lab', { skip: hasNoBrowser() }, () => {
 
   // This test damages a file, so it comes last.
   test('a player who deletes a message from a file wins, and gets a report', async (t) => {
-    const publications = () => cluster.publicFiles()['server-1']!['publications.jsonl']!
+    const publications = () => cluster.publicFiles()['server-1']!['publications.jsonl'] ?? Buffer.alloc(0)
     const { length } = publications()
     const page = await openConsole(t, browser, cluster, 'lab/challenge')
     await press(page, 'Start the three minutes')
