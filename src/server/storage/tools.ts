@@ -41,7 +41,7 @@ export function createTools(site: Site): (request: Request) => Promise<Data | Re
       return await answers[service](site, data, asked)
     } catch (error) {
       if (error instanceof Refused) return error.refusal
-      return refuse('unavailable', `this server cannot read its files now: ${firstLine(error)}`)
+      return refuse('unavailable', `server ${site.rank} cannot answer now: ${firstLine(error)}`)
     }
   }
   return async (request) => {
