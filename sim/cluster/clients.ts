@@ -2,10 +2,11 @@
  * Simulated clients. Like the client library, each sends one request or batch at a time and repeats it under the same
  * ids until it is answered. Now and then a client sends it twice at once, and the broker gives the copies to two servers.
  */
-import { tick } from '../../src/core/lamport.ts'
+
 import { decode, encode } from '../../src/protocol/codec.ts'
 import { isMap } from '../../src/protocol/envelope.ts'
 import { type ErrorCode, isRetriable } from '../../src/protocol/errors.ts'
+import { tick } from '../../src/protocol/lamport.ts'
 import { CATALOGUE } from '../../src/services/music/tracks.ts'
 import type { Operation } from '../checks/operation.ts'
 import { Violation } from '../checks/violation.ts'

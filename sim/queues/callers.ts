@@ -2,11 +2,12 @@
  * The connections of producers, workers and the operator. Each repeats a request under its id until it is answered.
  * While the faults last, some requests are sent twice, and some copies arrive much later.
  */
-import { tick } from '../../src/core/lamport.ts'
+
 import { followUpPrefix } from '../../src/core/writes/chains.ts'
 import { decode, encode } from '../../src/protocol/codec.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { type ErrorCode, isRetriable } from '../../src/protocol/errors.ts'
+import { tick } from '../../src/protocol/lamport.ts'
 import type { Operation } from '../checks/operation.ts'
 import type { Cluster } from '../cluster/types.ts'
 import { carry } from '../weather/network.ts'

@@ -16,7 +16,7 @@
  * bytes and in requests, where each request of a batch counts, because the queue's length decides how long a new
  * request waits. Workers may receive a request more than once; our servers recognize it by its id.
  */
-import { Pace } from '../core/pace.ts'
+import { Pace } from '../protocol/pace.ts'
 
 export type Request = {
   /** 1, 2, 3 … */

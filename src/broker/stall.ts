@@ -6,7 +6,7 @@
  * have been slow, so the rules of dispatch.ts would leave its requests alone for another second or two. A worker's own
  * past tells more: it has stalled if it has owed a reply for much longer than it used to, while others do reply.
  */
-import { Pace } from '../core/pace.ts'
+import { Pace } from '../protocol/pace.ts'
 import { OVERTAKEN_MS } from './dispatch.ts'
 
 export class Stall {

@@ -5,7 +5,6 @@
  * clocks, because the broker has a clock like every other process (protocol/carried.ts).
  */
 
-import { mergeClient, mergeTrusted, tick } from '../core/lamport.ts'
 import { type Complain, createComplaints } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/logger/message-log.ts'
@@ -14,6 +13,7 @@ import type { Readings } from '../platform/metrics/measure.ts'
 import { endsWithWideClock, firstClock, withLastClock } from '../protocol/carried.ts'
 import { noWorkerFor, type Refusal, refuse } from '../protocol/errors.ts'
 import { fromJson, isJson, toJson } from '../protocol/json.ts'
+import { mergeClient, mergeTrusted, tick } from '../protocol/lamport.ts'
 import type { BrokerCounts, LogFields, LogMessage } from '../protocol/log-messages.ts'
 import { isPark, isWake, isWithdrawal, readPark } from '../protocol/park.ts'
 import { BROKER_ITSELF } from '../protocol/served.ts'

@@ -3,7 +3,7 @@
  * services and ids, which the library does not use, are not decoded at all.
  */
 
-import { afterSame, viewOf } from '../core/records/bytes.ts'
+import { afterSame, viewOf } from '../protocol/bytes.ts'
 import { isAt, skip } from '../protocol/carried.ts'
 import { decode } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'

@@ -11,10 +11,11 @@
  *
  * A call that waits in the broker travels alone. Until its wait is over, it counts as lost only if its connection ends.
  */
-import type { Clock } from '../core/lamport.ts'
+
 import { decode } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { lacksWorker } from '../protocol/errors.ts'
+import type { Clock } from '../protocol/lamport.ts'
 import { decodeAround, type ReadPayload } from '../protocol/payload/cut.ts'
 import { hasLongNumber } from '../protocol/payload/input.ts'
 import { decodeLongIntegers } from '../protocol/payload/integers.ts'

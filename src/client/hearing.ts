@@ -1,5 +1,5 @@
 /** Records when a broker replied, to decide whether a batch without a reply must be sent again. */
-import { Pace } from '../core/pace.ts'
+import { Pace } from '../protocol/pace.ts'
 
 /** Times in ms. `answeredSentAt` is the time of sending of the newest batch that was answered. */
 export type Hearing = { repliedAt: number; answeredSentAt: number; pace: Pace }

@@ -1,11 +1,12 @@
 /** Connects the table of calls with the connections to the brokers and with timers. */
-import type { Clock } from '../core/lamport.ts'
+
 import { onAbort } from '../platform/base/waiting.ts'
 import type { Credentials } from '../platform/keys/pair.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
 import type { MessageLog } from '../platform/logger/message-log.ts'
 import { firstClock, lastClock } from '../protocol/carried.ts'
 import type { Data } from '../protocol/envelope.ts'
+import type { Clock } from '../protocol/lamport.ts'
 import { WITHDRAW } from '../protocol/park.ts'
 import type { ReadPayload } from '../protocol/payload/cut.ts'
 import type { Call } from './call.ts'

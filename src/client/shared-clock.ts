@@ -1,5 +1,5 @@
 /** Lets a process that sends messages of its own share its Lamport clock with its client. This is not public. */
-import { type Clock, createClock } from '../core/lamport.ts'
+import { type Clock, createClock } from '../protocol/lamport.ts'
 import type { ClientOptions } from './types.ts'
 
 export const SHARED_CLOCK = Symbol('shared clock')

@@ -3,7 +3,7 @@
  * Each map begins as a copy of the one before, and only the values that differ are decoded.
  */
 
-import { afterSame, viewOf } from '../core/records/bytes.ts'
+import { afterSame, viewOf } from '../protocol/bytes.ts'
 import { skip } from '../protocol/carried.ts'
 import { decode } from '../protocol/codec.ts'
 import { type Data, isDeeper, isMap } from '../protocol/envelope.ts'

@@ -2,7 +2,7 @@
  * Live subscriptions through the proxies. ZeroMQ matches topics by prefix, so complete topics are compared here. With several
  * proxies, or after a retry, a publication may arrive twice, so repeated ids are dropped.
  */
-import type { Clock } from '../core/lamport.ts'
+
 import { onAbort } from '../platform/base/waiting.ts'
 import type { Credentials } from '../platform/keys/pair.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
@@ -13,6 +13,7 @@ import { firstClock, lastClock } from '../protocol/carried.ts'
 import { decode } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { quote } from '../protocol/errors.ts'
+import type { Clock } from '../protocol/lamport.ts'
 import { decodeAround, mayHavePayloads, type ReadPayload } from '../protocol/payload/cut.ts'
 import { PUBLICATIONS } from '../protocol/payload/places.ts'
 import { TOPIC_BYTES } from '../protocol/topics.ts'

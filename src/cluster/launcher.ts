@@ -3,7 +3,6 @@
  * when all are ready, and stops them in an order in which no process loses another one that it still needs.
  */
 
-import { type Clock, createClock } from '../core/lamport.ts'
 import { aborted } from '../platform/base/waiting.ts'
 import type { Config, Environment } from '../platform/config/config.ts'
 import type { DirectoryLock } from '../platform/disk/lock.ts'
@@ -12,6 +11,7 @@ import { requireAccess, warnIfOpen } from '../platform/process/open-ports.ts'
 import { onParentGone } from '../platform/process/parent.ts'
 import type { Readiness } from '../platform/process/role.ts'
 import { KILL_LIMIT_MS } from '../platform/process/stop-limits.ts'
+import { type Clock, createClock } from '../protocol/lamport.ts'
 import { addresses, banner } from './banner.ts'
 import { prepare } from './checks.ts'
 import { type Child, type ChildEvents, createChild } from './child.ts'

@@ -3,7 +3,6 @@
  * in order.
  */
 import { randomBytes } from 'node:crypto'
-import { mergeClient, mergeTrusted, tick } from '../core/lamport.ts'
 import { type RefEffect, type RefInput, refStep } from '../core/ref/ref.ts'
 import type { Persisted, RefState } from '../core/ref/state.ts'
 import type { Audit } from '../platform/logger/audit.ts'
@@ -14,6 +13,7 @@ import { decodeRequest, encode } from '../protocol/codec.ts'
 import { type Data, type Envelope, errorReply, type Request, readBody, replyEnvelope } from '../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../protocol/errors.ts'
 import { fromJson, isJson, toJson } from '../protocol/json.ts'
+import { mergeClient, mergeTrusted, tick } from '../protocol/lamport.ts'
 import { createPlainServers } from './plain.ts'
 import { needsKey, readRequest } from './requests.ts'
 

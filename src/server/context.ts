@@ -1,11 +1,12 @@
 /** The values that nearly every part of a server needs. */
-import type { Clock } from '../core/lamport.ts'
+
 import type { ClusterKey } from '../platform/keys/cluster-key.ts'
 import type { Audit } from '../platform/logger/audit.ts'
 import type { Complain } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import type { MessageLog } from '../platform/logger/message-log.ts'
 import { isMismatch, PORT_NAMES, type Port } from '../platform/net/ports.ts'
+import type { Clock } from '../protocol/lamport.ts'
 import type { Instance } from '../protocol/replica.ts'
 import type { ClusterTime } from './time.ts'
 

@@ -1,9 +1,10 @@
 /** A worker's own connection to one broker. The broker gives its calls to other workers when it closes. */
-import type { Clock } from '../../core/lamport.ts'
+
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { dial } from '../../platform/net/zmtp/zmtp.ts'
 import { decode, encodeExactly } from '../../protocol/codec.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
+import type { Clock } from '../../protocol/lamport.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { scan } from '../../protocol/scan.ts'
 import { SERVE } from '../../protocol/served.ts'

@@ -3,13 +3,13 @@
  * so get more than that, and these wait here for their turn.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Clock } from '../../core/lamport.ts'
 import { onAbort } from '../../platform/base/waiting.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { createComplaints } from '../../platform/logger/complaints.ts'
 import { capturePlain, captureReply } from '../../protocol/capture.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
+import type { Clock } from '../../protocol/lamport.ts'
 import { hasLongNumber } from '../../protocol/payload/input.ts'
 import { decodeLongIntegers } from '../../protocol/payload/integers.ts'
 import { Payload } from '../../protocol/payload/payload.ts'

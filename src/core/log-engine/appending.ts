@@ -3,9 +3,9 @@
  * repeats each record until that comes back. Events that are made in the meantime form the next batch.
  */
 
+import { tick } from '../../protocol/lamport.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import type { Runs } from '../../protocol/replica.ts'
-import { tick } from '../lamport.ts'
 import { addRun } from '../records/journal.ts'
 import { isFollowUp } from '../writes/chains.ts'
 import { hasSameWrites } from './fold.ts'

@@ -1,10 +1,10 @@
 /** The fold: what a record of this cluster does to ledger, state, id window and public files (L1, L2, L3). */
 import { isUtf8 } from 'node:buffer'
 import { mixDigest } from '../../protocol/hash.ts'
+import { merge } from '../../protocol/lamport.ts'
 import { describeUnknownLevel, FIRST_OFFER, levelOf } from '../../protocol/levels.ts'
 import { makeOrigin } from '../../protocol/replica.ts'
 import { areEqual, describeWrites } from '../../protocol/writes.ts'
-import { merge } from '../lamport.ts'
 import { createEventReader, type HeldEvent, idOf } from '../records/event.ts'
 import { addLine, createLineWriter, DUPLICATE, SKIPPED } from '../records/lines.ts'
 import { foldEvent } from '../writes/applying.ts'

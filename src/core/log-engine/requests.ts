@@ -1,9 +1,9 @@
 /** Requests: each is checked, and then answered, deferred or made into an event. */
 import type { Data } from '../../protocol/envelope.ts'
 import { isRetriable, type Refusal } from '../../protocol/errors.ts'
+import { mergeClient, mergeTrusted, tick } from '../../protocol/lamport.ts'
 import { type FollowUp, prepareWrite, runRead } from '../../protocol/own-service.ts'
 import { checkRequest, unknownService } from '../../protocol/service.ts'
-import { mergeClient, mergeTrusted, tick } from '../lamport.ts'
 import { makeLine, REFUSALS } from '../records/lines.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
 import { outcomeOf, UNAVAILABLE } from '../writes/answers.ts'

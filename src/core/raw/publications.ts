@@ -1,8 +1,9 @@
 /** The publications of a raw batch: as bytes, or one by one for those who need them as objects. */
+
+import { copy, type Fixed, fixed, put, viewOf } from '../../protocol/bytes.ts'
 import { WIDE } from '../../protocol/carried.ts'
 import { encode } from '../../protocol/codec.ts'
 import { extend } from '../../protocol/envelope.ts'
-import { copy, type Fixed, fixed, put, viewOf } from '../records/bytes.ts'
 import type { Notice, RawNotice } from '../types.ts'
 import { HEAD, ID_END, ID_START, idAt, SPAN, TEXT_END, TEXT_START, textAt } from './batch.ts'
 

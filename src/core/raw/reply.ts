@@ -1,8 +1,9 @@
 /** Encodes the reply to a raw batch, all of whose requests have the same answer. */
+
+import { copy, type Fixed, fixed, put, viewOf } from '../../protocol/bytes.ts'
 import { setLastClock, WIDE } from '../../protocol/carried.ts'
 import { encode } from '../../protocol/codec.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
-import { copy, type Fixed, fixed, put, viewOf } from '../records/bytes.ts'
 import { ID_END, type RawBatch, SPAN, START } from './batch.ts'
 
 /**

@@ -1,10 +1,11 @@
 /** Makes the events of a raw batch: the same as if its requests had been taken one by one. */
+
+import { copy, fixed, put, putDigits, viewOf } from '../../protocol/bytes.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { type Hash, hashAscii } from '../../protocol/hash.ts'
+import { mergeTrusted, tick } from '../../protocol/lamport.ts'
 import { checkRequest } from '../../protocol/service.ts'
-import { mergeTrusted, tick } from '../lamport.ts'
-import { copy, fixed, put, putDigits, viewOf } from '../records/bytes.ts'
 import { holdEvent } from '../records/event.ts'
 import { CLOCK, ID, originPart } from '../records/plain.ts'
 import type { RawWaiter, Replica } from '../state.ts'

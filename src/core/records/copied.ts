@@ -1,7 +1,7 @@
 /** Reads the public lines that another server has sent. */
 import { isUtf8 } from 'node:buffer'
+import { type Fixed, viewOf } from '../../protocol/bytes.ts'
 import { type CopiedMessage, type Origin, readOrigin } from '../../protocol/replica.ts'
-import { type Fixed, viewOf } from './bytes.ts'
 import { type ParsedLine, parseLine, REFUSALS, SKIPPED, type Span, textOf } from './lines.ts'
 import { found, originPart, readPlainPublic } from './plain.ts'
 

@@ -1,10 +1,11 @@
 /** An event in memory: its line as bytes, and the little that ordering needs to know of it. */
+
+import { viewOf } from '../../protocol/bytes.ts'
 import { type Data, isDeeper, parseJson } from '../../protocol/envelope.ts'
 import { type Hash, hashText } from '../../protocol/hash.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { checkId } from '../../protocol/names.ts'
 import { isCount, type Origin } from '../../protocol/replica.ts'
-import { viewOf } from './bytes.ts'
 import { type ParsedLine, parseLine, startOf, textOf } from './lines.ts'
 import { found, originPart, readPlainEvent } from './plain.ts'
 

@@ -2,8 +2,9 @@
  * Checks JSON as bytes, without making a value. It takes only what servers write, so no white space. Each function
  * returns where its part ends, or -1 for anything else, valid or not.
  */
+
+import { after, fixed, unescapedUpTo } from '../../protocol/bytes.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { after, fixed, unescapedUpTo } from './bytes.ts'
 
 const QUOTE = 0x22
 const COMMA = 0x2c

@@ -3,11 +3,12 @@
  * same text with the position in front: `{"n":7,"clock":…,"origin":…,"seq":…,"id":…,"time":…,…body}`. An event without
  * effect has its line in `skipped.jsonl`, with its log and the reason at the end.
  */
+
+import { put, putDigits, viewOf } from '../../protocol/bytes.ts'
 import { type Data, parseJson } from '../../protocol/envelope.ts'
 import { type ErrorCode, readCode } from '../../protocol/errors.ts'
 import { stringify } from '../../protocol/payload/text.ts'
 import { type Origin, readOrigin } from '../../protocol/replica.ts'
-import { put, putDigits, viewOf } from './bytes.ts'
 import { POSITION } from './plain.ts'
 
 /** The public file of events without effect. */

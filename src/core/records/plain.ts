@@ -4,10 +4,10 @@
  * here return -1 for any other line, valid or not, and their callers then parse it as JSON.
  */
 
+import { after, type Fixed, fixed, plainUpTo } from '../../protocol/bytes.ts'
 import { type Hash, hashAscii } from '../../protocol/hash.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Origin } from '../../protocol/replica.ts'
-import { after, type Fixed, fixed, plainUpTo } from './bytes.ts'
 import { readValue, tableOf } from './json.ts'
 
 export const POSITION = fixed('{"n":')

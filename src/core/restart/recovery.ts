@@ -13,12 +13,13 @@
  * now. Any other lines in the files are cut; only a power cut leaves such lines. The remaining events are held without
  * a position, each origin up to its first gap and its seal.
  */
+
+import { viewOf } from '../../protocol/bytes.ts'
 import { readCode } from '../../protocol/errors.ts'
 import { readDigest, showDigest } from '../../protocol/hash.ts'
 import { inCluster } from '../../protocol/levels.ts'
 import { NO_CLUSTER, type Origin } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
-import { viewOf } from '../records/bytes.ts'
 import { holdEvent, idOf } from '../records/event.ts'
 import type { JournalRecord } from '../records/journal.ts'
 import {

@@ -1,6 +1,7 @@
 /** The id window after a restart, rebuilt from the public files. */
+
+import { after, plainUpTo, viewOf } from '../../protocol/bytes.ts'
 import { type Hash, hashAscii } from '../../protocol/hash.ts'
-import { after, plainUpTo, viewOf } from '../records/bytes.ts'
 import { parseLine, SKIPPED, textOf } from '../records/lines.ts'
 import { ID, POSITION } from '../records/plain.ts'
 import { findHash, outcomeOfLine, remember, rememberId, SUCCESS, type Window } from '../writes/window.ts'

@@ -2,8 +2,9 @@
  * The tails of the public files, after the last checkpoint: what a restart finds there, and what should be there. Lines
  * that are in their place stay, missing lines are appended, and the rest is cut.
  */
+
+import { type Fixed, viewOf } from '../../protocol/bytes.ts'
 import type { Origin } from '../../protocol/replica.ts'
-import { type Fixed, viewOf } from '../records/bytes.ts'
 import { type ParsedLine, parseLine, SKIPPED, spans, textOf } from '../records/lines.ts'
 import { originPart, found as plain, readPlainPublic } from '../records/plain.ts'
 

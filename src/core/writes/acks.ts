@@ -4,8 +4,8 @@
  */
 
 import { showDigest } from '../../protocol/hash.ts'
+import { merge } from '../../protocol/lamport.ts'
 import { type AckMessage, type Origin, type Seqs, sameView } from '../../protocol/replica.ts'
-import { merge } from '../lamport.ts'
 import { type OtherMember, promisingView, type Replica, say, stamp } from '../state.ts'
 import { isOnTrial } from '../views/basis.ts'
 import { hearOfView } from '../views/view-change.ts'

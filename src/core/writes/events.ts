@@ -4,7 +4,7 @@
  */
 import type { Data } from '../../protocol/envelope.ts'
 import type { Refusal } from '../../protocol/errors.ts'
-import { tick } from '../lamport.ts'
+import { tick } from '../../protocol/lamport.ts'
 import { holdEvent } from '../records/event.ts'
 import { eventsRecord } from '../records/journal.ts'
 import { makeLine } from '../records/lines.ts'

@@ -1,10 +1,10 @@
 /** Requests: each is checked, and then answered or made into an event. */
 
 import type { Data } from '../../protocol/envelope.ts'
+import { mergeClient, mergeTrusted } from '../../protocol/lamport.ts'
 import { type FollowUp, prepareWrite } from '../../protocol/own-service.ts'
 import { checkRequest, unknownService } from '../../protocol/service.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
-import { mergeClient, mergeTrusted } from '../lamport.ts'
 import { findRaw } from '../raw/waiters.ts'
 import { type Replica, type Waiter, type WriteItem, waitForState } from '../state.ts'
 import type { ClientRequest, Outcome } from '../types.ts'

@@ -4,9 +4,10 @@
  * members whose events it confirms. The others get these messages a few milliseconds later, many together, and wake up
  * less often. Any message may be late, so no promise depends on what is decided here.
  */
+
+import { MAX_TRUSTED } from '../../protocol/lamport.ts'
 import type { Instance, Runs, Seqs } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
-import { MAX_TRUSTED } from '../lamport.ts'
 import type { Replica } from '../state.ts'
 import { isWatched } from './applying.ts'
 

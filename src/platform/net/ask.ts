@@ -1,6 +1,7 @@
 /** Sends a single request to ref or to a server's peer port. The command line and the console ask in this way. */
-import { createClock } from '../../core/lamport.ts'
+
 import { type Data, isMap } from '../../protocol/envelope.ts'
+import { createClock } from '../../protocol/lamport.ts'
 import { type RefStatus, readRefStatus, readServerStatus, type ServerReply } from '../../protocol/status.ts'
 import type { Port } from './ports.ts'
 import type { createExchanges, Destination } from './zmtp/exchange.ts'

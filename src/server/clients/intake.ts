@@ -5,7 +5,6 @@
 
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Clock } from '../../core/lamport.ts'
 import { createRawReader, idAt, type RawBatch } from '../../core/raw/batch.ts'
 import type { ClientRequest, RawRequest } from '../../core/types.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
@@ -15,6 +14,7 @@ import { type Connection, dial, type Frames } from '../../platform/net/zmtp/zmtp
 import { decodeRequest } from '../../protocol/codec.ts'
 import { type Request, readBody } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
+import type { Clock } from '../../protocol/lamport.ts'
 import { type Wakes, writePark, writeWakes } from '../../protocol/park.ts'
 import { envelopes, IN_REQUESTS, type Layout } from '../../protocol/payload/places.ts'
 import { isOfPlugin } from '../../protocol/plugin.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
-import { viewOf } from '../../../src/core/records/bytes.ts'
 import { readValue } from '../../../src/core/records/json.ts'
+import { viewOf } from '../../../src/protocol/bytes.ts'
 import { isDeeper, parseJson } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createClock, merge, mergeClient, mergeTrusted, tick } from '../../../src/core/lamport.ts'
+import { createClock, merge, mergeClient, mergeTrusted, tick } from '../../../src/protocol/lamport.ts'
 
 test('the clock increments before each send, and takes the maximum on each receive', () => {
   assert.equal(tick(41), 42)

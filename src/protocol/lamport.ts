@@ -2,8 +2,8 @@
  * Lamport's logical clock (Lamport 1978, "Time, Clocks, and the Ordering of Events"; course rule ◆): +1 before each
  * send and each event, the maximum on receive.
  */
-import { readClock } from '../protocol/envelope.ts'
-import { LIMITS } from '../protocol/limits.ts'
+import { readClock } from './envelope.ts'
+import { LIMITS } from './limits.ts'
 
 /** The clock of a process, as an object. */
 export type Clock = {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Pace } from '../../../src/core/pace.ts'
+import { Pace } from '../../../src/protocol/pace.ts'
 
 test('the pace is the longest recent delay, and halves every second', () => {
   const pace = new Pace()
