@@ -1,6 +1,6 @@
 /** What the fuzzer must know of a format to replace one value and leave the rest intact. */
-import { encode } from '../src/protocol/codec.ts'
-import { scan, WIDTH } from '../src/protocol/scan.ts'
+import { encode } from '../src/protocol/msgpack/codec.ts'
+import { scan, WIDTH } from '../src/protocol/msgpack/scan.ts'
 
 export type Span = [start: number, end: number]
 

@@ -111,7 +111,7 @@ export const open: OpenDriver<CompassoTarget> = async ({ root, broker, proxy, pr
 async function load(root: string) {
   const load = (file: string) => import(pathToFileURL(join(root, 'dist/src', file)).href)
   const { connect }: typeof import('../../src/client/client.ts') = await load('client/client.js')
-  const { encode }: typeof import('../../src/protocol/codec.ts') = await load('protocol/codec.js')
+  const { encode }: typeof import('../../src/protocol/msgpack/codec.ts') = await load('protocol/msgpack/codec.js')
   const zeromq: typeof import('zeromq') = createRequire(join(root, 'package.json'))('zeromq')
   return { connect, encode, zeromq }
 }

@@ -1,13 +1,13 @@
 /** Payloads. Whatever is accepted makes a valid line, and is the same payload after another round. */
 import assert from 'node:assert/strict'
-import { decode, decodeRequest, encode, MalformedError } from '../../src/protocol/codec.ts'
 import { escapeJson } from '../../src/protocol/escape.ts'
-import { decodeAround } from '../../src/protocol/payload/cut.ts'
-import { PayloadError } from '../../src/protocol/payload/from-json.ts'
-import { parsePayload } from '../../src/protocol/payload/input.ts'
+import { decode, decodeRequest, encode, MalformedError } from '../../src/protocol/msgpack/codec.ts'
+import { PayloadError } from '../../src/protocol/msgpack/from-json.ts'
+import { parsePayload } from '../../src/protocol/msgpack/json-input.ts'
+import { asExact, asValue } from '../../src/protocol/msgpack/payload-values.ts'
+import { decodeAround } from '../../src/protocol/msgpack/split-payloads.ts'
 import { Payload } from '../../src/protocol/payload/payload.ts'
 import { REPLIES } from '../../src/protocol/payload/places.ts'
-import { asExact, asValue } from '../../src/protocol/payload/values.ts'
 import { JSON_TEXT, MESSAGEPACK } from '../formats.ts'
 import { type Targets, unless } from '../target.ts'
 

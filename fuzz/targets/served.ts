@@ -1,7 +1,7 @@
 /** What the broker reads for workers by name: calls, batches that it splits, and `serve`. */
 import assert from 'node:assert/strict'
 import { type Connection, Served } from '../../src/broker/served/served.ts'
-import { decode, encode } from '../../src/protocol/codec.ts'
+import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
 import { RECORDED } from '../../src/protocol/served.ts'
 import { MESSAGEPACK } from '../formats.ts'
 import type { Targets } from '../target.ts'

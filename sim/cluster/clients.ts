@@ -3,10 +3,10 @@
  * ids until it is answered. Now and then a client sends it twice at once, and the broker gives the copies to two servers.
  */
 
-import { decode, encode } from '../../src/protocol/codec.ts'
 import { isMap } from '../../src/protocol/envelope.ts'
 import { type ErrorCode, isRetriable } from '../../src/protocol/errors.ts'
 import { tick } from '../../src/protocol/lamport.ts'
+import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
 import { CATALOGUE } from '../../src/services/music/tracks.ts'
 import type { Operation } from '../checks/operation.ts'
 import { Violation } from '../checks/violation.ts'

@@ -12,7 +12,7 @@ import {
   lastCheckpoint,
 } from '../../src/core/writes/checkpoint.ts'
 import { createLate, LATE_MS } from '../../src/core/writes/late.ts'
-import { decode } from '../../src/protocol/codec.ts'
+import { decode } from '../../src/protocol/msgpack/codec.ts'
 import {
   type AckMessage,
   type ReplicaMessage,

@@ -4,10 +4,10 @@
  */
 
 import { followUpPrefix } from '../../src/core/writes/chains.ts'
-import { decode, encode } from '../../src/protocol/codec.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { type ErrorCode, isRetriable } from '../../src/protocol/errors.ts'
 import { tick } from '../../src/protocol/lamport.ts'
+import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
 import type { Operation } from '../checks/operation.ts'
 import type { Cluster } from '../cluster/types.ts'
 import { carry } from '../weather/network.ts'

@@ -2,10 +2,11 @@
  * What the broker reads from a body: the number of requests and the service. It also writes the reply when it refuses a
  * request itself.
  */
-import { decodeRequest, encode } from '../protocol/codec.ts'
+
 import { asText, type Envelope, errorReply, isMap, readBody, replyEnvelope } from '../protocol/envelope.ts'
 import { type Refusal, refuse } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
+import { decodeRequest, encode } from '../protocol/msgpack/codec.ts'
 
 /**
  * The number of requests in a body, read from its first bytes: the length that a batch states, capped at the allowed

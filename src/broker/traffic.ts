@@ -2,7 +2,7 @@
  * What the broker does with each message: it numbers and stamps requests, gives them to a back end, matches replies,
  * sends lost requests again, and refuses requests that nobody answers. It decodes requests only if they are JSON, or if
  * single services have back ends of their own (BROKER_ROUTES). Otherwise it reads and writes only the messages' Lamport
- * clocks, because the broker has a clock like every other process (protocol/carried.ts).
+ * clocks, because the broker has a clock like every other process (protocol/msgpack/carried.ts).
  */
 
 import { type Complain, createComplaints } from '../platform/logger/complaints.ts'
@@ -10,11 +10,11 @@ import type { Logger } from '../platform/logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/logger/message-log.ts'
 import { createHistogram, observe } from '../platform/metrics/histogram.ts'
 import type { Readings } from '../platform/metrics/measure.ts'
-import { endsWithWideClock, firstClock, withLastClock } from '../protocol/carried.ts'
 import { noWorkerFor, type Refusal, refuse } from '../protocol/errors.ts'
 import { fromJson, isJson, toJson } from '../protocol/json.ts'
 import { mergeClient, mergeTrusted, tick } from '../protocol/lamport.ts'
 import type { BrokerCounts, LogFields, LogMessage } from '../protocol/log-messages.ts'
+import { endsWithWideClock, firstClock, withLastClock } from '../protocol/msgpack/carried.ts'
 import { isPark, isWake, isWithdrawal, readPark } from '../protocol/park.ts'
 import { BROKER_ITSELF } from '../protocol/served.ts'
 import {

@@ -3,7 +3,7 @@
  * many in a row: their events then travel and reach the disks together, and a server that the quorum does not need can
  * sleep (core/writes/urgency.ts). Pure: time is an argument.
  */
-import { isAt } from '../protocol/carried.ts'
+import { isAt } from '../protocol/msgpack/carried.ts'
 import type { Request } from './dispatch.ts'
 
 /** A publication belongs to a stream if it comes this soon after the last one or after a reply, ms. */

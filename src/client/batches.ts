@@ -1,7 +1,8 @@
 /** Groups calls into batches and encodes them: by service, and small enough that every server gets some of the work. */
-import { encodeExactly } from '../protocol/codec.ts'
+
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { LIMITS } from '../protocol/limits.ts'
+import { encodeExactly } from '../protocol/msgpack/codec.ts'
 import type { Call } from './call.ts'
 import { CallError } from './error.ts'
 

@@ -12,16 +12,16 @@
  * A call that waits in the broker travels alone. Until its wait is over, it counts as lost only if its connection ends.
  */
 
-import { decode } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { lacksWorker } from '../protocol/errors.ts'
 import type { Clock } from '../protocol/lamport.ts'
-import { decodeAround, type ReadPayload } from '../protocol/payload/cut.ts'
-import { hasLongNumber } from '../protocol/payload/input.ts'
-import { decodeLongIntegers } from '../protocol/payload/integers.ts'
+import { readAlike } from '../protocol/msgpack/alike.ts'
+import { decode } from '../protocol/msgpack/codec.ts'
+import { decodeLongIntegers } from '../protocol/msgpack/integers.ts'
+import { hasLongNumber } from '../protocol/msgpack/json-input.ts'
+import { asValue } from '../protocol/msgpack/payload-values.ts'
+import { decodeAround, type ReadPayload } from '../protocol/msgpack/split-payloads.ts'
 import { IN_REPLIES, placesOf, REPLIES } from '../protocol/payload/places.ts'
-import { asValue } from '../protocol/payload/values.ts'
-import { readAlike } from './alike.ts'
 import { encodeBatches } from './batches.ts'
 import { type Batch, type Call, firstDeadline } from './call.ts'
 import { CallError, errorIn } from './error.ts'

@@ -1,7 +1,7 @@
 /** Takes over the data of a call. It is encoded later, and again for each retry, so the call needs a copy of its own. */
 import { capture, capturePlain } from '../protocol/capture.ts'
 import type { Data } from '../protocol/envelope.ts'
-import { hasPayloads } from '../protocol/payload/input.ts'
+import { hasPayloads } from '../protocol/msgpack/json-input.ts'
 import { CallError } from './error.ts'
 
 const isPlain = (data: unknown): data is Data =>

@@ -1,7 +1,7 @@
 /** Plain sockets to the broker and the proxy under test, without retries or other help. */
 import { createSocket, readLoop } from '../platform/net/libzmq/sockets.ts'
-import { decode } from '../protocol/codec.ts'
 import { isMap } from '../protocol/envelope.ts'
+import { decode } from '../protocol/msgpack/codec.ts'
 import { WELCOME_TOPIC } from '../protocol/welcome.ts'
 import { Deviation, Silence } from './deviation.ts'
 

@@ -1,7 +1,7 @@
 /** The tools of a rule: it sends requests to the broker, receives publications from the proxy, and gets unique names. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { encode } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
+import { encode } from '../protocol/msgpack/codec.ts'
 import { type Connection, type Listener, openConnection, openListener, tryDecode } from './connection.ts'
 import { Deviation, describe, expect } from './deviation.ts'
 

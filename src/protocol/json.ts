@@ -3,15 +3,15 @@
  * translate their replies back, so everything behind them sees only MessagePack.
  */
 import { decodeBody, describeNotUtf8, isWellFormed } from './body-text.ts'
-import { decode, encode, MalformedError } from './codec.ts'
 import { asText, isDeeper, isMap } from './envelope.ts'
 import { quote, type Refusal, refuse } from './errors.ts'
 import { LIMITS } from './limits.ts'
-import { decodeAround } from './payload/cut.ts'
-import { hasPayloads, makeExact } from './payload/input.ts'
+import { decode, encode, MalformedError } from './msgpack/codec.ts'
+import { hasPayloads, makeExact } from './msgpack/json-input.ts'
+import { asExact } from './msgpack/payload-values.ts'
+import { decodeAround } from './msgpack/split-payloads.ts'
 import { REPLIES } from './payload/places.ts'
 import { elementsAt, memberAt, nextToken, stringify, valueAt } from './payload/text.ts'
-import { asExact } from './payload/values.ts'
 
 const BLANKS = Buffer.from(' \t\r\n')
 const OPENERS = Buffer.from('{[')

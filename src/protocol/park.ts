@@ -5,9 +5,10 @@
  * - A server that has made something ready *wakes* the requests that wait for it.
  * - A client that no longer wants to wait *withdraws* its request.
  */
-import { decode, encode } from './codec.ts'
+
 import { isMap } from './envelope.ts'
 import { LIMITS } from './limits.ts'
+import { decode, encode } from './msgpack/codec.ts'
 
 export type Park = {
   /** What the request waits for. Wakes name it. */

@@ -2,9 +2,10 @@
  * Workers by name: a program becomes a service by sending `serve` to the clients' port. The broker hands out the calls
  * (broker/served). The servers only record the name (services/served).
  */
-import { decode, encode } from './codec.ts'
+
 import { type Data, isMap } from './envelope.ts'
 import { quote, type Refusal, readCode, refuse } from './errors.ts'
+import { decode, encode } from './msgpack/codec.ts'
 
 export const SERVE = 'serve'
 /** The service that lists the recorded names. */

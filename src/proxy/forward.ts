@@ -3,15 +3,15 @@
  * so that publishers send only what somebody wants. Malformed messages are dropped.
  *
  * Publications are not decoded. A server's publication ends with the Lamport time at which it was sent, which the proxy
- * reads and replaces in place (protocol/carried.ts). A publication without it is forwarded unchanged.
+ * reads and replaces in place (protocol/msgpack/carried.ts). A publication without it is forwarded unchanged.
  */
 
 import { type Complain, createComplaints } from '../platform/logger/complaints.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { createMessageLog, type MessageLog } from '../platform/logger/message-log.ts'
-import { firstClock, isAt, lastClock, withLastClock } from '../protocol/carried.ts'
-import { encode } from '../protocol/codec.ts'
 import { mergeClient, mergeTrusted, tick } from '../protocol/lamport.ts'
+import { firstClock, isAt, lastClock, withLastClock } from '../protocol/msgpack/carried.ts'
+import { encode } from '../protocol/msgpack/codec.ts'
 import { INBOX_PREFIX } from '../protocol/route.ts'
 import { REPLICA_PREFIX, ROLL_CALL_PREFIX, TOPIC_BYTES } from '../protocol/topics.ts'
 import { WELCOME_TOPIC } from '../protocol/welcome.ts'

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../protocol/errors.ts'
-import { hasLongNumber, hasPayloads, keepDigits, makeExact } from '../protocol/payload/input.ts'
+import { hasLongNumber, hasPayloads, keepDigits, makeExact } from '../protocol/msgpack/json-input.ts'
 import { elementsAt, valueAt } from '../protocol/payload/text.ts'
 import { isOfPlugin } from '../protocol/plugin.ts'
 import type { Schema } from '../protocol/service.ts'

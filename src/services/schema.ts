@@ -1,12 +1,12 @@
 /** Building blocks for the schemas of requests, with the protocol's error messages and with descriptions for people. */
 import { z } from 'zod'
-import { encodeExactly } from '../protocol/codec.ts'
 import { type Data, isMap } from '../protocol/envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
+import { encodeExactly } from '../protocol/msgpack/codec.ts'
+import { toPayload } from '../protocol/msgpack/to-json.ts'
 import { checkName, checkText } from '../protocol/names.ts'
 import { BadPayload, Payload } from '../protocol/payload/payload.ts'
-import { toPayload } from '../protocol/payload/to-json.ts'
 import type { Query } from '../protocol/service.ts'
 import { findAmong } from './look-alikes.ts'
 

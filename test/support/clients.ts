@@ -1,7 +1,7 @@
 /** Two kinds of clients that write one message after the other, and record the outcome of each. */
 import { Request } from 'zeromq'
 import { CallError, type Client, type Data } from '../../src/client/client.ts'
-import { decode, encode } from '../../src/protocol/codec.ts'
+import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
 import type { Operation } from './history.ts'
 import { atFullSpeed, nextTurn } from './pace.ts'
 import { waitFor } from './wait.ts'

@@ -2,7 +2,7 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { Dealer } from 'zeromq'
 import { CallError, connect, type Data } from '../../src/client/client.ts'
-import { decode, encode } from '../../src/protocol/codec.ts'
+import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
 import { type FloodPlan, type FloodReport, paddedText } from './flood.ts'
 
 const plan = JSON.parse(process.argv[2]!) as FloodPlan

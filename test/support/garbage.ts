@@ -1,7 +1,7 @@
 /** Invalid input of all kinds: bodies, frames and bytes. The same seed gives the same input. */
 import { type Socket as Connection, connect } from 'node:net'
 import { Dealer } from 'zeromq'
-import { encode } from '../../src/protocol/codec.ts'
+import { encode } from '../../src/protocol/msgpack/codec.ts'
 import { waitFor } from './wait.ts'
 
 /** A seeded generator of numbers in [0, 1) (mulberry32). */

@@ -1,6 +1,7 @@
 /** Payloads for tests. */
-import { decodeRequest, encode } from '../../src/protocol/codec.ts'
+
 import { type Data, readBody } from '../../src/protocol/envelope.ts'
+import { decodeRequest, encode } from '../../src/protocol/msgpack/codec.ts'
 
 /** The JSON of a payload with everything that JavaScript would change. */
 export const AWKWARD =

@@ -1,7 +1,7 @@
 /** A proxy in front of a correct broker that changes the messages in one way, to break a rule. */
 import { Dealer, Router } from 'zeromq'
-import { decode, encode } from '../../src/protocol/codec.ts'
 import { LIMITS } from '../../src/protocol/limits.ts'
+import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
 
 type Envelope = { service?: unknown; id?: unknown; data?: Record<string, unknown> }
 /** Changes to each envelope, and to each reply as a whole. */

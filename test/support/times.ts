@@ -2,8 +2,8 @@
 
 import { dial } from '../../src/platform/net/zmtp/zmtp.ts'
 import { type ClockStatus, readClockStatus } from '../../src/protocol/clock-status.ts'
-import { decode, encode } from '../../src/protocol/codec.ts'
 import type { Envelope } from '../../src/protocol/envelope.ts'
+import { decode, encode } from '../../src/protocol/msgpack/codec.ts'
 import type { Cluster } from './cluster.ts'
 import { ask, TEST_KEY } from './keys.ts'
 

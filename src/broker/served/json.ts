@@ -4,10 +4,10 @@
  */
 import { decodeBody } from '../../protocol/body-text.ts'
 import { toJson } from '../../protocol/json.ts'
-import { PayloadError, packJson } from '../../protocol/payload/from-json.ts'
+import { PayloadError, packJson } from '../../protocol/msgpack/from-json.ts'
+import { scan } from '../../protocol/msgpack/scan.ts'
+import { toPayload } from '../../protocol/msgpack/to-json.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
-import { toPayload } from '../../protocol/payload/to-json.ts'
-import { scan } from '../../protocol/scan.ts'
 
 /** @param json a body that `fromJson` has accepted @returns null if it cannot be translated exactly */
 export function fromExactJson(json: Buffer): Buffer | null {

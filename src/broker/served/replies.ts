@@ -1,10 +1,11 @@
 /** The replies that the broker writes for workers by name. Their data has no clock until it is sent. */
-import { encode } from '../../protocol/codec.ts'
+
 import type { Request } from '../../protocol/envelope.ts'
 import { errorData, isRetriable, type Refusal, readCode, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { encode } from '../../protocol/msgpack/codec.ts'
+import { arrayOf, entriesOf, entry, extended, isMapValue, mapOf } from '../../protocol/msgpack/entries.ts'
 import type { WorkerError } from '../../protocol/served.ts'
-import { arrayOf, entriesOf, entry, extended, isMapValue, mapOf } from './bytes.ts'
 import type { Handed } from './pool.ts'
 
 const NIL = 0xc0

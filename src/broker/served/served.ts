@@ -6,13 +6,23 @@
  * is split: each envelope for a worker is a call of its own, the others go to the servers together, and the replies
  * are joined. Calls for a name without workers are left to the servers, which know whether it is recorded.
  */
-import { decode, decodeRequest, encode } from '../../protocol/codec.ts'
+
 import { isMap, type Request, readBody } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
-import { withoutMeaningless } from '../../protocol/extensions.ts'
 import { toJson } from '../../protocol/json.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { scan } from '../../protocol/scan.ts'
+import { decode, decodeRequest, encode } from '../../protocol/msgpack/codec.ts'
+import {
+  arrayOf,
+  fieldOf,
+  hasService,
+  isArray,
+  isMapValue,
+  partsOf,
+  serviceAt,
+} from '../../protocol/msgpack/entries.ts'
+import { withoutMeaningless } from '../../protocol/msgpack/extensions.ts'
+import { scan } from '../../protocol/msgpack/scan.ts'
 import {
   BROKER_ITSELF,
   LIST_SERVED,
@@ -24,7 +34,6 @@ import {
   type Serve,
   writePermit,
 } from '../../protocol/served.ts'
-import { arrayOf, fieldOf, hasService, isArray, isMapValue, partsOf, serviceAt } from './bytes.ts'
 import { fromExactJson, toExactJson } from './json.ts'
 import { Memory } from './memory.ts'
 import { type Handed, Pool, type Shared } from './pool.ts'

@@ -3,8 +3,8 @@
  * length, so every other byte of the request stays as it was sent.
  */
 import { weaken } from '../../platform/keys/tokens.ts'
-import { contentAt, isBytesType, isTextType } from '../../protocol/payload/bytes.ts'
-import { entriesOf, isArray, partsOf } from './bytes.ts'
+import { entriesOf, isArray, partsOf } from '../../protocol/msgpack/entries.ts'
+import { contentAt, isBytesType, isTextType } from '../../protocol/msgpack/values.ts'
 
 const TOKEN = 'token'
 

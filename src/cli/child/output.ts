@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { stripVTControlCharacters } from 'node:util'
 import { encodingOf } from '../../platform/text/decode.ts'
-import { parsePayload } from '../../protocol/payload/input.ts'
+import { parsePayload } from '../../protocol/msgpack/json-input.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 
 /** Exact JSON as a payload, other text without its last line break, bytes, or undefined for no output. */

@@ -7,7 +7,7 @@ import {
   makeExact,
   parsePayload,
   withAllDigits,
-} from '../../protocol/payload/input.ts'
+} from '../../protocol/msgpack/json-input.ts'
 import { stringify } from '../../protocol/payload/text.ts'
 import { EXIT, Failure } from './failure.ts'
 import { DECIMAL, type Refuse, readDuration, splitUnit } from './units.ts'

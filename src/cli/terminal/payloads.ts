@@ -1,8 +1,8 @@
 /** Reads payloads that a person gives as JSON. */
 import { decodeLines } from '../../platform/text/decode.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { PayloadError } from '../../protocol/payload/from-json.ts'
-import { parsePayload } from '../../protocol/payload/input.ts'
+import { PayloadError } from '../../protocol/msgpack/from-json.ts'
+import { parsePayload } from '../../protocol/msgpack/json-input.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
 import { EXIT, Failure } from '../cluster/failure.ts'
 import { say } from './output.ts'

@@ -2,10 +2,10 @@
 
 import { types } from 'node:util'
 import { capture } from '../../protocol/capture.ts'
-import { encodeExactly } from '../../protocol/codec.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { encodeExactly } from '../../protocol/msgpack/codec.ts'
 import { CallError } from '../error.ts'
 import { textOf } from '../error-text.ts'
 import type { Job, SendOptions } from './types.ts'

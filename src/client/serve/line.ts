@@ -2,11 +2,11 @@
 
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { dial } from '../../platform/net/zmtp/zmtp.ts'
-import { decode, encodeExactly } from '../../protocol/codec.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import type { Clock } from '../../protocol/lamport.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { scan } from '../../protocol/scan.ts'
+import { decode, encodeExactly } from '../../protocol/msgpack/codec.ts'
+import { scan } from '../../protocol/msgpack/scan.ts'
 import { SERVE } from '../../protocol/served.ts'
 import { CallError } from '../error.ts'
 

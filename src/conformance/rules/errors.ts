@@ -1,7 +1,8 @@
 /** Rules about errors: their fields, and the code for each kind of invalid request. */
-import { encode } from '../../protocol/codec.ts'
+
 import type { Data } from '../../protocol/envelope.ts'
 import { ERROR_CODES, type ErrorCode, isRetriable, readCode } from '../../protocol/errors.ts'
+import { encode } from '../../protocol/msgpack/codec.ts'
 import { expect } from '../deviation.ts'
 import { type Probe, readReply } from '../probe.ts'
 import type { Rule } from '../rule.ts'

@@ -1,6 +1,7 @@
 /** Rules about other forms that a broker accepts, because older clients and clients in other languages use them. */
-import { encode } from '../../protocol/codec.ts'
+
 import { type Data, isMap } from '../../protocol/envelope.ts'
+import { encode } from '../../protocol/msgpack/codec.ts'
 import { expect } from '../deviation.ts'
 import { type Probe, readReply } from '../probe.ts'
 import type { Rule } from '../rule.ts'

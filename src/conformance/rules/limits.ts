@@ -1,7 +1,8 @@
 /** Rules about the limits of the protocol: a request at the limit is answered, one beyond it is refused. */
-import { encode } from '../../protocol/codec.ts'
+
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { encode } from '../../protocol/msgpack/codec.ts'
 import { expect } from '../deviation.ts'
 import { type Probe, readReply } from '../probe.ts'
 import type { Rule } from '../rule.ts'

@@ -1,6 +1,7 @@
 /** Rules about ids, batches and frames. */
-import { encode } from '../../protocol/codec.ts'
+
 import { isMap } from '../../protocol/envelope.ts'
+import { encode } from '../../protocol/msgpack/codec.ts'
 import { tryDecode } from '../connection.ts'
 import { expect } from '../deviation.ts'
 import { type Probe, readReply } from '../probe.ts'

@@ -1,10 +1,10 @@
 /** Recognises a raw batch, and finds the ids and texts in it. Whatever `decode` would refuse is no raw batch. */
 import { isUtf8 } from 'node:buffer'
 import { after, afterSame, type Fixed, fixed, plainUpTo, viewOf } from '../../protocol/bytes.ts'
-import { skip } from '../../protocol/carried.ts'
-import { decode, encode } from '../../protocol/codec.ts'
 import { type Data, readBody } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { skip } from '../../protocol/msgpack/carried.ts'
+import { decode, encode } from '../../protocol/msgpack/codec.ts'
 import type { Application, Verbatim, WriteService } from '../../protocol/service.ts'
 
 /** All envelopes are `{service, id, data}` in this order, for one `verbatim` service. */

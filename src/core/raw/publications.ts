@@ -1,9 +1,9 @@
 /** The publications of a raw batch: as bytes, or one by one for those who need them as objects. */
 
 import { copy, type Fixed, fixed, put, viewOf } from '../../protocol/bytes.ts'
-import { WIDE } from '../../protocol/carried.ts'
-import { encode } from '../../protocol/codec.ts'
 import { extend } from '../../protocol/envelope.ts'
+import { WIDE } from '../../protocol/msgpack/carried.ts'
+import { encode } from '../../protocol/msgpack/codec.ts'
 import type { Notice, RawNotice } from '../types.ts'
 import { HEAD, ID_END, ID_START, idAt, SPAN, TEXT_END, TEXT_START, textAt } from './batch.ts'
 
@@ -35,7 +35,7 @@ const ID_KEY = encode('id')
 const ARRAY_HEADER = 3
 
 /**
- * Encodes publications. Each message ends with the placeholder for `sent` (protocol/carried.ts).
+ * Encodes publications. Each message ends with the placeholder for `sent` (protocol/msgpack/carried.ts).
  * @param most the limits of an array; a message with one publication is no array
  */
 export function encodeRawPublications(

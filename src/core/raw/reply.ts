@@ -1,13 +1,13 @@
 /** Encodes the reply to a raw batch, all of whose requests have the same answer. */
 
 import { copy, type Fixed, fixed, put, viewOf } from '../../protocol/bytes.ts'
-import { setLastClock, WIDE } from '../../protocol/carried.ts'
-import { encode } from '../../protocol/codec.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
+import { setLastClock, WIDE } from '../../protocol/msgpack/carried.ts'
+import { encode } from '../../protocol/msgpack/codec.ts'
 import { ID_END, type RawBatch, SPAN, START } from './batch.ts'
 
 /**
- * Each envelope begins with the bytes of its request. The last clock has a fixed width (protocol/carried.ts).
+ * Each envelope begins with the bytes of its request. The last clock has a fixed width (protocol/msgpack/carried.ts).
  * @param data the answer, with its timestamp
  */
 export function encodeRawReply({ body, spans }: RawBatch, data: Data, clock: number): Buffer {

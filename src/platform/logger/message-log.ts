@@ -72,7 +72,7 @@ const digestOf = (message: Message): string =>
 const SHORT_LENGTH = 6
 const END_BYTES = 64
 /**
- * Brokers and proxies replace the clock at the end of a body, and shorten it from 64 to 32 bits (protocol/carried.ts).
+ * Brokers and proxies replace the clock at the end of a body, and shorten it from 64 to 32 bits (protocol/msgpack/carried.ts).
  * A name leaves the clock out, with the byte for its type.
  */
 const clockBytesOf = (body: Uint8Array): number => (body.at(-9) === 0xcf ? 9 : 5)

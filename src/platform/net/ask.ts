@@ -31,7 +31,7 @@ export async function ask(to: Asked, service: string, data: Data = {}): Promise<
   const { url, limitMs = 2000, kept } = to
   // Every command loads this file, but few of them ask.
   const { exchange } = await import('./zmtp/exchange.ts')
-  const { decode, encode } = await import('../../protocol/codec.ts')
+  const { decode, encode } = await import('../../protocol/msgpack/codec.ts')
   const request = encode({ service, data: { ...data, timestamp: Date.now(), clock: ownClock.tick() } })
   try {
     const body = await (kept?.(to, request, limitMs) ?? exchange(to, request, limitMs))

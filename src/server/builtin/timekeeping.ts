@@ -11,7 +11,7 @@ import {
   viewOf,
 } from '../../core/time/timekeeper.ts'
 import type { ClockStatus } from '../../protocol/clock-status.ts'
-import { encode } from '../../protocol/codec.ts'
+import { encode } from '../../protocol/msgpack/codec.ts'
 import { type TimekeepingEnvelope, timekeepingEnvelope } from '../../protocol/timekeeping.ts'
 import { SERVERS_TOPIC } from '../../protocol/topics.ts'
 import type { Publisher } from '../clients/publisher.ts'

@@ -1,7 +1,7 @@
 /** The forms of a publication that some subscribers of the course expect. */
 import type { Config } from '../../platform/config/config.ts'
-import { encode } from '../../protocol/codec.ts'
 import { type Data, extend } from '../../protocol/envelope.ts'
+import { encode } from '../../protocol/msgpack/codec.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 
 export type PublicationForm = Pick<Config, 'publicationEnvelope' | 'publicationSeconds'>

@@ -4,8 +4,9 @@
  * waited too long, the client is told to try again. Answers are kept encoded until their replies are sent; while these
  * take much memory, no further queries are started.
  */
-import { encode } from '../../protocol/codec.ts'
+
 import type { Data } from '../../protocol/envelope.ts'
+import { encode } from '../../protocol/msgpack/codec.ts'
 import type { Query } from '../../protocol/service.ts'
 
 /** An encoded answer. Call `release` once, after copying it into a reply or when it is not needed. */

@@ -8,11 +8,11 @@
 import type { RawBatch } from '../../core/raw/batch.ts'
 import { encodeRawReply } from '../../core/raw/reply.ts'
 import type { Outcome } from '../../core/types.ts'
-import { setLastClock, WIDE } from '../../protocol/carried.ts'
-import { encode } from '../../protocol/codec.ts'
 import { type Data, errorReply, extend, type Request } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import { setLastClock, WIDE } from '../../protocol/msgpack/carried.ts'
+import { encode } from '../../protocol/msgpack/codec.ts'
 import type { Park } from '../../protocol/park.ts'
 import type { Found } from './lookups.ts'
 
@@ -91,7 +91,7 @@ const ERROR_BYTES = 512
 
 /**
  * Encodes the reply to a complete batch, which is never larger than a frame. The last clock in it is the message's
- * Lamport clock. It has a fixed width, because brokers replace it (protocol/carried.ts).
+ * Lamport clock. It has a fixed width, because brokers replace it (protocol/msgpack/carried.ts).
  */
 export function encodeReply(batch: Batch, timestamp: number, clock: number): Uint8Array {
   const { requests, raw, answers } = batch

@@ -10,7 +10,7 @@ import { trace } from '../../platform/logger/trace.ts'
 import { clusterGate } from '../../platform/net/gates.ts'
 import { createPortLog } from '../../platform/net/zmtp/port-log.ts'
 import { type Connection, dial, type Frames, listen, type Peer } from '../../platform/net/zmtp/zmtp.ts'
-import { encode } from '../../protocol/codec.ts'
+import { encode } from '../../protocol/msgpack/codec.ts'
 import {
   type Endpoint,
   type Instance,

@@ -1,6 +1,6 @@
 /** Reads and checks messages from other servers. */
 import type { Complain } from '../../platform/logger/complaints.ts'
-import { decode } from '../../protocol/codec.ts'
+import { decode } from '../../protocol/msgpack/codec.ts'
 import { type ReplicaMessage, readReplicaMessage } from '../../protocol/replica.ts'
 import { readTimekeeping, type TimekeepingEnvelope } from '../../protocol/timekeeping.ts'
 

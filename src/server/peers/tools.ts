@@ -4,9 +4,9 @@
  */
 import type { Readable } from '../../platform/files/lines.ts'
 import type { FileChange } from '../../protocol/changes.ts'
-import { decodeRequest, encode } from '../../protocol/codec.ts'
 import { type Data, errorReply, type Request, readBody, replyEnvelope } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { decodeRequest, encode } from '../../protocol/msgpack/codec.ts'
 import type { RefStatus, ServerStatus } from '../../protocol/status.ts'
 import type { BaseReport } from '../../protocol/storage-tools.ts'
 import type { ServerContext } from '../context.ts'

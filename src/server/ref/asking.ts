@@ -4,8 +4,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { dial, type Frames } from '../../platform/net/zmtp/zmtp.ts'
-import { decode, encode } from '../../protocol/codec.ts'
 import { type Data, isMap, readClock } from '../../protocol/envelope.ts'
+import { decode, encode } from '../../protocol/msgpack/codec.ts'
 import { type ServerContext, withClusterKey } from '../context.ts'
 import { overNetwork } from '../faults.ts'
 import { createContact } from './contact.ts'

@@ -5,7 +5,7 @@ import { connect as connectTcp } from 'node:net'
 import { test } from 'node:test'
 import { Dealer } from 'zeromq'
 import { connect } from '../../../src/client/client.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import {
   freePorts,
   local,

@@ -1,7 +1,7 @@
 /** Thousands of idle connections, and clients that never read, with only a broker or a proxy running. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { encode } from '../../../src/protocol/codec.ts'
+import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import { peakOf } from '../../support/memory.ts'
 import { leftToSoak } from '../../support/soak.ts'
 import { waitFor } from '../../support/wait.ts'

@@ -1,6 +1,6 @@
 /** Brokers, and the simplest clients and workers, for the tests of the broker. */
 import { Dealer, Request } from 'zeromq'
-import { decode, encode } from '../../../src/protocol/codec.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { INSIDER } from '../../support/keys.ts'
 import { freePorts, local, type Running, startRole, until } from './broker-harness.ts'
 

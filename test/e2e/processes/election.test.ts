@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { createSocket, readLoop } from '../../../src/platform/net/libzmq/sockets.ts'
-import { decode } from '../../../src/protocol/codec.ts'
+import { decode } from '../../../src/protocol/msgpack/codec.ts'
 import { SERVERS_TOPIC } from '../../../src/protocol/topics.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { createWatch, type ReadClock, readClocks } from '../../support/times.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Subscriber } from 'zeromq'
-import { encode } from '../../../src/protocol/codec.ts'
+import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import { health, local, until, withCleanup } from './broker-harness.ts'
 import { collect, publication, publisher, publishUntil, startProxy, subscriber } from './proxy-parts.ts'
 

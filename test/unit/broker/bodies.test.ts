@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { requestsIn, serviceOf, unavailableReply } from '../../../src/broker/bodies.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 
 const body = (value: unknown): Buffer => Buffer.from(encode(value))
 

@@ -6,7 +6,7 @@ import { GIVE_UP_MS, NO_WORKER, type Request } from '../../../src/broker/dispatc
 import { AGAIN_MS, MAX_PARKED, MAX_PARKED_BYTES } from '../../../src/broker/parking.ts'
 import { Traffic } from '../../../src/broker/traffic.ts'
 import { withTell } from '../../../src/platform/logger/logger.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { type Park, type Wakes, WITHDRAW, writePark, writeWakes } from '../../../src/protocol/park.ts'
 import { mayPark, stampNumber, takesWakes } from '../../../src/protocol/stamp.ts'
 

@@ -1,9 +1,9 @@
 /** The broker's `Served` without sockets: clients that keep what they get, and servers that record every name. */
 import { type Connection, Served, type ServedOptions } from '../../../src/broker/served/served.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 import { errorData } from '../../../src/protocol/errors.ts'
 import { fromJson, isJson } from '../../../src/protocol/json.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { RECORDED, readPermit } from '../../../src/protocol/served.ts'
 
 export type Peer = Connection & {

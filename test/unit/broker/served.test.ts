@@ -4,10 +4,10 @@ import { test } from 'node:test'
 import { whyNotServe } from '../../../src/broker/served/access.ts'
 import { MAX_CALLERS } from '../../../src/broker/served/pool.ts'
 import { loadConfig } from '../../../src/platform/config/config.ts'
-import { encode } from '../../../src/protocol/codec.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 import { refuse } from '../../../src/protocol/errors.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
+import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import { createBroker, type Peer, serve } from './served-harness.ts'
 
 const resize = (id: string, data: Data = {}): Envelope => ({ service: 'resize', id, data })

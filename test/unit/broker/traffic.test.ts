@@ -4,8 +4,8 @@ import pino from 'pino'
 import { MAX_RETURNS, type Request } from '../../../src/broker/dispatch.ts'
 import { MAX_WAITING, type Outlet, Traffic } from '../../../src/broker/traffic.ts'
 import { withTell } from '../../../src/platform/logger/logger.ts'
-import { lastClock, setLastClock, WIDE } from '../../../src/protocol/carried.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
+import { lastClock, setLastClock, WIDE } from '../../../src/protocol/msgpack/carried.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { mayHandBack, restamp, stampClock, stampId, stampNumber, writeStamp } from '../../../src/protocol/stamp.ts'
 
 const BOOT = Buffer.alloc(8, 1)

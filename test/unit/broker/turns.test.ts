@@ -5,7 +5,7 @@ import { createBackEnd } from '../../../src/broker/backend.ts'
 import { Dispatch, type Request } from '../../../src/broker/dispatch.ts'
 import { Turns } from '../../../src/broker/turns.ts'
 import { dial } from '../../../src/platform/net/zmtp/zmtp.ts'
-import { encode } from '../../../src/protocol/codec.ts'
+import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import { freePorts } from '../../e2e/processes/broker-harness.ts'
 import { waitFor } from '../../support/wait.ts'
 

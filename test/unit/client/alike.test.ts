@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { readAlike } from '../../../src/client/alike.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
+import { readAlike } from '../../../src/protocol/msgpack/alike.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { start } from './calls-harness.ts'
 
 const OK = { status: 'OK', timestamp: 1_800_000_000_000, clock: 7 }

@@ -2,9 +2,9 @@
 import type { Call } from '../../../src/client/call.ts'
 import { CallTable } from '../../../src/client/calls.ts'
 import { CallError } from '../../../src/client/error.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
 import { createClock } from '../../../src/protocol/lamport.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 
 export type Sent = { broker: number; batch: number; envelopes: Envelope[]; array: boolean }
 export type Outcome = { data?: Data; error?: CallError; times: number }

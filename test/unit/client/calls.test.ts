@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CallError } from '../../../src/client/error.ts'
-import { encode } from '../../../src/protocol/codec.ts'
+import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import { ok, start, unavailable } from './calls-harness.ts'
 
 test('one call is sent alone and several as an array, each with id, clock and time', () => {

@@ -1,8 +1,8 @@
 /** A broker with a server behind it, as far as a client sees. */
 
 import { bindSocket, readLoop, SocketWriter } from '../../../src/platform/net/libzmq/sockets.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Data, Envelope } from '../../../src/protocol/envelope.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { createRouter } from '../../support/router.ts'
 
 export type Answer = (envelope: Envelope) => Data | null

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { readSimilar } from '../../../src/client/similar.ts'
-import { WIDE } from '../../../src/protocol/carried.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { WIDE } from '../../../src/protocol/msgpack/carried.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
+import { readSimilar } from '../../../src/protocol/msgpack/similar.ts'
 
 const publications = (): Data[] =>
   Array.from({ length: 20 }, (_, i) => ({

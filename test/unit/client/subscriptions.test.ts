@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
 import { bindSocket, createSocket, readLoop, SocketWriter } from '../../../src/platform/net/libzmq/sockets.ts'
-import { encode } from '../../../src/protocol/codec.ts'
+import { encode } from '../../../src/protocol/msgpack/codec.ts'
 import { waitFor } from '../../support/wait.ts'
 
 const NOBODY = 'tcp://127.0.0.1:9'

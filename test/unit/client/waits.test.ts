@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CallTable } from '../../../src/client/calls.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
 import type { Envelope } from '../../../src/protocol/envelope.ts'
 import { createClock } from '../../../src/protocol/lamport.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 
 function start() {
   const events: string[] = []

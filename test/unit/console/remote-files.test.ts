@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { remoteFiles } from '../../../src/console/lab/remote-files.ts'
 import type { KeptRoster } from '../../../src/console/watch/roster.ts'
 import { listen } from '../../../src/platform/net/zmtp/zmtp.ts'
-import { encode } from '../../../src/protocol/codec.ts'
+import { encode } from '../../../src/protocol/msgpack/codec.ts'
 
 test('the Lab still reads the files of a server that is cut off, after ref has forgotten its address', async (t) => {
   const reply = encode({ service: 'file', data: { length: 7, bytes: new Uint8Array() } })

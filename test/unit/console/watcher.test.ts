@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import type { Process } from '../../../src/console/watch/processes.ts'
 import { watch } from '../../../src/console/watch/watcher.ts'
 import { listen as listenZmtp } from '../../../src/platform/net/zmtp/zmtp.ts'
-import { encode } from '../../../src/protocol/codec.ts'
+import { encode } from '../../../src/protocol/msgpack/codec.ts'
 
 async function listen(server: Server): Promise<string> {
   await once(server.listen(0, '127.0.0.1'), 'listening')

@@ -9,7 +9,7 @@ import { makeGroup, readSegment } from '../../../src/core/records/journal.ts'
 import { type LineHead, makeLine } from '../../../src/core/records/lines.ts'
 import { createReplica, step } from '../../../src/core/replica.ts'
 import { recover } from '../../../src/core/restart/recovery.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import {
   countOf,
   type EventsMessage,

@@ -1,7 +1,7 @@
 /** Random messages with publications. Most of them could stay bytes, and the others just fail to. */
 import fc from 'fast-check'
-import { encode } from '../../../src/protocol/codec.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
+import { encode } from '../../../src/protocol/msgpack/codec.ts'
 
 /** Nearly always the first. */
 const mostly = <T>(weight: number, usual: fc.Arbitrary<T>, ...others: T[]): fc.Arbitrary<T> =>

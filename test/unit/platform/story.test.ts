@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import type { LogRecord } from '../../../src/platform/logger/phrases.ts'
 import { createTeller } from '../../../src/platform/logger/pretty.ts'
-import { decodeRequest } from '../../../src/protocol/codec.ts'
+import { decodeRequest } from '../../../src/protocol/msgpack/codec.ts'
 
 const at = (seconds: number): number => Date.parse('2026-12-22T19:54:50') + seconds * 1000
 

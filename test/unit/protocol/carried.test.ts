@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { firstClock, lastClock, setLastClock, WIDE } from '../../../src/protocol/carried.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
+import { firstClock, lastClock, setLastClock, WIDE } from '../../../src/protocol/msgpack/carried.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 
 const bytes = (value: unknown): Buffer => Buffer.from(encode(value))
 

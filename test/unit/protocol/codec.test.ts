@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { decode, encode, MalformedError } from '../../../src/protocol/codec.ts'
 import { readBody } from '../../../src/protocol/envelope.ts'
+import { decode, encode, MalformedError } from '../../../src/protocol/msgpack/codec.ts'
+import { scan } from '../../../src/protocol/msgpack/scan.ts'
 import { readReplicaMessage } from '../../../src/protocol/replica.ts'
-import { scan } from '../../../src/protocol/scan.ts'
 
 const document = fc.letrec((tie) => ({
   value: fc.oneof(

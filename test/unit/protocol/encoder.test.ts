@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Encoder } from '@msgpack/msgpack'
 import fc from 'fast-check'
-import { decode, encode } from '../../../src/protocol/codec.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 
 const library = new Encoder({ ignoreUndefined: true })
 const assertSame = (value: unknown): void => assert.ok(encode(value).equals(library.encode(value)))

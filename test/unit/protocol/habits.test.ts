@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Packr, pack, unpack } from 'msgpackr'
-import { firstClock, lastClock, WIDE, withLastClock } from '../../../src/protocol/carried.ts'
-import { decode, decodeRequest, encode } from '../../../src/protocol/codec.ts'
 import { readEnvelope } from '../../../src/protocol/envelope.ts'
 import { fromJson, isJson, toJson } from '../../../src/protocol/json.ts'
+import { firstClock, lastClock, WIDE, withLastClock } from '../../../src/protocol/msgpack/carried.ts'
+import { decode, decodeRequest, encode } from '../../../src/protocol/msgpack/codec.ts'
 
 /** A login with one more field, whose value is given in hex. */
 const loginWith = (field: string, hex: string): Buffer =>

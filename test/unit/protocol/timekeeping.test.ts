@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readClockStatus } from '../../../src/protocol/clock-status.ts'
-import { decode, encode } from '../../../src/protocol/codec.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import type { Instance, Rank } from '../../../src/protocol/replica.ts'
 import { readTimekeeping, type TimekeepingMessage, timekeepingEnvelope } from '../../../src/protocol/timekeeping.ts'
 

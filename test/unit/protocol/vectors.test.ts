@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { decode, encode, MalformedError } from '../../../src/protocol/codec.ts'
 import { isMap, readBody } from '../../../src/protocol/envelope.ts'
+import { decode, encode, MalformedError } from '../../../src/protocol/msgpack/codec.ts'
 import { readReplicaMessage } from '../../../src/protocol/replica.ts'
 
 type Vector = { name: string; json: unknown; hex: string }

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { decode } from '../../../src/protocol/codec.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
+import { decode } from '../../../src/protocol/msgpack/codec.ts'
 import type { Query } from '../../../src/protocol/service.ts'
 import { createLookups, type Found } from '../../../src/server/clients/lookups.ts'
 

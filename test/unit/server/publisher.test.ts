@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lastClock } from '../../../src/protocol/carried.ts'
-import { decode } from '../../../src/protocol/codec.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
+import { lastClock } from '../../../src/protocol/msgpack/carried.ts'
+import { decode } from '../../../src/protocol/msgpack/codec.ts'
 import { encodeMaps } from '../../../src/server/clients/publisher.ts'
 
 const maps = (count: number, text = ''): Data[] => Array.from({ length: count }, (_, n) => ({ n, text, clock: n }))

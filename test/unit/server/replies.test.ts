@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { decode, encode } from '../../../src/protocol/codec.ts'
 import { type Data, errorReply, type Request } from '../../../src/protocol/envelope.ts'
 import { refuse } from '../../../src/protocol/errors.ts'
 import { LIMITS } from '../../../src/protocol/limits.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import {
   type Answer,
   answer,

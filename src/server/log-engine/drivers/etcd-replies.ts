@@ -2,8 +2,8 @@
 import { z } from 'zod'
 import type { Entry } from '../../../core/log-engine/state.ts'
 import { StartError } from '../../../platform/base/start-error.ts'
-import { MalformedError } from '../../../protocol/codec.ts'
 import { parseJson } from '../../../protocol/envelope.ts'
+import { MalformedError } from '../../../protocol/msgpack/codec.ts'
 import { LOG_NAME } from './log.ts'
 
 const COUNT = z

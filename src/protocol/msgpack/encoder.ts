@@ -3,9 +3,9 @@
  * of every map. Here the usual values are read once. All others, such as dates, are left to the library.
  */
 import { Encoder } from '@msgpack/msgpack'
-import { LIMITS } from './limits.ts'
-import { packJson } from './payload/from-json.ts'
-import { Payload } from './payload/payload.ts'
+import { LIMITS } from '../limits.ts'
+import { Payload } from '../payload/payload.ts'
+import { packJson } from './from-json.ts'
 
 const library = new Encoder({ ignoreUndefined: true })
 /** The library's limit, which ends a cycle. */

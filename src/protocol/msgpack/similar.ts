@@ -3,11 +3,11 @@
  * Each map begins as a copy of the one before, and only the values that differ are decoded.
  */
 
-import { afterSame, viewOf } from '../protocol/bytes.ts'
-import { skip } from '../protocol/carried.ts'
-import { decode } from '../protocol/codec.ts'
-import { type Data, isDeeper, isMap } from '../protocol/envelope.ts'
-import { LIMITS } from '../protocol/limits.ts'
+import { afterSame, viewOf } from '../bytes.ts'
+import { type Data, isDeeper, isMap } from '../envelope.ts'
+import { LIMITS } from '../limits.ts'
+import { skip } from './carried.ts'
+import { decode } from './codec.ts'
 
 /** An entry of the first map: where its key and its value begin, and where it ends. */
 type Entry = { name: string; keyAt: number; valueAt: number; end: number }
@@ -38,7 +38,7 @@ export function readSimilar(body: Buffer): Data[] | null {
     }
     maps.push(map)
   }
-  // The last map has one more entry, with the clock of the message (protocol/carried.ts).
+  // The last map has one more entry, with the clock of the message (protocol/msgpack/carried.ts).
   const last = decode(body.subarray(at))
   if (!isMap(last) || isDeeper(last, 1)) return null
   maps.push(last)

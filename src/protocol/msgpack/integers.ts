@@ -3,8 +3,8 @@
  * rare, so a message is read a second time only if it has a number of that size.
  */
 import { Unpackr } from 'msgpackr'
-import { encodeExactly } from '../encoder.ts'
-import type { ReadPayload } from './cut.ts'
+import { encodeExactly } from './encoder.ts'
+import type { ReadPayload } from './split-payloads.ts'
 
 const decoder = new Unpackr({ useRecords: false, mapsAsObjects: true, int64AsType: 'bigint' })
 

@@ -3,9 +3,9 @@ import { isUtf8 } from 'node:buffer'
 import { type ErrorCode, refuse } from '../errors.ts'
 import { escapeJson } from '../escape.ts'
 import { LIMITS } from '../limits.ts'
-import { scan } from '../scan.ts'
-import { contentAt, endOfValue, isArrayType, isBytesType, isMapType, isText, isTextType, sizeAt } from './bytes.ts'
-import { BadPayload, BIN, MSGPACK, Payload } from './payload.ts'
+import { BadPayload, BIN, MSGPACK, Payload } from '../payload/payload.ts'
+import { scan } from './scan.ts'
+import { contentAt, endOfValue, isArrayType, isBytesType, isMapType, isText, isTextType, sizeAt } from './values.ts'
 
 /** The most bytes of JSON for one byte of MessagePack: the three of `{0: 0}` become `{"$msgpack":"gQAA"},`. */
 const GROWTH = 7

@@ -1,5 +1,5 @@
 /** Finds the parts of a MessagePack document that has not been checked. */
-import { FIXED, WIDTH } from '../scan.ts'
+import { FIXED, WIDTH } from './scan.ts'
 
 /** Where the value that begins at `start` ends, or -1 if it is incomplete. */
 export function endOfValue(bytes: Buffer, start: number): number {

@@ -1,5 +1,6 @@
 /** Decodes a message without its payloads, and then puts them back in the form that the caller wants. */
 import { LIMITS } from '../limits.ts'
+import type { Layout, Place } from '../payload/places.ts'
 import {
   asBuffer,
   contentAt,
@@ -10,8 +11,7 @@ import {
   isText,
   isTextType,
   sizeAt,
-} from './bytes.ts'
-import type { Layout, Place } from './places.ts'
+} from './values.ts'
 
 /** Reads the payload `bytes[start, end)`. @returns KEEP to leave it to the decoder */
 export type ReadPayload = (bytes: Buffer, start: number, end: number) => unknown

@@ -12,7 +12,7 @@
  * ends differently is not ours and is passed on unchanged. On the last hop, `withLastClock` shortens the value to 32 bits
  * while it fits, because some libraries decode every 64-bit integer as a BigInt, which does not mix with numbers.
  */
-import { readClock } from './envelope.ts'
+import { readClock } from '../envelope.ts'
 import { FIXED, WIDTH } from './scan.ts'
 
 /** A placeholder that takes nine bytes, like every whole number above 2^32. This is enough for any clock. */

@@ -3,11 +3,11 @@
  * services and ids, which the library does not use, are not decoded at all.
  */
 
-import { afterSame, viewOf } from '../protocol/bytes.ts'
-import { isAt, skip } from '../protocol/carried.ts'
-import { decode } from '../protocol/codec.ts'
-import { type Data, isMap } from '../protocol/envelope.ts'
-import { hasLongNumber } from '../protocol/payload/input.ts'
+import { afterSame, viewOf } from '../bytes.ts'
+import { type Data, isMap } from '../envelope.ts'
+import { isAt, skip } from './carried.ts'
+import { decode } from './codec.ts'
+import { hasLongNumber } from './json-input.ts'
 
 const SERVICE = Buffer.from('\x83\xa7service', 'latin1')
 const ID = Buffer.from('\xa2id', 'latin1')
@@ -30,7 +30,7 @@ export function readAlike(body: Buffer): Data[] | null {
     at = after(body, afterText(body, after(body, afterText(body, after(body, at, SERVICE)), ID)), DATA)
     if (at === -1) return null
     if (data === null || afterSame(view, at, dataAt, dataAt + size) < 0) {
-      // The last reply differs, because it has the clock of the message (protocol/carried.ts).
+      // The last reply differs, because it has the clock of the message (protocol/msgpack/carried.ts).
       const end = i === 0 || i === count - 1 ? skip(body, at) : -1
       data = end === -1 ? null : readFlat(body.subarray(at, end))
       if (data === null) return null

@@ -1,10 +1,11 @@
 /** The two forms in which a program gets the payloads of replies and publications. */
-import { decode } from '../codec.ts'
+
 import { LIMITS } from '../limits.ts'
-import { contentAt, endOfValue, isArrayType, isMapType, isText, isTextType, sizeAt } from './bytes.ts'
-import { KEEP, type ReadPayload } from './cut.ts'
-import { Payload } from './payload.ts'
+import { Payload } from '../payload/payload.ts'
+import { decode } from './codec.ts'
+import { KEEP, type ReadPayload } from './split-payloads.ts'
 import { toPayload } from './to-json.ts'
+import { contentAt, endOfValue, isArrayType, isMapType, isText, isTextType, sizeAt } from './values.ts'
 
 /** Makes a `Payload`. What cannot be one is from a foreign server, and is left to the decoder. */
 export const asExact: ReadPayload = (bytes, start, end) => {

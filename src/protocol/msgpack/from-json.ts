@@ -1,9 +1,9 @@
 /** Turns a payload's JSON into MessagePack, with the shortest form of each value. to-json.ts is the way back. */
 import { type ErrorCode, quote } from '../errors.ts'
 import { LIMITS } from '../limits.ts'
-import { scan } from '../scan.ts'
-import { isText } from './bytes.ts'
-import { BIN, MSGPACK } from './payload.ts'
+import { BIN, MSGPACK } from '../payload/payload.ts'
+import { scan } from './scan.ts'
+import { isText } from './values.ts'
 
 /** JSON that is no payload. Here, the message does not name the field. */
 export class PayloadError extends TypeError {

@@ -4,11 +4,11 @@
  * milliseconds.
  */
 import { Unpackr } from 'msgpackr'
+import { type Layout, REQUESTS } from '../payload/places.ts'
 import { withoutMeaningless } from './extensions.ts'
-import { decodeAround } from './payload/cut.ts'
-import { type Layout, REQUESTS } from './payload/places.ts'
-import { toPayload } from './payload/to-json.ts'
 import { isAboutExtension, scan } from './scan.ts'
+import { decodeAround } from './split-payloads.ts'
+import { toPayload } from './to-json.ts'
 
 export { encode, encodeExactly } from './encoder.ts'
 

@@ -1,15 +1,7 @@
 /** Finds the parts of a MessagePack document without decoding them, so that they can be passed on unchanged. */
-import { isAt } from '../../protocol/carried.ts'
-import { encode } from '../../protocol/codec.ts'
-import {
-  contentAt,
-  endOfValue,
-  isArrayType,
-  isBytesType,
-  isMapType,
-  isTextType,
-  sizeAt,
-} from '../../protocol/payload/bytes.ts'
+import { isAt } from './carried.ts'
+import { encode } from './codec.ts'
+import { contentAt, endOfValue, isArrayType, isBytesType, isMapType, isTextType, sizeAt } from './values.ts'
 
 const SERVICE = Buffer.from('\xa7service', 'latin1')
 
