@@ -6,7 +6,7 @@
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { PACES } from '../../src/core/archive/timing.ts'
+import { PACES } from '../../src/compaction/timing.ts'
 import { askStorage } from '../../src/platform/net/ask-storage.ts'
 import type { Cluster } from '../cluster.ts'
 import { CHANNEL, fill, MILLION, type Say, startClusters } from '../clusters.ts'

@@ -1,6 +1,6 @@
 /** The archive and the staging folder of a simulated disk, as platform/archive has them on a real one. */
 import { createHash } from 'node:crypto'
-import type { Local } from '../../src/core/archive/keeper.ts'
+import type { Local } from '../../src/compaction/keeper.ts'
 import {
   ARCHIVE,
   filesOf,
@@ -8,9 +8,9 @@ import {
   manifestName,
   readManifest,
   snapshotName,
-} from '../../src/core/archive/manifest.ts'
-import type { Shelf } from '../../src/core/archive/shelf.ts'
-import { readBaseSnapshot, type Snapshot } from '../../src/core/archive/snapshot.ts'
+} from '../../src/compaction/manifest.ts'
+import type { Shelf } from '../../src/compaction/shelf.ts'
+import { readBaseSnapshot, type Snapshot } from '../../src/compaction/snapshot.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { type Disk, liveFiles, type Staging } from './disk.ts'
 import { contents, fileOf, type SimFile, sync, truncate } from './file.ts'

@@ -1,6 +1,6 @@
 /** Fetches another server's base into the staging folder, in two requests: for its manifest, and for what is missing here. */
-import type { Local } from '../../src/core/archive/keeper.ts'
-import { ARCHIVE, filesOf, manifestName } from '../../src/core/archive/manifest.ts'
+import type { Local } from '../../src/compaction/keeper.ts'
+import { ARCHIVE, filesOf, manifestName } from '../../src/compaction/manifest.ts'
 import { emptyStaging, fileAt } from '../cluster/archive.ts'
 import { liveFiles } from '../cluster/disk.ts'
 import { contents, fileOf, type SimFile } from '../cluster/file.ts'

@@ -1,5 +1,5 @@
 /** Carries out the tasks of the real keeper on a simulated server, as server/storage does on a real one. */
-import { build, ownLogs } from '../../src/core/archive/build.ts'
+import { build, ownLogs } from '../../src/compaction/build.ts'
 import {
   createKeeper,
   endTask,
@@ -9,9 +9,9 @@ import {
   nextTask,
   type Sight,
   type Task,
-} from '../../src/core/archive/keeper.ts'
-import { archivedOf, manifestName } from '../../src/core/archive/manifest.ts'
-import { lacksBase, trackReplication } from '../../src/core/archive/switch.ts'
+} from '../../src/compaction/keeper.ts'
+import { archivedOf, manifestName } from '../../src/compaction/manifest.ts'
+import { lacksBase, trackReplication } from '../../src/core/restart/switch.ts'
 import type { Input } from '../../src/core/types.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import type { State } from '../../src/services/index.ts'

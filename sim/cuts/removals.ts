@@ -3,7 +3,7 @@
  * allows it (K2), by true times (K10, K14) and sizes; never if a queue needs it (K6), and never without a reader being
  * told (K7).
  */
-import { archivedOf, type Manifest } from '../../src/core/archive/manifest.ts'
+import { archivedOf, type Manifest } from '../../src/compaction/manifest.ts'
 import { SKIPPED, spans } from '../../src/core/records/lines.ts'
 import type { Rule } from '../../src/protocol/storage.ts'
 import { EPOCH_MS } from '../cluster/machine.ts'

@@ -1,5 +1,5 @@
 /** Which results an erasure may remove although nothing says that they are its subject's. */
-import type { Manifest } from '../../src/core/archive/manifest.ts'
+import type { Manifest } from '../../src/compaction/manifest.ts'
 import { hashOf } from '../../src/protocol/hash.ts'
 import type { Entry, Erased, Proposed } from './history.ts'
 import { isByUser, jobsIn } from './subjects.ts'

@@ -1,6 +1,6 @@
 /** The steps of a switch, a rebase and a purge on a simulated disk. The process may die between any two of them. */
-import type { Local } from '../../src/core/archive/keeper.ts'
-import { archivedOf } from '../../src/core/archive/manifest.ts'
+import type { Local } from '../../src/compaction/keeper.ts'
+import { archivedOf } from '../../src/compaction/manifest.ts'
 import type { Restored } from '../../src/core/state.ts'
 import type { CheckpointEffect } from '../../src/core/writes/checkpoint.ts'
 import { moveIntoArchive, renameLiveFiles, snapshotOf, tidyArchive } from '../cluster/archive.ts'

@@ -20,7 +20,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K5: snapshot without the id window',
-    file: 'core/archive/snapshot.js',
+    file: 'compaction/snapshot.js',
     find: 'const window = showWindow(r.window);',
     replace: 'const window = [];',
     profile: 'calm, cuts',
@@ -28,7 +28,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K3: deleting before agreement',
-    file: 'core/archive/keeper.js',
+    file: 'compaction/keeper.js',
     find: 'const { isErased, erasures, kept } =',
     replace: "return { type: 'switch', to: staged }; const { isErased, erasures, kept } =",
     profile: 'calm, cuts',
@@ -36,7 +36,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K9: rebase that drops the journal',
-    file: 'core/archive/switch.js',
+    file: 'core/restart/switch.js',
     find: 'const events = r.origins.get(origin);',
     replace: 'const events = r.origins.get(origin); if (events) events.held = Math.min(events.held, events.ordered);',
     profile: 'all down, cuts',
@@ -44,7 +44,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K8: cut before the barrier',
-    file: 'core/archive/keeper.js',
+    file: 'compaction/keeper.js',
     find: ' || !k.barrier.isPassed()',
     replace: '',
     profile: 'slow disks, cuts',
@@ -52,7 +52,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K8: clean with a recycled journal file',
-    file: 'core/archive/keeper.js',
+    file: 'compaction/keeper.js',
     find: 'if (sight.isUnclean)',
     replace: 'if (false)',
     profile: 'calm, cuts',
@@ -60,7 +60,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K6: floor past a queue',
-    file: 'core/archive/expiry.js',
+    file: 'compaction/expiry.js',
     find: ' || n > cursor.most',
     replace: '',
     profile: 'calm, queues, cuts',
@@ -68,7 +68,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K10: vote for a time that has not come',
-    file: 'core/archive/keeper.js',
+    file: 'compaction/keeper.js',
     find: 'time < now && ',
     replace: 'false && ',
     profile: 'calm, cuts, mixed',
@@ -92,7 +92,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "K13: a user erases the results of others' jobs",
-    file: 'core/archive/erasing.js',
+    file: 'compaction/erasing.js',
     find: 'ofJobs.includes(undefined) ? undefined : ofJobs[0]',
     replace: 'ofJobs.find(Boolean)',
     profile: 'calm, cuts',
@@ -100,7 +100,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K2: results go with a user who has never written to their channel',
-    file: 'core/archive/authors.js',
+    file: 'compaction/authors.js',
     find: 'n <= after ||',
     replace: 'true ||',
     profile: 'calm, queues, cuts',

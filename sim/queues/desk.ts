@@ -1,6 +1,6 @@
 /** What a simulated server does for queues beside its core, as server/queues/desk.ts and completion.ts do. */
 
-import { storyFloorOf } from '../../src/core/archive/queue-spans.ts'
+import { storyFloorOf } from '../../src/compaction/queue-spans.ts'
 import type { ClientRequest, Outcome } from '../../src/core/types.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { refuse } from '../../src/protocol/errors.ts'

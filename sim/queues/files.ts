@@ -1,5 +1,5 @@
 /** What a simulated server reads of its public files for queues. */
-import { ARCHIVE, archivedOf } from '../../src/core/archive/manifest.ts'
+import { ARCHIVE, archivedOf } from '../../src/compaction/manifest.ts'
 import { parseLine } from '../../src/core/records/lines.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import type { OwnBase } from '../../src/services/queues/erased.ts'

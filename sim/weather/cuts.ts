@@ -1,5 +1,5 @@
 /** How the weather differs when it has cuts. */
-import type { Paces } from '../../src/core/archive/timing.ts'
+import type { Paces } from '../../src/compaction/timing.ts'
 import type { Options } from '../../src/core/state.ts'
 import type { Random } from '../random.ts'
 

@@ -1,6 +1,6 @@
 /** Gives the donor's archive to a directory that has not applied the last cut (M7). It can be repeated. */
 import { mkdir, open, rm, writeFile } from 'node:fs/promises'
-import { manifestName } from '../core/archive/manifest.ts'
+import { manifestName } from '../compaction/manifest.ts'
 import { Archive, type BaseId } from '../platform/archive/archive.ts'
 import { archiveFolder, archivePath, clearStaging, uncleanPath } from '../platform/archive/places.ts'
 import { StartError } from '../platform/base/start-error.ts'

@@ -1,7 +1,7 @@
 /** Reads and checks the directories of a stopped cluster, with either engine. It only ends an interrupted switch. */
 import { join } from 'node:path'
-import { archivedOf } from '../core/archive/manifest.ts'
-import { lastPosition } from '../core/archive/shelf.ts'
+import { archivedOf } from '../compaction/manifest.ts'
+import { lastPosition } from '../compaction/shelf.ts'
 import { wholeLines } from '../core/log-engine/held.ts'
 import type { Recovery } from '../core/restart/recovery.ts'
 import { Archive, shownName } from '../platform/archive/archive.ts'

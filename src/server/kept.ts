@@ -1,5 +1,5 @@
 /** What readers may see of a server's files: nothing that has expired (K7), and nothing that is erased (K8). */
-import type { Manifest } from '../core/archive/manifest.ts'
+import type { Manifest } from '../compaction/manifest.ts'
 import type { PublicFiles } from '../platform/files/files.ts'
 import type { Whole } from '../platform/files/whole.ts'
 import { hiddenBy, withholds } from '../protocol/erasure.ts'

@@ -1,4 +1,4 @@
-/** Removes the subject of an erasure from the state. The files are the business of a cut (core/archive). */
+/** Removes the subject of an erasure from the state. The files are the business of a cut (compaction). */
 import { LIMITS } from '../protocol/limits.ts'
 import { BELONGINGS, type Belonging, type Subject } from '../protocol/storage.ts'
 import type { ChatState } from './chat/state.ts'

@@ -9,7 +9,7 @@ export type Tier = 'quick' | 'ci'
 
 /** Unit files that take more than about three seconds. */
 const SLOW_UNITS: readonly string[] = [
-  'unit/archive/build',
+  'unit/compaction/build',
   'unit/cli/child',
   'unit/cli/completion',
   'unit/client/leaks',

@@ -1,6 +1,6 @@
 /** `compasso verify`: checks that the files of all servers are the same, and that no position is missing. */
 import { type Command, Option } from 'commander'
-import { ARCHIVE } from '../../core/archive/manifest.ts'
+import { ARCHIVE } from '../../compaction/manifest.ts'
 import { loadConfig } from '../../platform/config/config.ts'
 import { compareServers, type FileReport, type LogReport, serversIn } from '../../platform/files/compare.ts'
 import { escapeControls } from '../../platform/logger/phrases.ts'

@@ -18,7 +18,7 @@ import {
   readManifest,
   type Stated,
   snapshotName,
-} from '../../core/archive/manifest.ts'
+} from '../../compaction/manifest.ts'
 import { StartError } from '../base/start-error.ts'
 import { sha256Of } from '../disk/checked-json.ts'
 import { DamageError, reading } from '../disk/damage.ts'

@@ -1,7 +1,7 @@
 /** Puts a file together whose checksums are known, from blocks on this disk and from the other servers. */
 import { constants } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
-import { manifestName, type Stated } from '../../core/archive/manifest.ts'
+import { manifestName, type Stated } from '../../compaction/manifest.ts'
 import { readAt, readRange } from '../files/lines.ts'
 import { type RepairSource, unlessAborted, writeChunk } from '../files/source.ts'
 import { BLOCK_BYTES, BlockSums, takeBlocks, wrongBlocks } from '../files/sums.ts'

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { archivedOf, filesOf, type Manifest, manifestName, type Stated } from '../../core/archive/manifest.ts'
+import { archivedOf, filesOf, type Manifest, manifestName, type Stated } from '../../compaction/manifest.ts'
 import { replaceFile, syncPath } from '../disk/atomic.ts'
 import { publicPath } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'

@@ -4,7 +4,7 @@
  */
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
-import type { Archived, Stated } from '../../core/archive/manifest.ts'
+import type { Archived, Stated } from '../../compaction/manifest.ts'
 import { DamageError } from '../disk/damage.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { NEWLINE, offsetAfter, positionAt, type Readable } from '../files/lines.ts'

@@ -1,7 +1,7 @@
 /** Where the files of a base are: in `archive/` once it counts, and in a staging folder `private/cut-<k>/` before. */
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { ARCHIVE } from '../../core/archive/manifest.ts'
+import { ARCHIVE } from '../../compaction/manifest.ts'
 import { ifMissing } from '../disk/missing.ts'
 import { privateFolder } from '../disk/private-folder.ts'
 

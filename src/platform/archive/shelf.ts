@@ -6,8 +6,8 @@
  */
 import { closeSync, fdatasyncSync, linkSync, mkdirSync, openSync, readSync, rmSync, statSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import { filesOf, isArchiveName, type Manifest, type Stated } from '../../core/archive/manifest.ts'
-import type { Shelf } from '../../core/archive/shelf.ts'
+import { filesOf, isArchiveName, type Manifest, type Stated } from '../../compaction/manifest.ts'
+import type { Shelf } from '../../compaction/shelf.ts'
 import { syncPathSync } from '../disk/atomic.ts'
 import { DamageError } from '../disk/damage.ts'
 import { privateFolder } from '../disk/private-folder.ts'

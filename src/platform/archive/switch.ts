@@ -11,7 +11,7 @@
 import { existsSync } from 'node:fs'
 import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { archivedOf, filesOf, isArchiveName, manifestName } from '../../core/archive/manifest.ts'
+import { archivedOf, filesOf, isArchiveName, manifestName } from '../../compaction/manifest.ts'
 import { retryWhenFull, syncPath } from '../disk/atomic.ts'
 import { ifMissing } from '../disk/missing.ts'
 import { privateFolder } from '../disk/private-folder.ts'

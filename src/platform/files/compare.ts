@@ -5,7 +5,7 @@
  */
 import { createHash, type Hash } from 'node:crypto'
 import { type FileHandle, open } from 'node:fs/promises'
-import { ARCHIVE, archivedOf, filesOf } from '../../core/archive/manifest.ts'
+import { ARCHIVE, archivedOf, filesOf } from '../../compaction/manifest.ts'
 import { ifMissing } from '../disk/missing.ts'
 import { archiveNames, type Folder, type Found, steadily } from './folder.ts'
 import { fillFrom } from './lines.ts'

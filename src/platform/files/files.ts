@@ -6,7 +6,7 @@
 import { closeSync, fdatasync, fstatSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { archivedOf, type Manifest, type Piece } from '../../core/archive/manifest.ts'
+import { archivedOf, type Manifest, type Piece } from '../../compaction/manifest.ts'
 import { quote } from '../../protocol/errors.ts'
 import { isLogName } from '../../protocol/names.ts'
 import type { Query } from '../../protocol/service.ts'

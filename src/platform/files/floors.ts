@@ -1,5 +1,5 @@
 /** Which lines of a log have expired. They may stay in the files for a while, but no reader gets them. */
-import type { Archived } from '../../core/archive/manifest.ts'
+import type { Archived } from '../../compaction/manifest.ts'
 import type { Query } from '../../protocol/service.ts'
 
 export type Floors = {

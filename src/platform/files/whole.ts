@@ -1,5 +1,5 @@
 /** Reads a log's pieces and its live file as one file. */
-import type { Archived, Piece } from '../../core/archive/manifest.ts'
+import type { Archived, Piece } from '../../compaction/manifest.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { Query } from '../../protocol/service.ts'
 import type { Index, Range, Readable } from './lines.ts'

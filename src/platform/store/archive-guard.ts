@@ -5,7 +5,7 @@
 import { existsSync, lstatSync, mkdirSync, renameSync, type Stats } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { manifestName } from '../../core/archive/manifest.ts'
+import { manifestName } from '../../compaction/manifest.ts'
 import { type Archive, shownName } from '../archive/archive.ts'
 import { assemble } from '../archive/assemble.ts'
 import { archiveFolder, archivePath } from '../archive/places.ts'

@@ -1,5 +1,5 @@
 /** Compares the public files in a data directory with their servers' checkpoints, for tools. It changes nothing. */
-import { ARCHIVE, archivedOf, filesOf, isArchiveName, manifestName, type Stated } from '../../core/archive/manifest.ts'
+import { ARCHIVE, archivedOf, filesOf, isArchiveName, manifestName, type Stated } from '../../compaction/manifest.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { sha256Of } from '../disk/checked-json.ts'
 import { publicPath } from '../files/files.ts'

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { moveWindow, type Snapshot } from '../../core/archive/snapshot.ts'
+import { moveWindow, type Snapshot } from '../../compaction/snapshot.ts'
 import { type Recovery, recover } from '../../core/restart/recovery.ts'
 import { rememberLines } from '../../core/restart/remember.ts'
 import { createWindow, WINDOW_POSITIONS, type Window } from '../../core/writes/window.ts'

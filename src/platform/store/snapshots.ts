@@ -9,8 +9,8 @@
  * - S3: Making one causes no long step, and no second state in memory. Only the queues' jobs are copied at once, 80
  *   bytes for each, so a step is long if hundreds of thousands are delayed or dead.
  */
-import { archivedOf, type Manifest } from '../../core/archive/manifest.ts'
-import type { Snapshot } from '../../core/archive/snapshot.ts'
+import { archivedOf, type Manifest } from '../../compaction/manifest.ts'
+import type { Snapshot } from '../../compaction/snapshot.ts'
 import type { FoldFrom } from '../../core/restart/fold.ts'
 import type { Checkpoint } from '../../core/types.ts'
 import { isWatched } from '../../core/writes/applying.ts'

@@ -2,7 +2,7 @@
  * A server's directory: journal, public files and checkpoints. The methods carry out effects of the core; core/types.ts
  * has their contract. The keeper's tasks begin at `bases`; `checkpoint` and `rebase` end a switch or a purge.
  */
-import type { Snapshot } from '../../core/archive/snapshot.ts'
+import type { Snapshot } from '../../compaction/snapshot.ts'
 import type { Checkpoint } from '../../core/types.ts'
 import { CHECKPOINT_STEPS, type CheckpointEffect, type CheckpointStep } from '../../core/writes/checkpoint.ts'
 import type { Window } from '../../core/writes/window.ts'

@@ -1,6 +1,7 @@
 /** The built-in engine's part in cuts: the replica decides when a switch or a purge begins, and the store does it. */
-import { lacksBase } from '../../core/archive/switch.ts'
+
 import type { Replica } from '../../core/replica.ts'
+import { lacksBase } from '../../core/restart/switch.ts'
 import type { Input } from '../../core/types.ts'
 import type { Store } from '../../platform/store/store.ts'
 import type { State } from '../../services/index.ts'

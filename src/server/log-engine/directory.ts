@@ -2,7 +2,7 @@
 import { readFile, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { z } from 'zod'
-import type { Snapshot } from '../../core/archive/snapshot.ts'
+import type { Snapshot } from '../../compaction/snapshot.ts'
 import type { Found } from '../../core/log-engine/follower.ts'
 import { wholeLines } from '../../core/log-engine/held.ts'
 import type { FollowerCheckpoint } from '../../core/log-engine/state.ts'

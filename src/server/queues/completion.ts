@@ -1,5 +1,5 @@
 /** Completes the answers of the queues' services with what only the files have. */
-import type { Manifest } from '../../core/archive/manifest.ts'
+import type { Manifest } from '../../compaction/manifest.ts'
 import { floorsOf } from '../../platform/files/floors.ts'
 import { readItem } from '../../platform/files/item.ts'
 import type { Readable } from '../../platform/files/lines.ts'

@@ -3,7 +3,7 @@
  * in the brokers and wakes them, and watches for outages. The rules are in services/queues.
  */
 
-import { storyFloorOf } from '../../core/archive/queue-spans.ts'
+import { storyFloorOf } from '../../compaction/queue-spans.ts'
 import type { ClientRequest, Outcome } from '../../core/types.ts'
 import { readAgainIfMoved } from '../../platform/files/moved.ts'
 import { keepHeapSmall } from '../../platform/process/v8.ts'

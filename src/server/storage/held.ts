@@ -1,6 +1,6 @@
 /** Finds the queues that hold back their channel: its rule would remove a message that they have not loaded (K6). */
-import { PUBLICATIONS } from '../../core/archive/expiry.ts'
-import { archivedOf, type Manifest, type Owner } from '../../core/archive/manifest.ts'
+import { PUBLICATIONS } from '../../compaction/expiry.ts'
+import { archivedOf, type Manifest, type Owner } from '../../compaction/manifest.ts'
 import { isLimit, type Rules, ruleOf } from '../../protocol/storage.ts'
 import type { Queues } from '../../services/queues/types.ts'
 

@@ -9,7 +9,7 @@ import {
   nextTask,
   type Sight,
   type Task,
-} from '../../core/archive/keeper.ts'
+} from '../../compaction/keeper.ts'
 import { isRetriable } from '../../protocol/errors.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { hasLimits } from '../../protocol/storage.ts'

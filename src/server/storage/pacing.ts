@@ -3,8 +3,8 @@
  * priority would not do that: Linux shares the CPU among sessions and containers first, and each server has its own.
  */
 import { cpus } from 'node:os'
-import type { Sight } from '../../core/archive/keeper.ts'
-import { PACES } from '../../core/archive/timing.ts'
+import type { Sight } from '../../compaction/keeper.ts'
+import { PACES } from '../../compaction/timing.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import { hasLimits, type Storage } from '../../protocol/storage.ts'
 

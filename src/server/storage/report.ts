@@ -1,6 +1,6 @@
 /** Says what a server stores, and where its erasures stand: to the tool `storage`, and as metrics. */
-import { ALL, PUBLICATIONS } from '../../core/archive/expiry.ts'
-import { archivedOf } from '../../core/archive/manifest.ts'
+import { ALL, PUBLICATIONS } from '../../compaction/expiry.ts'
+import { archivedOf } from '../../compaction/manifest.ts'
 import { SKIPPED } from '../../core/records/lines.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'

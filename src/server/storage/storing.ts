@@ -1,6 +1,6 @@
 /** What an engine gives to the parts of this folder, and what they share. */
 
-import type { Sight } from '../../core/archive/keeper.ts'
+import type { Sight } from '../../compaction/keeper.ts'
 import type { Window } from '../../core/writes/window.ts'
 import type { Bases } from '../../platform/store/bases.ts'
 import type { Position } from '../../protocol/replica.ts'

@@ -1,7 +1,7 @@
 /** What the server needs of a survey. The worker makes it, so a million channels never reach the server's thread. */
-import { ALL, PUBLICATIONS } from '../../core/archive/expiry.ts'
-import type { Owner } from '../../core/archive/manifest.ts'
-import type { Survey } from '../../core/archive/survey.ts'
+import { ALL, PUBLICATIONS } from '../../compaction/expiry.ts'
+import type { Owner } from '../../compaction/manifest.ts'
+import type { Survey } from '../../compaction/survey.ts'
 import { type Amount, type Oldest, REPORT_CHANNELS } from '../../protocol/storage-tools.ts'
 
 export type Summary = Pick<Survey, 'erasures' | 'freed' | 'room' | 'held'> & {

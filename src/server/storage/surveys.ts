@@ -1,5 +1,5 @@
 /** Reads the files for the tools, in a thread: what is there, or what a rule or an erasure would remove. */
-import { ownLogs } from '../../core/archive/build.ts'
+import { ownLogs } from '../../compaction/build.ts'
 import { agesAtMost } from '../../protocol/calendar.ts'
 import { createStorage, type Erasure, type Rules, type Storage } from '../../protocol/storage.ts'
 import { holdsOf } from '../../services/queues/holds.ts'

@@ -1,6 +1,6 @@
-/** Carries out the tasks of the keeper (core/archive/keeper.ts). */
-import { ownLogs } from '../../core/archive/build.ts'
-import type { Local, Task } from '../../core/archive/keeper.ts'
+/** Carries out the tasks of the keeper (compaction/keeper.ts). */
+import { ownLogs } from '../../compaction/build.ts'
+import type { Local, Task } from '../../compaction/keeper.ts'
 import { unlessAborted } from '../../platform/files/source.ts'
 import { recentLog } from '../../platform/logger/recent-log.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'

@@ -3,10 +3,10 @@
  * waits a little for the next job. Then it ends, and all its memory is returned.
  */
 import { Worker } from 'node:worker_threads'
-import type { BuildOptions } from '../../core/archive/build.ts'
-import type { Local } from '../../core/archive/keeper.ts'
-import { filesOf } from '../../core/archive/manifest.ts'
-import type { SurveyOptions } from '../../core/archive/survey.ts'
+import type { BuildOptions } from '../../compaction/build.ts'
+import type { Local } from '../../compaction/keeper.ts'
+import { filesOf } from '../../compaction/manifest.ts'
+import type { SurveyOptions } from '../../compaction/survey.ts'
 import type { ShelfPlan } from '../../platform/archive/shelf.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import type { Bases } from '../../platform/store/bases.ts'

@@ -1,5 +1,5 @@
 /** Jumps in time (K14): the warning in the log, and the tool `time`, with which an operator confirms the time. */
-import { findJump } from '../../core/archive/jumps.ts'
+import { findJump } from '../../compaction/jumps.ts'
 import { confirmed } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote } from '../../protocol/errors.ts'

@@ -1,9 +1,9 @@
 /** The thread of builds and surveys. See threads.ts. */
 import { parentPort } from 'node:worker_threads'
-import type { Local } from '../../core/archive/keeper.ts'
-import { showManifest } from '../../core/archive/manifest.ts'
-import type { Shelf } from '../../core/archive/shelf.ts'
-import { survey } from '../../core/archive/survey.ts'
+import type { Local } from '../../compaction/keeper.ts'
+import { showManifest } from '../../compaction/manifest.ts'
+import type { Shelf } from '../../compaction/shelf.ts'
+import { survey } from '../../compaction/survey.ts'
 import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
 import { ShelfDamage, withShelf } from '../../platform/archive/shelf.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
@@ -30,7 +30,7 @@ function paced(shelf: Shelf, pace: Pace): Shelf {
 async function runBuild({ plan, options }: BuildJob, pace: Pace): Promise<Local> {
   // A survey needs no services, and they take long to load.
   const [{ build }, { createApplication }] = await Promise.all([
-    import('../../core/archive/build.ts'),
+    import('../../compaction/build.ts'),
     import('../../services/index.ts'),
   ])
   const all = { ...options, previous: plan.previous, windowPositions: WINDOW_POSITIONS }

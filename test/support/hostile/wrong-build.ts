@@ -2,7 +2,7 @@
 import { isMainThread } from 'node:worker_threads'
 
 if (!isMainThread) {
-  const { Sieve } = await import('../../../src/core/archive/sift.ts')
+  const { Sieve } = await import('../../../src/compaction/sift.ts')
   const { verdictOf } = Sieve.prototype
   Sieve.prototype.verdictOf = function (...args) {
     const verdict = verdictOf.apply(this, args)

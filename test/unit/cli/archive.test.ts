@@ -5,14 +5,14 @@ import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { longestFiles } from '../../../src/cli/commands/logs/longest.ts'
 import { type MergedEvent, mergeEvents } from '../../../src/cli/commands/logs/merged.ts'
-import { manifestName, showManifest } from '../../../src/core/archive/manifest.ts'
+import { manifestName, showManifest } from '../../../src/compaction/manifest.ts'
 import { sha256Of, showChecked } from '../../../src/platform/disk/checked-json.ts'
 import { compareServers } from '../../../src/platform/files/compare.ts'
 import { steadily } from '../../../src/platform/files/folder.ts'
 import { findChangedFiles } from '../../../src/platform/store/audit.ts'
 import { compasso } from '../../support/command.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
-import { History } from '../archive/history.ts'
+import { History } from '../compaction/history.ts'
 
 const SERVERS = ['server-1', 'server-2']
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { createRandom, type Random } from '../../../sim/random.ts'
-import { type Archived, emptyArchived, emptyPart, type Piece } from '../../../src/core/archive/manifest.ts'
+import { type Archived, emptyArchived, emptyPart, type Piece } from '../../../src/compaction/manifest.ts'
 import { keptLines } from '../../../src/platform/files/kept-lines.ts'
 import type { Readable } from '../../../src/platform/files/lines.ts'
 import { queryLines } from '../../../src/platform/files/query.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
-import { emptyArchived, type Manifest } from '../../../src/core/archive/manifest.ts'
+import { emptyArchived, type Manifest } from '../../../src/compaction/manifest.ts'
 import { Archive } from '../../../src/platform/archive/archive.ts'
 import { publicPath } from '../../../src/platform/files/files.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'

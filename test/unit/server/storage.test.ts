@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Owner } from '../../../src/core/archive/manifest.ts'
+import type { Owner } from '../../../src/compaction/manifest.ts'
 import { Story } from '../../../src/platform/logger/story.ts'
 import type { ReplicaMessage } from '../../../src/protocol/replica.ts'
 import { createStorage, type Rule } from '../../../src/protocol/storage.ts'

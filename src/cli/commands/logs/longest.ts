@@ -1,6 +1,6 @@
 /** Chooses the files that have all lines of a cluster: the pieces of the newest base, and the longest live files. */
 import { join } from 'node:path'
-import { ARCHIVE, archivedOf, type Manifest, manifestName, type Piece } from '../../../core/archive/manifest.ts'
+import { ARCHIVE, archivedOf, type Manifest, manifestName, type Piece } from '../../../compaction/manifest.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { type Folder, readFolders, serversIn, stampOf } from '../../../platform/files/folder.ts'
 import { offsetAfter, readAt } from '../../../platform/files/lines.ts'

@@ -3,13 +3,13 @@
  * A cut removes them later, which never happens while the cluster is stopped.
  */
 
-import { Authors } from '../../../core/archive/authors.ts'
-import { ownLogs } from '../../../core/archive/build.ts'
-import { Erasing, type Jobs } from '../../../core/archive/erasing.ts'
-import { ALL, PUBLICATIONS } from '../../../core/archive/expiry.ts'
-import { archivedOf, snapshotName } from '../../../core/archive/manifest.ts'
-import { QUEUES, QueueSpans } from '../../../core/archive/queue-spans.ts'
-import { readBaseSnapshot } from '../../../core/archive/snapshot.ts'
+import { Authors } from '../../../compaction/authors.ts'
+import { ownLogs } from '../../../compaction/build.ts'
+import { Erasing, type Jobs } from '../../../compaction/erasing.ts'
+import { ALL, PUBLICATIONS } from '../../../compaction/expiry.ts'
+import { archivedOf, snapshotName } from '../../../compaction/manifest.ts'
+import { QUEUES, QueueSpans } from '../../../compaction/queue-spans.ts'
+import { readBaseSnapshot } from '../../../compaction/snapshot.ts'
 import { WINDOW_POSITIONS } from '../../../core/writes/window.ts'
 import { readRight } from '../../../platform/files/folder.ts'
 import { BlockSums } from '../../../platform/files/sums.ts'

@@ -4,7 +4,7 @@
  */
 import { readdir, readFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import { ARCHIVE, isArchiveName } from '../../../core/archive/manifest.ts'
+import { ARCHIVE, isArchiveName } from '../../../compaction/manifest.ts'
 import { serversIn } from '../../../platform/files/compare.ts'
 import { parseClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { FOLLOWER_FILE, SAVED_FILE } from '../../../platform/store/format.ts'

@@ -1,9 +1,9 @@
 /** K14: no clock removes a line early without an operator's consent. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { findJump } from '../../../src/core/archive/jumps.ts'
-import { createKeeper, endTask, nextTask } from '../../../src/core/archive/keeper.ts'
-import { createStopwatch, followCalendar, readStopwatch } from '../../../src/core/archive/stopwatch.ts'
+import { findJump } from '../../../src/compaction/jumps.ts'
+import { createKeeper, endTask, nextTask } from '../../../src/compaction/keeper.ts'
+import { createStopwatch, followCalendar, readStopwatch } from '../../../src/compaction/stopwatch.ts'
 import { LEVELS, RULES_LOG } from '../../../src/protocol/levels.ts'
 import { History, HOUR } from './history.ts'
 

@@ -2,7 +2,7 @@
  * A job's result can outlive its message, and then no line says whose it is. So the manifest has a filter of the users
  * who have written to each channel with queues: one of 1,024 bits for each name. It can only rule a user out.
  */
-import { hashOf } from '../../protocol/hash.ts'
+import { hashOf } from '../protocol/hash.ts'
 import type { Authored, Manifest } from './manifest.ts'
 
 const BITS = 1024

@@ -1,5 +1,5 @@
 /** Measures the time between two cuts on a server's monotonic clock. It never measures more than has passed (K14). */
-import type { Elapsed, Storage } from '../../protocol/storage.ts'
+import type { Elapsed, Storage } from '../protocol/storage.ts'
 
 export type Stopwatch = {
   /** The position of the calendar's last entry, and the monotonic times from which `Elapsed` counts. */

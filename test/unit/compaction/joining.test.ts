@@ -1,7 +1,7 @@
 /** Cuts wait for a server that joins. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createKeeper, endTask, nextTask, type Sight } from '../../../src/core/archive/keeper.ts'
+import { createKeeper, endTask, nextTask, type Sight } from '../../../src/compaction/keeper.ts'
 import { History } from './history.ts'
 
 /** The seconds between cuts while a channel with a limit by size is always too large. */

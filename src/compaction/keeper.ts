@@ -2,9 +2,9 @@
  * The keeper decides what a server does next about cuts. It remembers nothing that a restart would need. The caller
  * asks `nextTask` several times a second and after each task, carries the task out, and calls `endTask`.
  */
-import type { Data } from '../../protocol/envelope.ts'
-import { LEVELS } from '../../protocol/levels.ts'
-import { type Cut, type Erasure, hasLimits, limitsOf, type Proposal, type Storage } from '../../protocol/storage.ts'
+import type { Data } from '../protocol/envelope.ts'
+import { LEVELS } from '../protocol/levels.ts'
+import { type Cut, type Erasure, hasLimits, limitsOf, type Proposal, type Storage } from '../protocol/storage.ts'
 import type { Manifest } from './manifest.ts'
 import { createStopwatch, followCalendar, readStopwatch, type Stopwatch } from './stopwatch.ts'
 import { causeOfCut, PACES, type Paces, type Situation, type Timing } from './timing.ts'

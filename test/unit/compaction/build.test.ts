@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
-import { ownLogs } from '../../../src/core/archive/build.ts'
-import { createKeeper, nextTask } from '../../../src/core/archive/keeper.ts'
-import { survey } from '../../../src/core/archive/survey.ts'
+import { ownLogs } from '../../../src/compaction/build.ts'
+import { createKeeper, nextTask } from '../../../src/compaction/keeper.ts'
+import { survey } from '../../../src/compaction/survey.ts'
 import type { Rules } from '../../../src/protocol/storage.ts'
 import { History, HOUR } from './history.ts'
 

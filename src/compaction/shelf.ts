@@ -1,8 +1,8 @@
 /** The files as a build sees them, and their lines. The caller brings the reading and writing. */
 import { crc32 } from 'node:zlib'
-import type { Data } from '../../protocol/envelope.ts'
-import { readHead } from '../records/head.ts'
-import { parseLine, type Span, textOf } from '../records/lines.ts'
+import { readHead } from '../core/records/head.ts'
+import { parseLine, type Span, textOf } from '../core/records/lines.ts'
+import type { Data } from '../protocol/envelope.ts'
 import type { Stated } from './manifest.ts'
 
 export type Shelf = {

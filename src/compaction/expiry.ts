@@ -3,8 +3,8 @@
  * floor of a channel stops at its first line that stays.
  */
 
-import type { Ages } from '../../protocol/calendar.ts'
-import { CUTS_LOG, type Holds, isLimit, type Rule, type RuledFile, type Rules, ruleOf } from '../../protocol/storage.ts'
+import type { Ages } from '../protocol/calendar.ts'
+import { CUTS_LOG, type Holds, isLimit, type Rule, type RuledFile, type Rules, ruleOf } from '../protocol/storage.ts'
 import { DEPENDENT_LOGS } from './erasing.ts'
 import type { Owner, Part } from './manifest.ts'
 

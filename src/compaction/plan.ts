@@ -1,5 +1,5 @@
 /** Chooses the parts that a cut rewrites, within its room. */
-import { isLimit, type Proposal } from '../../protocol/storage.ts'
+import { isLimit, type Proposal } from '../protocol/storage.ts'
 import { DEPENDENT_LOGS } from './erasing.ts'
 import { ALL, type Limits, ruleFor } from './expiry.ts'
 import type { Sifted, SiftedLog } from './sift.ts'

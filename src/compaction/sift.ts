@@ -1,7 +1,7 @@
 /** Finds out, for each piece and live file, which of its lines stay. It reads only those that may have changed. */
 
-import { LEVELS } from '../../protocol/levels.ts'
-import { CUTS_LOG, type Erasure, isPinned } from '../../protocol/storage.ts'
+import { LEVELS } from '../protocol/levels.ts'
+import { CUTS_LOG, type Erasure, isPinned } from '../protocol/storage.ts'
 import { Authors } from './authors.ts'
 import { DEPENDENT_LOGS, Erasing, PERHAPS } from './erasing.ts'
 import { ALL, Expiry, type Limits, PUBLICATIONS } from './expiry.ts'

@@ -2,8 +2,8 @@
  * The manifest of a base: what a server's directory holds of the positions up to a cut. All servers make the same
  * bytes, and agree on their SHA-256.
  */
-import type { Data } from '../../protocol/envelope.ts'
-import { LEVELS } from '../../protocol/levels.ts'
+import type { Data } from '../protocol/envelope.ts'
+import { LEVELS } from '../protocol/levels.ts'
 
 /** U4: the level of rules from which each format is written. Format 2 has the optional fields of `Manifest`. */
 const FORMATS_SINCE = [LEVELS.first, LEVELS.safeDeletion]

@@ -1,6 +1,6 @@
 /** Finds the jumps in time that an operator should know of (K14). No cut depends on this. */
-import { hasLimits, type Storage } from '../../protocol/storage.ts'
-import type { Jump } from '../../protocol/storage-tools.ts'
+import { hasLimits, type Storage } from '../protocol/storage.ts'
+import type { Jump } from '../protocol/storage-tools.ts'
 import { ALL, ruleFor } from './expiry.ts'
 import type { Manifest } from './manifest.ts'
 

@@ -1,5 +1,5 @@
 /** When the next cut is due. */
-import { hasLimits, type Storage } from '../../protocol/storage.ts'
+import { hasLimits, type Storage } from '../protocol/storage.ts'
 import type { Manifest } from './manifest.ts'
 
 /** Sizes in bytes and times in ms. The simulator uses small ones. */

@@ -1,9 +1,10 @@
 /** Which lines the erasures of a cut remove: those that name a subject, their repeats, and what tells of their jobs. */
-import { createMatcher, type Matcher, reaches } from '../../protocol/erasure.ts'
-import { hashOf } from '../../protocol/hash.ts'
-import { JOB_LISTS } from '../../protocol/job-query.ts'
-import { CUTS_LOG, type Erasure } from '../../protocol/storage.ts'
-import { parseLine, SKIPPED, textOf } from '../records/lines.ts'
+
+import { parseLine, SKIPPED, textOf } from '../core/records/lines.ts'
+import { createMatcher, type Matcher, reaches } from '../protocol/erasure.ts'
+import { hashOf } from '../protocol/hash.ts'
+import { JOB_LISTS } from '../protocol/job-query.ts'
+import { CUTS_LOG, type Erasure } from '../protocol/storage.ts'
 import type { Shared } from './manifest.ts'
 import { QUEUES } from './queue-spans.ts'
 import type { Line } from './shelf.ts'

@@ -2,15 +2,12 @@
  * The snapshot of a base: all that a fold needs to go on after the cut (K5). It is a line of JSON, the id window, and
  * the state without that of plug-ins. The lines before it may be gone, so every later version must read it.
  */
-import { readDigest, showDigest } from '../../protocol/hash.ts'
-import { inCluster } from '../../protocol/levels.ts'
-import { type Cluster, NO_CLUSTER, type Origin, type Seqs } from '../../protocol/replica.ts'
-import type { Application } from '../../protocol/service.ts'
-import { readCopied } from '../records/copied.ts'
-import { EMPTY_CHECKPOINT } from '../restart/recovery.ts'
-import { orderedSeqs } from '../state.ts'
-import type { Checkpoint } from '../types.ts'
-import { absorbLine, absorbPlain, type Ordering } from '../writes/ordering.ts'
+
+import { readCopied } from '../core/records/copied.ts'
+import { EMPTY_CHECKPOINT } from '../core/restart/recovery.ts'
+import { orderedSeqs } from '../core/state.ts'
+import type { Checkpoint } from '../core/types.ts'
+import { absorbLine, absorbPlain, type Ordering } from '../core/writes/ordering.ts'
 import {
   advance,
   createWindow,
@@ -19,7 +16,11 @@ import {
   showWindow,
   WINDOW_FORMAT,
   type Window,
-} from '../writes/window.ts'
+} from '../core/writes/window.ts'
+import { readDigest, showDigest } from '../protocol/hash.ts'
+import { inCluster } from '../protocol/levels.ts'
+import { type Cluster, NO_CLUSTER, type Origin, type Seqs } from '../protocol/replica.ts'
+import type { Application } from '../protocol/service.ts'
 import { ARCHIVE, archivedOf, type Manifest, type Stated, snapshotName } from './manifest.ts'
 import { asBuffer, chunksUpTo, endOf, lastPosition, NEWLINE, type Shelf, Summer } from './shelf.ts'
 

@@ -1,7 +1,7 @@
 /** What the erasures of users leave in the files, because others have written it (K13). */
-import { withholds } from '../../protocol/erasure.ts'
-import { MESSAGES_LOG } from '../../protocol/names.ts'
-import type { Erasure } from '../../protocol/storage.ts'
+import { withholds } from '../protocol/erasure.ts'
+import { MESSAGES_LOG } from '../protocol/names.ts'
+import type { Erasure } from '../protocol/storage.ts'
 import { type Erasing, userOf } from './erasing.ts'
 import type { Manifest, Shared } from './manifest.ts'
 import { QUEUES } from './queue-spans.ts'

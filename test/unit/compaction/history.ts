@@ -1,9 +1,9 @@
 /** One server's files in memory, with the real services, for the tests of builds. */
 import assert from 'node:assert/strict'
-import { build, ownLogs } from '../../../src/core/archive/build.ts'
-import type { Sight } from '../../../src/core/archive/keeper.ts'
-import { archivedOf, filesOf, type Manifest, manifestName } from '../../../src/core/archive/manifest.ts'
-import { type Shelf, Summer } from '../../../src/core/archive/shelf.ts'
+import { build, ownLogs } from '../../../src/compaction/build.ts'
+import type { Sight } from '../../../src/compaction/keeper.ts'
+import { archivedOf, filesOf, type Manifest, manifestName } from '../../../src/compaction/manifest.ts'
+import { type Shelf, Summer } from '../../../src/compaction/shelf.ts'
 import { readHead } from '../../../src/core/records/head.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { inCluster, LEVELS, makeCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'

@@ -3,10 +3,10 @@
  * the same bytes (K1), whenever they build and however often.
  */
 
-import { agesAt } from '../../protocol/calendar.ts'
-import { levelOf } from '../../protocol/levels.ts'
-import type { Application } from '../../protocol/service.ts'
-import { type Erasure, hasLimits, isLimit, type Rule, type Rules, ruleOf } from '../../protocol/storage.ts'
+import { agesAt } from '../protocol/calendar.ts'
+import { levelOf } from '../protocol/levels.ts'
+import type { Application } from '../protocol/service.ts'
+import { type Erasure, hasLimits, isLimit, type Rule, type Rules, ruleOf } from '../protocol/storage.ts'
 import { bytesByOwner, type Limits, PUBLICATIONS, ruleFor, TOLERANCE } from './expiry.ts'
 import { type Archived, type Manifest, manifestFormatAt, manifestName, showManifest } from './manifest.ts'
 import { planRewrites } from './plan.ts'
