@@ -4,7 +4,7 @@
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { parseArgs } from 'node:util'
-import { newDirectory, removeDirectories, type Server, start } from '../test/unit/platform/store-harness.ts'
+import { newDirectory, removeDirectories, type Server, start } from '../test/unit/store/store-harness.ts'
 
 const AT_ONCE = 1000
 const BYTES = { checkpointBytes: 32 << 20, segmentBytes: 16 << 20 }

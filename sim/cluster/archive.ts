@@ -1,4 +1,4 @@
-/** The archive and the staging folder of a simulated disk, as platform/archive has them on a real one. */
+/** The archive and the staging folder of a simulated disk, as store/archive has them on a real one. */
 import { createHash } from 'node:crypto'
 import type { Local } from '../../src/compaction/keeper.ts'
 import {

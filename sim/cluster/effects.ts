@@ -1,5 +1,5 @@
 /**
- * Carries out the core's effects on the simulated network and disk, as server/builtin/effects.ts and platform/store/store.ts do on real
+ * Carries out the core's effects on the simulated network and disk, as server/builtin/effects.ts and store/directory/store.ts do on real
  * ones.
  */
 import { byTopic, encodeRawPublications } from '../../src/core/raw/publications.ts'

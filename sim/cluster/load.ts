@@ -1,5 +1,5 @@
 /**
- * Loads a server's disk when it starts, with the real recovery and the decisions of platform/store/load.ts about damage:
+ * Loads a server's disk when it starts, with the real recovery and the decisions of store/directory/load.ts about damage:
  * - damaged server.json: everything is discarded;
  * - damaged journal: it is discarded, and the server is fresh;
  * - damaged public file, or file of the archive: it is repaired from another server before anything else.

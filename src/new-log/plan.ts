@@ -5,10 +5,10 @@ import { StartError } from '../platform/base/start-error.ts'
 import { replaceFile } from '../platform/disk/atomic.ts'
 import { readChecked, showChecked } from '../platform/disk/checked-json.ts'
 import { ifMissing } from '../platform/disk/missing.ts'
-import { hasAllSums } from '../platform/files/sums.ts'
-import { BASE, planPath } from '../platform/store/format.ts'
 import { isLogName } from '../protocol/names.ts'
 import { isCluster, isRank, type Rank } from '../protocol/replica.ts'
+import { BASE, planPath } from '../store/directory/format.ts'
+import { hasAllSums } from '../store/files/sums.ts'
 
 /** Format 2 has `base`, and is written only with one. */
 export const PLAN_FORMAT = 2

@@ -1,7 +1,7 @@
 /** Reads a part of a public file that must be there. */
 import { open } from 'node:fs/promises'
 import { StartError } from '../platform/base/start-error.ts'
-import { readRange } from '../platform/files/lines.ts'
+import { readRange } from '../store/files/lines.ts'
 
 /** How much of a file is compared or copied at once. */
 export const PART_BYTES = 4 << 20

@@ -1,6 +1,7 @@
 /** Acts out the Lab's faults that no signal can cause. They come from the launcher, or from the orders in `LAB_DIR`. */
-import type { SpaceWatch } from '../platform/store/disk-full.ts'
+
 import type { ServerFaults } from '../protocol/faults.ts'
+import type { SpaceWatch } from '../store/directory/disk-full.ts'
 import type { OwnOrders } from './lab-orders.ts'
 
 let faults = { isCut: false, hasNoLinks: false, delayMs: 0, clockMs: 0 }

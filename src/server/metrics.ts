@@ -1,8 +1,8 @@
 /** The metrics that a server has with every engine, and while it is still loading. */
 import { SKIPPED } from '../core/records/lines.ts'
-import { fsyncTimes } from '../platform/journal/writer.ts'
 import { sumOf } from '../platform/metrics/histogram.ts'
 import type { Readings } from '../platform/metrics/measure.ts'
+import { fsyncTimes } from '../store/journal/writer.ts'
 import type { Tools } from './peers/tools.ts'
 
 export function serverReadings(tools: Tools, logs: readonly string[]): Readings {

@@ -15,10 +15,10 @@ import type { ParsedLine } from '../../src/core/records/lines.ts'
 import { linesOf } from '../../src/core/restart/tails.ts'
 import { endOfBuiltin } from '../../src/new-log/ends.ts'
 import type { BuiltinDisk } from '../../src/new-log/survey.ts'
-import { Archive } from '../../src/platform/archive/archive.ts'
 import { StartError } from '../../src/platform/base/start-error.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { createApplication } from '../../src/services/index.ts'
+import { Archive } from '../../src/store/archive/archive.ts'
 
 const SEEDS = Number(process.env.MOVE_SEEDS ?? 8)
 const APP = createApplication() as Application

@@ -14,15 +14,15 @@ import { readChecked, showChecked } from '../../src/platform/disk/checked-json.t
 import { listClientKeys } from '../../src/platform/keys/client-keys.ts'
 import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { formatKeyFile, readKeyFile } from '../../src/platform/keys/key-file.ts'
-import { FORMAT } from '../../src/platform/store/format.ts'
-import { pledgeOf } from '../../src/platform/store/marker.ts'
-import { loadWindow } from '../../src/platform/store/window.ts'
 import { NEWEST_LEVEL } from '../../src/protocol/levels.ts'
 import { loadState, saveState } from '../../src/ref/state-file.ts'
 import { loadSaved, readSaved } from '../../src/server/log-engine/directory.ts'
+import { FORMAT } from '../../src/store/directory/format.ts'
+import { pledgeOf } from '../../src/store/directory/marker.ts'
+import { loadWindow } from '../../src/store/directory/window.ts'
 import { filesOf } from '../support/files.ts'
 import { ETCD_FOLDER, KEY_FILE, oldData, unpackData } from '../support/old-data.ts'
-import { logger, newDirectory, open, removeDirectories } from './platform/store-harness.ts'
+import { logger, newDirectory, open, removeDirectories } from './store/store-harness.ts'
 
 after(removeDirectories)
 

@@ -1,10 +1,10 @@
 /** Finds the last lines up to a position in all public files. */
 import { spans, textOf } from '../../core/records/lines.ts'
-import { readItem } from '../../platform/files/item.ts'
 import type { PastLine } from '../../protocol/console/past.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 import { describeTrack } from '../../services/music/tracks.ts'
+import { readItem } from '../../store/files/item.ts'
 import type { ReadLines } from './source.ts'
 
 const MAX_LINES = 12

@@ -1,7 +1,7 @@
 /** Reads a server's lines by position, so a cut between two reads changes nothing for the reader. */
 import { z } from 'zod'
-import type { KeptLines } from '../../platform/files/kept-lines.ts'
 import { ask } from '../../platform/net/ask.ts'
+import type { KeptLines } from '../../store/files/kept-lines.ts'
 import { at } from '../watch/servers.ts'
 
 /** The peer service `lines`. `erased` is the position of the newest erasure. @throws {AskError} */

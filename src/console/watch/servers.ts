@@ -1,9 +1,9 @@
 /** The console's connections to ref and to the servers' peer ports, and the servers' files. */
 import { z } from 'zod'
-import type { Readable } from '../../platform/files/lines.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { AskError, type Asked, ask } from '../../platform/net/ask.ts'
 import { createExchanges } from '../../platform/net/zmtp/exchange.ts'
+import type { Readable } from '../../store/files/lines.ts'
 
 const LIMIT_MS = 3000
 

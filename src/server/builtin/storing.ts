@@ -3,8 +3,8 @@
 import type { Replica } from '../../core/replica.ts'
 import { lacksBase } from '../../core/restart/switch.ts'
 import type { Input } from '../../core/types.ts'
-import type { Store } from '../../platform/store/store.ts'
 import type { State } from '../../services/index.ts'
+import type { Store } from '../../store/directory/store.ts'
 import type { Storing } from '../storage/storing.ts'
 
 /** `onDone` is for the end of a rebase, and of a checkpoint that switches or purges. */

@@ -3,11 +3,11 @@
  * checksums, so it need not trust the sender.
  */
 import { DamageError } from '../../platform/disk/damage.ts'
-import type { Readable } from '../../platform/files/lines.ts'
-import { MovedError } from '../../platform/files/moved.ts'
 import type { Complain } from '../../platform/logger/complaints.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
+import type { Readable } from '../../store/files/lines.ts'
+import { MovedError } from '../../store/files/moved.ts'
 import type { FileService } from './tools.ts'
 
 /** The maximum number of bytes in a reply. */

@@ -1,11 +1,11 @@
 /** The services `checksums`, `line` and `lines`, with which the console looks into a server's public files. */
 import { DamageError } from '../../platform/disk/damage.ts'
-import { keptLines } from '../../platform/files/kept-lines.ts'
-import type { Readable } from '../../platform/files/lines.ts'
-import { readAgainIfMoved } from '../../platform/files/moved.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
+import { keptLines } from '../../store/files/kept-lines.ts'
+import type { Readable } from '../../store/files/lines.ts'
+import { readAgainIfMoved } from '../../store/files/moved.ts'
 import type { Kept } from '../kept.ts'
 import { type FileService, LOADING } from './tools.ts'
 

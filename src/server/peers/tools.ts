@@ -2,13 +2,14 @@
  * Answers requests that arrive on the servers' own port: from tools, from programs in other languages, and from servers
  * that repair their files.
  */
-import type { Readable } from '../../platform/files/lines.ts'
+
 import type { FileChange } from '../../protocol/changes.ts'
 import { type Data, errorReply, type Request, readBody, replyEnvelope } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { decodeRequest, encode } from '../../protocol/msgpack/codec.ts'
 import type { RefStatus, ServerStatus } from '../../protocol/status.ts'
 import type { BaseReport } from '../../protocol/storage-tools.ts'
+import type { Readable } from '../../store/files/lines.ts'
 import type { ServerContext } from '../context.ts'
 import type { Kept } from '../kept.ts'
 import type { ClusterTime } from '../time.ts'

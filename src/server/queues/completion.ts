@@ -1,9 +1,5 @@
 /** Completes the answers of the queues' services with what only the files have. */
 import type { Manifest } from '../../compaction/manifest.ts'
-import { floorsOf } from '../../platform/files/floors.ts'
-import { readItem } from '../../platform/files/item.ts'
-import type { Readable } from '../../platform/files/lines.ts'
-import { readAgainIfMoved } from '../../platform/files/moved.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { hiddenBy } from '../../protocol/erasure.ts'
 import type { JobQuery } from '../../protocol/job-query.ts'
@@ -15,6 +11,10 @@ import { endStory, errorIn, type JobStory, tell } from '../../services/queues/st
 import type { Taken, TakenJob } from '../../services/queues/take.ts'
 import type { Job, Queue, QueueState } from '../../services/queues/types.ts'
 import type { OpenJob } from '../../services/queues/view.ts'
+import { floorsOf } from '../../store/files/floors.ts'
+import { readItem } from '../../store/files/item.ts'
+import type { Readable } from '../../store/files/lines.ts'
+import { readAgainIfMoved } from '../../store/files/moved.ts'
 import { createLineReader } from './lines.ts'
 
 export type Files = {

@@ -5,7 +5,6 @@
 
 import { storyFloorOf } from '../../compaction/queue-spans.ts'
 import type { ClientRequest, Outcome } from '../../core/types.ts'
-import { readAgainIfMoved } from '../../platform/files/moved.ts'
 import { keepHeapSmall } from '../../platform/process/v8.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
@@ -22,6 +21,7 @@ import { nextChange, type Taken, take, unusedId } from '../../services/queues/ta
 import type { Queue, QueueState } from '../../services/queues/types.ts'
 import type { OpenJob } from '../../services/queues/view.ts'
 import { createWaking } from '../../services/queues/waking.ts'
+import { readAgainIfMoved } from '../../store/files/moved.ts'
 import { ask, Refused } from '../accounts/ask.ts'
 import type { Intake } from '../clients/intake.ts'
 import { createLookups } from '../clients/lookups.ts'

@@ -2,12 +2,13 @@
  * Helps a server whose directory is damaged, and which therefore has no replica yet. It sends heartbeats to ref, reads
  * the other servers' public files, and gives them the undamaged blocks of its own.
  */
-import type { RepairSource } from '../../platform/store/mend.ts'
-import type { Others, Standing } from '../../platform/store/store.ts'
+
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type Endpoint, type Instance, isCount, isEndpoint, type Rank, type Report } from '../../protocol/replica.ts'
 import type { ServerStatus } from '../../protocol/status.ts'
 import type { BaseReply } from '../../protocol/storage-tools.ts'
+import type { RepairSource } from '../../store/directory/mend.ts'
+import type { Others, Standing } from '../../store/directory/store.ts'
 import type { ServerContext } from '../context.ts'
 import type { Tools } from '../peers/tools.ts'
 import { connectLink, type PeerLink } from './asking.ts'

@@ -13,10 +13,10 @@ import { replaceFileSync } from '../../platform/disk/atomic.ts'
 import { type DirectoryLock, lockDirectory } from '../../platform/disk/lock.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
-import { SAVED_FILE } from '../../platform/store/format.ts'
-import { hasCheckpoint } from '../../platform/store/layout.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type Cluster, isCluster, isCount, NO_CLUSTER, type Rank } from '../../protocol/replica.ts'
+import { SAVED_FILE } from '../../store/directory/format.ts'
+import { hasCheckpoint } from '../../store/directory/layout.ts'
 import type { PeerLink } from './asking.ts'
 
 /**

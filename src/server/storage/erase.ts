@@ -1,8 +1,6 @@
 /** The tools `erase` and `erasure`: they find the subject, open its erasure or say what would go, and give receipts. */
 import { isDeepStrictEqual } from 'node:util'
 import { findId, NO_OUTCOME } from '../../core/writes/window.ts'
-import { offsetAfter, type Readable } from '../../platform/files/lines.ts'
-import { readAgainIfMoved } from '../../platform/files/moved.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { MESSAGE_LOGS } from '../../protocol/erasure.ts'
@@ -13,6 +11,8 @@ import type { Coverage, EngineName, ErasePreview, ErasureReply, FoundMessage } f
 import { findUser } from '../../services/actors.ts'
 import type { State } from '../../services/index.ts'
 import { erase } from '../../services/storage/erase.ts'
+import { offsetAfter, type Readable } from '../../store/files/lines.ts'
+import { readAgainIfMoved } from '../../store/files/moved.ts'
 import { Refused } from '../accounts/ask.ts'
 import { engineOf, reportErasure } from './report.ts'
 import { type Asked, checkFields, readSubject, wrong } from './requests.ts'

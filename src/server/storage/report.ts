@@ -5,7 +5,6 @@ import { SKIPPED } from '../../core/records/lines.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import type { Readings } from '../../platform/metrics/measure.ts'
-import type { Bases } from '../../platform/store/bases.ts'
 import type { Rank } from '../../protocol/replica.ts'
 import {
   type Erasure,
@@ -25,6 +24,7 @@ import {
   type StorageReport,
 } from '../../protocol/storage-tools.ts'
 import { stateOfErasure } from '../../services/storage/erase.ts'
+import type { Bases } from '../../store/directory/bases.ts'
 import { findHeld, type Held, keptAtBase } from './held.ts'
 import type { Site } from './site.ts'
 import type { Storing } from './storing.ts'

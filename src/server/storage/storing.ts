@@ -2,9 +2,9 @@
 
 import type { Sight } from '../../compaction/keeper.ts'
 import type { Window } from '../../core/writes/window.ts'
-import type { Bases } from '../../platform/store/bases.ts'
 import type { Position } from '../../protocol/replica.ts'
 import type { State } from '../../services/index.ts'
+import type { Bases } from '../../store/directory/bases.ts'
 
 /** An open directory with its core. An engine that opens its directory again makes a new one. */
 export type Storing = {

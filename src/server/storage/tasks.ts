@@ -1,10 +1,10 @@
 /** Carries out the tasks of the keeper (compaction/keeper.ts). */
 import { ownLogs } from '../../compaction/build.ts'
 import type { Local, Task } from '../../compaction/keeper.ts'
-import { unlessAborted } from '../../platform/files/source.ts'
 import { recentLog } from '../../platform/logger/recent-log.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import { cut as cutService } from '../../services/storage/cuts.ts'
+import { unlessAborted } from '../../store/files/source.ts'
 import { createRepairSource } from '../ref/mending.ts'
 import { restOfBuild } from './pacing.ts'
 import { request, type Site } from './site.ts'

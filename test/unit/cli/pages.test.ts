@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readItems } from '../../../src/cli/cluster/pages.ts'
 import type { Client, Data } from '../../../src/client/client.ts'
-import { queryLines } from '../../../src/platform/files/query.ts'
+import { queryLines } from '../../../src/store/files/query.ts'
 
 const LINES = 1100
 const line = (n: number): string =>

@@ -3,7 +3,7 @@ import { closeSync, openSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { comparisonOf } from '../../../src/console/watch/comparison.ts'
-import { BLOCK_BYTES, BlockSums } from '../../../src/platform/files/sums.ts'
+import { BLOCK_BYTES, BlockSums } from '../../../src/store/files/sums.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 test('a differing byte in the shared prefix is found, and extra length is not a difference', async (t) => {

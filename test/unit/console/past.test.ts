@@ -4,10 +4,10 @@ import { emptyArchived } from '../../../src/compaction/manifest.ts'
 import { createStateAt } from '../../../src/console/past/fold.ts'
 import { lastLines } from '../../../src/console/past/lines.ts'
 import type { ReadLines } from '../../../src/console/past/source.ts'
-import { keptLines } from '../../../src/platform/files/kept-lines.ts'
-import type { Readable } from '../../../src/platform/files/lines.ts'
-import type { Whole } from '../../../src/platform/files/whole.ts'
 import { createApplication } from '../../../src/services/index.ts'
+import { keptLines } from '../../../src/store/files/kept-lines.ts'
+import type { Readable } from '../../../src/store/files/lines.ts'
+import type { Whole } from '../../../src/store/files/whole.ts'
 
 const ROUNDS = 4000
 const round = (i: number): Record<string, object> => ({

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { makeGroup, readSegment } from '../../../src/core/records/journal.ts'
 import { readWindow } from '../../../src/core/writes/window.ts'
 import { showChecked } from '../../../src/platform/disk/checked-json.ts'
-import { firstSaved, readSaved } from '../../../src/platform/store/format.ts'
+import { firstSaved, readSaved } from '../../../src/store/directory/format.ts'
 
 test('the journal refuses a record of copied lines with malformed files', () => {
   for (const files of [[null], [7], [['../x', 0]]]) {

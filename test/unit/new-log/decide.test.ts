@@ -8,7 +8,7 @@ import { loadState, saveState } from '../../../src/ref/state-file.ts'
 import { readSaved, showSaved } from '../../../src/server/log-engine/directory.ts'
 import { areEqual, contentsIn, linesOf, publicFilesIn } from '../../support/files.ts'
 import { assertOrder, orderedLines } from '../../support/history.ts'
-import { keepInMemory, removeDirectories } from '../platform/store-harness.ts'
+import { keepInMemory, removeDirectories } from '../store/store-harness.ts'
 import { decide, IDENTITY, move, unpack } from './harness.ts'
 
 keepInMemory()

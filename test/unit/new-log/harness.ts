@@ -10,7 +10,7 @@ import type { Application } from '../../../src/protocol/service.ts'
 import { readSaved, showSaved } from '../../../src/server/log-engine/directory.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { ETCD_FOLDER, type Known, unpackData } from '../../support/old-data.ts'
-import { copyOf, newDirectory } from '../platform/store-harness.ts'
+import { copyOf, newDirectory } from '../store/store-harness.ts'
 
 const app = createApplication() as Application
 export const IDENTITY = 'the-new-log'

@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { loadPlan, PLAN_FORMAT, savePlan } from '../../../src/new-log/plan.ts'
 import { showChecked } from '../../../src/platform/disk/checked-json.ts'
-import { planPath } from '../../../src/platform/store/format.ts'
+import { planPath } from '../../../src/store/directory/format.ts'
 import { contentsIn, publicFilesIn } from '../../support/files.ts'
-import { Disk } from '../platform/interrupt.ts'
-import { copyOf, keepInMemory, removeDirectories } from '../platform/store-harness.ts'
+import { Disk } from '../store/interrupt.ts'
+import { copyOf, keepInMemory, removeDirectories } from '../store/store-harness.ts'
 import { decide, move, unpack, unpackWithoutBase } from './harness.ts'
 
 keepInMemory()

@@ -47,6 +47,6 @@ test('a file that is no module chooses the unit files that name it or its folder
 })
 
 test('a file that measures its process, or is slow, shares it with no other', () => {
-  const files = ['unit/cli/csv', 'unit/protocol/codec', 'unit/platform/store-bytes', 'e2e/first-job']
+  const files = ['unit/cli/csv', 'unit/protocol/codec', 'unit/store/store-bytes', 'e2e/first-job']
   assert.deepEqual(files.map(mayShare), [true, false, false, false])
 })

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { queryLines } from '../../../src/platform/files/query.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { findOnline, ONLINE_MS } from '../../../src/services/chat/online.ts'
+import { queryLines } from '../../../src/store/files/query.ts'
 
 const NOW = 1_800_000_000_000
 

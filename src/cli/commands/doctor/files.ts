@@ -1,11 +1,11 @@
 /** The check of `doctor` that concerns the public files: whether they hold what their servers wrote. */
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
-import { serversIn } from '../../../platform/files/compare.ts'
-import { fileOf, findChangedFiles } from '../../../platform/store/audit.ts'
-import { noGoodCopy, wayOut } from '../../../platform/store/changes.ts'
 import type { FileChange } from '../../../protocol/changes.ts'
 import { isStarting } from '../../../protocol/status.ts'
+import { fileOf, findChangedFiles } from '../../../store/directory/audit.ts'
+import { noGoodCopy, wayOut } from '../../../store/directory/changes.ts'
+import { serversIn } from '../../../store/files/compare.ts'
 import { readStatus } from '../status/read.ts'
 import { type Finding, warning, wrong } from './finding.ts'
 

@@ -1,9 +1,9 @@
 /** Reads the lines of a log with their positions: those of its pieces, and then those of its live file. */
 import { open } from 'node:fs/promises'
-import { readRight } from '../../../platform/files/folder.ts'
-import { NEWLINE, readRange } from '../../../platform/files/lines.ts'
-import { BLOCK_BYTES, BlockSums } from '../../../platform/files/sums.ts'
 import { isMap, parseJson } from '../../../protocol/envelope.ts'
+import { readRight } from '../../../store/files/folder.ts'
+import { NEWLINE, readRange } from '../../../store/files/lines.ts'
+import { BLOCK_BYTES, BlockSums } from '../../../store/files/sums.ts'
 import { Failure } from '../../cluster/failure.ts'
 import { Damage, type LogFile } from './longest.ts'
 

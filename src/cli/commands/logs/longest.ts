@@ -2,8 +2,8 @@
 import { join } from 'node:path'
 import { ARCHIVE, archivedOf, type Manifest, manifestName, type Piece } from '../../../compaction/manifest.ts'
 import { commandName } from '../../../platform/base/installation.ts'
-import { type Folder, readFolders, serversIn, stampOf } from '../../../platform/files/folder.ts'
-import { offsetAfter, readAt } from '../../../platform/files/lines.ts'
+import { type Folder, readFolders, serversIn, stampOf } from '../../../store/files/folder.ts'
+import { offsetAfter, readAt } from '../../../store/files/lines.ts'
 import { Failure } from '../../cluster/failure.ts'
 
 /** The lines of one log. */

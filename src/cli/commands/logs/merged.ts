@@ -3,10 +3,11 @@
  * longest one, so the longest copy is enough, whichever server has it. After the base, every position is in exactly one
  * file (K4). The stream ends before the first such position that is in none, and is complete up to there.
  */
-import { stampOf } from '../../../platform/files/folder.ts'
-import { keepPayloads } from '../../../platform/files/item.ts'
+
 import { RULES_LOG } from '../../../protocol/levels.ts'
 import { PASSWORDS_LOG } from '../../../protocol/names.ts'
+import { stampOf } from '../../../store/files/folder.ts'
+import { keepPayloads } from '../../../store/files/item.ts'
 import { damageAt, type Line, linesIn, maySwitchCause, parseEvent } from './lines.ts'
 import { type LogFile, type Longest, longestFiles } from './longest.ts'
 import { findRemoved } from './removed.ts'

@@ -5,10 +5,10 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { ARCHIVE, isArchiveName } from '../../../compaction/manifest.ts'
-import { serversIn } from '../../../platform/files/compare.ts'
 import { parseClusterKey } from '../../../platform/keys/cluster-key.ts'
-import { FOLLOWER_FILE, SAVED_FILE } from '../../../platform/store/format.ts'
-import { hasMarker } from '../../../platform/store/marker.ts'
+import { FOLLOWER_FILE, SAVED_FILE } from '../../../store/directory/format.ts'
+import { hasMarker } from '../../../store/directory/marker.ts'
+import { serversIn } from '../../../store/files/compare.ts'
 
 export type Folder = {
   path: string

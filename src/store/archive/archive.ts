@@ -1,0 +1,166 @@
+/**
+ * The folder `archive/`, for reading: the manifest, snapshot and pieces of the server's base. Both engines use it.
+ *
+ * - Readers take `files.archive.pieces(log)` and `files.find(log)` in the same tick. Together they have each line
+ *   once. A read that a switch overtakes throws a `MovedError`; `readAgainIfMoved` repeats it.
+ * - store/bases.ts has what changes the archive: building, fetching, switching and purging.
+ *
+ * Opening reads only the manifest. Every read of another file is compared with the manifest's checksums, and opens
+ * the file for itself. So no descriptor outlives a read, and deleting a piece frees its room at once.
+ */
+import { type FileHandle, open, readFile } from 'node:fs/promises'
+import {
+  ARCHIVE,
+  archivedOf,
+  filesOf,
+  type Manifest,
+  manifestName,
+  readManifest,
+  type Stated,
+  snapshotName,
+} from '../../compaction/manifest.ts'
+import { StartError } from '../../platform/base/start-error.ts'
+import { sha256Of } from '../../platform/disk/checked-json.ts'
+import { DamageError, reading } from '../../platform/disk/damage.ts'
+import type { Older, ReadablePiece } from '../files/files.ts'
+import type { Readable } from '../files/lines.ts'
+import { MovedError } from '../files/moved.ts'
+import { BlockSums } from '../files/sums.ts'
+import { archivePath } from './places.ts'
+
+/** Names a base: its cut, and the SHA-256 of its manifest. A checkpoint has this as `base`. */
+export type BaseId = { cut: number; sha256: string }
+
+/** A manifest with the bytes that it was read from. */
+export type Listing = BaseId & { manifest: Manifest; bytes: Buffer }
+
+/** @returns null if the bytes are not those of that base  @throws if a newer version wrote them */
+export function listingOf({ cut, sha256 }: BaseId, bytes: Buffer): Listing | null {
+  return sha256Of(bytes) === sha256 ? { cut, sha256, manifest: readManifest(bytes), bytes } : null
+}
+
+/** The name of a file of the archive in messages, and in `Changes`. */
+export const shownName = (name: string): string => `${ARCHIVE}/${name}`
+
+/** What a missing file, or a folder in its place, causes. */
+const NO_FILE = ['ENOENT', 'ENOTDIR', 'EISDIR']
+
+function asDamage(name: string, error: unknown): unknown {
+  const isGone = NO_FILE.includes((error as NodeJS.ErrnoException).code ?? '')
+  return isGone ? new DamageError(`${shownName(name)} is missing`) : error
+}
+
+export class Archive implements Older {
+  readonly directory: string
+  /** The names of the files in which a read has found damage. The guard takes them out, and repairs them. */
+  readonly suspects: Set<string> = new Set()
+  /** Whether a switch is under way. Meanwhile a piece may be longer than the manifest says. */
+  isSwitching = false
+  #listing: Listing | null = null
+  #stated = new Map<string, Stated>()
+  #pieces = new Map<string, ReadablePiece[]>()
+  #sums = new Map<string, BlockSums>()
+
+  /** An archive without a base. It has no folder. */
+  constructor(directory: string) {
+    this.directory = directory
+  }
+
+  /**
+   * Opens the archive of a checkpoint's base. Changes nothing.
+   * @throws {DamageError} if the manifest is missing or damaged
+   * @throws {StartError} if a newer version wrote it
+   */
+  static async open(directory: string, base: BaseId | null | undefined): Promise<Archive> {
+    const archive = new Archive(directory)
+    if (base == null) return archive
+    const name = manifestName(base.cut)
+    const path = archivePath(directory, name)
+    const bytes = await reading(shownName(name), () => readFile(path)).catch((error) => {
+      throw asDamage(name, error)
+    })
+    try {
+      const listing = listingOf(base, bytes)
+      if (listing === null) throw new DamageError(`${shownName(name)} differs from what was written (SHA-256)`)
+      archive.adopt(listing)
+    } catch (error) {
+      throw error instanceof DamageError ? error : new StartError(`${path}: ${(error as Error).message}`)
+    }
+    return archive
+  }
+
+  /** Null without a base. It changes in the same tick as the live files. */
+  get manifest(): Manifest | null {
+    return this.#listing?.manifest ?? null
+  }
+
+  get base(): BaseId | null {
+    return this.#listing && { cut: this.#listing.cut, sha256: this.#listing.sha256 }
+  }
+
+  /** The lines after this position are all in the live files. It is 0 without a base. */
+  get position(): number {
+    return this.manifest?.position ?? 0
+  }
+
+  /** Lengths and checksums of the snapshot and the pieces, by name. */
+  get stated(): ReadonlyMap<string, Stated> {
+    return this.#stated
+  }
+
+  /** The pieces of a log, in the order of their positions. */
+  pieces(log: string): readonly ReadablePiece[] {
+    if (!this.#pieces.has(log)) {
+      const { pieces } = archivedOf(this.manifest, log)
+      if (pieces.length === 0) return []
+      this.#pieces.set(
+        log,
+        pieces.map((piece) => ({ ...this.#readable(piece.name, piece), log, piece })),
+      )
+    }
+    return this.#pieces.get(log)!
+  }
+
+  /** A piece, the snapshot or the manifest, by its name in the folder. Null for any other name. */
+  readable(name: string): Readable | null {
+    const stated = this.#stated.get(name)
+    if (stated !== undefined) return this.#readable(name, stated)
+    if (this.#listing === null || name !== manifestName(this.#listing.cut)) return null
+    const { bytes } = this.#listing
+    return { log: shownName(name), length: bytes.length, read: async (start, end) => bytes.subarray(start, end) }
+  }
+
+  /** The bytes of the base's snapshot; null without a base. @throws {DamageError} */
+  async snapshot(): Promise<Buffer | null> {
+    const file = this.#listing && this.readable(snapshotName(this.#listing.cut))
+    return file === null ? null : file.read(0, file.length)
+  }
+
+  /** Goes over to a base whose files are in the folder. Only a switch calls this. */
+  adopt(listing: Listing): void {
+    this.#listing = listing
+    this.#stated = filesOf(listing.manifest)
+    this.#pieces = new Map()
+    this.#sums = new Map([...this.#sums].filter(([name]) => this.#stated.has(name)))
+  }
+
+  #readable(name: string, stated: Stated): Readable {
+    const read: Readable['read'] = async (start, end, room) => {
+      let handle: FileHandle | undefined
+      try {
+        const sums = this.#sums.get(name) ?? BlockSums.stated(stated)
+        if (this.#stated.has(name)) this.#sums.set(name, sums)
+        handle = await reading(shownName(name), () => open(archivePath(this.directory, name)))
+        return await sums.readable(shownName(name), handle.fd).read(start, end, room)
+      } catch (thrown) {
+        if (!this.#stated.has(name)) throw new MovedError(`${shownName(name)} was replaced by a cut`)
+        const error = asDamage(name, thrown)
+        if (error instanceof DamageError) this.suspects.add(name)
+        throw error
+      } finally {
+        await handle?.close()
+      }
+    }
+    return { log: shownName(name), length: stated.bytes, read }
+  }
+}

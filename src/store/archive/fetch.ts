@@ -1,0 +1,95 @@
+/** Fetches an agreed base from the other servers into its staging folder. */
+import { existsSync } from 'node:fs'
+import { mkdir, readFile, rename } from 'node:fs/promises'
+import { join } from 'node:path'
+import { archivedOf, filesOf, type Manifest, manifestName, type Stated } from '../../compaction/manifest.ts'
+import { replaceFile, syncPath } from '../../platform/disk/atomic.ts'
+import { publicPath } from '../files/files.ts'
+import type { Readable } from '../files/lines.ts'
+import { type Archive, type BaseId, type Listing, listingOf } from './archive.ts'
+import { assemble, fetchListing, type Supply } from './assemble.ts'
+import { isWhole } from './live-copy.ts'
+import { archivePath, clearStaging, LIVE_ENDING, stagedLivePath, stagingFolder, stagingFolders } from './places.ts'
+
+/** Gives a live file at its current length; null if there is none. */
+export type LiveFiles = (log: string) => Pick<Readable, 'length'> | null
+
+/** The logs that need another live file under a new manifest: it begins later, or this server lacks lines of it. */
+export const logsToMove = (archive: Archive, next: Manifest, live: LiveFiles): string[] =>
+  Object.keys(next.files).filter((log) => {
+    const { from, head } = archivedOf(next, log)
+    return from !== archivedOf(archive.manifest, log).from || (live(log)?.length ?? 0) < head.bytes
+  })
+
+/** The manifest of a base that was built or fetched; null if it is not on this disk. */
+export async function stagedListing(directory: string, base: BaseId): Promise<Listing | null> {
+  const name = manifestName(base.cut)
+  // A switch that was prepared and given up has moved it already.
+  for (const path of [join(stagingFolder(directory, base.cut), name), archivePath(directory, name)]) {
+    const bytes = await readFile(path).catch(() => null)
+    const listing = bytes && listingOf(base, bytes)
+    if (listing !== null) return listing
+  }
+  return null
+}
+
+/**
+ * Stages the manifest, the snapshot, the pieces that the archive lacks, and the head of each live file that must move.
+ * It uses whatever an earlier attempt or a build has left, also for another cut, and checks every byte.
+ * @returns null if nobody has some of the bytes now, or the signal is aborted
+ */
+export async function fetchBase(
+  archive: Archive,
+  live: LiveFiles,
+  base: BaseId,
+  supply: Supply,
+): Promise<Manifest | null> {
+  const { directory } = archive
+  const folder = stagingFolder(directory, base.cut)
+  const listing = (await stagedListing(directory, base)) ?? (await fetchListing(base, supply))
+  if (listing === null) return null
+  const { manifest } = listing
+  await mkdir(folder, { recursive: true })
+  const earlier = (await stagingFolders(directory)).filter((other) => other !== folder)
+  const wanted = [...filesOf(manifest)].filter(([name]) => !archive.stated.has(name))
+  const moving = logsToMove(archive, manifest, live)
+  const names = [...wanted.flatMap(([name]) => [name, `${name}.part`]), ...moving.map((log) => log + LIVE_ENDING)]
+  for (const name of names) {
+    const left = earlier.map((other) => join(other, name)).find((path) => existsSync(path))
+    if (left !== undefined && !existsSync(join(folder, name))) await rename(left, join(folder, name))
+  }
+  await clearStaging(directory, base.cut)
+
+  // The snapshot and the heads come first: the other servers replace them at their next cut, but most pieces stay.
+  const [snapshot, ...pieces] = wanted
+  if (snapshot !== undefined && !(await stage(directory, folder, ...snapshot, supply))) return null
+  for (const log of moving) {
+    const head = { name: log, stated: archivedOf(manifest, log).head, nearby: [publicPath(directory, log)] }
+    if (!(await assemble(stagedLivePath(directory, base.cut, log), head, supply))) return null
+  }
+  for (const [name, stated] of pieces.reverse())
+    if (!(await stage(directory, folder, name, stated, supply))) return null
+  await replaceFile(join(folder, manifestName(base.cut)), listing.bytes)
+  await syncPath(folder)
+  return manifest
+}
+
+async function stage(
+  directory: string,
+  folder: string,
+  name: string,
+  stated: Stated,
+  supply: Supply,
+): Promise<boolean> {
+  const path = join(folder, name)
+  // A switch that was prepared and given up has moved the file already. A build that was ended has not fsynced it.
+  const place = existsSync(path) ? path : archivePath(directory, name)
+  if (await isWhole(place, stated, supply.signal)) return syncPath(place).then(() => true)
+  // A file that a build has staged may be a link to a live file, so it is never written to.
+  const log = /^([a-z_]+)\./.exec(name)?.[1]
+  const nearby = [place, ...(log === undefined ? [] : [publicPath(directory, log)])]
+  const there = nearby.filter((other) => existsSync(other))
+  if (!(await assemble(`${path}.part`, { name, stated, nearby: there }, supply))) return false
+  await rename(`${path}.part`, path)
+  return true
+}

@@ -1,0 +1,249 @@
+/**
+ * The keeper's tasks on a server's directory, with either engine. Run one at a time.
+ *
+ * - `build`: `planBuild(cut)`, then `withShelf` in a thread (archive/shelf.ts); `discard()` if the thread was ended.
+ * - `fetch`: `fetch(base, supply)`.
+ * - `switch`: `prepare(base)`, then a checkpoint that calls `enter()` in its first tick, and commits through that.
+ * - `purge`: `purge()`, after the engine has removed the erased lines from its own files and from memory.
+ *
+ * With the built-in engine, `Store` has this as `bases`. It calls `enter` for a checkpoint that `switches` and for a
+ * rebase, and `purge` at the end of a checkpoint that `purges`. Another engine opens its directory like this:
+ *
+ *     await placeLiveFiles(directory, saved.base)                  // before the public files are checked
+ *     const archive = await Archive.open(directory, saved.base)    // `repairBase` (mend.ts) after a DamageError
+ *     const start = await readBase(app, archive)                   // the same
+ *     const files = new PublicFiles(options, archive)
+ *     const window = await windowAt(files.readable(), position, start)
+ *     const folded = await loadState(directory, app, files.readable(), checkpoint, start)
+ *     const bases = await Bases.start(options, archive, files, await startSnapshots(options, files, folded))
+ *     const guard = options.guard(files, archive)
+ */
+import { existsSync, rmSync } from 'node:fs'
+import { readdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Local } from '../../compaction/keeper.ts'
+import { ARCHIVE, archivedOf, snapshotName } from '../../compaction/manifest.ts'
+import { readBaseSnapshot, type Snapshot } from '../../compaction/snapshot.ts'
+import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
+import { StartError } from '../../platform/base/start-error.ts'
+import { syncPath } from '../../platform/disk/atomic.ts'
+import { isFull } from '../../platform/disk/full.ts'
+import { privateFolder } from '../../platform/disk/private-folder.ts'
+import { readSpace } from '../../platform/disk/space.ts'
+import type { Application } from '../../protocol/service.ts'
+import { CUTS_LOG } from '../../protocol/storage.ts'
+import type { Archive, BaseId } from '../archive/archive.ts'
+import type { Supply } from '../archive/assemble.ts'
+import { fetchBase } from '../archive/fetch.ts'
+import { archivePath, clearStaging, uncleanPath } from '../archive/places.ts'
+import type { ShelfPlan } from '../archive/shelf.ts'
+import { Switch, tidyArchive } from '../archive/switch.ts'
+import type { PublicFiles } from '../files/files.ts'
+import { openingFolder } from '../files/foreign-writes.ts'
+import type { Readable } from '../files/lines.ts'
+import { isAside } from './aside.ts'
+import { readState } from './fold.ts'
+import type { Snapshotter } from './snapshots.ts'
+
+export type BasesOptions = { app: Application; onFull(): void }
+
+/** A switch that the files have entered. The engine must commit it, or end the process. */
+export type Entered = {
+  /** What the checkpoint must have as `base`, as must all later ones. */
+  base: BaseId
+  /** @param write writes the checkpoint durably. Its `files` are those of a `mark()` after `enter()`, and fsynced. */
+  commit(write: () => Promise<void>): Promise<void>
+}
+
+/**
+ * Reads the base's snapshot.
+ * @returns null without a base
+ * @throws {DamageError} if it is damaged
+ * @throws {StartError} if a newer version wrote it
+ */
+export async function readBase(app: Application, archive: Archive): Promise<Snapshot | null> {
+  const bytes = await archive.snapshot()
+  try {
+    return bytes && readBaseSnapshot(app, bytes, WINDOW_POSITIONS)
+  } catch (error) {
+    const path = archivePath(archive.directory, snapshotName(archive.base!.cut))
+    throw new StartError(`${path}: ${(error as Error).message}`)
+  }
+}
+
+export class Bases {
+  readonly archive: Archive
+  readonly #options: BasesOptions
+  readonly #files: PublicFiles
+  readonly #snapshots: Snapshotter
+  #prepared: Switch | null = null
+  #isUnclean: boolean
+
+  private constructor(options: BasesOptions, archive: Archive, files: PublicFiles, snapshots: Snapshotter) {
+    this.archive = archive
+    this.#options = options
+    this.#files = files
+    this.#snapshots = snapshots
+    this.#isUnclean = existsSync(uncleanPath(archive.directory))
+  }
+
+  /** Deletes what an interrupted task has left. The directory must have been found whole. */
+  static async start(
+    options: BasesOptions,
+    archive: Archive,
+    files: PublicFiles,
+    snapshots: Snapshotter,
+  ): Promise<Bases> {
+    await tidyArchive(archive)
+    return new Bases(options, archive, files, snapshots)
+  }
+
+  /** For the keeper's `Sight`: the base, whether a purge is due, and what the live files have after the base. */
+  get sight(): { base: Local | null; isUnclean: boolean; grown: number } {
+    const { manifest, base } = this.archive
+    const grownIn = (log: string): number => this.#files.file(log).end - archivedOf(manifest, log).head.bytes
+    const grown = this.#files.logs.reduce((sum, log) => sum + (log === CUTS_LOG ? 0 : grownIn(log)), 0)
+    return { base: manifest && { manifest, sha256: base!.sha256 }, isUnclean: this.#isUnclean, grown }
+  }
+
+  /** The bytes that are free on the disk now, with the reserve of a disk that counts as full. */
+  async free(): Promise<number> {
+    return (await readSpace(this.archive.directory)).free
+  }
+
+  /** For the service `file`: a live file by its log, or a file of `archive/` by its name. */
+  readable(name: string): Readable | null {
+    return this.#files.find(name) ?? this.archive.readable(name)
+  }
+
+  /**
+   * For a survey: the files as they are now. A switch meanwhile makes the survey fail with a `ShelfDamage`.
+   * @throws while a switch is under way, or lines are waiting for room
+   */
+  planSurvey(): ShelfPlan {
+    const files = this.#files
+    if (this.archive.isSwitching) throw new Error('the files are being switched to a new base')
+    if (files.logs.some((log) => files.isBehind(log))) throw new Error('lines are waiting for room on the disk')
+    return { directory: this.archive.directory, cut: null, previous: this.archive.manifest, live: files.stated() }
+  }
+
+  /** Empties the staging folder for a build. The files must have the line of the cut. @throws as `planSurvey` */
+  async planBuild(cut: number): Promise<ShelfPlan> {
+    await this.discard()
+    return { ...this.planSurvey(), cut }
+  }
+
+  /** Has a file checked, and repaired if it is damaged. @param path that of a `ShelfDamage` */
+  suspect(path: string): void {
+    const log = path.replace(/\.jsonl$/, '')
+    if (path.startsWith(`${ARCHIVE}/`)) this.archive.suspects.add(path.slice(ARCHIVE.length + 1))
+    else if (this.#files.logs.includes(log)) this.#files.file(log).isSuspect = true
+  }
+
+  /** Deletes what is staged, and gives up a switch that was prepared. */
+  async discard(): Promise<void> {
+    this.#abandon()
+    await clearStaging(this.archive.directory)
+  }
+
+  /**
+   * Stages an agreed base from the other servers. What it has got is kept for the next attempt, also for a later cut.
+   * @returns null if nobody has some of the bytes now: ask again which base is the newest
+   * @throws if the disk is full. Then nothing stays staged.
+   */
+  async fetch(base: BaseId, supply: Supply): Promise<Local | null> {
+    this.#abandon()
+    this.#requireNewer(base)
+    try {
+      const manifest = await fetchBase(this.archive, (log) => this.#files.find(log), base, supply)
+      return manifest && { manifest, sha256: base.sha256 }
+    } catch (error) {
+      if (isFull(error as Error)) await this.discard()
+      throw error
+    }
+  }
+
+  /**
+   * Does the slow part of a switch to an agreed base that is staged. The server may go on appending meanwhile.
+   * @throws if the disk is full, a live file is damaged, or the signal is aborted. The old base stays.
+   */
+  async prepare(base: BaseId, signal?: AbortSignal): Promise<void> {
+    this.#abandon()
+    this.#requireNewer(base)
+    try {
+      this.#prepared = await Switch.prepare(this.archive, this.#files, base, signal)
+    } catch (error) {
+      if (isFull(error as Error)) await this.discard()
+      throw error
+    }
+  }
+
+  /** The position of the base that `enter` would go over to; null if none is prepared. */
+  get preparedAt(): number | null {
+    return this.#prepared?.listing.manifest.position ?? null
+  }
+
+  /**
+   * Goes over to the prepared base: readers see its pieces, and lines are appended to its live files. No other
+   * checkpoint may be under way until the commit has ended, and this one must not begin a private snapshot. If the
+   * server has not reached the base's position, it must append nothing until it has gone on from `load()`.
+   */
+  enter(): Entered {
+    const prepared = this.#prepared
+    if (prepared === null) throw new Error('no switch is prepared')
+    this.#prepared = null
+    const dropped = this.#snapshots.drop()
+    prepared.enter()
+    this.#snapshots.countFrom(prepared.listing.manifest)
+    return {
+      base: this.archive.base!,
+      commit: async (write) => {
+        await dropped
+        await prepared.commit(write, this.#options.onFull)
+        this.#isUnclean = existsSync(uncleanPath(this.archive.directory))
+      },
+    }
+  }
+
+  /** For a rebase: checkpoint, id window and state at the base, with that of the plug-ins. Call it after `enter`. */
+  async load(): Promise<Snapshot> {
+    const { app } = this.#options
+    const start = (await readBase(app, this.archive))!
+    await readState(app, this.#files.readable(), { state: start.state, position: this.archive.position })
+    return start
+  }
+
+  /** Deletes the private files that may hold erased lines, and then `private/unclean`. */
+  async purge(): Promise<void> {
+    const { directory } = this.archive
+    const inside = privateFolder(directory)
+    await this.#snapshots.drop()
+    // A repair that is under way is that of a file without such lines.
+    const isInUse = (name: string): boolean => this.#files.isMending(name) || this.archive.readable(name) !== null
+    const isStale = (name: string): boolean => name.endsWith('.mended') && !isInUse(name.slice(0, -'.mended'.length))
+    for (const name of await readdir(inside))
+      if (isAside(name) || isStale(name)) await rm(join(inside, name), { recursive: true, force: true })
+    rmSync(openingFolder(directory), { recursive: true, force: true })
+    for (const folder of [directory, inside]) await syncPath(folder)
+    await rm(uncleanPath(directory), { force: true })
+    await syncPath(inside)
+    this.#isUnclean = false
+  }
+
+  /** Call this before the files are closed. A task that is running must have ended. */
+  close(): void {
+    this.#prepared?.abandon()
+  }
+
+  #abandon(): void {
+    if (this.archive.isSwitching) throw new Error('a switch is under way')
+    this.#prepared?.abandon()
+    this.#prepared = null
+  }
+
+  /** The staging folder of the server's own base would count at the next start. */
+  #requireNewer({ cut }: BaseId): void {
+    const own = this.archive.base?.cut ?? 0
+    if (cut <= own) throw new Error(`cut ${cut} is not after this server's base, cut ${own}`)
+  }
+}

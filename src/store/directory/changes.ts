@@ -1,0 +1,54 @@
+/** Remembers which public files of a server are damaged or were repaired, and says once that a repair cannot go on. */
+
+import { resetCommand } from '../../platform/base/installation.ts'
+import type { Logger } from '../../platform/logger/logger.ts'
+import type { FileChange } from '../../protocol/changes.ts'
+import { fileName } from '../files/lines.ts'
+
+/** How long the other servers get to start and answer before a file counts as lost. */
+const PATIENCE_MS = 4000
+const REPORTED_MS = 5 * 60_000
+
+export const noGoodCopy = (log: string): string => `no server has a good copy of ${fileName(log)}`
+
+/** What a person can do about a file of which no server has a good copy. */
+export const wayOut = (): string =>
+  `put the unchanged file back from a backup, or stop the cluster and delete all its data with ${resetCommand()}`
+
+export type Changes = {
+  list(): FileChange[]
+  found(log: string, text: string): void
+  /** Call this after each attempt at which nobody has supplied the next bytes. */
+  stuck(log: string): void
+  /** Call this when bytes have arrived. */
+  advanced(log: string): void
+  repaired(log: string): void
+}
+
+export function createChanges(logger: Logger, patienceMs: number = PATIENCE_MS): Changes {
+  const changes = new Map<string, FileChange & { since: number; isSaid: boolean }>()
+  const move = (log: string, state: FileChange['state']): void => {
+    const change = changes.get(log)
+    if (change !== undefined && change.state !== 'repaired') Object.assign(change, { state, since: performance.now() })
+  }
+  return {
+    list: () =>
+      [...changes.values()]
+        .filter(({ state, since }) => state !== 'repaired' || performance.now() - since < REPORTED_MS)
+        .map(({ log, state, text }) => ({ log, state, text }))
+        .sort((a, b) => (a.log < b.log ? -1 : 1)),
+    found(log, text) {
+      if ((changes.get(log)?.state ?? 'repaired') !== 'repaired') return
+      changes.set(log, { log, text, state: 'repairing', since: performance.now(), isSaid: false })
+    },
+    stuck(log) {
+      const change = changes.get(log)
+      if (change === undefined || performance.now() - change.since < patienceMs) return
+      change.state = 'lost'
+      if (!change.isSaid) logger.error(`${noGoodCopy(log)}. If a server is down, start it. Otherwise ${wayOut()}`)
+      change.isSaid = true
+    },
+    advanced: (log) => move(log, 'repairing'),
+    repaired: (log) => move(log, 'repaired'),
+  }
+}

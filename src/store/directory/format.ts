@@ -1,0 +1,112 @@
+/**
+ * The format of `private/server.json`: a server's last checkpoint, and the journal files that must follow it.
+ */
+import { join } from 'node:path'
+import { z } from 'zod'
+import { EMPTY_CHECKPOINT } from '../../core/restart/recovery.ts'
+import type { Checkpoint } from '../../core/types.ts'
+import { StartError } from '../../platform/base/start-error.ts'
+import { readChecked } from '../../platform/disk/checked-json.ts'
+import { privateFolder } from '../../platform/disk/private-folder.ts'
+import { isLogName } from '../../protocol/names.ts'
+import { isCluster, isOrigin, NO_CLUSTER } from '../../protocol/replica.ts'
+import type { BaseId } from '../archive/archive.ts'
+import { type FileState, hasAllSums } from '../files/sums.ts'
+import type { Claim } from '../journal/segments.ts'
+
+/**
+ * Format 2 added the cluster's identity. Format 3 has checksums of the public files' blocks instead of a digest of each
+ * file. Format 4 has the folder `private` (layout.ts). Format 5 has `base`, and is written only with one.
+ * Format 6 is that of a marker (marker.ts), so the next one is 7.
+ */
+export const FORMAT = 5
+/** The format of a checkpoint without a base, and of a marker at the first level of rules. */
+export const PLAIN_FORMAT = 4
+
+export type Saved = {
+  format: number
+  rank: number
+  checkpoint: Checkpoint
+  /** The cut whose manifest says what is in `archive/`, and where the live files begin. */
+  base?: BaseId
+  /** The state of each public file at the checkpoint. */
+  files: Record<string, FileState>
+  /** The segments that existed when this was written, oldest first. Older segments are not needed. */
+  journal: Claim[]
+  /** After a clean stop: the checksum of the file `window`, which holds the id window at the checkpoint. */
+  window?: number
+}
+
+const count = z.number().int().min(0)
+const sha256 = z.string().regex(/^[0-9a-f]{64}$/)
+export const BASE: z.ZodType<BaseId> = z.strictObject({ cut: z.int().min(1), sha256 })
+const SAVED = z.strictObject({
+  format: z.int().min(1).max(FORMAT),
+  rank: count,
+  checkpoint: z.strictObject({
+    cluster: z.string().refine(isCluster, 'not the identity of a cluster').default(NO_CLUSTER),
+    position: count,
+    ordered: z.record(z.string().refine(isOrigin, 'not an origin'), count),
+    digest: z.string().regex(/^[0-9a-f]{16}$/),
+    clock: count,
+  }),
+  base: BASE.optional(),
+  files: z.record(
+    z.string().refine(isLogName, 'not the name of a public file'),
+    z.union([
+      z.strictObject({ bytes: count, sums: z.string() }).refine(hasAllSums, 'not one checksum for each block'),
+      z.strictObject({ bytes: count, sha256 }),
+    ]),
+  ),
+  journal: z.array(z.strictObject({ segment: count, groups: count, bytes: count })).min(1),
+  window: count.optional(),
+})
+
+export const SAVED_FILE = 'server.json'
+export const savedPath = (directory: string): string => join(privateFolder(directory), SAVED_FILE)
+
+/** A directory of the log engine has this file instead. */
+export const FOLLOWER_FILE = 'log.json'
+export const followerPath = (directory: string): string => join(privateFolder(directory), FOLLOWER_FILE)
+
+/** This file is in the data directory while `compasso new-log` changes the servers' directories. */
+export const planPath = (dataDir: string): string => join(dataDir, 'new-log.json')
+
+export type CheckpointFile = typeof SAVED_FILE | typeof FOLLOWER_FILE
+
+/**
+ * A server of formats 1 to 3 leaves this file if it finds damage while it runs. The next start then checks everything
+ * before it uses anything.
+ */
+export const suspectPath = (directory: string): string => join(privateFolder(directory), 'suspect')
+
+/** The content of `server.json` for a new directory. */
+export const firstSaved = (rank: number): Saved => ({
+  format: PLAIN_FORMAT,
+  rank,
+  checkpoint: EMPTY_CHECKPOINT,
+  files: {},
+  journal: [{ segment: 1, groups: 0, bytes: 0 }],
+})
+
+/**
+ * Reads a `Saved` that `showChecked` wrote.
+ * @throws {StartError} if a newer version wrote it
+ * @throws an error that says what is wrong with it
+ */
+export function readSaved(text: string, path: string): Saved {
+  // Early versions kept the services' state in a file `registry.json`, and its digest here.
+  const { registry: _, ...value } = readChecked(text) as Partial<Saved> & { registry?: unknown }
+  refuseNewer(value.format, path)
+  const result = SAVED.safeParse(value)
+  if (result.success)
+    return { ...(result.data as Saved), format: result.data.base === undefined ? PLAIN_FORMAT : FORMAT }
+  const issue = result.error.issues[0]!
+  throw new Error(`${issue.path.join('.') || 'it'}: ${issue.message}`)
+}
+
+/** @throws {StartError} if a file's format is that of a newer version */
+export function refuseNewer(format: unknown, path: string): void {
+  if (!(Number(format) <= FORMAT))
+    throw new StartError(`${path} has format ${format}, of a newer version; this one knows formats up to ${FORMAT}`)
+}

@@ -1,0 +1,168 @@
+/** Opens a server's directory: checks it, repairs damage, recovers the state, and prepares for writing. */
+import { existsSync } from 'node:fs'
+import { rm, stat, truncate } from 'node:fs/promises'
+import type { Restored } from '../../core/replica.ts'
+import { StartError, unusable } from '../../platform/base/start-error.ts'
+import { replaceFile, retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
+import { showChecked } from '../../platform/disk/checked-json.ts'
+import { privateFolder } from '../../platform/disk/private-folder.ts'
+import type { ViewId } from '../../protocol/replica.ts'
+import { closeFiles, describeDamage, openDamaged } from '../files/check.ts'
+import { PublicFiles, publicPath } from '../files/files.ts'
+import { Journal } from '../journal/journal.ts'
+import { FLAT_PLACES } from '../journal/load.ts'
+import { segmentPath } from '../journal/segments.ts'
+import { Bases } from './bases.ts'
+import { wayOut } from './changes.ts'
+import { SAVED_FILE, type Saved, savedPath, suspectPath } from './format.ts'
+import { arrange, isFlat } from './layout.ts'
+import { type Damage, finishSwitch, type Loaded, loadDirectory, type Recovered } from './load.ts'
+import { type RepairSource, repairBase, repairFiles, resumeRepair, setAllAside, setAside } from './mend.ts'
+import { startSnapshots } from './snapshots.ts'
+import { type Standing, Store, type StoreOptions } from './store.ts'
+
+/**
+ * How many bytes at the end of each public file are checked before a server starts. Older parts are checked while it
+ * runs, so that a long history does not delay the start.
+ */
+const CHECKED_AT_ONCE = 64 << 20
+
+/**
+ * Opens a directory that this process has locked. Damage is repaired with the help of the other servers, however long
+ * that takes.
+ * @throws {StartError} if a newer version wrote the directory, if it cannot be used, or if it is damaged and there are
+ * no other servers. Then nothing in it was changed.
+ */
+export async function openStore(options: StoreOptions): Promise<{ store: Store; restored: Restored }> {
+  try {
+    await checkFlat(options)
+    await arrange(options, SAVED_FILE)
+    await finishSwitch(options.directory, options.rank)
+    return await open(options, await loadWhole(options))
+  } catch (error) {
+    const { syscall, path = options.directory } = error as NodeJS.ErrnoException
+    throw syscall === undefined || error instanceof StartError ? error : unusable(path, error)
+  }
+}
+
+/** If it is unknown after this time whether there are other servers, the whole directory is checked at once, ms. */
+const ASK_MS = 1000
+
+/** A flat directory that cannot be repaired is refused before anything in it moves. */
+async function checkFlat({ directory, rank, app, others }: StoreOptions): Promise<void> {
+  if (!(await isFlat(directory, SAVED_FILE)) || (await others.areThere())) return
+  const { files, damages } = await loadDirectory(directory, rank, app, Number.POSITIVE_INFINITY, FLAT_PLACES)
+  await closeFiles(files)
+  if (damages.length > 0) throw await refusal(directory, damages)
+}
+
+async function loadWhole(options: StoreOptions): Promise<Loaded & Recovered> {
+  const { directory, rank, app, others, checkedAtOnce = CHECKED_AT_ONCE } = options
+  const isQuick = !existsSync(suspectPath(directory)) && (await others.areThere(ASK_MS))
+  for (let atOnce = isQuick ? checkedAtOnce : Number.POSITIVE_INFINITY; ; atOnce = Number.POSITIVE_INFINITY) {
+    const loaded = await loadDirectory(directory, rank, app, atOnce)
+    const { damages, recovery, folded } = loaded
+    if (recovery !== null && folded !== null) return { ...loaded, recovery, folded }
+    if (atOnce < Number.POSITIVE_INFINITY) {
+      await closeFiles(loaded.files)
+      continue
+    }
+    const { base } = loaded.saved
+    const ofBase = damages.find(({ of }) => of === 'base')
+    const repairing = async (source: RepairSource): Promise<void> => {
+      const repair = ofBase
+        ? repairBase(options, base!, ofBase.text, source)
+        : repairFiles(options, loaded, source, base)
+      if (!(await repair))
+        await setAllAside(options, `${(ofBase ?? damages[0]!).text}, and the other servers have removed those bytes`)
+    }
+    try {
+      if (await resumeRepair(options, loaded)) continue
+      if (!(await others.areThere())) throw await refusal(directory, damages)
+      if (await setAside(options, loaded)) continue
+      // An undamaged block in a damaged file may be exactly what another server needs.
+      const damaged = damages.filter((damage) => damage.of === 'file')
+      for (const [log, file] of await openDamaged(directory, damaged)) loaded.files.set(log, file)
+      await others.lend(standingOf(loaded), repairing)
+    } finally {
+      await closeFiles(loaded.files)
+    }
+  }
+}
+
+async function refusal(directory: string, damages: readonly Damage[]): Promise<StartError> {
+  const texts: string[] = []
+  for (const damage of damages) texts.push(damage.of === 'file' ? await describeDamage(directory, damage) : damage.text)
+  const why = 'no other server can supply the lost data, so nothing was changed'
+  return new StartError(`${directory} is damaged: ${texts.join('; ')}: ${why}. To go on, ${wayOut()}`)
+}
+
+function standingOf({ saved, journal, archive, files }: Loaded): Standing {
+  const { cluster, position, digest } = saved.checkpoint
+  let known: ViewId | null = null
+  let recorded = 0
+  let quorum = 0
+  for (const record of journal.records) {
+    if (record.type !== 'known' && record.type !== 'installed') continue
+    const view = record.type === 'known' ? record.view : record.installed.view
+    if (view.number >= (known?.number ?? 0)) known = { number: view.number, nonce: view.nonce }
+    quorum = Math.max(quorum, view.quorum)
+    if (record.type === 'installed') recorded = Math.max(recorded, view.number)
+  }
+  return {
+    cluster,
+    position,
+    digest,
+    known,
+    recorded,
+    quorum,
+    fresh: recorded === 0,
+    base: saved.base ?? null,
+    readable: (log) => {
+      const file = files.get(log)
+      return file === undefined ? archive.readable(log) : file.sums.readable(log, file.handle.fd)
+    },
+  }
+}
+
+async function open(options: StoreOptions, loaded: Loaded & Recovered): Promise<{ store: Store; restored: Restored }> {
+  const { saved, archive, recovery } = loaded
+  await closeFiles(loaded.files)
+  // `server.json` is written first, so a directory that has content but lacks this file is known to be damaged.
+  if (loaded.journal.used.length === 0) await save(options, saved)
+  const files = new PublicFiles(options, archive)
+  for (const [log, { sums }] of loaded.files) {
+    await cut(options, log, sums.length)
+    files.open(log, sums)
+  }
+  // The last process may have been killed before it fsynced these files. From now on, their content must be durable.
+  const inside = privateFolder(options.directory)
+  for (const number of loaded.journal.used) await syncPath(segmentPath(inside, number))
+  const journal = new Journal({ ...options, directory: inside, found: loaded.journal })
+  const { number, bytes } = journal.segment
+  const opened = { ...saved, journal: [...loaded.journal.claims, { segment: number, groups: 0, bytes }] }
+  await save(options, opened)
+  for (const [log, lines] of recovery.append) files.append(log, lines)
+  await rm(suspectPath(options.directory), { force: true })
+  const { restored } = recovery
+  const snapshots = await startSnapshots(options, files, loaded.folded)
+  const bases = await Bases.start(options, archive, files, snapshots)
+  const store = new Store(options, { files, journal, saved: opened, window: restored.window, snapshots, bases })
+  store.readRest([...loaded.files].map(([log, { unread }]) => [log, unread]))
+  return { store, restored }
+}
+
+const save = ({ directory, onFull }: StoreOptions, saved: Saved): Promise<void> =>
+  retryWhenFull(() => replaceFile(savedPath(directory), showChecked(saved)), onFull)
+
+/** Cuts the end of a file that does not match the journal. */
+async function cut({ directory, logger }: StoreOptions, log: string, length: number): Promise<void> {
+  const path = publicPath(directory, log)
+  const { size } = await stat(path)
+  if (size === length) return
+  logger.warn(
+    { bytes: size - length },
+    `${log}.jsonl is cut at byte ${length}: the bytes after it do not match the journal`,
+  )
+  await truncate(path, length)
+}

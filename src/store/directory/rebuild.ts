@@ -1,0 +1,153 @@
+/**
+ * Builds a good copy of a public file while its server goes on appending, and then puts it in its place.
+ * guard.ts has the invariants.
+ */
+import { closeSync, fdatasyncSync, linkSync, lstatSync, openSync, renameSync, writeSync } from 'node:fs'
+import { type FileHandle, open } from 'node:fs/promises'
+import { join } from 'node:path'
+import { syncPathSync } from '../../platform/disk/atomic.ts'
+import { type PublicFiles, publicPath, type Recent } from '../files/files.ts'
+import { readAt, readRange } from '../files/lines.ts'
+import { type RepairSource, unlessAborted, writeChunk } from '../files/source.ts'
+import { BLOCK_BYTES, type Sums, takeBlocks, wrongBlocks } from '../files/sums.ts'
+import { asideName, makeAside } from './aside.ts'
+import { CHUNK_BYTES, type MendOptions, mendedPath } from './mend.ts'
+
+export class Rebuild {
+  readonly #options: MendOptions
+  readonly #files: PublicFiles
+  readonly #log: string
+  /** The bytes that `#sums` covers must be found somewhere. The later ones come from memory. */
+  readonly #sums: Sums
+  readonly #recent: Recent
+  #copy: FileHandle | null = null
+  /** How far the open file has been copied, right or wrong. */
+  #copied = 0
+  /** The offsets of the copy's chunks that have wrong blocks. */
+  readonly #wrong: number[] = []
+  /** The length of the copy. */
+  #end: number
+  /** The other server that has supplied bytes last; null if none was needed. */
+  donor: string | null = null
+
+  constructor(options: MendOptions, files: PublicFiles, log: string) {
+    this.#options = options
+    this.#files = files
+    this.#log = log
+    this.#recent = files.keepLines(log)
+    this.#sums = this.#recent.after
+    this.#end = this.#sums.length
+  }
+
+  /**
+   * Goes on with the copy. It may be called again after an error.
+   * @returns whether the copy is complete; false if nobody has the next bytes now, or the signal is aborted
+   */
+  async fill(source: RepairSource, signal: AbortSignal): Promise<boolean> {
+    this.#copy ??= await open(mendedPath(this.#options.directory, this.#log), 'w+')
+    const copy = this.#copy
+    for (this.#addRecent(); !signal.aborted; this.#addRecent()) {
+      if (this.#copied < this.#sums.length) await this.#copyOwn(copy)
+      else if (this.#wrong.length === 0) return true
+      else if (await this.#correct(copy, this.#wrong[0]!, source, signal)) this.#wrong.shift()
+      else break
+    }
+    return false
+  }
+
+  /**
+   * Puts the complete copy in the file's place.
+   * @param keep whether what is in that place is kept aside
+   * @returns the folder in which it is kept, if any
+   * @throws if the signal is aborted, because a switch may have replaced the file
+   */
+  async finish(keep: boolean, signal: AbortSignal): Promise<string | null> {
+    const { directory } = this.#options
+    const [path, mended] = [publicPath(directory, this.#log), mendedPath(directory, this.#log)]
+    await this.#copy!.datasync()
+    const isThere = lstatSync(path, { throwIfNoEntry: false }) !== undefined
+    const aside = keep && isThere ? await makeAside(directory) : null
+    // Nothing is awaited from here on, so no line is appended in between (G3).
+    signal.throwIfAborted()
+    this.#addRecent()
+    fdatasyncSync(this.#copy!.fd)
+    const descriptor = openSync(mended, 'a+')
+    try {
+      if (aside !== null) keepAs(path, join(aside, asideName(`${this.#log}.jsonl`)))
+      renameSync(mended, path)
+    } catch (error) {
+      closeSync(descriptor)
+      throw error
+    }
+    this.#files.continueIn(this.#log, descriptor)
+    try {
+      if (aside !== null) syncPathSync(aside)
+      syncPathSync(directory)
+    } catch (error) {
+      this.#files.fail(error as Error)
+    }
+    return aside
+  }
+
+  /** An incomplete copy stays on the disk, where the repair at the next start uses it. */
+  async close(): Promise<void> {
+    await this.#copy?.close()
+  }
+
+  async #copyOwn(copy: FileHandle): Promise<void> {
+    const at = this.#copied
+    const chunk = Buffer.alloc(Math.min(CHUNK_BYTES, this.#sums.length - at))
+    const { descriptor } = this.#files.file(this.#log)
+    chunk.set(await readRange(descriptor, at, at + chunk.length).catch(() => []))
+    await writeChunk(copy, chunk, at)
+    if (wrongBlocks(this.#sums, chunk, at).length > 0) this.#wrong.push(at)
+    this.#copied += chunk.length
+  }
+
+  /** @returns whether the chunk is right now */
+  async #correct(copy: FileHandle, at: number, source: RepairSource, signal: AbortSignal): Promise<boolean> {
+    const end = Math.min(at + CHUNK_BYTES, this.#sums.length)
+    const chunk = await readRange(copy.fd, at, end)
+    const take = async (from: number, bytes: Uint8Array): Promise<boolean> => {
+      if (takeBlocks(this.#sums, chunk.subarray(from - at), from, bytes) === 0) return false
+      await writeChunk(copy, chunk, at)
+      this.#options.changes.advanced(this.#log)
+      return true
+    }
+    const ask = async (from: number, to: number): Promise<boolean> => {
+      const given = signal.aborted ? null : await unlessAborted(source.give(this.#log, from, to), signal)
+      if (given === null) return false
+      const isGood = await take(from, given)
+      if (isGood) this.donor = source.name
+      else source.next(this.#log)
+      return isGood
+    }
+    // A person may have put a good copy in the file's place.
+    await take(at, await readAt(publicPath(this.#options.directory, this.#log), at, end))
+    for (;;) {
+      const wrong = wrongBlocks(this.#sums, chunk, at)
+      if (wrong.length === 0) return true
+      const [first, last] = [wrong[0]!, wrong.at(-1)!]
+      // A server gives nothing of a range with a damaged block, so the second question is for one block.
+      if (await ask(first, Math.min(last + BLOCK_BYTES, end))) continue
+      if (first === last || !(await ask(first, first + BLOCK_BYTES))) return false
+    }
+  }
+
+  #addRecent(): void {
+    const bytes = Buffer.concat(this.#recent.lines)
+    for (let done = 0; done < bytes.length; )
+      done += writeSync(this.#copy!.fd, bytes, done, bytes.length - done, this.#end + done)
+    this.#end += bytes.length
+    this.#recent.lines = []
+  }
+}
+
+/** A link leaves no moment without a file in the place, but some shared folders have no links. */
+function keepAs(path: string, kept: string): void {
+  try {
+    linkSync(path, kept)
+  } catch {
+    renameSync(path, kept)
+  }
+}

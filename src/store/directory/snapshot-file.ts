@@ -1,0 +1,125 @@
+/**
+ * The file `private/snapshot`: a line of JSON that says what the state was made from, the state, and the CRC-32 of both
+ * (four bytes, little-endian). Servers that write it at the same position write the same bytes.
+ */
+import { open, readFile, rename, rm } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { crc32 } from 'node:zlib'
+import { foldedLogs } from '../../core/restart/fold.ts'
+import { syncPath } from '../../platform/disk/atomic.ts'
+import { ifMissing } from '../../platform/disk/missing.ts'
+import { privateFolder } from '../../platform/disk/private-folder.ts'
+import type { Application } from '../../protocol/service.ts'
+import { NEWLINE, offsetAfter, type Readable } from '../files/lines.ts'
+
+export const snapshotPath = (directory: string): string => join(privateFolder(directory), 'snapshot')
+const newPath = (directory: string): string => `${snapshotPath(directory)}.new`
+
+const SUM_BYTES = 4
+
+/** For each public file that has lines up to a position: their length and checksum. */
+type Sources = Record<string, [bytes: number, checksum: number]>
+export type Head = { format: number; rules: readonly string[]; position: number; files: Sources }
+
+/** The public files whose effects are in a snapshot. */
+export const snapshotLogs = (app: Application): string[] =>
+  foldedLogs(app)
+    .filter((log) => !app.pluginLogs?.includes(log))
+    .sort()
+
+/** @param files must have all lines up to `position` */
+export async function headOf(app: Application, files: readonly Readable[], position: number): Promise<Head> {
+  const { format, rules } = app.snapshots
+  const sources: Sources = {}
+  for (const log of snapshotLogs(app)) {
+    const file = files.find((one) => one.log === log)
+    const bytes = file === undefined ? 0 : await offsetAfter(file, position)
+    if (bytes > 0) sources[log] = [bytes, await file!.checksum!(bytes)]
+  }
+  return { format, rules, position, files: sources }
+}
+
+/**
+ * Replaces the snapshot, durably. The event loop turns after each piece. A crash or an error leaves the old one.
+ * @returns its size in bytes
+ */
+export async function writeSnapshot(
+  directory: string,
+  head: Head,
+  pieces: Iterable<Uint8Array>,
+  signal?: AbortSignal,
+): Promise<number> {
+  const path = newPath(directory)
+  let [size, sum] = [0, 0]
+  try {
+    const file = await open(path, 'w')
+    const append = (bytes: Uint8Array): Promise<void> => {
+      signal?.throwIfAborted()
+      size += bytes.length
+      sum = crc32(bytes, sum)
+      return file.writeFile(bytes)
+    }
+    try {
+      await append(Buffer.from(`${JSON.stringify(head)}\n`))
+      for (const piece of pieces) await append(piece)
+      const end = Buffer.alloc(SUM_BYTES)
+      end.writeUInt32LE(sum)
+      await append(end)
+      await file.sync()
+    } finally {
+      await file.close()
+    }
+    await rename(path, snapshotPath(directory))
+  } catch (error) {
+    await discard(path)
+    throw error
+  }
+  await syncPath(dirname(path))
+  return size
+}
+
+/** Splits the bytes of the file. @throws if they are damaged */
+export function splitSnapshot(bytes: Buffer): { head: Head; body: Buffer } {
+  const end = bytes.length - SUM_BYTES
+  if (end <= 0 || crc32(bytes.subarray(0, end)) !== bytes.readUInt32LE(end)) throw new Error('its checksum is wrong')
+  const start = bytes.indexOf(NEWLINE) + 1
+  return { head: JSON.parse(bytes.toString('utf8', 0, start)), body: bytes.subarray(start, end) }
+}
+
+/**
+ * Reads the snapshot, if it was made from exactly the beginnings of these files.
+ * @param files the public files up to the checkpoint, which is at `upTo`
+ * @returns null if there is none
+ * @throws an error that says why it cannot be used
+ */
+export async function readSnapshot(
+  directory: string,
+  app: Application,
+  files: readonly Readable[],
+  upTo: number,
+): Promise<{ head: Head; body: Buffer } | null> {
+  const bytes = await readFile(snapshotPath(directory)).catch(ifMissing(null))
+  if (bytes === null) return null
+  const { head, body } = splitSnapshot(bytes)
+  const { format, position } = head
+  const { snapshots } = app
+  if (!(format <= snapshots.format)) throw new Error(`it has format ${format}, not ${snapshots.format}`)
+  if (!isDeepStrictEqual(head.rules, snapshots.rules)) throw new Error('it was made with other rules or services')
+  if (!(position <= upTo)) throw new Error(`its position ${position} is ahead of the checkpoint at ${upTo}`)
+  const found = await headOf(app, files, position)
+  const other = Object.keys({ ...head.files, ...found.files }).find(
+    (log) => !isDeepStrictEqual(head.files[log], found.files[log]),
+  )
+  if (other !== undefined) throw new Error(`it was made from another ${other}.jsonl`)
+  return { head, body }
+}
+
+/** Removes what a crash has left of a new snapshot, and if `all`, the snapshot too. */
+export async function tidySnapshots(directory: string, all: boolean): Promise<void> {
+  await discard(newPath(directory))
+  if (all) await discard(snapshotPath(directory))
+}
+
+/** A file that cannot be removed does no harm. */
+const discard = (path: string): Promise<void> => rm(path, { force: true }).catch(() => {})

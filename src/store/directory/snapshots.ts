@@ -1,0 +1,201 @@
+/**
+ * Snapshots of the built-in services' state, so that a start folds only the lines after the last one. Both engines use
+ * them. Each server writes its own, and needs none: the base's snapshot and the live files always have everything.
+ *
+ * - S1: A snapshot and the lines after it give the same state as a fold of all lines.
+ * - S2: A snapshot counts only if it is whole, has this version's format and rules, is not ahead of the checkpoint, and
+ *   was made from exactly the beginnings of these files. It replaces the last one only when a start would use it. No
+ *   failure with a snapshot stops a server.
+ * - S3: Making one causes no long step, and no second state in memory. Only the queues' jobs are copied at once, 80
+ *   bytes for each, so a step is long if hundreds of thousands are delayed or dead.
+ */
+import { archivedOf, type Manifest } from '../../compaction/manifest.ts'
+import type { Snapshot } from '../../compaction/snapshot.ts'
+import type { FoldFrom } from '../../core/restart/fold.ts'
+import type { Checkpoint } from '../../core/types.ts'
+import { isWatched } from '../../core/writes/applying.ts'
+import type { Logger } from '../../platform/logger/logger.ts'
+import { inCluster } from '../../protocol/levels.ts'
+import { type Application, firstLine } from '../../protocol/service.ts'
+import type { Capture } from '../../protocol/snapshot.ts'
+import type { PublicFiles } from '../files/files.ts'
+import type { Readable } from '../files/lines.ts'
+import { readState } from './fold.ts'
+import { type Head, headOf, readSnapshot, snapshotLogs, tidySnapshots, writeSnapshot } from './snapshot-file.ts'
+
+/** Fewer bytes of lines are not worth a snapshot: a start folds them in about a third of a second. */
+const SNAPSHOT_BYTES = 16 << 20
+/** The lines since a snapshot must also be this many times its size, so that a large state is written rarely. */
+const GROWTH = 3
+/** How long a stop waits for a snapshot. The whole process has 5 s. */
+const STOP_MS = 1000
+const DROPPED = new Error('the snapshot is no longer wanted')
+
+/** The state at a checkpoint, and how a start came by it. */
+export type Folded = {
+  state: unknown
+  /** The snapshot that was used. */
+  snapshot: { position: number; bytes: number } | null
+  /** Why the snapshot was not used, if there is one. */
+  ignored: string | null
+  /** How many bytes of the built-in services' files were folded. */
+  read: number
+  /** The lengths of the files at the checkpoint. */
+  lengths: Map<string, number>
+}
+
+/**
+ * Finds the state at a checkpoint. Changes nothing in the directory.
+ * @param files all live files, up to the checkpoint
+ * @param base the snapshot of the base, if there is one. Its state is changed.
+ * @throws {DamageError} if a line cannot be read
+ */
+export async function loadState(
+  directory: string,
+  app: Application,
+  files: readonly Readable[],
+  { cluster, position }: Pick<Checkpoint, 'cluster' | 'position'>,
+  base: Snapshot | null = null,
+): Promise<Folded> {
+  const lengths = new Map(files.map(({ log, length }) => [log, length]))
+  const folded: Folded = { state: null, snapshot: null, ignored: null, read: 0, lengths }
+  let from: FoldFrom = {
+    state: base?.state ?? inCluster(app.create(), cluster),
+    position: base?.checkpoint.position ?? 0,
+  }
+  let covered: Head['files'] = {}
+  try {
+    const found = await readSnapshot(directory, app, files, position)
+    if (found !== null && found.head.position >= from.position) {
+      const { head, body } = found
+      const state = app.create()
+      app.snapshots.restore(body, state)
+      from = { state, position: head.position }
+      covered = head.files
+      folded.snapshot = { position: head.position, bytes: body.length }
+    }
+  } catch (error) {
+    folded.ignored = firstLine(error)
+  }
+  const counted = files.map(counting)
+  folded.state = await readState(app, counted, from)
+  // The search for a position reads bytes too, which are not folded.
+  for (const { log, length, count } of counted)
+    if (snapshotLogs(app).includes(log)) folded.read += Math.min(count.bytes, length - (covered[log]?.[0] ?? 0))
+  return folded
+}
+
+function counting(file: Readable): Readable & { count: { bytes: number } } {
+  const count = { bytes: 0 }
+  const read: Readable['read'] = async (start, end, room) => {
+    const bytes = await file.read(start, end, room)
+    count.bytes += bytes.length
+    return bytes
+  }
+  return { ...file, read, count }
+}
+
+export type SnapshotOptions = {
+  directory: string
+  app: Application
+  logger: Logger
+  /** `SNAPSHOT_BYTES` by default. */
+  snapshotBytes?: number
+}
+
+export type Snapshotter = {
+  /**
+   * Captures the state if a snapshot is due. Call this as a checkpoint begins.
+   * @param position the checkpoint's; the state must be there
+   * @param lengths those of the public files at the checkpoint
+   * @returns what to call when the checkpoint is durable
+   */
+  begin(position: number, lengths: Readonly<Record<string, { bytes: number }>>): () => void
+  /** Deletes the snapshot, and gives up one that is being written. */
+  drop(): Promise<void>
+  /** Counts only the lines after a new base, which has a snapshot of its own. */
+  countFrom(manifest: Manifest): void
+  /** Lets a snapshot that is being written end, or gives it up. The public files must still be open. */
+  close(): Promise<void>
+}
+
+/** Says what the start has found, and goes on from there. */
+export async function startSnapshots(
+  options: SnapshotOptions,
+  files: PublicFiles,
+  { state, snapshot, ignored, read, lengths }: Folded,
+): Promise<Snapshotter> {
+  const { directory, app, logger, snapshotBytes = SNAPSHOT_BYTES } = options
+  const isBased = files.archive.manifest !== null
+  if (snapshot !== null) logger.info(snapshot, 'the state is loaded from the snapshot and the lines after it')
+  else if (ignored !== null)
+    logger.warn(`the snapshot is ignored, and all lines ${isBased ? 'after the base ' : ''}were folded: ${ignored}`)
+  else if (read >= snapshotBytes && !isBased) logger.info('there is no snapshot, so all lines were folded')
+  await tidySnapshots(directory, ignored !== null)
+
+  /** The bytes of lines that have been folded since the last snapshot, or the last attempt at one. */
+  let since = read
+  let size = snapshot?.bytes ?? 0
+  let capture: Capture | null = null
+  let writing = Promise.resolve()
+  let drops = 0
+  let closing = new AbortController()
+
+  const complain = (error: unknown): void =>
+    logger.warn(`no snapshot was written, so the next start folds more lines: ${firstLine(error)}`)
+  const release = (): void => {
+    capture?.release()
+    capture = null
+  }
+  const write = async (position: number, { format, pieces }: Capture, signal: AbortSignal): Promise<void> => {
+    const head = await headOf(app, files.readable(), position)
+    size = await writeSnapshot(directory, { ...head, format }, pieces, signal)
+    logger.info({ position, bytes: size }, 'wrote a snapshot')
+  }
+  return {
+    begin(position, now) {
+      for (const log of snapshotLogs(app)) {
+        const bytes = now[log]?.bytes ?? 0
+        const grown = bytes - (lengths.get(log) ?? 0)
+        if (grown > 0 && (app.folds.has(log) || isWatched({ app, state }, log))) since += grown
+        lengths.set(log, bytes)
+      }
+      if (capture !== null || drops > 0 || since < Math.max(snapshotBytes, GROWTH * size)) return () => {}
+      // A snapshot has no place for them, and a start from it would show their lines again.
+      if (app.forgetting?.storage(state).lingering.length) return () => {}
+      since = 0
+      try {
+        capture = app.snapshots.capture(state)
+      } catch (error) {
+        complain(error)
+        return () => {}
+      }
+      const { signal } = closing
+      const failed = (error: unknown): void => (signal.reason === DROPPED ? undefined : complain(error))
+      return () => {
+        if (capture !== null && signal.reason !== DROPPED)
+          writing = write(position, capture, signal).catch(failed).finally(release)
+      }
+    },
+    drop() {
+      closing.abort(DROPPED)
+      closing = new AbortController()
+      drops++
+      writing = writing
+        .then(release)
+        .then(() => tidySnapshots(directory, true))
+        .finally(() => drops--)
+      return writing
+    },
+    countFrom(manifest) {
+      since = 0
+      for (const log of snapshotLogs(app)) lengths.set(log, archivedOf(manifest, log).head.bytes)
+    },
+    async close() {
+      const timer = setTimeout(() => closing.abort(new Error('the server stops')), STOP_MS)
+      await writing
+      clearTimeout(timer)
+      release()
+    },
+  }
+}

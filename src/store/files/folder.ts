@@ -1,0 +1,184 @@
+/**
+ * What a server's folder holds, for tools that read it from outside: the base, its archive, and the live files. The
+ * server may be running, and may switch to another base at any time. It may also have died in the middle of a switch.
+ */
+import type { Stats } from 'node:fs'
+import { readdir, readFile, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { ARCHIVE, filesOf, type Manifest, manifestName, readManifest } from '../../compaction/manifest.ts'
+import { StartError } from '../../platform/base/start-error.ts'
+import { readChecked, sha256Of } from '../../platform/disk/checked-json.ts'
+import { ifMissing } from '../../platform/disk/missing.ts'
+import { privateFolder } from '../../platform/disk/private-folder.ts'
+import { isMap } from '../../protocol/envelope.ts'
+import { readAt } from './lines.ts'
+import { type FileState, type Sums, takeBlocks, wrongBlocks } from './sums.ts'
+
+/** A file, with its length when it was found. */
+export type Found = { path: string; bytes: number; inode: number }
+
+export type Folder = {
+  /** Such as `server-1`. */
+  server: string
+  path: string
+  /** The states of the live files at the last checkpoint; none if no checkpoint can be read. */
+  stated: Record<string, FileState>
+  base: { cut: number; sha256: string } | null
+  /** From any server that has a good copy. Null if none has, or if there is no base. */
+  manifest: Manifest | null
+  /** By the name of the log. */
+  live: Map<string, Found>
+  /** All that is in `archive/`, by name. */
+  archive: Map<string, Found>
+  /** While a cut is staged, the archive may have files of two bases, and pieces that are yet to be truncated. */
+  isStaging: boolean
+}
+
+const ATTEMPTS = 10
+/** Time for a server to finish a switch. */
+const SETTLE_MS = 300
+
+/** The names in a folder; none if it does not exist. A folder that exists but cannot be read is an error. */
+const namesIn = (folder: string): Promise<string[]> => readdir(folder).catch(ifMissing([]))
+
+/** The server folders in a data directory, sorted by rank. Empty if the directory does not exist. */
+export async function serversIn(dataDir: string): Promise<string[]> {
+  const names = await namesIn(dataDir)
+  const rank = (name: string): number => Number(name.slice('server-'.length))
+  return names.filter((name) => /^server-[1-9]\d*$/.test(name)).sort((a, b) => rank(a) - rank(b))
+}
+
+/** @throws {StartError} if a newer version wrote a manifest */
+export async function readFolders(dataDir: string, servers: readonly string[]): Promise<Folder[]> {
+  const folders = await Promise.all(servers.map((server) => readFolder(server, join(dataDir, server))))
+  for (const folder of folders)
+    folder.manifest ??=
+      folders.find((one) => one.manifest && one.base?.sha256 === folder.base?.sha256)?.manifest ?? null
+  return folders
+}
+
+async function readFolder(server: string, path: string): Promise<Folder> {
+  for (;;) {
+    const { stated, base } = await readSaved(path)
+    const inner = await readdir(privateFolder(path)).catch((): string[] => [])
+    // Between the commit of a switch and its end, the live file that counts is in the staging folder.
+    const staged = base === null ? [] : await logsIn(join(privateFolder(path), `cut-${base.cut}`), '.live')
+    const live = new Map([...(await logsIn(path, '.jsonl')), ...staged])
+    const archive = new Map(await filesIn(join(path, ARCHIVE), () => true))
+    const manifest = base === null ? null : await manifestIn(path, base)
+    const isStaging = inner.some((name) => /^cut-\d+$/.test(name))
+    if ((await readSaved(path)).base?.cut === base?.cut)
+      return { server, path, stated, base, manifest, live, archive, isStaging }
+  }
+}
+
+async function readSaved(path: string): Promise<Pick<Folder, 'stated' | 'base'>> {
+  for (const name of ['server.json', 'log.json']) {
+    const saved = await readFile(join(privateFolder(path), name), 'utf8')
+      .then(readChecked)
+      .catch(() => null)
+    if (isMap(saved) && isMap(saved.files))
+      return {
+        stated: saved.files as Folder['stated'],
+        base: isMap(saved.base) ? (saved.base as Folder['base']) : null,
+      }
+  }
+  return { stated: {}, base: await guessBase(path) }
+}
+
+/** For a folder without a checkpoint, such as a copy of the public files alone. */
+async function guessBase(path: string): Promise<Folder['base']> {
+  const cuts = (await namesIn(join(path, ARCHIVE))).map((name) => Number(/^manifest-(\d+)\.json$/.exec(name)?.[1] ?? 0))
+  const cut = Math.max(0, ...cuts)
+  return cut === 0 ? null : { cut, sha256: sha256Of(await manifestBytes(path, cut)) }
+}
+
+export const manifestBytes = (path: string, cut: number): Promise<Buffer> =>
+  readFile(join(path, ARCHIVE, manifestName(cut))).catch(ifMissing(Buffer.alloc(0)))
+
+async function manifestIn(path: string, { cut, sha256 }: NonNullable<Folder['base']>): Promise<Manifest | null> {
+  const bytes = await manifestBytes(path, cut)
+  try {
+    return sha256Of(bytes) === sha256 ? readManifest(bytes) : null
+  } catch (error) {
+    if (error instanceof SyntaxError) return null
+    throw new StartError(`${join(path, ARCHIVE, manifestName(cut))}: ${(error as Error).message}`)
+  }
+}
+
+async function logsIn(folder: string, ending: string): Promise<[log: string, file: Found][]> {
+  const isLive = (name: string): boolean => name.endsWith(ending) && !name.startsWith('journal-')
+  return (await filesIn(folder, isLive)).map(([name, file]) => [name.slice(0, -ending.length), file])
+}
+
+async function filesIn(folder: string, isWanted: (name: string) => boolean): Promise<[name: string, file: Found][]> {
+  const find = async (name: string): Promise<[string, Found][]> => {
+    const path = join(folder, name)
+    const found = await stat(path).catch(ifMissing<Stats | null>(null))
+    return found === null ? [] : [[name, { path, bytes: found.size, inode: found.ino }]]
+  }
+  return (await Promise.all((await namesIn(folder)).filter(isWanted).sort().map(find))).flat()
+}
+
+/** The names of the files that a folder's archive must have. */
+export const archiveNames = ({ base, manifest }: Folder): string[] =>
+  base === null ? [] : [manifestName(base.cut), ...(manifest === null ? [] : filesOf(manifest).keys())]
+
+/** It changes with every step of a switch, and when a repair replaces a file, but not when lines are appended. */
+export const stampOf = (folders: readonly Folder[]): string =>
+  JSON.stringify(
+    folders.map(({ base, archive, live, isStaging }) => [
+      base,
+      isStaging,
+      [...archive.values()],
+      [...live.values()].map(({ path, inode }) => [path, inode]),
+    ]),
+  )
+
+/**
+ * Examines the folders. An error or a bad result counts only if no server has switched meanwhile; otherwise the folders
+ * are examined again.
+ */
+export async function steadily<T>(
+  dataDir: string,
+  servers: readonly string[],
+  examine: (folders: readonly Folder[]) => Promise<T>,
+  isGood: (result: T) => boolean,
+): Promise<T> {
+  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    const folders = await readFolders(dataDir, servers)
+    const hasSwitched = async (): Promise<boolean> => {
+      if (folders.some(({ archive }) => archive.size > 0)) await sleep(SETTLE_MS)
+      return stampOf(await readFolders(dataDir, servers)) !== stampOf(folders)
+    }
+    try {
+      const result = await examine(folders)
+      if (isGood(result) || !(await hasSwitched())) return result
+    } catch (error) {
+      if (!(await hasSwitched())) throw error
+    }
+  }
+  throw new StartError('the servers replace their files faster than they can be read — try again later')
+}
+
+/**
+ * Reads bytes [start, end) of a file, and takes the blocks that are wrong from other copies.
+ * @param start where a block begins
+ * @returns null if some block is right in no copy
+ */
+export async function readRight(
+  paths: readonly string[],
+  sums: Sums,
+  start: number,
+  end: number,
+): Promise<{ bytes: Buffer; isChanged: boolean } | null> {
+  const bytes = Buffer.alloc(end - start)
+  for (const [index, path] of paths.entries()) {
+    const offered = await readAt(path, start, end)
+    if (index === 0) bytes.set(offered)
+    else takeBlocks(sums, bytes, start, offered)
+    if (wrongBlocks(sums, bytes, start).length === 0) return { bytes, isChanged: index > 0 }
+  }
+  return null
+}

@@ -1,0 +1,216 @@
+/**
+ * The index of one public file. It tells a query which stretches of the file can match, and where a position is.
+ *
+ * - I1: A query has the same items with and without it. What is not indexed yet counts as a possible match.
+ * - I2: A stored part is used only if the file's checksum up to its end is the one that it was made from. While a file
+ *   is open it only grows, and a repair restores the same bytes, so that is checked once.
+ * - I3: No failure of the index reaches a caller. A damaged index is deleted and built again in the background.
+ * - I4: Its memory and the length of its steps do not grow with the file.
+ *
+ * Lines are indexed as they are appended. Whenever the index has missed some, it reads them from the file.
+ */
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { DamageError } from '../../../platform/disk/damage.ts'
+import { privateFolder } from '../../../platform/disk/private-folder.ts'
+import { type Index, NEWLINE, type Range, type Readable } from '../lines.ts'
+import { BLOCK_BYTES } from '../sums.ts'
+import { INDEXED, type Keys, wantedBy } from './keys.ts'
+import { SHAPE, type Shape } from './nodes.ts'
+import { IndexDamage } from './records.ts'
+import { Tree } from './tree.ts'
+
+/** Indexing a chunk takes a millisecond or two, so with the pause a build takes about a quarter of a core. */
+const CHUNK_BYTES = 1 << 20
+const PAUSE_MS = 4
+const RETRY_MS = 5000
+const EVERYTHING: Range = { start: 0, end: Number.POSITIVE_INFINITY }
+
+export type IndexOptions = {
+  directory: string
+  logger?: { warn(text: string): void }
+  /** `SHAPE` by default. */
+  indexShape?: Shape
+}
+
+export const indexPath = (directory: string, log: string): string => join(privateFolder(directory), `${log}.index`)
+
+/**
+ * @param file gives the public file at its current length
+ * @returns undefined if this file has no index
+ */
+export function openIndex(options: IndexOptions, log: string, file: () => Readable): FileIndex | undefined {
+  const keys = INDEXED.get(log)
+  return keys && new FileIndex(options, log, keys, file)
+}
+
+export class FileIndex implements Index {
+  readonly #options: IndexOptions
+  readonly #log: string
+  readonly #keys: Keys
+  readonly #file: () => Readable
+  readonly #loaded: Promise<void>
+  /** Null until it is loaded, and after the end. */
+  #tree: Tree | null = null
+  #work: Promise<void> | null = null
+  /** While the last missed lines are read, the ones that are appended meanwhile. Otherwise a busy file stays ahead. */
+  #meanwhile: [offset: number, lines: Buffer][] | null = null
+  #isFailing = false
+  readonly #closing = new AbortController()
+
+  constructor(options: IndexOptions, log: string, keys: Keys, file: () => Readable) {
+    this.#options = options
+    this.#log = log
+    this.#keys = keys
+    this.#file = file
+    this.#loaded = this.#load()
+  }
+
+  /** Call this when whole lines have been written at an offset of the file. */
+  appended(offset: number, lines: Uint8Array): void {
+    const tree = this.#tree
+    if (tree === null) return
+    if (offset === tree.end) this.#add(tree, Buffer.from(lines.buffer, lines.byteOffset, lines.length))
+    else if (offset - tree.end < 2 * CHUNK_BYTES) this.#meanwhile?.push([offset, Buffer.from(lines)])
+    if (tree.hasFullLeaf || tree.end < offset + lines.length) this.#wake()
+  }
+
+  around(n: number): Promise<Range> {
+    return this.#ask((tree) => tree.around(n), EVERYTHING)
+  }
+
+  async narrow(...[query, range, isBackwards]: Parameters<Index['narrow']>): Promise<Range | null> {
+    const wanted = wantedBy(this.#keys, query)
+    return wanted === null ? range : this.#ask((tree) => tree.narrow(wanted, range, isBackwards), range)
+  }
+
+  /** Resolves when the whole file is indexed, and every full leaf is stored. */
+  async complete(): Promise<void> {
+    await this.#loaded
+    this.#wake()
+    await this.#work
+  }
+
+  close(): void {
+    this.#closing.abort()
+    this.#tree?.records.close()
+    this.#tree = null
+  }
+
+  /** Closes and deletes the index, because its file is replaced. */
+  discard(): void {
+    this.close()
+    this.#newTree().records.discard()
+  }
+
+  #newTree(): Tree {
+    const { directory, indexShape = SHAPE } = this.#options
+    return new Tree(indexPath(directory, this.#log), this.#keys, indexShape)
+  }
+
+  async #load(): Promise<void> {
+    const tree = this.#newTree()
+    // Nothing is awaited for an empty file, so that its first lines need not be read back.
+    if (this.#file().length === 0) {
+      tree.records.discard()
+      this.#tree = this.#newTree()
+      return
+    }
+    const failure = await tree.load(this.#file()).catch((error: NodeJS.ErrnoException) => error)
+    if (this.#closing.signal.aborted) return tree.records.close()
+    this.#tree = tree
+    if (failure instanceof IndexDamage) this.#rebuild(tree, failure)
+    else if (failure !== undefined) this.#rebuild(tree, null)
+    else void this.#ask(() => tree.warmUp(), undefined)
+  }
+
+  async #ask<T>(question: (tree: Tree) => Promise<T>, withoutIndex: T): Promise<T> {
+    await this.#loaded
+    const tree = this.#tree
+    if (tree === null) return withoutIndex
+    // The log engine confirms lines of an earlier run without appending them.
+    if (this.#work === null && tree.end < this.#file().length) this.#wake()
+    return question(tree).catch((error: Error) => {
+      this.#rebuild(tree, error)
+      return withoutIndex
+    })
+  }
+
+  #rebuild(tree: Tree, damage: Error | null): void {
+    if (tree !== this.#tree) return
+    if (damage !== null) this.#warn(`is built again: ${damage.message}`)
+    tree.records.discard()
+    this.#tree = this.#newTree()
+    this.#wake()
+  }
+
+  #add(tree: Tree, lines: Buffer): void {
+    if (tree !== this.#tree) return
+    try {
+      tree.add(lines)
+    } catch (error) {
+      this.#warn(`is switched off: ${(error as Error).message}`)
+      this.close()
+    }
+  }
+
+  #wake(): void {
+    this.#work ??= this.#catchUp()
+  }
+
+  /** The only place that writes. */
+  async #catchUp(): Promise<void> {
+    await this.#loaded
+    const buffer = { room: Buffer.alloc(0) }
+    for (let tree = this.#tree; tree !== null; tree = this.#tree) {
+      const file = this.#file()
+      try {
+        if (tree.hasFullLeaf) {
+          await tree.storeLeaf(file)
+          this.#isFailing = false
+        } else if (tree.end < file.length) await this.#readMissed(tree, file, buffer)
+        else break
+      } catch (error) {
+        if (tree !== this.#tree) continue
+        // Damage of the public file is reported and repaired by the guard.
+        if (error instanceof IndexDamage) this.#rebuild(tree, error)
+        else if (!(error instanceof DamageError) && !this.#isFailing) {
+          this.#warn(`cannot be written, so queries get slower: ${(error as Error).message}`)
+          this.#isFailing = true
+        }
+        await this.#pause(RETRY_MS, false)
+      }
+    }
+    this.#work = null
+  }
+
+  async #readMissed(tree: Tree, file: Readable, buffer: { room: Buffer }): Promise<void> {
+    const start = tree.end
+    const isLast = file.length - start <= CHUNK_BYTES
+    const meanwhile: [number, Buffer][] = []
+    if (isLast) this.#meanwhile = meanwhile
+    try {
+      for (let size = Math.min(CHUNK_BYTES, file.length - start); ; size *= 2) {
+        if (buffer.room.length < size + 2 * BLOCK_BYTES) buffer.room = Buffer.allocUnsafeSlow(size + 2 * BLOCK_BYTES)
+        const bytes = await file.read(start, start + size, buffer.room)
+        const whole = start + size >= file.length ? bytes.length : bytes.lastIndexOf(NEWLINE) + 1
+        if (whole === 0) continue
+        this.#add(tree, bytes.subarray(0, whole))
+        break
+      }
+    } finally {
+      this.#meanwhile = null
+    }
+    for (const [offset, lines] of meanwhile) if (offset === tree.end) this.#add(tree, lines)
+    if (!isLast) await this.#pause(PAUSE_MS, true)
+  }
+
+  /** @param ref whether the pause keeps the process alive */
+  #pause(ms: number, ref: boolean): Promise<void> {
+    return sleep(ms, undefined, { ref, signal: this.#closing.signal }).catch(() => {})
+  }
+
+  #warn(text: string): void {
+    this.#options.logger?.warn(`the index of ${this.#log}.jsonl ${text}`)
+  }
+}

@@ -1,0 +1,43 @@
+/** Disk errors from real devices: /dev/full has no room, /dev/null cannot be fsynced, and a closed file fails. */
+import assert from 'node:assert/strict'
+import { closeSync, openSync } from 'node:fs'
+import { test } from 'node:test'
+import { createWriter } from '../../../src/store/journal/writer.ts'
+import { waitFor } from '../../support/wait.ts'
+
+function writerTo(path: string) {
+  const seen = { failures: [] as string[], full: 0, done: 0 }
+  const writer = createWriter({
+    onFailure: (error) => seen.failures.push(String((error as NodeJS.ErrnoException).code)),
+    onFull: () => seen.full++,
+  })
+  const descriptor = openSync(path, 'r+')
+  const put = (bytes: number): boolean => writer.put(descriptor, [Buffer.alloc(bytes)], 0, () => seen.done++)
+  return { seen, put, close: () => closeSync(descriptor) }
+}
+
+for (const bytes of [100, 100_000]) {
+  test(`a write of ${bytes} bytes to a full disk is retried and never reported as durable`, async () => {
+    const { seen, put, close } = writerTo('/dev/full')
+    assert.equal(put(bytes), false)
+    await waitFor(() => seen.full >= 2, 'the journal')
+    close()
+    assert.deepEqual([seen.done, seen.failures], [0, []])
+  })
+
+  test(`a failed fsync of ${bytes} bytes ends the writer`, async () => {
+    const { seen, put, close } = writerTo('/dev/null')
+    assert.equal(put(bytes), false)
+    await waitFor(() => seen.failures.length > 0, 'the journal')
+    close()
+    assert.deepEqual([seen.done, seen.full, seen.failures[0]], [0, 0, 'EINVAL'])
+  })
+
+  test(`a failed write of ${bytes} bytes ends the writer`, async () => {
+    const { seen, put, close } = writerTo('/dev/null')
+    close()
+    assert.equal(put(bytes), false)
+    await waitFor(() => seen.failures.length > 0, 'the journal')
+    assert.deepEqual([seen.done, seen.full, seen.failures[0]], [0, 0, 'EBADF'])
+  })
+}
