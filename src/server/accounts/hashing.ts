@@ -3,7 +3,7 @@ import { promisify } from 'node:util'
 import { createRate } from '../../platform/base/rate.ts'
 import { sodium } from '../../platform/keys/pair.ts'
 import { refuse } from '../../protocol/errors.ts'
-import { Refused } from './ask.ts'
+import { Refused } from '../own-request.ts'
 
 /** OWASP's recommendation. Each hash records its own parameters, so they can be raised. */
 const PASSES = 2

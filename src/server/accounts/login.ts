@@ -14,7 +14,7 @@ import { login } from '../../services/chat/login.ts'
 import type { State } from '../../services/index.ts'
 import type { ServiceTypes } from '../../services/types.ts'
 import type { Engine } from '../engine.ts'
-import { ask, catchUp, Refused, UNCERTAIN } from './ask.ts'
+import { ask, catchUp, Refused, UNCERTAIN } from '../own-request.ts'
 import { createHashing } from './hashing.ts'
 
 type Fields = ServiceTypes['login']['request']

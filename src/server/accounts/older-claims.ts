@@ -10,7 +10,7 @@ import type { Belonging } from '../../protocol/storage.ts'
 import { login } from '../../services/chat/login.ts'
 import type { State } from '../../services/index.ts'
 import type { Engine } from '../engine.ts'
-import { ask, Refused, UNCERTAIN } from './ask.ts'
+import { ask, Refused, UNCERTAIN } from '../own-request.ts'
 
 export const lacksClaim = (state: State | null, user: string): boolean =>
   state !== null && state.level >= LEVELS.safeDeletion && state.passwords.has(user) && !state.claims.has(user)

@@ -7,7 +7,7 @@ import { account } from '../../services/chat/account.ts'
 import { isCourseQuery } from '../../services/chat/course-history.ts'
 import type { ChatState } from '../../services/chat/state.ts'
 import type { ReplyTo } from '../clients/replies.ts'
-import { UNCERTAIN } from './ask.ts'
+import { UNCERTAIN } from '../own-request.ts'
 import { checkToken } from './authorise.ts'
 
 /** @param proven receives the queries for direct messages whose reader has shown a token, with that reader */

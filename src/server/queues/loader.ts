@@ -2,7 +2,7 @@
 import { mayLoad } from '../../services/queues/erased.ts'
 import { load, loadOf, queryOf, wantsLoad } from '../../services/queues/load.ts'
 import type { Queue, QueueState } from '../../services/queues/types.ts'
-import { Refused } from '../accounts/ask.ts'
+import { Refused } from '../own-request.ts'
 import { baseOf, type Files, MissingLines } from './completion.ts'
 
 /** The pause after a load that has failed, ms. */

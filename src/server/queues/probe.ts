@@ -1,9 +1,9 @@
 /** Tries whether a worker could extend its lease now (services/queues/outages.ts). */
 import { isDoneWithin } from '../../platform/base/done-within.ts'
 import type { ProbeResult } from '../../services/queues/outages.ts'
-import { catchUp } from '../accounts/ask.ts'
 import type { Intake } from '../clients/intake.ts'
 import type { Engine } from '../engine.ts'
+import { catchUp } from '../own-request.ts'
 
 /** How long a probe waits for the first broker, and then for the others, ms. */
 const FIRST_MS = 2000

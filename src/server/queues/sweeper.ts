@@ -4,7 +4,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { hasErased, sweepOf } from '../../services/queues/erased.ts'
 import { drop } from '../../services/queues/manage.ts'
 import type { Job, Queue, QueueState, Queues } from '../../services/queues/types.ts'
-import { Refused } from '../accounts/ask.ts'
+import { Refused } from '../own-request.ts'
 
 /** The pause after a failure, ms. */
 const AGAIN_MS = 500

@@ -5,7 +5,7 @@ import { createStorage, followsDefault, hasLimits, type Rule, type Rules } from 
 import type { KeepPreview, KeepReply, KeepTarget, Resumed } from '../../protocol/storage-tools.ts'
 import type { State } from '../../services/index.ts'
 import { keep } from '../../services/storage/keep.ts'
-import { Refused } from '../accounts/ask.ts'
+import { Refused } from '../own-request.ts'
 import { findHeld } from './held.ts'
 import { type Asked, readKeep } from './requests.ts'
 import { catchUp, request, type Site } from './site.ts'

@@ -13,7 +13,7 @@ import {
 import { isRetriable } from '../../protocol/errors.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { hasLimits } from '../../protocol/storage.ts'
-import { Refused } from '../accounts/ask.ts'
+import { Refused } from '../own-request.ts'
 import type { Site } from './site.ts'
 import type { Storing } from './storing.ts'
 import { runTask } from './tasks.ts'

@@ -9,7 +9,7 @@ import type { Rule, Subject } from '../../protocol/storage.ts'
 import type { KeepTarget } from '../../protocol/storage-tools.ts'
 import { namedSubject } from '../../services/storage/erase.ts'
 import { keep } from '../../services/storage/keep.ts'
-import { Refused } from '../accounts/ask.ts'
+import { Refused } from '../own-request.ts'
 
 /** The id for the request's event, and a signal that nobody waits for the answer any more. */
 export type Asked = { id: string; signal: AbortSignal }

@@ -1,10 +1,10 @@
 /** Requests that a server makes to its own engine. */
 import { randomUUID } from 'node:crypto'
-import type { ClientRequest } from '../../core/types.ts'
-import type { Data } from '../../protocol/envelope.ts'
-import { type Refusal, refuse } from '../../protocol/errors.ts'
-import type { Answer, Batch } from '../clients/replies.ts'
-import type { Engine } from '../engine.ts'
+import type { ClientRequest } from '../core/types.ts'
+import type { Data } from '../protocol/envelope.ts'
+import { type Refusal, refuse } from '../protocol/errors.ts'
+import type { Answer, Batch } from './clients/replies.ts'
+import type { Engine } from './engine.ts'
 
 /** Ends the work on a request with this answer. */
 export class Refused extends Error {
