@@ -44,7 +44,7 @@ export const ISSUER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'V4: a fresh member acknowledges events before it has installed',
-    file: 'core/writes/acks.js',
+    file: 'core/acks.js',
     find: 'isOnTrial(r) ? [] : ',
     replace: '',
     profile: 'lost disks',

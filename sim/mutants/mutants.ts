@@ -39,7 +39,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'R8: an ack from another view counts',
-    file: 'core/writes/acks.js',
+    file: 'core/acks.js',
     find: 'if (isOfOurView(r, ack))',
     replace: '',
     profile: 'half installed',
@@ -47,7 +47,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'R8: an ack does not name the view that is being installed',
-    file: 'core/writes/acks.js',
+    file: 'core/acks.js',
     find: 'if (view === null)',
     replace: 'if (false)',
     profile: 'half installed',
@@ -63,7 +63,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'ack before fsync',
-    file: 'core/writes/acks.js',
+    file: 'core/acks.js',
     find: 'have[origin] = committed',
     replace: 'have[origin] = all',
     profile: 'blackouts',
@@ -79,7 +79,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'ack without view',
-    file: 'core/writes/acks.js',
+    file: 'core/acks.js',
     find: 'if (sameView(ack.view, r.known)) {',
     replace: 'if (true) {',
     profile: 'flapping',
@@ -87,7 +87,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'promise taken before its events are here',
-    file: 'core/writes/acks.js',
+    file: 'core/acks.js',
     find: 'if ((events?.held ?? 0) < peer.pending.made)',
     replace: 'if (false)',
     profile: 'lossy',
@@ -95,7 +95,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'have for made',
-    file: 'core/writes/acks.js',
+    file: 'core/acks.js',
     find: 'const made = r.own?.held ?? 0',
     replace: 'const made = r.own?.committed ?? 0',
     profile: 'storm',

@@ -51,7 +51,7 @@ export const RAW_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'raw batch: its ids are never forgotten',
-    file: 'core/raw/waiters.js',
+    file: 'core/writes/raw-waiters.js',
     find: 'rawSeqs.delete(key)',
     replace: '',
     ...COPIES,

@@ -1,6 +1,6 @@
 /** The commands of one worker of `work` or `serve`, and how that worker stops. */
 import { aborted, onAbort } from '../../platform/base/waiting.ts'
-import { EXIT, Failure } from '../cluster/failure.ts'
+import { EXIT, Failure } from '../failure.ts'
 import { say } from '../terminal/output.ts'
 import { beforeLeaving, leave, surviveHangUp } from '../terminal/signals.ts'
 import type { Output } from './output.ts'

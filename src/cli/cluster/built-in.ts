@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import type { Schema } from '../../protocol/service.ts'
 import { createApplication } from '../../services/index.ts'
-import { Failure } from './failure.ts'
+import { Failure } from '../failure.ts'
 import { ambiguityIn, type Field, fieldOf, type JsonSchema, type KnownService, readValue } from './fields.ts'
 
 const { services } = createApplication()

@@ -4,9 +4,9 @@ import { StartError } from '../../platform/base/start-error.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { AskError } from '../../platform/net/ask.ts'
 import { lacksWorker, noWorkerFor } from '../../protocol/errors.ts'
+import { Failure } from '../failure.ts'
 import { findContainers, isRunning } from './containers.ts'
 import { type Cause, describeAbsence, presenceOf, reviving, whyDown } from './down.ts'
-import { Failure } from './failure.ts'
 import { isLocal } from './probe.ts'
 
 /** Refusals that a missing process does not explain. */
@@ -47,7 +47,7 @@ const tooFew = (running: number, total: number): string =>
 
 /** @returns what ref or the servers know to be wrong, or null */
 async function askCluster(config: Config, hasRef: boolean): Promise<string | null> {
-  const { describeStandstill, lacksMajority, readRoster, readStatus } = await import('../commands/status/read.ts')
+  const { describeStandstill, lacksMajority, readRoster, readStatus } = await import('./status.ts')
   try {
     // Somebody waits for this, and a server may be slow to answer. But without ref, only that shows which ones run.
     const { ref, rows } = hasRef ? { ...(await readRoster(config)), rows: [] } : await readStatus(config)

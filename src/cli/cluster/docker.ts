@@ -5,11 +5,11 @@
 
 import { ConfigError, loadConfig } from '../../platform/config/config.ts'
 import { shellWord } from '../../platform/text/shell.ts'
+import { EXIT, Failure } from '../failure.ts'
 import { handOver } from '../terminal/hand-over.ts'
 import { say } from '../terminal/output.ts'
 import { isWatching } from '../terminal/watch.ts'
 import { findContainers, isRunning } from './containers.ts'
-import { EXIT, Failure } from './failure.ts'
 import { isLocal, probe } from './probe.ts'
 
 /** For each such command, the services in whose containers it can run, the best first. */

@@ -1,8 +1,8 @@
 /** Tells a cluster that has lost one process from one that is not running, and says how to get the process back. */
 import { startCommand } from '../../platform/base/installation.ts'
 import type { Config } from '../../platform/config/config.ts'
+import { EXIT, Failure } from '../failure.ts'
 import { type Container, findContainers, isRunning } from './containers.ts'
-import { EXIT, Failure } from './failure.ts'
 import { describePresence, isLocal, type Presence, probe } from './probe.ts'
 
 /** What is wrong, and what to do about it. */

@@ -9,7 +9,7 @@ import {
   withAllDigits,
 } from '../../protocol/msgpack/json-input.ts'
 import { stringify } from '../../protocol/payload/text.ts'
-import { EXIT, Failure } from './failure.ts'
+import { EXIT, Failure } from '../failure.ts'
 import { DECIMAL, type Refuse, readDuration, splitUnit } from './units.ts'
 
 export type Field = {

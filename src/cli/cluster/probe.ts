@@ -5,7 +5,7 @@
 
 import { connect } from 'node:net'
 import { commandName, startCommand } from '../../platform/base/installation.ts'
-import { EXIT, Failure } from './failure.ts'
+import { EXIT, Failure } from '../failure.ts'
 
 /**
  * What is at an endpoint: `there`, a program that speaks ZeroMQ; `other`, a program that speaks something else; `refused`,

@@ -2,7 +2,7 @@
 
 import { closest } from '../../protocol/closest.ts'
 import type { Data } from '../../protocol/envelope.ts'
-import { EXIT, Failure } from './failure.ts'
+import { EXIT, Failure } from '../failure.ts'
 import { inOrder, type KnownService, usageOf } from './fields.ts'
 
 /** Any request may have these fields. */

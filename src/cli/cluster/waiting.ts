@@ -4,9 +4,9 @@ import { CallError } from '../../client/error.ts'
 import { onAbort } from '../../platform/base/waiting.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { lacksWorker } from '../../protocol/errors.ts'
+import { EXIT, Failure, Unanswered } from '../failure.ts'
 import { say } from '../terminal/output.ts'
 import type { Cause } from './down.ts'
-import { EXIT, Failure, Unanswered } from './failure.ts'
 
 const PATIENCE_MS = 1000
 

@@ -6,8 +6,8 @@ import { ask } from '../../platform/net/ask.ts'
 import type { Rank } from '../../protocol/replica.ts'
 import { readRefStatus } from '../../protocol/status.ts'
 import { describeAbsence, presenceOf, whyDown } from '../cluster/down.ts'
-import { EXIT, Failure } from '../cluster/failure.ts'
 import { keyOfRef } from '../cluster/keys.ts'
+import { EXIT, Failure } from '../failure.ts'
 import { print, printJson } from '../terminal/output.ts'
 
 const HELP = `

@@ -3,10 +3,10 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { commandName } from '../../platform/base/installation.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { EXIT, Failure } from '../cluster/failure.ts'
 import { wholeBetween } from '../cluster/numbers.ts'
 import { type Items, readItems } from '../cluster/pages.ts'
 import { withClient } from '../cluster/session.ts'
+import { EXIT, Failure } from '../failure.ts'
 import { describeEvent } from '../terminal/events.ts'
 import { print, printJson, say } from '../terminal/output.ts'
 

@@ -18,8 +18,8 @@ import { fingerprint, makePair } from '../../platform/keys/pair.ts'
 import { shellWord } from '../../platform/text/shell.ts'
 import { quote } from '../../protocol/errors.ts'
 import { isServedName, SERVED_NAME_FORM } from '../../protocol/served.ts'
-import { EXIT, Failure } from '../cluster/failure.ts'
 import { isLocal } from '../cluster/probe.ts'
+import { EXIT, Failure } from '../failure.ts'
 import { print, printJson, say, tableOf } from '../terminal/output.ts'
 
 type AddOptions = { worker?: string; host?: string; out?: string; json?: true }

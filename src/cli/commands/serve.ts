@@ -6,8 +6,8 @@ import { isMap, parseJson } from '../../protocol/envelope.ts'
 import { isServedName, SERVED_LIMITS, SERVED_NAME_FORM } from '../../protocol/served.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { Runner } from '../child/runner.ts'
-import { Failure } from '../cluster/failure.ts'
 import { withClient } from '../cluster/session.ts'
+import { Failure } from '../failure.ts'
 import { say } from '../terminal/output.ts'
 
 type Options = { summary?: string; schema?: object; concurrency: number }

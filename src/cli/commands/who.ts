@@ -2,8 +2,8 @@
 import type { Command } from 'commander'
 import { commandName } from '../../platform/base/installation.ts'
 import type { Online } from '../../services/chat/online.ts'
-import { Failure } from '../cluster/failure.ts'
 import { withClient } from '../cluster/session.ts'
+import { Failure } from '../failure.ts'
 import { printJson, printTable, say } from '../terminal/output.ts'
 
 const HELP = `

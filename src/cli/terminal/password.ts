@@ -1,6 +1,6 @@
 /** Asks for passwords without showing them. Without a terminal, each is a line of standard input. */
 import { hasReplacedBytes, NOT_UTF8 } from '../../platform/text/replaced.ts'
-import { EXIT, Failure } from '../cluster/failure.ts'
+import { EXIT, Failure } from '../failure.ts'
 import { linesOfInput } from './input.ts'
 import { withEditor } from './question.ts'
 

@@ -4,7 +4,7 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { PayloadError } from '../../protocol/msgpack/from-json.ts'
 import { parsePayload } from '../../protocol/msgpack/json-input.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
-import { EXIT, Failure } from '../cluster/failure.ts'
+import { EXIT, Failure } from '../failure.ts'
 import { say } from './output.ts'
 
 /** @param what names the payload in an error @throws {Failure} */

@@ -1,7 +1,7 @@
 /** Ends a command at once after Ctrl-C, or when the program that reads its output ends. Restores the terminal and removes partial files. */
 import { closeSync, rmSync } from 'node:fs'
 import { isatty } from 'node:tty'
-import { EXIT } from '../cluster/failure.ts'
+import { EXIT } from '../failure.ts'
 import { say } from './output.ts'
 
 const SHOW_CURSOR = '\u001b[?25h'

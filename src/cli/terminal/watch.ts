@@ -5,7 +5,7 @@ import { StartError } from '../../platform/base/start-error.ts'
 import { escapeControls } from '../../platform/logger/phrases.ts'
 import { AskError } from '../../platform/net/ask.ts'
 import { wrapAt } from '../../platform/text/wrap.ts'
-import { Failure } from '../cluster/failure.ts'
+import { Failure } from '../failure.ts'
 import { print, printJsonLine } from './output.ts'
 import { openScreen } from './screen.ts'
 

@@ -12,12 +12,12 @@ import type { RawWaiter, Replica } from '../state.ts'
 import type { RawNotice, RawRequest } from '../types.ts'
 import { broadcastEvents, sendOwn } from '../writes/events.ts'
 import { appendEvent } from '../writes/origin-events.ts'
+import { keyOf } from '../writes/raw-waiters.ts'
 import { recordedRefusal } from '../writes/refusals.ts'
 import { cannotWrite, takeRequest } from '../writes/requests.ts'
 import { findHash, NO_OUTCOME } from '../writes/window.ts'
 import { HEAD, ID_END, ID_START, idAt, type RawBatch, SPAN, TEXT_END, TEXT_START } from './batch.ts'
 import { GROWTH, putText } from './text.ts'
-import { keyOf } from './waiters.ts'
 
 export function takeRaw(r: Replica, request: RawRequest): void {
   const { raw, replyTo, stamp } = request

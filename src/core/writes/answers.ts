@@ -5,9 +5,9 @@ import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, type Refusal, refuse } from '../../protocol/errors.ts'
 import { replyMaker } from '../../protocol/own-service.ts'
 import type { WriteService } from '../../protocol/service.ts'
-import { forgetOrdered } from '../raw/waiters.ts'
 import type { RawWaiter, Replica, Waiter } from '../state.ts'
 import type { Outcome } from '../types.ts'
+import { forgetOrdered } from './raw-waiters.ts'
 import { codeOf, findId, isRecorded, NO_OUTCOME, positionOfId, SUCCESS } from './window.ts'
 
 export const UNAVAILABLE = (why: string): Outcome => ({ refusal: refuse('unavailable', `${why}; try again`) })

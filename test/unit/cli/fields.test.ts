@@ -4,8 +4,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
 import { builtInServices, fieldsOf } from '../../../src/cli/cluster/built-in.ts'
-import { Failure } from '../../../src/cli/cluster/failure.ts'
 import { type KnownService, readWords, usageOf } from '../../../src/cli/cluster/fields.ts'
+import { Failure } from '../../../src/cli/failure.ts'
 import { stringify } from '../../../src/protocol/payload/text.ts'
 
 const service = (shape: z.ZodRawShape): KnownService => {

@@ -1,7 +1,7 @@
 /** How long a server may sleep: never while anything here, or at another server, waits for its next tick. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { pauseOf } from '../../../src/core/writes/acks.ts'
+import { pauseOf } from '../../../src/core/acks.ts'
 import { createWorld } from '../../scenario/run.ts'
 
 const TICK_MS = 50

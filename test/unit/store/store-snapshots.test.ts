@@ -17,7 +17,7 @@ import { snapshotPath, splitSnapshot, writeSnapshot } from '../../../src/store/d
 import type { Folded } from '../../../src/store/directory/snapshots.ts'
 import { closeFiles } from '../../../src/store/files/check.ts'
 import { waitFor } from '../../support/wait.ts'
-import { RANDOM_WRITES } from '../platform/random-writes.ts'
+import { RANDOM_WRITES } from './random-writes.ts'
 import {
   copyOf,
   fill,

@@ -11,7 +11,7 @@ import type { ClockStatus } from '../../../protocol/clock-status.ts'
 import { readClock } from '../../../protocol/envelope.ts'
 import { getJson } from '../../cluster/http.ts'
 import { isLocal } from '../../cluster/probe.ts'
-import { type Row, readStatus, stateOf } from '../status/read.ts'
+import { type Row, readStatus, stateOf } from '../../cluster/status.ts'
 
 export type ProcessClocks = {
   name: string

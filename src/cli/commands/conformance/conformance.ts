@@ -6,9 +6,9 @@ import type { Level } from '../../../conformance/rule.ts'
 import type { Target } from '../../../conformance/run.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
-import { EXIT, Failure } from '../../cluster/failure.ts'
 import { requireThere } from '../../cluster/probe.ts'
 import { servicesOfGateway } from '../../cluster/services.ts'
+import { EXIT, Failure } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
 
 type Options = { proxy?: string; level: Level; force?: true; json?: true }

@@ -10,7 +10,7 @@ import { readLines } from '../../../cluster/output.ts'
 import { planCluster, portsOf } from '../../../cluster/plan.ts'
 import { type Environment, loadConfig, VARIABLE_NAMES } from '../../../platform/config/config.ts'
 import type { LogMessage } from '../../../protocol/log-messages.ts'
-import { Failure } from '../../cluster/failure.ts'
+import { Failure } from '../../failure.ts'
 import { beforeLeaving } from '../../terminal/signals.ts'
 
 const LAUNCHER = join(import.meta.dirname, '..', '..', '..', 'cluster', 'main.js')

@@ -5,7 +5,7 @@ import { commandName } from '../../../platform/base/installation.ts'
 import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { isColorSupported } from '../../../platform/text/colours.ts'
 import { wrapAt } from '../../../platform/text/wrap.ts'
-import { EXIT } from '../../cluster/failure.ts'
+import { EXIT } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { type Finding, type State, wrong } from './finding.ts'
 

@@ -6,7 +6,7 @@ import { isStarting } from '../../../protocol/status.ts'
 import { fileOf, findChangedFiles } from '../../../store/directory/audit.ts'
 import { noGoodCopy, wayOut } from '../../../store/directory/changes.ts'
 import { serversIn } from '../../../store/files/compare.ts'
-import { readStatus } from '../status/read.ts'
+import { readStatus } from '../../cluster/status.ts'
 import { type Finding, warning, wrong } from './finding.ts'
 
 /** How many bytes at the end of a file are read if its server does not check it. `verify` reads everything. */

@@ -1,6 +1,6 @@
 /** The check of `doctor` that says whether an upgrade is finished. */
 import { describeRules } from '../../../protocol/levels.ts'
-import type { Row } from '../status/read.ts'
+import type { Row } from '../../cluster/status.ts'
 import { rulesAmong } from '../status/rules.ts'
 import { type Finding, fine, warning } from './finding.ts'
 

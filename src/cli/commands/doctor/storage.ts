@@ -4,7 +4,7 @@ import type { Config } from '../../../platform/config/config.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
 import { describeJump, type StorageReport } from '../../../protocol/storage-tools.ts'
-import { readRoster, readStatus } from '../status/read.ts'
+import { readRoster, readStatus } from '../../cluster/status.ts'
 import { showProgress } from '../storage/receipt.ts'
 import { type Finding, firstOf, MAKE_ROOM, warning, wrong } from './finding.ts'
 

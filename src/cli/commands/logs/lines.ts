@@ -4,7 +4,7 @@ import { isMap, parseJson } from '../../../protocol/envelope.ts'
 import { readRight } from '../../../store/files/folder.ts'
 import { NEWLINE, readRange } from '../../../store/files/lines.ts'
 import { BLOCK_BYTES, BlockSums } from '../../../store/files/sums.ts'
-import { Failure } from '../../cluster/failure.ts'
+import { Failure } from '../../failure.ts'
 import { Damage, type LogFile } from './longest.ts'
 
 /** `n` is the position of the event, and `number` counts the lines that were read from `path`, from 1. */

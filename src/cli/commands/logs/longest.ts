@@ -4,7 +4,7 @@ import { ARCHIVE, archivedOf, type Manifest, manifestName, type Piece } from '..
 import { commandName } from '../../../platform/base/installation.ts'
 import { type Folder, readFolders, serversIn, stampOf } from '../../../store/files/folder.ts'
 import { offsetAfter, readAt } from '../../../store/files/lines.ts'
-import { Failure } from '../../cluster/failure.ts'
+import { Failure } from '../../failure.ts'
 
 /** The lines of one log. */
 export type LogFile = {

@@ -2,7 +2,7 @@
 
 import type { Key } from 'node:readline'
 import { wrapAt } from '../../../platform/text/wrap.ts'
-import { EXIT } from '../../cluster/failure.ts'
+import { EXIT } from '../../failure.ts'
 import { openLines } from '../../terminal/lines.ts'
 import { print } from '../../terminal/output.ts'
 import { leave } from '../../terminal/signals.ts'

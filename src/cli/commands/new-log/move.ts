@@ -17,8 +17,8 @@ import { createApplication, NO_HOST, withInternal } from '../../../services/inde
 import { maskOf } from '../../../store/directory/data-mode.ts'
 import { planPath } from '../../../store/directory/format.ts'
 import { serversIn } from '../../../store/files/compare.ts'
-import { EXIT, Failure, fileError } from '../../cluster/failure.ts'
 import { probe } from '../../cluster/probe.ts'
+import { EXIT, Failure, fileError } from '../../failure.ts'
 import { print } from '../../terminal/output.ts'
 import { isAffirmed } from '../../terminal/question.ts'
 

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { CallError, type Client } from '../../../client/client.ts'
 import { LIMITS } from '../../../protocol/limits.ts'
-import { EXIT, Failure } from '../../cluster/failure.ts'
+import { EXIT, Failure } from '../../failure.ts'
 import { readQueue } from './list.ts'
 
 const LOOK_MS = 100

@@ -1,5 +1,5 @@
 /** Says which servers exchange their messages through the proxy. */
-import type { Row } from './read.ts'
+import type { Row } from '../../cluster/status.ts'
 
 /** No line if all talk directly. */
 export function describeRoutes(rows: readonly Row[]): string[] {

@@ -1,6 +1,6 @@
 /** Finds out which level of rules is in force. */
 import type { RulesStatus } from '../../../protocol/levels.ts'
-import type { Row } from './read.ts'
+import type { Row } from '../../cluster/status.ts'
 
 /** What the server with the newest version says; null if no member says anything, as none of an old version does. */
 export function rulesAmong(rows: readonly Row[]): RulesStatus | null {

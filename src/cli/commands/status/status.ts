@@ -4,9 +4,6 @@ import { type Config, loadConfig } from '../../../platform/config/config.ts'
 import { describeRules } from '../../../protocol/levels.ts'
 import type { RefStatus } from '../../../protocol/status.ts'
 import { readInterval } from '../../cluster/numbers.ts'
-import { print, printJson, tableOf } from '../../terminal/output.ts'
-import { watch } from '../../terminal/watch.ts'
-import { type AuditCounts, describeAudit, readAudit } from './audit.ts'
 import {
   describeStandstill,
   furthest,
@@ -16,7 +13,10 @@ import {
   readStatus,
   type Status,
   stateOf,
-} from './read.ts'
+} from '../../cluster/status.ts'
+import { print, printJson, tableOf } from '../../terminal/output.ts'
+import { watch } from '../../terminal/watch.ts'
+import { type AuditCounts, describeAudit, readAudit } from './audit.ts'
 import { describeRoutes } from './routes.ts'
 import { rulesAmong } from './rules.ts'
 import { describeWorkers, readWorkers, type WorkerCounts } from './workers.ts'

@@ -1,8 +1,8 @@
 /** Reads and shows ages and sizes. A rule destroys data, so whatever could mean two things is refused. */
 import { type Rule, STORAGE_LIMITS } from '../../../protocol/storage.ts'
 import type { Amount } from '../../../protocol/storage-tools.ts'
-import { EXIT, Failure } from '../../cluster/failure.ts'
 import { DAY, HOUR, MINUTE, type Refuse, readDuration, splitUnit, YEAR } from '../../cluster/units.ts'
+import { EXIT, Failure } from '../../failure.ts'
 
 const MOST_MS = 100 * YEAR
 const MOST_BYTES = 1e15

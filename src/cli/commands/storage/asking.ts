@@ -6,9 +6,9 @@ import type { Config } from '../../../platform/config/config.ts'
 import { AskError, type Asked } from '../../../platform/net/ask.ts'
 import type { Asking } from '../../../platform/net/ask-storage.ts'
 import { closest } from '../../../protocol/closest.ts'
-import { EXIT, Failure } from '../../cluster/failure.ts'
+import { type Row, readRoster, readStatus, stateOf } from '../../cluster/status.ts'
+import { EXIT, Failure } from '../../failure.ts'
 import { say } from '../../terminal/output.ts'
-import { type Row, readRoster, readStatus, stateOf } from '../status/read.ts'
 
 const LIMIT_MS = 15_000
 const PAUSE_MS = 300

@@ -2,7 +2,7 @@
 import { InvalidArgumentError } from 'commander'
 import { escapeControls } from '../../../platform/logger/phrases.ts'
 import type { Preview } from '../../../protocol/storage-tools.ts'
-import { EXIT, Failure } from '../../cluster/failure.ts'
+import { EXIT, Failure } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { isAffirmed } from '../../terminal/question.ts'
 import { showBytes } from './amounts.ts'

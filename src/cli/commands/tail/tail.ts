@@ -2,8 +2,8 @@
 
 import { type Command, InvalidArgumentError } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
-import { EXIT, Failure } from '../../cluster/failure.ts'
 import { withClient } from '../../cluster/session.ts'
+import { EXIT, Failure } from '../../failure.ts'
 import { describeEvent } from '../../terminal/events.ts'
 import { print, printJsonLine, say } from '../../terminal/output.ts'
 import { readPosition } from '../history.ts'

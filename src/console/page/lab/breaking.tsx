@@ -1,8 +1,9 @@
 /** Free play: the servers' last half minute above the buttons that break them. Without a Lab, the commands to type. */
-import { Strip } from '../now/strip.tsx'
+
 import { linkTo } from '../route.ts'
 import { t } from '../words.ts'
 import { FaultPanel, faultTexts } from './faults.tsx'
+import { Strip } from './strip.tsx'
 
 const LiveStrip = () => (
   <Strip shown={null} onChoose={({ log, position }) => location.assign(linkTo('now', log, position))} />

@@ -1,12 +1,12 @@
 /** The first screen: the last half minute of every server, and the story of one message. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { lab } from '../lab/state.ts'
+import { Strip } from '../lab/strip.tsx'
 import { isBusy, isServing, now, status } from '../live.ts'
 import { Composer, findPosition } from '../messages/composer.tsx'
 import { linkTo, route } from '../route.ts'
 import { type Choice, newestFinished, Story } from '../score/story.tsx'
 import { t } from '../words.ts'
-import { Strip } from './strip.tsx'
 
 /** How long a story stays before a newer one replaces it. */
 const READING_MS = 10_000

@@ -1,8 +1,8 @@
 /** How a command fails: one line that a person can read, and an exit code for programs. */
 
-import { CallError } from '../../client/error.ts'
-import { commandName } from '../../platform/base/installation.ts'
-import { isMismatch } from '../../platform/net/ports.ts'
+import { CallError } from '../client/error.ts'
+import { commandName } from '../platform/base/installation.ts'
+import { isMismatch } from '../platform/net/ports.ts'
 
 /** The exit codes. docs/cli.md and `--help` list them too. */
 export const EXIT = {

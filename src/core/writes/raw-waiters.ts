@@ -4,7 +4,7 @@
  */
 import type { Hash } from '../../protocol/hash.ts'
 import type { RawWaiter, Replica } from '../state.ts'
-import { eventAt } from '../writes/origin-events.ts'
+import { eventAt } from './origin-events.ts'
 
 /** The key of an id in `rawSeqs`. If two ids have the same, the later one takes the ordinary way. */
 export const keyOf = ({ lo }: Hash): number => lo >> 1

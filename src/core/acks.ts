@@ -3,15 +3,15 @@
  * clocks, and shows that it is alive.
  */
 
-import { showDigest } from '../../protocol/hash.ts'
-import { merge } from '../../protocol/lamport.ts'
-import { type AckMessage, type Origin, type Seqs, sameView } from '../../protocol/replica.ts'
-import { type OtherMember, promisingView, type Replica, say, stamp } from '../state.ts'
-import { isOnTrial } from '../views/basis.ts'
-import { hearOfView } from '../views/view-change.ts'
-import { nextOrigin, updateStable } from './ordering.ts'
-import { lacksEvents, noteGaps } from './repair.ts'
-import { hurry, needAck } from './urgency.ts'
+import { showDigest } from '../protocol/hash.ts'
+import { merge } from '../protocol/lamport.ts'
+import { type AckMessage, type Origin, type Seqs, sameView } from '../protocol/replica.ts'
+import { type OtherMember, promisingView, type Replica, say, stamp } from './state.ts'
+import { isOnTrial } from './views/basis.ts'
+import { hearOfView } from './views/view-change.ts'
+import { nextOrigin, updateStable } from './writes/ordering.ts'
+import { lacksEvents, noteGaps } from './writes/repair.ts'
+import { hurry, needAck } from './writes/urgency.ts'
 
 /** The time between two acks while an event is not ordered yet or a read is waiting, ms. */
 const BUSY_MS = 100

@@ -1,11 +1,11 @@
 /** The last half minute in real time: when each server was there, and a bar for each position that it wrote. */
 import type { LiveServer, LiveState, LiveStatus } from '../../../protocol/console/live.ts'
-import { BreakButton } from '../lab/faults.tsx'
 import { bars, isAnswering, isServing, isSurvivor, now, STRIP_MS, status, statuses } from '../live.ts'
 import type { Choice } from '../score/story.tsx'
 import { prefersStillness } from '../settings.ts'
 import { useWidth } from '../width.ts'
 import { number, serversNamed, stateNamed, t } from '../words.ts'
+import { BreakButton } from './faults.tsx'
 
 const HEIGHT = 32
 const MIDDLE = HEIGHT / 2

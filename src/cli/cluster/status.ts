@@ -2,16 +2,16 @@
  * Reads the state of the cluster: ref reports which servers there are, and each server reports its own state. While ref
  * is away, the servers do both.
  */
-import type { Config } from '../../../platform/config/config.ts'
-import type { Credentials } from '../../../platform/keys/pair.ts'
-import { servers as serversNamed } from '../../../platform/logger/phrases.ts'
-import { askRefStatus, askServerStatus } from '../../../platform/net/ask.ts'
-import { askRoster } from '../../../platform/net/roster.ts'
-import type { Data } from '../../../protocol/envelope.ts'
-import { everyServer, type ListedServer, type RefStatus, type ServerReply } from '../../../protocol/status.ts'
-import { describeAbsence, presenceOf } from '../../cluster/down.ts'
-import { EXIT, Failure } from '../../cluster/failure.ts'
-import { keyOfRef, keyOfServers } from '../../cluster/keys.ts'
+import type { Config } from '../../platform/config/config.ts'
+import type { Credentials } from '../../platform/keys/pair.ts'
+import { servers as serversNamed } from '../../platform/logger/phrases.ts'
+import { askRefStatus, askServerStatus } from '../../platform/net/ask.ts'
+import { askRoster } from '../../platform/net/roster.ts'
+import type { Data } from '../../protocol/envelope.ts'
+import { everyServer, type ListedServer, type RefStatus, type ServerReply } from '../../protocol/status.ts'
+import { EXIT, Failure } from '../failure.ts'
+import { describeAbsence, presenceOf } from './down.ts'
+import { keyOfRef, keyOfServers } from './keys.ts'
 
 /** A server as ref describes it, and its own status; null if it does not answer. */
 export type Row = ListedServer & { status: ServerReply | null }
@@ -48,7 +48,7 @@ export async function readRoster(
     const { credentials } = await keyOfRef(config)
     return { ref: await askRefStatus({ url: config.refUrl, port: 'ref', credentials }), credentials, isRefAway: false }
   }
-  const found = await (await import('../../cluster/servers.ts')).findServers(config)
+  const found = await (await import('./servers.ts')).findServers(config)
   if (found.length > 0) {
     const { credentials } = keyOfServers(config, found)
     const ref = await askRoster(found, (url) => ({ url, port: 'peers', credentials }))
