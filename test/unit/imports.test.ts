@@ -8,46 +8,40 @@ import { test } from 'node:test'
 const root = resolve(import.meta.dirname, import.meta.url.endsWith('.ts') ? '../..' : '../../..')
 const IMPORT = /(?:^|[;\n])\s*(?:import|export)\b[^'"`;]*?\bfrom\s*['"]([^'"]+)['"]|\bimport\s*\(?\s*['"]([^'"]+)['"]/g
 
-const BELOW = ['platform', 'core', 'protocol']
+const SHARED = ['platform', 'protocol']
+const STORAGE = ['store', 'compaction', 'core']
 /** The folders of src that each folder may import besides itself. */
 const MAY: Readonly<Record<string, readonly string[]>> = {
   protocol: [],
   core: ['protocol'],
   services: ['protocol'],
-  platform: ['core', 'protocol'],
-  broker: BELOW,
-  proxy: BELOW,
-  ref: BELOW,
-  server: [...BELOW, 'services'],
-  client: BELOW,
-  rpc: ['platform', 'protocol', 'client'],
-  gateway: ['platform', 'protocol', 'client', 'rpc'],
-  console: [...BELOW, 'client', 'rpc', 'services', 'gateway'],
-  amqp: ['platform', 'protocol', 'client', 'rpc', 'services'],
-  cluster: BELOW,
-  conformance: ['platform', 'protocol'],
-  'new-log': [...BELOW, 'server', 'ref'],
-  cli: [...BELOW, 'client', 'services', 'cluster', 'conformance', 'new-log'],
+  platform: ['protocol'],
+  compaction: ['core', 'protocol'],
+  store: [...SHARED, 'compaction', 'core'],
+  broker: SHARED,
+  proxy: SHARED,
+  ref: [...SHARED, 'core', 'store'],
+  server: [...SHARED, ...STORAGE, 'services'],
+  client: SHARED,
+  rpc: [...SHARED, 'client'],
+  gateway: [...SHARED, 'client', 'rpc'],
+  console: [...SHARED, ...STORAGE, 'client', 'rpc', 'services', 'gateway'],
+  amqp: [...SHARED, 'client', 'rpc', 'services'],
+  cluster: [...SHARED, 'core'],
+  conformance: SHARED,
+  'new-log': [...SHARED, ...STORAGE, 'server', 'ref'],
+  cli: [...SHARED, ...STORAGE, 'client', 'services', 'cluster', 'conformance', 'new-log'],
   // The broker's rules (broker/traffic.ts) take time and sockets as arguments, as the core does.
-  sim: ['core', 'protocol', 'services', 'broker'],
+  sim: ['core', 'compaction', 'protocol', 'services', 'broker'],
 }
 /** The packages of the folders that must stay free of input and output. */
 const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   protocol: ['@msgpack/msgpack', 'msgpackr', 'node:buffer', 'node:util/types'],
   core: ['node:buffer', 'node:zlib'],
+  compaction: ['node:buffer', 'node:zlib'],
   services: ['zod', 'unhomoglyph'],
   rpc: ['zod'],
 }
-/** The floors of src/platform, from the ground up. A folder imports only from lower floors. */
-const FLOORS = [
-  ['text', 'metrics'],
-  ['base'],
-  ['disk'],
-  ['keys', 'journal'],
-  ['config', 'files'],
-  ['logger', 'archive'],
-  ['process', 'net', 'store', 'lab'],
-]
 /** Things that make code depend on when and where it runs; the core gets all of them as arguments. */
 const IMPURE =
   /\b(?:Date\.now|new Date\(\)|Math\.random|performance\.|process\.|setTimeout|setInterval|setImmediate|async |await )/
@@ -107,19 +101,19 @@ test('no file imports from a higher or a sibling layer', () => {
   assert.deepEqual(wrong, [])
 })
 
-test('a folder of platform imports only from lower floors', () => {
-  const folderOf = (file: string): string => file.split('/')[2]!
-  const floorOf = (file: string): number => FLOORS.findIndex((floor) => floor.includes(folderOf(file)))
-  const wrong = files
-    .filter((file) => unitOf(file) === 'platform')
-    .flatMap((file) => {
-      assert.notEqual(floorOf(file), -1, `${file} is on no floor`)
-      return targetsOf(file)
-        .filter((target) => unitOf(target) === 'platform' && folderOf(target) !== folderOf(file))
-        .filter((target) => floorOf(target) >= floorOf(file))
-        .map((target) => `${file} imports ${target}`)
-    })
-  assert.deepEqual(wrong, [])
+test('no folders of src import each other in a cycle, at any depth', () => {
+  const edges = new Map<string, string[]>()
+  for (const file of files.filter((one) => isBelow(one, 'src')))
+    for (const target of targetsOf(file)) {
+      const [from, to] = [dirname(file).split('/'), dirname(target).split('/')]
+      const depth = from.findIndex((name, index) => name !== to[index])
+      // A folder and its own subfolders may import each other, because the folder both defines and wires them.
+      if (depth === -1 || depth >= to.length) continue
+      const [importer, imported] = [from, to].map((path) => path.slice(0, depth + 1).join('/')) as [string, string]
+      edges.set(importer, [...(edges.get(importer) ?? []), imported])
+    }
+  assert.ok(edges.get('src/core/views')?.includes('src/core/writes'))
+  assertNoCycle(edges)
 })
 
 test('a group of services imports no other group', () => {
@@ -130,7 +124,7 @@ test('a group of services imports no other group', () => {
   assert.deepEqual(wrong, [])
 })
 
-test('the folders of src form no cycle', () => assertNoCycle(new Map(Object.entries(MAY))))
+test('the table of allowed imports has no cycle', () => assertNoCycle(new Map(Object.entries(MAY))))
 
 test('no file is part of an import cycle, even through types', () => {
   assertNoCycle(new Map(files.map((file) => [file, targetsOf(file)])))
@@ -177,9 +171,9 @@ test('sockets are made in one place', () => {
   )
 })
 
-test('the core uses no clock, randomness, promises or environment', () => {
+test('the core and compaction use no clock, randomness, promises or environment', () => {
   const wrong = files
-    .filter((file) => isBelow(file, 'src/core'))
+    .filter((file) => isBelow(file, 'src/core') || isBelow(file, 'src/compaction'))
     .flatMap((file) => {
       const code = textOf(file).replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '')
       const match = IMPURE.exec(code)

@@ -1,4 +1,4 @@
-/** The folder in a server's directory for everything that differs between servers. store/layout.ts has the rules. */
+/** The folder in a server's directory for everything that differs between servers. See store/directory/layout.ts. */
 import { join } from 'node:path'
 
 export const PRIVATE = 'private'

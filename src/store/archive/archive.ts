@@ -3,7 +3,7 @@
  *
  * - Readers take `files.archive.pieces(log)` and `files.find(log)` in the same tick. Together they have each line
  *   once. A read that a switch overtakes throws a `MovedError`; `readAgainIfMoved` repeats it.
- * - store/bases.ts has what changes the archive: building, fetching, switching and purging.
+ * - directory/bases.ts has what changes the archive: building, fetching, switching and purging.
  *
  * Opening reads only the manifest. Every read of another file is compared with the manifest's checksums, and opens
  * the file for itself. So no descriptor outlives a read, and deleting a piece frees its room at once.
