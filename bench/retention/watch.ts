@@ -2,7 +2,7 @@
 import { lstatSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { readClusterKey } from '../../src/platform/keys/cluster-key.ts'
-import type { Asked } from '../../src/platform/net/ask.ts'
+import type { AskTarget } from '../../src/platform/net/ask.ts'
 import { askStorage } from '../../src/platform/net/ask-storage.ts'
 import { createExchanges } from '../../src/platform/net/zmtp/exchange.ts'
 import { peerPortOf } from '../../test/support/peer-port.ts'
@@ -10,13 +10,13 @@ import type { Cluster } from '../cluster.ts'
 import { memory } from '../life.ts'
 import type { Look } from './summary.ts'
 
-export async function peerPortsOf({ servers, healthUrl, target }: Cluster): Promise<Asked[]> {
+export async function peerPortsOf({ servers, healthUrl, target }: Cluster): Promise<AskTarget[]> {
   const { credentials } = readClusterKey(target.keysDir)
   const kept = createExchanges(credentials)
   return Promise.all(servers.map(async (server) => ({ ...(await peerPortOf(healthUrl(server), credentials)), kept })))
 }
 
-export async function look(cluster: Cluster, ports: readonly Asked[]): Promise<Look> {
+export async function look(cluster: Cluster, ports: readonly AskTarget[]): Promise<Look> {
   const reports = await Promise.all(ports.map((to) => askStorage(to, 'storage', { brief: true })))
   const cuts = reports.map(({ base }) => base?.cut ?? 0)
   return {

@@ -34,7 +34,7 @@ export type TimeCheck = {
   events(lines: ReadonlyMap<number, ParsedLine>): void
 }
 
-type Shown = { at: number; shown: number; corrected: Running['keeper']['corrected'] }
+type Shown = { at: number; shown: number; corrected: Running['scheduler']['corrected'] }
 /** The agreed time of a round, as a function of true time. */
 type Agreed = (now: number) => number
 
@@ -51,7 +51,7 @@ export function createTimeCheck(world: World, fail: (what: string) => void): Tim
     const at = schedule.now
     const shown = shownBy(world, running)
     const before = last.get(running)
-    const { clock, corrected } = running.keeper
+    const { clock, corrected } = running.scheduler
     last.set(running, { at, shown, corrected })
     if (before === undefined) return
     const { name } = running.server
@@ -70,7 +70,7 @@ export function createTimeCheck(world: World, fail: (what: string) => void): Tim
     if (leader !== rank)
       fail(`${who} follows server ${rank} as coordinator of term ${term}, but the coordinator is server ${leader}`)
   }
-  const note = ({ keeper, machine }: Running): void => {
+  const note = ({ scheduler: keeper, machine }: Running): void => {
     const { clock, corrected, rounds } = keeper
     if (rounds === null || rounds.concluded === 0 || corrected.round !== rounds.round || rounds.running) return
     const key = `${corrected.term}/${corrected.round}`
@@ -83,13 +83,13 @@ export function createTimeCheck(world: World, fail: (what: string) => void): Tim
   }
   /** Messages from older terms and rounds must be ignored. */
   const follows = (running: Running): void => {
-    const { term, round } = running.keeper.corrected
+    const { term, round } = running.scheduler.corrected
     const before = newest.get(running)
     newest.set(running, { term, round })
     if (before !== undefined && (term < before.term || (term === before.term && round < before.round)))
       fail(`${running.server.name} takes round ${round} of term ${term} after ${before.round} of ${before.term}`)
   }
-  const states = ({ server, keeper, machine }: Running): void => {
+  const states = ({ server, scheduler: keeper, machine }: Running): void => {
     const mono = monotonic(world, machine)
     const { clock, corrected } = keeper
     const error = errorAt(clock, mono)
@@ -101,13 +101,14 @@ export function createTimeCheck(world: World, fail: (what: string) => void): Tim
     if (off > error + ROUNDING_MS)
       fail(`${server.name} is ${off} ms off the agreed time but states an error of ${error} ms`)
   }
-  const offsetOf = ({ keeper, machine }: Running): number => clockStatus(keeper, monotonic(world, machine)).offsetMs
+  const offsetOf = ({ scheduler: keeper, machine }: Running): number =>
+    clockStatus(keeper, monotonic(world, machine)).offsetMs
 
   return {
     started: (running) => void last.delete(running),
     announced: (rank, term) => leads(term, rank, `server ${rank}`),
     stepped(running) {
-      const { keeper, server } = running
+      const { scheduler: keeper, server } = running
       runs(running)
       if (keeper.view !== null) leads(keeper.term, coordinatorOf(keeper.view), server.name)
       if (keeper.rounds !== null) leads(keeper.term, keeper.rank, server.name)
@@ -117,7 +118,7 @@ export function createTimeCheck(world: World, fail: (what: string) => void): Tim
     },
     together(all) {
       for (const running of all) {
-        const { server, machine, keeper } = running
+        const { server, machine, scheduler: keeper } = running
         if (keeper.corrected.term !== keeper.view?.number) fail(`${server.name} was not corrected in its view`)
         const off = offsetOf(running)
         if (!machine.lies && Math.abs(off) > TOGETHER_MS) fail(`${server.name} is still ${off} ms off the agreed time`)

@@ -1,16 +1,16 @@
 /** The archive and the staging folder of a simulated disk, as store/archive has them on a real one. */
 import { createHash } from 'node:crypto'
-import type { Local } from '../../src/compaction/keeper.ts'
+import type { LocalSnapshot } from '../../src/compaction/keeper.ts'
 import {
   ARCHIVE,
   filesOf,
   type Manifest,
   manifestName,
   readManifest,
-  snapshotName,
+  stateFileName,
 } from '../../src/compaction/manifest.ts'
-import type { Shelf } from '../../src/compaction/shelf.ts'
-import { readBaseSnapshot, type Snapshot } from '../../src/compaction/snapshot.ts'
+import type { FileAccess } from '../../src/compaction/shelf.ts'
+import { readStateFile, type SnapshotState } from '../../src/compaction/snapshot.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { type Disk, liveFiles, type Staging } from './disk.ts'
 import { contents, fileOf, type SimFile, sync, truncate } from './file.ts'
@@ -18,14 +18,19 @@ import { contents, fileOf, type SimFile, sync, truncate } from './file.ts'
 export const sha256Of = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex')
 
 /** The base that server.json names; null if there is none, or if its manifest is damaged. */
-export function readBase({ saved, archive }: Disk): Local | null {
+export function readBase({ saved, archive }: Disk): LocalSnapshot | null {
   const file = saved?.base && archive.get(manifestName(saved.base.cut))
   if (!file || sha256Of(contents(file)) !== saved.base!.sha256) return null
   return { manifest: readManifest(contents(file)), sha256: saved.base!.sha256 }
 }
 
-export function snapshotOf(app: Application, files: Map<string, SimFile>, { cut }: Manifest, window: number): Snapshot {
-  return readBaseSnapshot(app, contents(files.get(snapshotName(cut))!), window)
+export function snapshotOf(
+  app: Application,
+  files: Map<string, SimFile>,
+  { cut }: Manifest,
+  window: number,
+): SnapshotState {
+  return readStateFile(app, contents(files.get(stateFileName(cut))!), window)
 }
 
 export function fileAt(disk: Disk, path: string): SimFile | undefined {
@@ -40,7 +45,7 @@ export function emptyStaging(disk: Disk, cut: number): Staging {
 }
 
 /** What a build writes is durable. A file that it shares is a hard link, so it may be longer than the manifest says. */
-export function createShelf(disk: Disk, { files }: Staging): Shelf {
+export function createFileAccess(disk: Disk, { files }: Staging): FileAccess {
   return {
     logs: [...disk.files.keys()],
     read: (path, from, to) => contents(fileAt(disk, path)!).subarray(from, to),

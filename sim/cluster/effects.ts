@@ -61,9 +61,9 @@ export function carryOut(cluster: Cluster, server: SimServer, effect: Effect): v
       return append(file, effect.lines)
     }
     case 'checkpoint':
-      return effect.switches || effect.purges ? server.keeper!.carryOut(effect) : checkpoint(cluster, server, effect)
+      return effect.switches || effect.purges ? server.scheduler!.carryOut(effect) : checkpoint(cluster, server, effect)
     case 'rebase':
-      return server.keeper!.carryOut(effect)
+      return server.scheduler!.carryOut(effect)
     case 'reply':
       return (effect.replyTo as Answer)(effect.outcome, server.replica!.clock)
     case 'pledge':
@@ -188,14 +188,14 @@ export function beginCheckpoint(
 ): Record<CheckpointStep, () => void> {
   const { disk } = server
   const marks = markFiles(disk)
-  const own = server.keeper?.base ?? null
+  const own = server.scheduler?.base ?? null
   const base = own && { cut: own.manifest.cut, sha256: own.sha256 }
   rotate(disk, effect.carry, !effect.purges)
   const { current } = disk
   const { app, state, position } = server.replica!
   const isDue = current % SNAPSHOT_EVERY === 0 && position === effect.checkpoint.position
   // No snapshot has the erasures that linger, and a start from it would show their lines.
-  const capture = isDue && !app.forgetting?.storage(state).lingering.length ? app.snapshots.capture(state) : null
+  const capture = isDue && !app.compactable?.storage(state).lingering.length ? app.stateCodec.capture(state) : null
   const carried = disk.segments.get(current)!.length
   return {
     journal: () => syncGroup(disk, { segment: current, end: carried }),
@@ -251,7 +251,7 @@ function checkpoint(cluster: Cluster, server: SimServer, effect: CheckpointEffec
 function giveCopy(cluster: Cluster, server: SimServer, effect: Extract<Effect, { type: 'copy' }>): void {
   const to = cluster.servers.find((other) => other.replica?.instance === effect.to)
   if (to === undefined) return
-  const base = server.keeper?.base?.manifest.position ?? 0
+  const base = server.scheduler?.base?.manifest.position ?? 0
   if (effect.from < base) {
     const refusal = makeCopied(server.replica!, effect.from, { to: effect.from, files: [], base }, effect.view)
     return deliver(cluster, server, to, refusal, 'direct')

@@ -65,7 +65,7 @@ function decoded(body: Buffer, { server, stamp, now, reply }: Call): ClientReque
       reply(encode(batch ? all : all[0]), clock, park)
     }
     const request = { replyTo, service, id: id!, data, clock, stamp }
-    return server.desk?.attend(request, replyTo) ?? request
+    return server.replies?.attend(request, replyTo) ?? request
   })
 }
 

@@ -89,7 +89,7 @@ function loadState(
   if (snapshot === null || snapshot.position <= base.position) return ofAll
   const { position, bytes } = snapshot
   const state = app.create()
-  app.snapshots.restore(bytes, state)
+  app.stateCodec.restore(bytes, state)
   readState(app, files, { state, position })
   if (showState(state) !== showState(ofAll))
     throw new Violation(`the snapshot at position ${position} and the lines after it differ from a fold of all lines`)

@@ -23,7 +23,7 @@ export type Machine = {
 export type Running = {
   server: SimServer
   machine: Machine
-  keeper: Timekeeper
+  scheduler: Timekeeper
   instance: Instance
   inbox: TimekeepingInput[]
 }
@@ -33,5 +33,5 @@ export const monotonic = (world: World, machine: Machine): number => world.sched
 export const wallOf = (world: World, server: SimServer, machine: Machine): number =>
   Math.floor(EPOCH_MS + monotonic(world, machine) + machine.set + server.offset)
 
-export const shownBy = (world: World, { keeper, machine }: Running): number =>
-  syncedAt(keeper.clock, monotonic(world, machine))
+export const shownBy = (world: World, { scheduler, machine }: Running): number =>
+  syncedAt(scheduler.clock, monotonic(world, machine))

@@ -6,7 +6,7 @@ import { levelOf, NEWEST_LEVEL, type Offer } from '../../src/protocol/levels.ts'
 import { countOf, type Instance, NO_CLUSTER } from '../../src/protocol/replica.ts'
 import { createApplication } from '../../src/services/index.ts'
 import { withOperator } from '../cuts/plan.ts'
-import { createDesk } from '../queues/desk.ts'
+import { createQueueReplies } from '../queues/desk.ts'
 import { withSizes } from '../queues/plan.ts'
 import { withMoods } from '../weather/moods.ts'
 import { countFault, note, type World } from '../world.ts'
@@ -65,8 +65,8 @@ function run(cluster: Cluster, server: SimServer): void {
   const instance = `i${server.rank}-${world.random.text()}` as Instance
   server.replica = createReplica(server.rank, instance, app, restored, world.weather.options)
   server.readRaw = world.weather.batches ? createRawReader(app) : null
-  server.desk = world.weather.queues === null ? null : createDesk(cluster, server)
-  server.keeper = cluster.cuts?.attach(server) ?? null
+  server.replies = world.weather.queues === null ? null : createQueueReplies(cluster, server)
+  server.scheduler = cluster.cuts?.attach(server) ?? null
   server.unanswered = 0
   server.late = null
   startDeputy(world, server)
@@ -102,7 +102,7 @@ export function crashServer(cluster: Cluster, server: SimServer, power: boolean)
   server.life++
   server.replica = null
   server.deputy = null
-  server.keeper = null
+  server.scheduler = null
   server.disk.open.clear()
   cluster.times.stop(server)
   server.repairing = false
@@ -136,8 +136,8 @@ export function feed(cluster: Cluster, server: SimServer, input: Input): void {
     cluster.carryOut(server, effect)
   }
   if (server.life !== life) return
-  server.keeper?.stepDone()
-  server.desk?.stepDone(effects)
+  server.scheduler?.stepDone()
+  server.replies?.stepDone(effects)
   work(world, server, inputs)
   if (replica.active) server.suspect = false
 }

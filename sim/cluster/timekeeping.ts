@@ -65,7 +65,7 @@ export function createTimes(world: World, seed: number, cluster: () => Cluster):
       const clock = createPhysical(monotonic(world, machine), wallOf(world, server, machine), machine)
       const { rank, life } = server
       const { instance } = server.replica!
-      const started: Running = { server, machine, instance, keeper: createTimekeeper(rank, clock), inbox: [] }
+      const started: Running = { server, machine, instance, scheduler: createTimekeeper(rank, clock), inbox: [] }
       running.set(server, started)
       check.started(started)
       const again = (): void => {
@@ -79,8 +79,8 @@ export function createTimes(world: World, seed: number, cluster: () => Cluster):
     },
     stop: (server) => void running.delete(server),
     now: (server) => Math.floor(shownBy(world, running.get(server)!)),
-    agreed: (server) => Math.floor(agreedAt(running.get(server)!.keeper.clock, monotonic(world, machineOf(server)))),
-    exchanged: (server) => countExchanged(running.get(server)!.keeper, 2),
+    agreed: (server) => Math.floor(agreedAt(running.get(server)!.scheduler.clock, monotonic(world, machineOf(server)))),
+    exchanged: (server) => countExchanged(running.get(server)!.scheduler, 2),
   }
 }
 
@@ -107,12 +107,12 @@ function tick(context: Context, running: Running): void {
 /** Tells the timekeeper if its server has changed to another view. */
 function look(context: Context, running: Running): void {
   const view = viewOf(running.server.replica!)
-  if (view !== running.keeper.view) step(context, running, { type: 'view', view })
+  if (view !== running.scheduler.view) step(context, running, { type: 'view', view })
 }
 
 function step(context: Context, running: Running, input: TimekeepingInput): void {
   const { world, check } = context
-  const effects = stepTime(running.keeper, monotonic(world, running.machine), input)
+  const effects = stepTime(running.scheduler, monotonic(world, running.machine), input)
   check.stepped(running)
   for (const effect of effects) carryOut(context, running, effect)
 }

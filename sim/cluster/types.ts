@@ -1,5 +1,5 @@
 /** The parts of a simulated cluster and their interfaces. */
-import type { Local } from '../../src/compaction/keeper.ts'
+import type { LocalSnapshot } from '../../src/compaction/keeper.ts'
 import type { RawBatch } from '../../src/core/raw/batch.ts'
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import type { Deputy } from '../../src/core/ref/deputy.ts'
@@ -38,9 +38,9 @@ export type SimServer = {
   /** Null unless the weather has batches. */
   readRaw: ((body: Buffer) => RawBatch | null) | null
   /** Null unless the weather has queues. */
-  desk: Desk | null
+  replies: QueueReplies | null
   /** Null unless the weather has cuts. */
-  keeper: SimKeeper | null
+  scheduler: SimScheduler | null
   /** The clients' messages that this process has taken and not answered. */
   unanswered: number
   /** Broadcasts that are held back, because their receivers do not need them at once. */
@@ -59,16 +59,16 @@ export type SimServer = {
 export type ParkingAnswer = (outcome: Outcome, clock: number, park?: Park) => void
 
 /** What a server does for queues beside its core. */
-export type Desk = {
+export type QueueReplies = {
   /** @returns the request as the core gets it; its answer is completed before it goes to `answer` */
   attend(request: ClientRequest, answer: ParkingAnswer): ClientRequest
   stepDone(effects: readonly Effect[]): void
 }
 
 /** What a server does for cuts beside its core. */
-export type SimKeeper = {
+export type SimScheduler = {
   /** The base that its readers see. */
-  readonly base: Local | null
+  readonly base: LocalSnapshot | null
   /** Whether it has neither a task nor a cut to propose. */
   readonly isIdle: boolean
   /** A `rebase`, or a checkpoint that switches or purges. */
@@ -79,7 +79,7 @@ export type SimKeeper = {
 /** The cuts of a run. */
 export type CutRun = {
   /** A server has started. */
-  attach(server: SimServer): SimKeeper
+  attach(server: SimServer): SimScheduler
   receive(identity: string, body: Uint8Array): boolean
   /** Whether a message had expired when a position was ordered. */
   hasExpired(n: number, position: number): boolean

@@ -1,5 +1,5 @@
 /** K11: after the faults, and when all jobs are done, the files must shrink to what the rules keep. */
-import { type Rule, STORAGE_LIMITS } from '../../src/protocol/storage.ts'
+import { type RetentionPolicy, STORAGE_LIMITS } from '../../src/protocol/storage.ts'
 import { type History, ruleOfChannel } from './history.ts'
 import { ownerOf, type Removals } from './removals.ts'
 
@@ -13,7 +13,7 @@ const passes = (ms: number): boolean => ms > 0 && ms < STORAGE_LIMITS.leastMs
 export function excessOf({ entries, rules }: History, { expired, missing }: Removals): string | null {
   const sizes = new Map<string, number>()
   const grow = (what: string, bytes: number): number => sizes.set(what, (sizes.get(what) ?? 0) + bytes).get(what)!
-  const exceeds = (what: string, rule: Rule | undefined, bytes: number): boolean =>
+  const exceeds = (what: string, rule: RetentionPolicy | undefined, bytes: number): boolean =>
     rule !== undefined && (passes(rule.ms) || (rule.bytes > 0 && grow(what, bytes) > SLACK * rule.bytes))
   const surplus = new Map<string, number>()
   for (const entry of entries) {

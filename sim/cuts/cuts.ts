@@ -11,7 +11,7 @@ import { countFault } from '../world.ts'
 import { excessOf } from './bounds.ts'
 import { type Guest, startGuest } from './guests.ts'
 import { Judge } from './judge.ts'
-import { startKeeper } from './keeper.ts'
+import { startScheduler } from './keeper.ts'
 import { startOperator } from './operator.ts'
 import { SKEW_MS } from './plan.ts'
 import { startStranger } from './stranger.ts'
@@ -58,9 +58,9 @@ export function startCuts(cluster: Cluster): CutRun {
       return 'a request has no answer'
     if (pending !== null) return `cut ${pending.cut} is not agreed`
     if (open.length > 0) return `erasure ${open[0]!.n} is open`
-    const late = wanted().find(({ rank, keeper }) => {
+    const late = wanted().find(({ rank, scheduler }) => {
       const isWaitedFor = receipts.some(({ waiting }) => waiting.includes(rank))
-      return isWaitedFor || !keeper?.isIdle || keeper.base?.sha256 !== bases.at(-1)?.sha256
+      return isWaitedFor || !scheduler?.isIdle || scheduler.base?.sha256 !== bases.at(-1)?.sha256
     })
     if (late !== undefined) return `${late.name} is busy, unclean or at an old base`
     const excess = excessOf(history, removals)
@@ -70,7 +70,7 @@ export function startCuts(cluster: Cluster): CutRun {
   const { calendar } = paces
 
   return {
-    attach: (server) => startKeeper(cluster, server, judge, () => timeOf(servers.indexOf(server))),
+    attach: (server) => startScheduler(cluster, server, judge, () => timeOf(servers.indexOf(server))),
     receive: callers.receive,
     hasExpired(n, position) {
       history.catchUp()
@@ -99,7 +99,7 @@ export function startCuts(cluster: Cluster): CutRun {
         if (now > EPOCH_MS + history.entries[n - 1]!.at + SKEW_MS) countFault(world, 'cut by a wrong clock')
       const server = wanted()[0]!
       judge.checkState(server)
-      for (const one of wanted()) judge.checkClean(one, one.keeper!.base?.manifest.cut ?? 0)
+      for (const one of wanted()) judge.checkClean(one, one.scheduler!.base?.manifest.cut ?? 0)
     },
     describe: () => `\n    ${whyOpen() ?? 'the cuts are over'}`,
   }

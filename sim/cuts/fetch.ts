@@ -1,5 +1,5 @@
 /** Fetches another server's base into the staging folder, in two requests: for its manifest, and for what is missing here. */
-import type { Local } from '../../src/compaction/keeper.ts'
+import type { LocalSnapshot } from '../../src/compaction/keeper.ts'
 import { ARCHIVE, filesOf, manifestName } from '../../src/compaction/manifest.ts'
 import { emptyStaging, fileAt } from '../cluster/archive.ts'
 import { liveFiles } from '../cluster/disk.ts'
@@ -10,7 +10,7 @@ import { carry } from '../weather/network.ts'
 const LIMIT_MS = 300
 
 /** @param then takes the base, or false if the other server has no later one, has switched meanwhile, or is silent */
-export function fetchBase(cluster: Cluster, server: SimServer, then: (result: Local | false) => void): void {
+export function fetchBase(cluster: Cluster, server: SimServer, then: (result: LocalSnapshot | false) => void): void {
   const { world } = cluster
   const { life, disk } = server
   const ranks = [...server.replica!.peers.keys()]
@@ -27,14 +27,14 @@ export function fetchBase(cluster: Cluster, server: SimServer, then: (result: Lo
     }
     world.schedule.after(LIMIT_MS + 20 * world.weather.delay, () => end(null))
     carry(world, server.name, giver.name, 'direct', () => {
-      if (giver.keeper === null || giver.pausedUntil > world.schedule.now) return
+      if (giver.scheduler === null || giver.pausedUntil > world.schedule.now) return
       const reply = answer()
       carry(world, giver.name, server.name, 'direct', () => end(reply))
     })
   }
-  const own = server.keeper!.base?.manifest.cut ?? 0
-  const filesFor = (base: Local): Record<'files' | 'live', Map<string, SimFile>> | null => {
-    if (giver.keeper!.base?.sha256 !== base.sha256) return null
+  const own = server.scheduler!.base?.manifest.cut ?? 0
+  const filesFor = (base: LocalSnapshot): Record<'files' | 'live', Map<string, SimFile>> | null => {
+    if (giver.scheduler!.base?.sha256 !== base.sha256) return null
     const { manifest } = base
     const stated = filesOf(manifest)
     const names = [manifestName(manifest.cut), ...stated.keys()].filter((name) => !disk.archive.has(name))
@@ -48,7 +48,7 @@ export function fetchBase(cluster: Cluster, server: SimServer, then: (result: Lo
     return { files: new Map(files), live: new Map(heads) }
   }
   ask(
-    () => ((giver.keeper!.base?.manifest.cut ?? 0) > own ? giver.keeper!.base : null),
+    () => ((giver.scheduler!.base?.manifest.cut ?? 0) > own ? giver.scheduler!.base : null),
     (base) =>
       ask(
         () => filesFor(base),

@@ -7,7 +7,7 @@ import type { Ordering } from '../../src/core/writes/ordering.ts'
 import { inCluster, LEVELS } from '../../src/protocol/levels.ts'
 import { type Origin, readOrigin } from '../../src/protocol/replica.ts'
 import type { Application } from '../../src/protocol/service.ts'
-import { type Own, type Proposal, type Rule, ruleOf, type Subject } from '../../src/protocol/storage.ts'
+import { type Own, type Proposal, policyOf, type RetentionPolicy, type Subject } from '../../src/protocol/storage.ts'
 import type { State } from '../../src/services/index.ts'
 import { EPOCH_MS } from '../cluster/machine.ts'
 import type { Cluster, SimServer } from '../cluster/types.ts'
@@ -21,7 +21,7 @@ export type Entry = { line: ParsedLine; file: string; channel: string | null; by
 export type Erased = { n: number; subject: Subject; upTo: number; removedBy: number; texts: string[] }
 
 /** By `channel NAME`, `file NAME` or `default`. */
-export type RuleBook = ReadonlyMap<string, Rule>
+export type RuleBook = ReadonlyMap<string, RetentionPolicy>
 
 /** A cut, with all that held at its position. */
 export type Proposed = Proposal & {
@@ -43,17 +43,17 @@ export type Proposed = Proposal & {
 
 export const isRuled = (rules: RuleBook): boolean => [...rules.values()].some(({ ms, bytes }) => ms + bytes > 0)
 
-export function ruleOfChannel(rules: RuleBook, channel: string): Rule | undefined {
+export function ruleOfChannel(rules: RuleBook, channel: string): RetentionPolicy | undefined {
   const [own, other] = [rules.get(`channel ${channel}`), rules.get('default')]
   return own === undefined || (own.yields && other !== undefined && ageOf(other) > own.ms) ? other : own
 }
 
-const ageOf = (rule: Rule | null | undefined): number => rule?.ms || Number.POSITIVE_INFINITY
+const ageOf = (rule: RetentionPolicy | null | undefined): number => rule?.ms || Number.POSITIVE_INFINITY
 
 export class History {
   /** By position − 1. */
   readonly entries: Entry[] = []
-  readonly rules = new Map<string, Rule>()
+  readonly rules = new Map<string, RetentionPolicy>()
   readonly erasures: Erased[] = []
   readonly cuts = new Map<number, Proposed>()
   readonly fold: Ordering
@@ -141,7 +141,7 @@ export class History {
       ...(this.isSafe && { yields: true }),
     })
     const other = this.rules.get('default')
-    if (this.isSafe && other && ageOf(ruleOf(this.state.storage.rules, body.queue as string)) < ageOf(other))
+    if (this.isSafe && other && ageOf(policyOf(this.state.storage.policies, body.queue as string)) < ageOf(other))
       check.fail(`K13: ${id} has made a channel keep less than the default`)
   }
 

@@ -1,5 +1,5 @@
 /** Checks what the servers build, load and delete against the full history. K12 is not about anything that runs here. */
-import type { Local } from '../../src/compaction/keeper.ts'
+import type { LocalSnapshot } from '../../src/compaction/keeper.ts'
 import { archivedOf, filesOf, type Manifest, manifestName } from '../../src/compaction/manifest.ts'
 import { hiddenBy } from '../../src/protocol/erasure.ts'
 import { readDigest } from '../../src/protocol/hash.ts'
@@ -23,7 +23,7 @@ export class Judge {
   readonly #cluster: Cluster
   readonly #app: Application
   /** The first build of each cut, and the bytes of every file that an archive may have. */
-  readonly #builds = new Map<number, Local>()
+  readonly #builds = new Map<number, LocalSnapshot>()
   readonly #files = new Map<string, Buffer>()
   /** The cut of the last receipt that is complete. */
   #completeAt = 0
@@ -36,7 +36,7 @@ export class Judge {
   }
 
   /** K1, K5: a server has built a base in its staging folder. */
-  built({ name, disk }: SimServer, local: Local): void {
+  built({ name, disk }: SimServer, local: LocalSnapshot): void {
     const { check, world } = this.#cluster
     const { manifest, sha256 } = local
     const first = this.#builds.get(manifest.cut)
@@ -68,7 +68,7 @@ export class Judge {
   }
 
   /** K3: a server is about to change to a base. */
-  switching({ name, disk }: SimServer, { manifest, sha256 }: Local): void {
+  switching({ name, disk }: SimServer, { manifest, sha256 }: LocalSnapshot): void {
     const { check } = this.#cluster
     this.history.catchUp()
     if (this.history.cuts.get(manifest.cut)?.agreed?.sha256 !== sha256)

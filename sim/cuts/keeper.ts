@@ -1,27 +1,27 @@
 /** Carries out the tasks of the real keeper on a simulated server, as server/storage does on a real one. */
 import { build, ownLogs } from '../../src/compaction/build.ts'
 import {
-  createKeeper,
+  type CompactionTask,
+  createScheduler,
   endTask,
-  isKeeping,
   isObsolete,
-  type Local,
+  type LocalSnapshot,
+  mayCompact,
   nextTask,
-  type Sight,
-  type Task,
+  type SchedulerInputs,
 } from '../../src/compaction/keeper.ts'
 import { archivedOf, manifestName } from '../../src/compaction/manifest.ts'
-import { lacksBase, trackReplication } from '../../src/core/restart/switch.ts'
+import { lacksSnapshot, trackReplication } from '../../src/core/restart/switch.ts'
 import type { Input } from '../../src/core/types.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import type { State } from '../../src/services/index.ts'
 import { lastUserErasure } from '../../src/services/queues/erased.ts'
-import { cut as cutService } from '../../src/services/storage/cuts.ts'
-import { createShelf, emptyStaging, readBase, sha256Of } from '../cluster/archive.ts'
+import { compact } from '../../src/services/storage/cuts.ts'
+import { createFileAccess, emptyStaging, readBase, sha256Of } from '../cluster/archive.ts'
 import { liveFiles } from '../cluster/disk.ts'
 import type { Answer } from '../cluster/effects.ts'
 import { contents } from '../cluster/file.ts'
-import { type Cluster, monotonic, type SimKeeper, type SimServer } from '../cluster/types.ts'
+import { type Cluster, monotonic, type SimScheduler, type SimServer } from '../cluster/types.ts'
 import { loseDisk } from '../weather/faults.ts'
 import { countFault, note } from '../world.ts'
 import { fetchBase } from './fetch.ts'
@@ -38,13 +38,13 @@ const LOST_WHEN_CLEAN = 0.2
 const AMPLE = 1 << 20
 
 /** @param timeOf the time of a server, as its keeper sees it */
-export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, timeOf: () => number): SimKeeper {
+export function startScheduler(cluster: Cluster, server: SimServer, judge: Judge, timeOf: () => number): SimScheduler {
   const { world, check, times } = cluster
   const { schedule, random, weather } = world
   const { life, disk } = server
   const replica = server.replica!
   const state = replica.state as State
-  const keeper = createKeeper(weather.cuts!.paces)
+  const scheduler = createScheduler(weather.cuts!.paces)
   let base = readBase(disk)
   let events = 0
 
@@ -55,12 +55,12 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
       else later(Math.min(LOOK_MS, server.pausedUntil - schedule.now), action)
     })
   const isFull = (): boolean => server.fullUntil > schedule.now
-  const end = (result: Local | boolean): void => {
-    endTask(keeper, monotonic(server, world), result)
+  const end = (result: LocalSnapshot | boolean): void => {
+    endTask(scheduler, monotonic(server, world), result)
     later(0, look)
   }
 
-  const see = (): Sight => {
+  const see = (): SchedulerInputs => {
     const view = replica.installed?.view
     const live = view?.members.map(({ rank }) => rank) ?? []
     let grown = 0
@@ -79,7 +79,7 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
       storage: state.storage,
       position: replica.position,
       canWrite: replica.active && !replica.requests.draining,
-      isBehind: lacksBase(replica),
+      isBehind: lacksSnapshot(replica),
       base,
       isUnclean: disk.isUnclean,
       grown,
@@ -89,9 +89,9 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
     }
   }
 
-  const buildBase = ({ cut, position }: Extract<Task, { type: 'build' }>): void => {
+  const buildBase = ({ cut, position }: Extract<CompactionTask, { type: 'build' }>): void => {
     const staging = emptyStaging(disk, cut)
-    if (isObsolete(keeper, state.storage)) return end(false)
+    if (isObsolete(scheduler, state.storage)) return end(false)
     if (world.raging && random.chance(isFull() ? 0.3 : 0.02)) {
       countFault(world, 'build failed')
       return end(false)
@@ -105,13 +105,13 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
       own: ownLogs(replica.app),
       windowPositions,
     }
-    const shelf = createShelf(disk, staging)
-    const share: typeof shelf.share = (path, name, bytes) => {
-      const isWhole = !path.startsWith('archive/') && !shelf.read(path, bytes, bytes + 1).length
+    const access = createFileAccess(disk, staging)
+    const share: typeof access.share = (path, name, bytes) => {
+      const isWhole = !path.startsWith('archive/') && !access.read(path, bytes, bytes + 1).length
       countFault(world, isWhole ? 'live file linked' : 'part split')
-      shelf.share(path, name, bytes)
+      access.share(path, name, bytes)
     }
-    const manifest = build(replica.app, { ...shelf, share }, options)
+    const manifest = build(replica.app, { ...access, share }, options)
     const local = { manifest, sha256: sha256Of(contents(staging.files.get(manifestName(cut))!)) }
     judge.built(server, local)
     end(local)
@@ -125,7 +125,7 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
     const id = `cut-${replica.instance}-${++events}`
     check.asked(id)
     const replyTo: Answer = (outcome) => later(0, () => end(!('refusal' in outcome)))
-    const requests = [{ replyTo, service: cutService.name, id, data, clock: 0, stamp: 0 }]
+    const requests = [{ replyTo, service: compact.name, id, data, clock: 0, stamp: 0 }]
     cluster.feed(server, { type: 'requests', requests, time: times.now(server), agreed: times.agreed(server) })
   }
 
@@ -142,7 +142,7 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
     else release(input)
   }
 
-  const begin = (task: Task): void => {
+  const begin = (task: CompactionTask): void => {
     switch (task.type) {
       case 'build':
         return later(random.between(1, world.raging ? random.pick(BUILD_MS) : 10), () => buildBase(task))
@@ -163,10 +163,10 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
   }
 
   const look = (): void => {
-    if (!isKeeping(state.storage) && !lacksBase(replica) && keeper.staged === null) return
+    if (!mayCompact(state.storage) && !lacksSnapshot(replica) && scheduler.staged === null) return
     // No guest has jobs in the weather's queues, so a sweep would find nothing.
     if (weather.queues !== null) state.queues.swept = lastUserErasure(state.storage)
-    const task = nextTask(keeper, see())
+    const task = nextTask(scheduler, see())
     judge.checkHidden(server, base?.manifest.cut ?? 0)
     judge.checkReceipts()
     if (task === null) return
@@ -191,7 +191,7 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
       return base
     },
     get isIdle() {
-      return keeper.task === null && keeper.dueAt === null && !disk.isUnclean
+      return scheduler.task === null && scheduler.dueAt === null && !disk.isUnclean
     },
     stepDone() {
       judge.history.stepped(server)
@@ -203,7 +203,7 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
         countFault(world, 'purge')
         return purge(cluster, server, effect, () => end(true))
       }
-      const { to } = keeper.task as Extract<Task, { type: 'switch' }>
+      const { to } = scheduler.task as Extract<CompactionTask, { type: 'switch' }>
       const done = (): void => {
         judge.checkFiles(server, to.manifest)
         if (effect.type === 'rebase') {
@@ -221,7 +221,7 @@ export function startKeeper(cluster: Cluster, server: SimServer, judge: Judge, t
         countFault(world, replica.change === null ? 'rebase' : 'rebase in a view change')
         return rebase(cluster, server, change, adopt)
       }
-      countFault(world, keeper.staged!.isFetched ? 'switch to a fetched base' : 'switch')
+      countFault(world, scheduler.staged!.isFetched ? 'switch to a fetched base' : 'switch')
       adopt()
       switchBase(cluster, server, effect, change)
     },

@@ -2,7 +2,7 @@
 import type { Data } from '../../src/protocol/envelope.ts'
 import { MESSAGE_LOGS } from '../../src/protocol/erasure.ts'
 import { isRetriable } from '../../src/protocol/errors.ts'
-import { RULED_FILES } from '../../src/protocol/storage.ts'
+import { POLICY_FILES } from '../../src/protocol/storage.ts'
 import { erase } from '../../src/services/storage/erase.ts'
 import { keep } from '../../src/services/storage/keep.ts'
 import type { Answer } from '../cluster/effects.ts'
@@ -27,7 +27,7 @@ export function startOperator(cluster: Cluster, { history, removals }: Judge, gu
 
   const drawRule = (): Data => {
     const channel = random.pick([LOBBY, 'choro', random.pick(guests).names.channel, ...withQueues])
-    const target = random.pick([{ channel }, { channel }, { default: true }, { file: random.pick(RULED_FILES) }])
+    const target = random.pick([{ channel }, { channel }, { default: true }, { file: random.pick(POLICY_FILES) }])
     const [ms, bytes] = [random.pick(AGES_MS), random.pick(SIZES)]
     const limits = random.chance(0.15) ? [{ unset: true }, {}] : [{ ms }, { bytes }, { ms, bytes }]
     return { ...target, ...random.pick<Data>(limits) }

@@ -5,7 +5,7 @@
  */
 import { archivedOf, type Manifest } from '../../src/compaction/manifest.ts'
 import { SKIPPED, spans } from '../../src/core/records/lines.ts'
-import type { Rule } from '../../src/protocol/storage.ts'
+import type { RetentionPolicy } from '../../src/protocol/storage.ts'
 import { EPOCH_MS } from '../cluster/machine.ts'
 import type { Cluster } from '../cluster/types.ts'
 import { countFault } from '../world.ts'
@@ -172,7 +172,7 @@ export class Removals {
     const owner = ownerOf(entry)
     // The time of an honest server dates the cut, and another one has seen the time from which the age counts.
     const now = cut.agreed!.at + 2 * SKEW_MS
-    const byAge = (rule: Rule | undefined): string | null => {
+    const byAge = (rule: RetentionPolicy | undefined): string | null => {
       if (!rule?.ms) return null
       // K14: if all wall clocks are wrong, only the drift of a monotonic clock can hasten a line's end.
       const drift = weather.cuts!.liars === weather.servers ? weather.drift : 0
@@ -180,7 +180,7 @@ export class Removals {
       const aheadMs = drift > 0 ? cut.aheadMs + drift * now : 0
       return line.n <= cut.dated && EPOCH_MS + now + aheadMs - line.time >= rule.ms ? 'its own time' : null
     }
-    const bySize = (rule: Rule | undefined, key: string | null): string | null =>
+    const bySize = (rule: RetentionPolicy | undefined, key: string | null): string | null =>
       rule?.bytes && sizes.get(key)! > rule.bytes ? 'size' : null
     if (file === 'cuts') return isRuled(cut.rules) ? 'follows' : null
     const ofFile = cut.rules.get(`file ${file}`)

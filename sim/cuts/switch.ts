@@ -1,5 +1,5 @@
 /** The steps of a switch, a rebase and a purge on a simulated disk. The process may die between any two of them. */
-import type { Local } from '../../src/compaction/keeper.ts'
+import type { LocalSnapshot } from '../../src/compaction/keeper.ts'
 import { archivedOf } from '../../src/compaction/manifest.ts'
 import type { Restored } from '../../src/core/state.ts'
 import type { CheckpointEffect } from '../../src/core/writes/checkpoint.ts'
@@ -33,17 +33,17 @@ function runSteps(cluster: Cluster, server: SimServer, what: keyof typeof STRIKE
   })
 }
 
-function prepare({ disk }: SimServer, from: Local | null, { manifest }: Local): void {
+function prepare({ disk }: SimServer, from: LocalSnapshot | null, { manifest }: LocalSnapshot): void {
   moveIntoArchive(disk)
   if (manifest.erasedAt > (from?.manifest.erasedAt ?? 0)) disk.isUnclean = true
 }
 
-function tidy({ disk }: SimServer, { manifest }: Local): void {
+function tidy({ disk }: SimServer, { manifest }: LocalSnapshot): void {
   tidyArchive(disk, manifest)
   disk.snapshot = null
 }
 
-export type Change = { from: Local | null; to: Local; done(): void }
+export type Change = { from: LocalSnapshot | null; to: LocalSnapshot; done(): void }
 
 /** The server's readers must see the new base already. */
 export function switchBase(cluster: Cluster, server: SimServer, effect: CheckpointEffect, change: Change): void {

@@ -13,7 +13,7 @@ import { endStory, type JobStory, tell } from '../../src/services/queues/story.t
 import { nextChange, type Taken, take, unusedId } from '../../src/services/queues/take.ts'
 import type { Queue, QueueState } from '../../src/services/queues/types.ts'
 import { createWaking } from '../../src/services/queues/waking.ts'
-import type { Cluster, Desk, ParkingAnswer, SimServer } from '../cluster/types.ts'
+import type { Cluster, ParkingAnswer, QueueReplies, SimServer } from '../cluster/types.ts'
 import { carry } from '../weather/network.ts'
 import { checkChains } from './chains.ts'
 import { floorOf, itemAt, itemsOf } from './files.ts'
@@ -26,7 +26,7 @@ const PAUSED_MS = 50
 
 type Reply = (outcome: Outcome, park?: Park) => void
 
-export function createDesk(cluster: Cluster, server: SimServer): Desk {
+export function createQueueReplies(cluster: Cluster, server: SimServer): QueueReplies {
   const { world, check, times } = cluster
   const { schedule } = world
   const { life } = server
@@ -103,7 +103,7 @@ export function createDesk(cluster: Cluster, server: SimServer): Desk {
         if (line.queue === queue.name && names(line, n)) tell(story, line)
       const exists = endStory(story, !isClosed) && n <= position
       if (exists) return reply({ data: story, stale }, park)
-      const hasExpired = n <= storyFloorOf(server.keeper?.base?.manifest ?? null, queue.channel.name)
+      const hasExpired = n <= storyFloorOf(server.scheduler?.base?.manifest ?? null, queue.channel.name)
       reply({ refusal: refuse(stale ? 'unavailable' : hasExpired ? 'expired' : 'not_found', `there is no job ${n}`) })
     })
   }

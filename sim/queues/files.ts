@@ -2,7 +2,7 @@
 import { ARCHIVE, archivedOf } from '../../src/compaction/manifest.ts'
 import { parseLine } from '../../src/core/records/lines.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
-import type { OwnBase } from '../../src/services/queues/erased.ts'
+import type { OwnSnapshot } from '../../src/services/queues/erased.ts'
 import { PUBLICATIONS } from '../../src/services/queues/feed.ts'
 import type { Queue } from '../../src/services/queues/types.ts'
 import { fileAt } from '../cluster/archive.ts'
@@ -15,17 +15,17 @@ function readItem(line: string, log: string): Data {
   return { n, timestamp: time, ...body }
 }
 
-export const baseOf = ({ keeper }: SimServer): OwnBase => keeper?.base?.manifest ?? { cut: 0, position: 0 }
+export const baseOf = ({ scheduler }: SimServer): OwnSnapshot => scheduler?.base?.manifest ?? { cut: 0, position: 0 }
 
-export function floorOf({ keeper }: SimServer, { channel }: Queue): number {
-  const { floors } = archivedOf(keeper?.base?.manifest ?? null, PUBLICATIONS)
+export function floorOf({ scheduler }: SimServer, { channel }: Queue): number {
+  const { floors } = archivedOf(scheduler?.base?.manifest ?? null, PUBLICATIONS)
   return floors.find(([name]) => name === channel.name)?.[1] ?? 0
 }
 
 /** The live file, after those pieces that have positions above `after`. */
-function bytesOf({ disk, keeper }: SimServer, log: string, after: number): Buffer {
+function bytesOf({ disk, scheduler }: SimServer, log: string, after: number): Buffer {
   const live = contents(publicFile(disk, log))
-  const pieces = archivedOf(keeper?.base?.manifest ?? null, log).pieces.filter(({ last }) => last > after)
+  const pieces = archivedOf(scheduler?.base?.manifest ?? null, log).pieces.filter(({ last }) => last > after)
   const archived = pieces.map(({ name, bytes }) => contents(fileAt(disk, `${ARCHIVE}/${name}`)!).subarray(0, bytes))
   return archived.length === 0 ? live : Buffer.concat([...archived, live])
 }

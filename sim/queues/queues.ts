@@ -36,8 +36,8 @@ export function startQueues(cluster: Cluster): QueueRun {
   const { schedule } = world
   const callers = createCallers(cluster)
   const oracle = new Oracle(cluster, callers.calls)
-  const [desk, prober] = [callers.open('operator'), callers.open('producer')]
-  const operator = startOperator(cluster, desk, () => {
+  const [replies, prober] = [callers.open('operator'), callers.open('producer')]
+  const operator = startOperator(cluster, replies, () => {
     oracle.catchUp()
     return [oracle.queues, oracle.position]
   })
@@ -71,7 +71,7 @@ export function startQueues(cluster: Cluster): QueueRun {
       if (!isDrained()) idle = null
       else if (probe !== null) {
         for (const worker of workers) worker.stop()
-        desk.close()
+        replies.close()
         isStopped = true
       } else if (idle?.messages !== oracle.messages.length) {
         idle = { at: schedule.now, position: oracle.position, messages: oracle.messages.length }

@@ -20,7 +20,7 @@ export async function complete(program: Command, words: readonly string[]): Prom
   return offer.filter((word) => fits(word) && word === escapeControls(word))
 }
 
-type Place = {
+type CursorContext = {
   command: Command
   /** The arguments that the command has got so far. */
   given: string[]
@@ -31,8 +31,14 @@ type Place = {
   isWithoutChannel: boolean
 }
 
-function placeAfter(program: Command, words: readonly string[]): Place {
-  const place: Place = { command: program, given: [], option: undefined, user: defaultUser(), isWithoutChannel: false }
+function placeAfter(program: Command, words: readonly string[]): CursorContext {
+  const place: CursorContext = {
+    command: program,
+    given: [],
+    option: undefined,
+    user: defaultUser(),
+    isWithoutChannel: false,
+  }
   for (const word of words[0] === 'help' ? words.slice(1) : words) {
     const { command, option } = place
     const subcommand = command.commands.find((one) => one.name() === word)
@@ -50,7 +56,10 @@ function placeAfter(program: Command, words: readonly string[]): Place {
 
 const PATH = /\b(file|directory|folder)\b/
 
-async function offerAt({ command, given, option, user, isWithoutChannel }: Place, current: string): Promise<Offer> {
+async function offerAt(
+  { command, given, option, user, isWithoutChannel }: CursorContext,
+  current: string,
+): Promise<Offer> {
   const help = command.createHelp()
   if (option !== undefined) return option.argChoices ?? (PATH.test(option.flags) ? 'files' : names(option.name(), user))
   if (current.startsWith('-')) return help.visibleOptions(command).flatMap(({ long }) => long ?? [])

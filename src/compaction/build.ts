@@ -6,24 +6,31 @@
 import { agesAt } from '../protocol/calendar.ts'
 import { levelOf } from '../protocol/levels.ts'
 import type { Application } from '../protocol/service.ts'
-import { type Erasure, hasLimits, isLimit, type Rule, type Rules, ruleOf } from '../protocol/storage.ts'
-import { bytesByOwner, type Limits, PUBLICATIONS, ruleFor, TOLERANCE } from './expiry.ts'
-import { type Archived, type Manifest, manifestFormatAt, manifestName, showManifest } from './manifest.ts'
+import {
+  type Erasure,
+  hasLimits,
+  isLimit,
+  policyOf,
+  type RetentionPolicies,
+  type RetentionPolicy,
+} from '../protocol/storage.ts'
+import { bytesByOwner, PUBLICATIONS, policyFor, type RetentionLimits, TOLERANCE } from './expiry.ts'
+import { type ArchivedLog, type Manifest, manifestFormatAt, manifestName, showManifest } from './manifest.ts'
 import { planRewrites } from './plan.ts'
 import { QUEUES } from './queue-spans.ts'
 import { type Rewriting, rewriteFile } from './rewrite.ts'
-import type { Shelf } from './shelf.ts'
-import { Sieve } from './sift.ts'
-import { type FoldOptions, foldUpTo, writeBaseSnapshot } from './snapshot.ts'
+import type { FileAccess } from './shelf.ts'
+import { LineFilter } from './sift.ts'
+import { type FoldOptions, foldUpTo, writeStateFile } from './snapshot.ts'
 
 /** `position` is that of the cut's event. */
 export type BuildOptions = FoldOptions & { cut: number }
 
 /** With rules, `cuts.jsonl` keeps this share of a piece. */
-const CUTS_SHARE = 1 / 32
+const OWN_LOG_SHARE = 1 / 32
 
-export const cutsRuleOf = (rules: Rules, piece: number): Rule | null =>
-  hasLimits(rules) ? { ms: 0, bytes: Math.ceil(piece * CUTS_SHARE) } : null
+export const ownLogPolicyOf = (policies: RetentionPolicies, piece: number): RetentionPolicy | null =>
+  hasLimits(policies) ? { ms: 0, bytes: Math.ceil(piece * OWN_LOG_SHARE) } : null
 
 /** The logs that a cut may change: all but those of plug-ins. */
 export const ownLogs = ({ logs, pluginLogs = [] }: Application): string[] => [
@@ -36,51 +43,57 @@ export const ownLogs = ({ logs, pluginLogs = [] }: Application): string[] => [
  * @param app it need not have the server's plug-ins
  * @throws if the files are damaged or incomplete, or cannot be written
  */
-export function build(app: Application, shelf: Shelf, options: BuildOptions): Manifest {
+export function build(app: Application, access: FileAccess, options: BuildOptions): Manifest {
   const { previous, cut, position, own } = options
-  const folded = foldUpTo(app, shelf, options)
-  const storage = app.forgetting!.storage(folded.state)
-  const { pending, rules } = storage
+  const folded = foldUpTo(app, access, options)
+  const storage = app.compactable!.storage(folded.state)
+  const { pending, policies } = storage
   const level = levelOf(folded.state)
   if (pending?.cut !== cut || pending.n !== position || pending.after !== (previous?.cut ?? 0))
     throw new Error(`position ${position} is not that of a cut ${cut} after this server's base`)
 
   const { room, piece, eager } = pending
-  const holds = app.forgetting!.holds(folded.state)
-  const limits: Limits = { ...agesAt(level, storage, pending), rules, holds, eager, cutsRule: cutsRuleOf(rules, piece) }
+  const holds = app.compactable!.holds(folded.state)
+  const limits: RetentionLimits = {
+    ...agesAt(level, storage, pending),
+    policies,
+    holds,
+    eager,
+    ownLogPolicy: ownLogPolicyOf(policies, piece),
+  }
   const erasures = storage.open.filter(({ upTo }) => upTo > 0)
-  const sieve = new Sieve(shelf, { ...limits, level, previous, position, own, erasures, open: storage.open })
-  const sifted = [...sieve.logs.values()]
-  const changeable = sifted.filter(({ log }) => own.includes(log))
+  const filter = new LineFilter(access, { ...limits, level, previous, position, own, erasures, open: storage.open })
+  const filtered = [...filter.logs.values()]
+  const changeable = filtered.filter(({ log }) => own.includes(log))
   const plan = planRewrites({ ...limits, room, piece }, changeable)
-  const w: Rewriting = { shelf, sieve, plan, cut, position, piece, hasChanged: false, hasErased: false }
-  const files = new Map(sifted.map((file): [string, Archived] => [file.log, rewriteFile(w, file)]))
+  const w: Rewriting = { access, filter, plan, cut, position, piece, hasChanged: false, hasErased: false }
+  const files = new Map(filtered.map((file): [string, ArchivedLog] => [file.log, rewriteFile(w, file)]))
 
   const isErased = erasures.length > 0 && !w.hasErased
   const gone = isErased ? channelsOf(erasures) : new Map<string, number>()
   for (const file of files.values()) file.floors = file.floors.filter(([name, n]) => n > (gone.get(name) ?? 0))
   if (isErased) for (const erasure of erasures) erasure.subject = null
-  const counted = new Map([...sieve.counts, ...(previous?.isErased ? [] : (previous?.erasures ?? []))])
-  const ruled = [...files].filter(([log]) => own.includes(log))
+  const counted = new Map([...filter.counts, ...(previous?.isErased ? [] : (previous?.erasures ?? []))])
+  const changed = [...files].filter(([log]) => own.includes(log))
   const manifest: Manifest = {
     format: manifestFormatAt(level),
     cut,
     position,
-    snapshot: writeBaseSnapshot(shelf, cut, folded),
+    snapshot: writeStateFile(access, cut, folded),
     files: Object.fromEntries(files),
-    queues: spansWithLines(sieve, files, gone, channelsOf(storage.open)),
+    queues: spansWithLines(filter, files, gone, channelsOf(storage.open)),
     erasures: [...counted],
     isErased,
     erasedAt: isErased ? cut : (previous?.erasedAt ?? 0),
-    next: plan.isWhole ? (isAging(limits, ruled) ? 'aging' : 'settled') : w.hasChanged ? 'more' : 'stuck',
+    next: plan.isWhole ? (isAging(limits, changed) ? 'aging' : 'settled') : w.hasChanged ? 'more' : 'stuck',
     slack: slackOf(limits, files, piece),
   }
   if (manifest.format > 1) {
     const { shared = [], withheld = [] } = previous ?? {}
-    const authors = sieve.authors.show(manifest.queues.map(([, channel]) => channel))
-    Object.assign(manifest, { authors, kept: [], shared, withheld }, sieve.leftovers?.show(isErased))
+    const authors = filter.authors.show(manifest.queues.map(([, channel]) => channel))
+    Object.assign(manifest, { authors, kept: [], shared, withheld }, filter.leftovers?.show(isErased))
   }
-  shelf.write(manifestName(cut), showManifest(manifest))
+  access.write(manifestName(cut), showManifest(manifest))
   return manifest
 }
 
@@ -92,8 +105,8 @@ function channelsOf(erasures: readonly Erasure[]): Map<string, number> {
 }
 
 function spansWithLines(
-  sieve: Sieve,
-  files: Map<string, Archived>,
+  filter: LineFilter,
+  files: Map<string, ArchivedLog>,
   gone: Map<string, number>,
   erased: Map<string, number>,
 ): Manifest['queues'] {
@@ -106,7 +119,7 @@ function spansWithLines(
       ({ last, dead, owners }) => last > since && (dead > 0 || owners.some(([name]) => name === channel)),
     )
   // More such requests may come until a cut has taken up the erasure of their channel.
-  return sieve.spans.all.flatMap(([queue, channel, since, until]): Manifest['queues'] =>
+  return filter.spans.all.flatMap(([queue, channel, since, until]): Manifest['queues'] =>
     since <= (gone.get(channel) ?? 0) ||
     (until !== 0 && until < first && !isSkipped(channel, since) && !erased.has(channel))
       ? []
@@ -114,33 +127,34 @@ function spansWithLines(
   )
 }
 
-const hasAge = (rule: Rule | null): boolean => isLimit(rule) && rule.ms + (rule.leastMs ?? 0) > 0
+const hasAge = (policy: RetentionPolicy | null): boolean => isLimit(policy) && policy.ms + (policy.leastMs ?? 0) > 0
 
 /** Whether a later cut may remove a line even if nothing is written until then. */
-function isAging(limits: Limits, files: readonly [string, Archived][]): boolean {
-  return files.some(([log, { pieces, head }]) =>
-    [...pieces, head].some(
+function isAging(limits: RetentionLimits, files: readonly [string, ArchivedLog][]): boolean {
+  return files.some(([log, { pieces: segments, head }]) =>
+    [...segments, head].some(
       ({ dead, owners }) =>
         (dead > 0 && log !== 'cuts') ||
-        owners.some(([name]) => hasAge(ruleFor(limits, log, name)) || hasAge(ruleFor(limits, log, ''))),
+        owners.some(([name]) => hasAge(policyFor(limits, log, name)) || hasAge(policyFor(limits, log, ''))),
     ),
   )
 }
 
-function slackOf({ rules }: Limits, files: ReadonlyMap<string, Archived>, piece: number): number {
+function slackOf({ policies }: RetentionLimits, files: ReadonlyMap<string, ArchivedLog>, piece: number): number {
   const sizesOf = (log: string): Map<string, number> => {
     const file = files.get(log)
     return bytesByOwner(file === undefined ? [] : [...file.pieces, file.head])
   }
   let slack = piece
-  const consider = (rule: Rule | null | undefined, bytes: number): void => {
-    if (isLimit(rule) && rule.bytes > 0)
-      slack = Math.min(slack, Math.ceil(Math.max(1.25 * rule.bytes - bytes, TOLERANCE * rule.bytes)))
+  const consider = (policy: RetentionPolicy | null | undefined, bytes: number): void => {
+    if (isLimit(policy) && policy.bytes > 0)
+      slack = Math.min(slack, Math.ceil(Math.max(1.25 * policy.bytes - bytes, TOLERANCE * policy.bytes)))
   }
   const channels = sizesOf(PUBLICATIONS)
-  consider(rules.default, 0)
-  for (const name of rules.channels.keys()) consider(ruleOf(rules, name), channels.get(name) ?? 0)
-  for (const [name, bytes] of channels) if (name !== '' && !rules.channels.has(name)) consider(rules.default, bytes)
-  for (const [log, rule] of Object.entries(rules.files)) consider(rule, sizesOf(log).get('')!)
+  consider(policies.default, 0)
+  for (const name of policies.channels.keys()) consider(policyOf(policies, name), channels.get(name) ?? 0)
+  for (const [name, bytes] of channels)
+    if (name !== '' && !policies.channels.has(name)) consider(policies.default, bytes)
+  for (const [log, policy] of Object.entries(policies.files)) consider(policy, sizesOf(log).get('')!)
   return slack
 }

@@ -17,7 +17,7 @@ const idOf = (file: string, { blob, start, end }: Line): string => parseLine(tex
 /** Stands for an erasure that may be the reason why a line goes. Such a line is not counted. */
 export const PERHAPS: Erasure = { n: 0, time: 0, kind: 'user', subject: null, upTo: 0 }
 
-export type Jobs = {
+export type JobFacts = {
   /** Whether a channel may have lines in `queues.jsonl`. */
   hasQueues(channel: string): boolean
   /** Whether the message of a job has expired and is not needed, so that its line may be gone. */
@@ -46,11 +46,11 @@ export class Erasing {
   readonly #shared = new Map<number, Shared[]>()
   readonly #matches: Matcher
   readonly #erasures: readonly Erasure[]
-  readonly #queued: Jobs
+  readonly #queued: JobFacts
   readonly #jobs = new Map<unknown, Erasure>()
   readonly #ids = new Map<string, Erasure>()
 
-  constructor(erasures: readonly Erasure[], jobs: Jobs) {
+  constructor(erasures: readonly Erasure[], jobs: JobFacts) {
     this.#matches = createMatcher(erasures)
     this.#matchesWidely = createMatcher(erasures.flatMap(widened))
     for (const one of jobs.shared) this.#shared.set(one[0], [...(this.#shared.get(one[0]) ?? []), one])

@@ -4,22 +4,30 @@
  */
 
 import type { Ages } from '../protocol/calendar.ts'
-import { CUTS_LOG, type Holds, isLimit, type Rule, type RuledFile, type Rules, ruleOf } from '../protocol/storage.ts'
+import {
+  CUTS_LOG,
+  type Holds,
+  isLimit,
+  type PolicyFile,
+  policyOf,
+  type RetentionPolicies,
+  type RetentionPolicy,
+} from '../protocol/storage.ts'
 import { DEPENDENT_LOGS } from './erasing.ts'
-import type { Owner, Part } from './manifest.ts'
+import type { ChannelSummary, LogPart } from './manifest.ts'
 
 export const PUBLICATIONS = 'publications'
 
 /** The owner of lines without a channel, and the name of the floor for all lines of a file. */
 export const ALL = ''
 
-export type Limits = Ages & {
-  rules: Rules
+export type RetentionLimits = Ages & {
+  policies: RetentionPolicies
   holds: Holds
   /** Whether a limit by size is met exactly. Otherwise no part is read for the sake of a small excess. */
   eager: boolean
   /** How much `cuts.jsonl` keeps. Its events count only through the state. */
-  cutsRule: Rule | null
+  ownLogPolicy: RetentionPolicy | null
 }
 
 /** The share of a limit by size that counts as a small excess. */
@@ -38,18 +46,18 @@ type Cursor = {
 }
 
 /** The rule for an owner's lines in a file. A channel's size counts only its publications. */
-export function ruleFor(
-  { rules, cutsRule }: Pick<Limits, 'rules' | 'cutsRule'>,
+export function policyFor(
+  { policies, ownLogPolicy }: Pick<RetentionLimits, 'policies' | 'ownLogPolicy'>,
   log: string,
   owner: string,
-): Rule | null {
-  if (owner === ALL) return log === CUTS_LOG ? cutsRule : (rules.files[log as RuledFile] ?? null)
-  const rule = ruleOf(rules, owner)
-  return log === PUBLICATIONS || rule === null ? rule : { ms: rule.ms, bytes: 0 }
+): RetentionPolicy | null {
+  if (owner === ALL) return log === CUTS_LOG ? ownLogPolicy : (policies.files[log as PolicyFile] ?? null)
+  const policy = policyOf(policies, owner)
+  return log === PUBLICATIONS || policy === null ? policy : { ms: policy.ms, bytes: 0 }
 }
 
 /** The bytes that have not expired, for each owner and for all. */
-export function bytesByOwner(parts: readonly Part[]): Map<string, number> {
+export function bytesByOwner(parts: readonly LogPart[]): Map<string, number> {
   const sizes = new Map([[ALL, 0]])
   for (const { owners } of parts)
     for (const [name, bytes] of owners)
@@ -67,9 +75,9 @@ export class Expiry {
    * @param published the floors of the publications. A channel's lines in other files expire with them.
    */
   constructor(
-    limits: Limits,
+    limits: RetentionLimits,
     log: string,
-    parts: readonly Part[],
+    parts: readonly LogPart[],
     floors: Map<string, number>,
     published: ReadonlyMap<string, number>,
   ) {
@@ -78,18 +86,18 @@ export class Expiry {
     const lastAsOldAs = (age: number): number => calendar.findLast(([, dated]) => dated <= now - age)?.[0] ?? 0
     this.#firstPinned = holds.pinned.get(log)?.[0] ?? Number.POSITIVE_INFINITY
     for (const [owner, bytes] of bytesByOwner(parts)) {
-      const rule = ruleFor(limits, log, owner)
+      const policy = policyFor(limits, log, owner)
       const followed = DEPENDENT_LOGS.includes(log) && owner !== ALL ? (published.get(owner) ?? 0) : 0
-      if (!isLimit(rule) && followed === 0) continue
-      const age = rule?.ms || Number.POSITIVE_INFINITY
+      if (!isLimit(policy) && followed === 0) continue
+      const age = policy?.ms || Number.POSITIVE_INFINITY
       const loaded = (log === PUBLICATIONS ? holds.loaded.get(owner) : undefined) ?? Number.POSITIVE_INFINITY
       this.#cursors.set(owner, {
         upTo: Math.max(followed, lastAsOldAs(age)),
         undated: calendar[0]?.[0] ?? Number.POSITIVE_INFINITY,
         time: undatedNow - age,
-        excess: rule?.bytes ? bytes - rule.bytes : 0,
-        tolerated: eager ? 0 : (rule?.bytes ?? 0) * TOLERANCE,
-        most: rule?.leastMs ? Math.min(loaded, lastAsOldAs(rule.leastMs)) : loaded,
+        excess: policy?.bytes ? bytes - policy.bytes : 0,
+        tolerated: eager ? 0 : (policy?.bytes ?? 0) * TOLERANCE,
+        most: policy?.leastMs ? Math.min(loaded, lastAsOldAs(policy.leastMs)) : loaded,
       })
     }
   }
@@ -98,7 +106,7 @@ export class Expiry {
    * Decides on the next part from its summary, if each owner loses all its lines there or none.
    * @returns the owners whose lines expire; null if the part must be read, and then nothing has changed
    */
-  takeUnread({ owners }: Part): Owner[] | null {
+  takeUnread({ owners }: LogPart): ChannelSummary[] | null {
     // A rule for the whole file knows no owners.
     if (owners.length > 1 && owners.some((owner) => this.#begins(ALL, owner))) return null
     const gone = owners.filter((owner) => this.#begins(owner[0], owner) || this.#begins(ALL, owner))
@@ -112,11 +120,11 @@ export class Expiry {
     return gone
   }
 
-  #begins(key: string, [, , , first, time]: Owner): boolean {
+  #begins(key: string, [, , , first, time]: ChannelSummary): boolean {
     return this.#passes(key, first, time, this.#cursors.get(key)?.tolerated)
   }
 
-  #covers([name, bytes, , , , last]: Owner): boolean {
+  #covers([name, bytes, , , , last]: ChannelSummary): boolean {
     const cursor = this.#cursors.get(name)
     if (cursor === undefined || last === undefined || last > cursor.most || last >= this.#firstPinned) return false
     return last <= cursor.upTo || cursor.excess >= bytes

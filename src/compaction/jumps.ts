@@ -1,7 +1,7 @@
 /** Finds the jumps in time that an operator should know of (K14). No cut depends on this. */
 import { hasLimits, type Storage } from '../protocol/storage.ts'
 import type { Jump } from '../protocol/storage-tools.ts'
-import { ALL, ruleFor } from './expiry.ts'
+import { ALL, policyFor } from './expiry.ts'
 import type { Manifest } from './manifest.ts'
 
 /** A restart of the servers costs up to an hour. A delay of that much, or of this share of a rule's age, is usual. */
@@ -9,19 +9,19 @@ const USUAL_MS = 3_600_000
 const USUAL_SHARE = 1 / 20
 
 export function findJump(storage: Storage, manifest: Manifest | null, now: number): Jump | null {
-  const { calendar, agedAt, rules } = storage
-  if (agedAt === undefined || !hasLimits(rules)) return null
+  const { calendar, agedAt, policies } = storage
+  if (agedAt === undefined || !hasLimits(policies)) return null
   const back = (calendar.at(-1)?.[1] ?? 0) - now
   if (back > USUAL_MS) return { direction: 'back', ms: back }
   const delays = calendar
     .map(([n, time, age = 0]) => ({ n, ms: Math.min(now, agedAt) - time - age }))
     .map(({ n, ms }) => ({ n, ms: ms > USUAL_MS ? ms : 0 }))
   if (delays.every(({ ms }) => ms === 0)) return null
-  const limits = { rules, cutsRule: null }
-  for (const [log, { pieces, head }] of Object.entries(manifest?.files ?? {}))
-    for (const { owners } of [...pieces, head])
+  const limits = { policies, ownLogPolicy: null }
+  for (const [log, { pieces: segments, head }] of Object.entries(manifest?.files ?? {}))
+    for (const { owners } of [...segments, head])
       for (const [owner, , , first, time] of owners) {
-        const age = ruleFor(limits, log, owner)?.ms || ruleFor(limits, log, ALL)?.ms
+        const age = policyFor(limits, log, owner)?.ms || policyFor(limits, log, ALL)?.ms
         if (!age || time > now - age) continue
         const { ms } = delays.findLast(({ n }) => n < first) ?? delays[0]!
         if (ms > age * USUAL_SHARE) return { direction: 'ahead', ms }

@@ -4,25 +4,32 @@
  */
 import type { Data } from '../protocol/envelope.ts'
 import { LEVELS } from '../protocol/levels.ts'
-import { type Cut, type Erasure, hasLimits, limitsOf, type Proposal, type Storage } from '../protocol/storage.ts'
+import {
+  type Erasure,
+  hasLimits,
+  limitsOf,
+  type PendingCompaction,
+  type Proposal,
+  type Storage,
+} from '../protocol/storage.ts'
 import type { Manifest } from './manifest.ts'
 import { createStopwatch, followCalendar, readStopwatch, type Stopwatch } from './stopwatch.ts'
-import { causeOfCut, PACES, type Paces, type Situation, type Timing } from './timing.ts'
+import { causeOfCompaction, PACES, type Paces, type Timing, type TimingInputs } from './timing.ts'
 
 /** A base in `archive/` or in the staging folder, with the SHA-256 of its manifest. */
-export type Local = { manifest: Manifest; sha256: string }
+export type LocalSnapshot = { manifest: Manifest; sha256: string }
 
-export type Task =
-  /** From this server's base into an empty staging folder. Its result is a `Local`. */
+export type CompactionTask =
+  /** From this server's base into an empty staging folder. Its result is a `LocalSnapshot`. */
   | { type: 'build'; cut: number; position: number }
-  /** A later base than this server's, from another server. Its result is a `Local`. `differs`: log DIVERGED. */
+  /** A later base than this server's, from another server. Its result is a `LocalSnapshot`. `differs`: log DIVERGED. */
   | { type: 'fetch'; differs?: { cut: number; own: string; agreed: string } }
-  | { type: 'switch'; to: Local }
+  | { type: 'switch'; to: LocalSnapshot }
   | { type: 'purge' }
   /** The data of a request to the service `(cut)`. */
   | { type: 'event'; body: Data }
 
-export type Sight = Situation & {
+export type SchedulerInputs = TimingInputs & {
   /** The level of rules in force. */
   level: number
   rank: number
@@ -38,7 +45,7 @@ export type Sight = Situation & {
   canWrite: boolean
   /** Whether it lacks lines that the others no longer give. */
   isBehind: boolean
-  base: Local | null
+  base: LocalSnapshot | null
   /** Whether `private/unclean` exists. */
   isUnclean: boolean
 
@@ -46,12 +53,12 @@ export type Sight = Situation & {
   track(): () => boolean
 }
 
-export type Keeper = Timing & {
+export type Scheduler = Timing & {
   readonly stopwatch: Stopwatch
-  task: Task | null
+  task: CompactionTask | null
   taskAt: number
   /** What the staging folder has. A base that was fetched is agreed. */
-  staged: (Local & { isFetched: boolean }) | null
+  staged: (LocalSnapshot & { isFetched: boolean }) | null
   /** The cut that could not be built here. */
   unbuilt: number
   failures: number
@@ -62,7 +69,7 @@ export type Keeper = Timing & {
   dueAt: number | null
 }
 
-export const createKeeper = (paces: Paces = PACES): Keeper => ({
+export const createScheduler = (paces: Paces = PACES): Scheduler => ({
   paces,
   stopwatch: createStopwatch(),
   joining: null,
@@ -81,90 +88,95 @@ export const createKeeper = (paces: Paces = PACES): Keeper => ({
 })
 
 /** Whether `nextTask` may have anything to do. Most clusters never ask for deletion, and then need no timer. */
-export const isKeeping = ({ cuts, ruledAt, open, rules }: Storage): boolean =>
-  cuts + ruledAt + open.length + rules.channels.size > 0
+export const mayCompact = ({ cuts, ruledAt, open, policies }: Storage): boolean =>
+  cuts + ruledAt + open.length + policies.channels.size > 0
 
 /** @returns null if there is nothing to do now, or if the last task has not ended */
-export function nextTask(k: Keeper, sight: Sight): Task | null {
-  const { storage, now, base } = sight
+export function nextTask(s: Scheduler, inputs: SchedulerInputs): CompactionTask | null {
+  const { storage, now, base } = inputs
   const own = base?.manifest.cut ?? 0
   const text = `${storage.cuts} ${storage.bases.at(-1)?.cut}`
-  if (text !== k.seen.text) Object.assign(k, { seen: { text, at: now }, dueAt: null })
-  k.startedAt ??= now
-  k.joining = sight.isJoining ? (k.joining ?? { at: now, cuts: storage.cuts }) : null
-  followCalendar(k.stopwatch, storage, now)
+  if (text !== s.seen.text) Object.assign(s, { seen: { text, at: now }, dueAt: null })
+  s.startedAt ??= now
+  s.joining = inputs.isJoining ? (s.joining ?? { at: now, cuts: storage.cuts }) : null
+  followCalendar(s.stopwatch, storage, now)
   if (storage.lingering.some(({ cut }) => cut <= own))
     storage.lingering = storage.lingering.filter(({ cut }) => cut > own)
-  if (k.task !== null || now < k.restsUntil) return null
+  if (s.task !== null || now < s.restsUntil) return null
   const agreed = storage.bases.at(-1)?.cut ?? 0
-  const isCatchingUp = k.staged?.isFetched === true || sight.isBehind || agreed > own
+  const isCatchingUp = s.staged?.isFetched === true || inputs.isBehind || agreed > own
   // A base that was fetched may be ahead of the state.
-  k.task = isCatchingUp ? catchUp(k, sight, own) : agreed === own ? keepUp(k, sight) : null
-  k.taskAt = now
-  if (k.task?.type === 'build' || k.task?.type === 'fetch') k.staged = null
-  return k.task
+  s.task = isCatchingUp ? catchUp(s, inputs, own) : agreed === own ? keepUp(s, inputs) : null
+  s.taskAt = now
+  if (s.task?.type === 'build' || s.task?.type === 'fetch') s.staged = null
+  return s.task
 }
 
 /** @param result whether the task has succeeded, or what it has put into the staging folder */
-export function endTask(k: Keeper, now: number, result: Local | boolean): void {
-  const task = k.task!
-  k.task = null
-  if (typeof result !== 'boolean') k.staged = { ...result, isFetched: task.type === 'fetch' }
-  if (task.type === 'build') k.buildMs = now - k.taskAt
+export function endTask(s: Scheduler, now: number, result: LocalSnapshot | boolean): void {
+  const task = s.task!
+  s.task = null
+  if (typeof result !== 'boolean') s.staged = { ...result, isFetched: task.type === 'fetch' }
+  if (task.type === 'build') s.buildMs = now - s.taskAt
   // Building and fetching take turns until one of them succeeds.
-  if (task.type === 'build' || task.type === 'fetch') k.unbuilt = task.type === 'build' && !result ? task.cut : 0
+  if (task.type === 'build' || task.type === 'fetch') s.unbuilt = task.type === 'build' && !result ? task.cut : 0
   if (task.type === 'switch') {
-    k.staged = null
-    k.unbuilt = result ? 0 : task.to.manifest.cut
+    s.staged = null
+    s.unbuilt = result ? 0 : task.to.manifest.cut
   }
-  if (result === false) k.restsUntil = now + Math.min(k.paces.retry * 2 ** k.failures++, restOf(k, task))
-  else if (task.type !== 'build') k.failures = 0
+  if (result === false) s.restsUntil = now + Math.min(s.paces.retry * 2 ** s.failures++, restOf(s, task))
+  else if (task.type !== 'build') s.failures = 0
 }
 
 /** A build is costly. Other tasks are repeated often, because a view change may wait for them. */
-const restOf = ({ paces }: Keeper, { type }: Task): number => (type === 'build' ? paces.patience / 4 : paces.pause)
+const restOf = ({ paces }: Scheduler, { type }: CompactionTask): number =>
+  type === 'build' ? paces.patience / 4 : paces.pause
 
 /** Whether the build that is running is of a cut that was given up. The caller may then end it as failed. */
-export function isObsolete({ task }: Keeper, { pending, bases }: Storage): boolean {
+export function isObsolete({ task }: Scheduler, { pending, bases }: Storage): boolean {
   return task?.type === 'build' && pending?.cut !== task.cut && !bases.some(({ cut }) => cut === task.cut)
 }
 
 /** K3: a server switches only to what a majority has reported. It builds that itself if it can. */
-function catchUp(k: Keeper, { storage, isBehind }: Sight, own: number): Task {
-  const { staged } = k
+function catchUp(s: Scheduler, { storage, isBehind }: SchedulerInputs, own: number): CompactionTask {
+  const { staged } = s
   if (staged?.isFetched) return { type: 'switch', to: staged }
   const next = storage.bases.find(({ after }) => after === own)
-  if (isBehind || next === undefined || k.unbuilt === next.cut) return { type: 'fetch' }
+  if (isBehind || next === undefined || s.unbuilt === next.cut) return { type: 'fetch' }
   if (staged?.manifest.cut !== next.cut) return { type: 'build', cut: next.cut, position: next.n }
   if (staged.sha256 === next.sha256) return { type: 'switch', to: staged }
   return { type: 'fetch', differs: { cut: next.cut, own: staged.sha256, agreed: next.sha256 } }
 }
 
-function keepUp(k: Keeper, sight: Sight): Task | null {
-  const { storage, rank, ranks, time, canWrite } = sight
+function keepUp(s: Scheduler, inputs: SchedulerInputs): CompactionTask | null {
+  const { storage, rank, ranks, time, canWrite } = inputs
   const { pending, receipts } = storage
   if (!canWrite) return null
-  if (sight.isUnclean) return { type: 'purge' }
+  if (inputs.isUnclean) return { type: 'purge' }
   const isWrong = (waiting: readonly number[]): boolean => waiting.some((one) => one === rank || !ranks.includes(one))
   if (ranks.includes(rank) && receipts.some(({ waiting }) => isWrong(waiting))) {
     const body = { op: 'clean', cut: storage.bases.at(-1)!.cut, now: time, ranks: [...ranks] }
-    return { type: 'event', body: sight.level < LEVELS.safeDeletion ? body : { ...body, instances: sight.instances } }
+    return { type: 'event', body: inputs.level < LEVELS.safeDeletion ? body : { ...body, instances: inputs.instances } }
   }
-  const proposal = proposalOf(k, sight)
+  const proposal = proposalOf(s, inputs)
   const isReported = pending?.built.some((one) => one.rank === rank)
-  const vote = pending === null || isReported ? null : voteOn(k, pending, sight)
+  const vote = pending === null || isReported ? null : voteOn(s, pending, inputs)
   // A build that fails again and again must not keep this server from replacing its cut.
-  if (vote !== null && (proposal === null || k.unbuilt !== pending?.cut)) return vote
+  if (vote !== null && (proposal === null || s.unbuilt !== pending?.cut)) return vote
   return proposal && { type: 'event', body: { op: 'cut', ...proposal } }
 }
 
-function voteOn({ staged }: Keeper, { cut, n, now }: Cut, { storage, time, level }: Sight): Task | null {
+function voteOn(
+  { staged }: Scheduler,
+  { cut, n, now }: PendingCompaction,
+  { storage, time, level }: SchedulerInputs,
+): CompactionTask | null {
   if (staged?.manifest.cut !== cut) return { type: 'build', cut, position: n }
   // K10: ages count from a time that a majority has seen. An erasure may have taken away a rule that the cut follows.
-  const hasLostRule = storage.open.some((erasure) => erasure.kind === 'channel' && erasure.n > n)
+  const hasLostPolicy = storage.open.some((erasure) => erasure.kind === 'channel' && erasure.n > n)
   // The first cut after the first level takes the calendar's ages from its time, also for later rules.
-  const makesAges = level >= LEVELS.safeDeletion && storage.agedAt === undefined && hasLimits(storage.rules)
-  if (time < now && (hasLostRule || makesAges || limitsOf(storage.rules).some(({ ms }) => ms > 0))) return null
+  const makesAges = level >= LEVELS.safeDeletion && storage.agedAt === undefined && hasLimits(storage.policies)
+  if (time < now && (hasLostPolicy || makesAges || limitsOf(storage.policies).some(({ ms }) => ms > 0))) return null
   const { isErased, erasures, kept } = staged.manifest
   return {
     type: 'event',
@@ -173,44 +185,44 @@ function voteOn({ staged }: Keeper, { cut, n, now }: Cut, { storage, time, level
 }
 
 /** Any server may propose. The lowest rank goes first, and after a cut that was not agreed, the next one. */
-function proposalOf(k: Keeper, sight: Sight): Proposal | null {
-  const { storage, now, rank, ranks, live, base, isFull } = sight
-  passBarrier(k, sight)
-  const cause = causeOfCut(k, sight)
+function proposalOf(s: Scheduler, inputs: SchedulerInputs): Proposal | null {
+  const { storage, now, rank, ranks, live, base, isFull } = inputs
+  passBarrier(s, inputs)
+  const cause = causeOfCompaction(s, inputs)
   if (cause === null || !ranks.includes(rank)) {
-    k.dueAt = null
+    s.dueAt = null
     return null
   }
-  k.dueAt ??= now
+  s.dueAt ??= now
   const misses = storage.misses + Number(storage.pending !== null)
   const order = [...new Set([...live, rank])].sort((a, b) => a - b)
   const place = (order.indexOf(rank) + order.length - (misses % order.length)) % order.length
-  const elapsed = readStopwatch(k.stopwatch, now)
+  const elapsed = readStopwatch(s.stopwatch, now)
   // A server that has started since the last cut has measured less time than the others, so they go first.
-  const isLast = cause === 'age' && elapsed.seen < k.paces.calendar - k.paces.turn
-  if (now - k.dueAt < (place + (isLast ? order.length : 0)) * k.paces.turn) return null
-  k.stopwatch.proposed = { cut: storage.cuts + 1, time: sight.time, at: now }
+  const isLast = cause === 'age' && elapsed.seen < s.paces.calendar - s.paces.turn
+  if (now - s.dueAt < (place + (isLast ? order.length : 0)) * s.paces.turn) return null
+  s.stopwatch.proposed = { cut: storage.cuts + 1, time: inputs.time, at: now }
   return {
     cut: storage.cuts + 1,
     after: base?.manifest.cut ?? 0,
-    now: sight.time,
+    now: inputs.time,
     ranks: [...ranks],
-    known: k.known,
+    known: s.known,
     // The others may have less room than this server.
-    room: Math.floor(sight.free / 3 / 2 ** Math.min(misses, 4)),
-    piece: k.paces.piece,
+    room: Math.floor(inputs.free / 3 / 2 ** Math.min(misses, 4)),
+    piece: s.paces.piece,
     eager: isFull || storage.ruledAt > (base?.manifest.position ?? 0) || base?.manifest.next === 'more',
-    ...(sight.level >= LEVELS.safeDeletion && { elapsed }),
+    ...(inputs.level >= LEVELS.safeDeletion && { elapsed }),
   }
 }
 
 /** K8: a server that does not know of an erasure may still accept its subject's writes. They must precede the cut. */
-function passBarrier(k: Keeper, { storage, position, track }: Sight): void {
+function passBarrier(s: Scheduler, { storage, position, track }: SchedulerInputs): void {
   // K13: the erasures of a cut end together. So those of users do not join others that need several cuts.
   const isUnderWay = storage.open.some(({ upTo }) => upTo > 0)
-  const isNext = ({ n, upTo, byUser }: Erasure): boolean => upTo === 0 && n > k.known && !(byUser && isUnderWay)
-  if (k.barrier === null && storage.open.some(isNext)) k.barrier = { position, isPassed: track() }
-  if (k.barrier === null || !k.barrier.isPassed()) return
-  k.known = k.barrier.position
-  k.barrier = null
+  const isNext = ({ n, upTo, byUser }: Erasure): boolean => upTo === 0 && n > s.known && !(byUser && isUnderWay)
+  if (s.barrier === null && storage.open.some(isNext)) s.barrier = { position, isPassed: track() }
+  if (s.barrier === null || !s.barrier.isPassed()) return
+  s.known = s.barrier.position
+  s.barrier = null
 }

@@ -13,19 +13,19 @@ export const manifestFormatAt = (level: number): number => FORMATS_SINCE.findLas
 export const ARCHIVE = 'archive'
 
 /** Some bytes, with their checksums as a checkpoint states them. */
-export type Stated = { bytes: number; sums: string }
+export type Checksummed = { bytes: number; sums: string }
 
 /**
  * The lines of a channel that have not expired: position and time of the first, and the position of the last if it is
  * known. `name` is empty for lines without a channel.
  */
-export type Owner = [name: string, bytes: number, lines: number, first: number, time: number, last?: number]
+export type ChannelSummary = [name: string, bytes: number, lines: number, first: number, time: number, last?: number]
 
 /** A piece, or the beginning of a live file. `first` and `last` are the positions of its first and last line. */
-export type Part = Stated & {
+export type LogPart = Checksummed & {
   first: number
   last: number
-  owners: Owner[]
+  owners: ChannelSummary[]
   /** The bytes of lines that may be deleted, and the time of the cut that found the first of them. */
   dead: number
   deadAt: number
@@ -34,15 +34,15 @@ export type Part = Stated & {
 }
 
 /** `name` is that of its file in `archive/`. */
-export type Piece = Part & { name: string }
+export type Segment = LogPart & { name: string }
 
-export type Archived = {
+export type ArchivedLog = {
   /** In the order of their positions. */
-  pieces: Piece[]
+  pieces: Segment[]
   /** The live file has all lines of this log with higher positions, and no others. */
   from: number
   /** Its lines up to the cut. */
-  head: Part
+  head: LogPart
   /** For a channel, the position of its newest line that has expired. The empty name stands for all lines. */
   floors: [name: string, n: number][]
 }
@@ -63,8 +63,8 @@ export type Manifest = {
   format: number
   cut: number
   position: number
-  snapshot: Stated
-  files: Record<string, Archived>
+  snapshot: Checksummed
+  files: Record<string, ArchivedLog>
   queues: QueueSpan[]
   /** The number of lines of each erasure that this cut has worked on, and whether all of them are gone. */
   erasures: [n: number, lines: number][]
@@ -84,7 +84,7 @@ export type Manifest = {
   withheld?: number[]
 }
 
-export const emptyPart = (): Part => ({
+export const emptyPart = (): LogPart => ({
   bytes: 0,
   sums: '',
   first: 0,
@@ -95,20 +95,20 @@ export const emptyPart = (): Part => ({
   held: 0,
 })
 
-export const emptyArchived = (): Archived => ({ pieces: [], from: 0, head: emptyPart(), floors: [] })
+export const emptyArchived = (): ArchivedLog => ({ pieces: [], from: 0, head: emptyPart(), floors: [] })
 
 /** The entry of a log; an empty one if the base has no line of it, or if there is no base. */
-export const archivedOf = (manifest: Manifest | null, log: string): Archived =>
+export const archivedOf = (manifest: Manifest | null, log: string): ArchivedLog =>
   manifest !== null && Object.hasOwn(manifest.files, log) ? manifest.files[log]! : emptyArchived()
 
 export const manifestName = (cut: number): string => `manifest-${cut}.json`
-export const snapshotName = (cut: number): string => `snapshot-${cut}`
+export const stateFileName = (cut: number): string => `snapshot-${cut}`
 
 const POSITION_DIGITS = 15
 const padded = (n: number): string => String(n).padStart(POSITION_DIGITS, '0')
 
 /** Such names sort in the order of positions. */
-export const pieceName = (log: string, { first, last }: Part, cut: number): string =>
+export const segmentName = (log: string, { first, last }: LogPart, cut: number): string =>
   `${log}.${padded(first)}-${padded(last)}.c${cut}.jsonl`
 
 /** Whether a name can be that of a file in `archive/`. */
@@ -116,10 +116,12 @@ export const isArchiveName = (name: string): boolean =>
   /^(?:[a-z_]{1,64}\.\d{15}-\d{15}\.c\d{1,15}\.jsonl|manifest-\d{1,15}\.json|snapshot-\d{1,15})$/.test(name)
 
 /** The files of `archive/` apart from the manifest itself. */
-export const filesOf = (manifest: Manifest): Map<string, Stated> =>
-  new Map<string, Stated>([
-    [snapshotName(manifest.cut), manifest.snapshot],
-    ...Object.values(manifest.files).flatMap(({ pieces }) => pieces.map((one): [string, Stated] => [one.name, one])),
+export const filesOf = (manifest: Manifest): Map<string, Checksummed> =>
+  new Map<string, Checksummed>([
+    [stateFileName(manifest.cut), manifest.snapshot],
+    ...Object.values(manifest.files).flatMap(({ pieces: segments }) =>
+      segments.map((one): [string, Checksummed] => [one.name, one]),
+    ),
   ])
 
 export const showManifest = (manifest: Manifest): Buffer => Buffer.from(`${JSON.stringify(manifest)}\n`)

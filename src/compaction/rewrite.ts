@@ -1,23 +1,30 @@
 /** Writes the pieces of one file, without the lines that go. */
-import { type Archived, emptyPart, type Owner, type Part, type Piece, pieceName } from './manifest.ts'
-import { keptBytes, type Plan } from './plan.ts'
+import {
+  type ArchivedLog,
+  type ChannelSummary,
+  emptyPart,
+  type LogPart,
+  type Segment,
+  segmentName,
+} from './manifest.ts'
+import { keptBytes, type RewritePlan } from './plan.ts'
 import {
   asBuffer,
   CHUNK_BYTES,
   chunksOf,
+  type FileAccess,
   type Line,
   linesIn,
   NEWLINE,
-  type Shelf,
   Summer,
   statedUpTo,
 } from './shelf.ts'
-import { type Sieve, type Sifted, type SiftedLog, Tally, type Verdict } from './sift.ts'
+import { type FilteredLog, type FilteredPart, type LineFilter, Tally, type Verdict } from './sift.ts'
 
 export type Rewriting = {
-  shelf: Shelf
-  sieve: Sieve
-  plan: Plan
+  access: FileAccess
+  filter: LineFilter
+  plan: RewritePlan
   cut: number
   position: number
   /** The size at which a piece ends. */
@@ -29,14 +36,14 @@ export type Rewriting = {
 
 const stays = (verdict: Verdict): boolean => verdict === 'stays' || verdict === 'held'
 
-export function rewriteFile(w: Rewriting, file: SiftedLog): Archived {
-  const pieces: Piece[] = []
+export function rewriteFile(w: Rewriting, file: FilteredLog): ArchivedLog {
+  const segments: Segment[] = []
   let { from } = file
   let head = emptyPart()
-  const keep = ({ name, part, erased }: Sifted): void => {
+  const keep = ({ name, part, erased }: FilteredPart): void => {
     if (erased > 0) w.hasErased = true
     if (name === null) head = part
-    else pieces.push({ name, ...part })
+    else segments.push({ name, ...part })
   }
   for (const run of runsOf(w, file)) {
     const last = run.at(-1)!
@@ -50,30 +57,30 @@ export function rewriteFile(w: Rewriting, file: SiftedLog): Archived {
     if (last.name === null) from = w.position
     w.hasChanged ||= share !== 'link'
     if (start > 0) keep(shareBeginning(w, file, last, start))
-    const writer = new PieceWriter(w, file.log, pieces)
+    const writer = new SegmentWriter(w, file.log, segments)
     for (const { path, part } of run.filter((one) => keptBytes(one) > 0))
-      for (const chunk of chunksOf(w.shelf, path, start, part.bytes))
+      for (const chunk of chunksOf(w.access, path, start, part.bytes))
         for (const line of linesIn(file.log, chunk)) {
-          const owner = w.sieve.ownerOf(file.log, line)
-          const verdict = w.sieve.verdictOf(file, line, owner)
+          const owner = w.filter.ownerOf(file.log, line)
+          const verdict = w.filter.verdictOf(file, line, owner)
           if (stays(verdict)) writer.add(line, owner, verdict)
         }
     writer.end()
   }
-  return { pieces, from, head, floors: [...file.floors] }
+  return { pieces: segments, from, head, floors: [...file.floors] }
 }
 
 /**
  * Groups the parts that are written together. A part that is rewritten takes small ones before it along, so that the
  * pieces stay few. Those are at most twice as large, so no line is copied often.
  */
-function runsOf({ plan, piece }: Rewriting, { parts }: SiftedLog): Sifted[][] {
-  const runs: Sifted[][] = []
-  const sizeOf = (run: readonly Sifted[]): number => run.reduce((sum, one) => sum + keptBytes(one), 0)
-  const isWhole = (sifted: Sifted): boolean => plan.shares.get(sifted) === keptBytes(sifted)
-  for (const sifted of parts) {
-    let run = [sifted]
-    for (let before = runs.at(-1); before !== undefined && isWhole(sifted); before = runs.at(-1)) {
+function runsOf({ plan, piece }: Rewriting, { parts }: FilteredLog): FilteredPart[][] {
+  const runs: FilteredPart[][] = []
+  const sizeOf = (run: readonly FilteredPart[]): number => run.reduce((sum, one) => sum + keptBytes(one), 0)
+  const isWhole = (filtered: FilteredPart): boolean => plan.shares.get(filtered) === keptBytes(filtered)
+  for (const filtered of parts) {
+    let run = [filtered]
+    for (let before = runs.at(-1); before !== undefined && isWhole(filtered); before = runs.at(-1)) {
       const last = before.at(-1)!
       const [size, cost] = [sizeOf(before), isWhole(last) ? 0 : keptBytes(last)]
       if (!isWhole(last) && (plan.shares.has(last) || last.erased > 0)) break
@@ -87,13 +94,13 @@ function runsOf({ plan, piece }: Rewriting, { parts }: SiftedLog): Sifted[][] {
 }
 
 /** The offset of the longest end of a part of which at most `room` bytes stay. */
-function splitOf({ shelf, sieve }: Rewriting, file: SiftedLog, { path, part }: Sifted, room: number): number {
+function splitOf({ access, filter }: Rewriting, file: FilteredLog, { path, part }: FilteredPart, room: number): number {
   let [at, left] = [part.bytes, room]
   while (at > 0) {
     const from = Math.max(0, at - CHUNK_BYTES)
-    const bytes = asBuffer(shelf.read(path, from, at))
+    const bytes = asBuffer(access.read(path, from, at))
     for (const line of [...linesIn(file.log, bytes.subarray(from === 0 ? 0 : bytes.indexOf(NEWLINE) + 1))].reverse()) {
-      if (stays(sieve.verdictOf(file, line, sieve.ownerOf(file.log, line)))) left -= line.end - line.start
+      if (stays(filter.verdictOf(file, line, filter.ownerOf(file.log, line)))) left -= line.end - line.start
       if (left < 0) return at
       at -= line.end - line.start
     }
@@ -102,51 +109,56 @@ function splitOf({ shelf, sieve }: Rewriting, file: SiftedLog, { path, part }: S
 }
 
 /** Makes a piece of the beginning of a part. Only the rest is read, because the beginning may be very long. */
-function shareBeginning({ shelf, sieve, cut }: Rewriting, file: SiftedLog, sifted: Sifted, bytes: number): Sifted {
-  const { path, part } = sifted
+function shareBeginning(
+  { access, filter, cut }: Rewriting,
+  file: FilteredLog,
+  filtered: FilteredPart,
+  bytes: number,
+): FilteredPart {
+  const { path, part } = filtered
   const rest = new Tally()
-  for (const chunk of chunksOf(shelf, path, bytes, part.bytes))
+  for (const chunk of chunksOf(access, path, bytes, part.bytes))
     for (const line of linesIn(file.log, chunk)) {
-      const owner = sieve.ownerOf(file.log, line)
-      rest.add(line, owner, sieve.verdictOf(file, line, owner))
+      const owner = filter.ownerOf(file.log, line)
+      rest.add(line, owner, filter.verdictOf(file, line, owner))
     }
   const gone = new Map(rest.owners.map((owner) => [owner[0], owner]))
-  const less = (owner: Owner): Owner => {
+  const less = (owner: ChannelSummary): ChannelSummary => {
     const [name, size, lines, first, time] = owner
     const later = gone.get(name)
     return later === undefined ? owner : [name, size - later[1], lines - later[2], first, time]
   }
-  const end = asBuffer(shelf.read(path, Math.max(0, bytes - CHUNK_BYTES), bytes))
+  const end = asBuffer(access.read(path, Math.max(0, bytes - CHUNK_BYTES), bytes))
   const [last] = linesIn(file.log, end.subarray(end.lastIndexOf(NEWLINE, -2) + 1))
   const dead = part.dead - rest.dead
-  const beginning: Part = {
+  const beginning: LogPart = {
     ...part,
-    ...statedUpTo(shelf, path, part, bytes),
+    ...statedUpTo(access, path, part, bytes),
     last: last!.n,
     owners: part.owners.map(less).filter(([, size]) => size > 0),
     dead,
     deadAt: dead === 0 ? 0 : part.deadAt,
     held: part.held - rest.held,
   }
-  const name = pieceName(file.log, beginning, cut)
-  shelf.share(path, name, bytes)
-  return { path, name, part: beginning, erased: sifted.erased - rest.erased }
+  const name = segmentName(file.log, beginning, cut)
+  access.share(path, name, bytes)
+  return { path, name, part: beginning, erased: filtered.erased - rest.erased }
 }
 
 /** A piece's name has its last position, so its lines wait in memory until it is full. */
-class PieceWriter {
+class SegmentWriter {
   readonly #w: Rewriting
   readonly #log: string
-  readonly #pieces: Piece[]
+  readonly #segments: Segment[]
   #chunks: Buffer[] = []
   #used = 0
   #tally = new Tally()
   #part = emptyPart()
 
-  constructor(w: Rewriting, log: string, pieces: Piece[]) {
+  constructor(w: Rewriting, log: string, segments: Segment[]) {
     this.#w = w
     this.#log = log
-    this.#pieces = pieces
+    this.#segments = segments
   }
 
   add(line: Line, owner: string, verdict: Verdict): void {
@@ -167,14 +179,14 @@ class PieceWriter {
   end(): void {
     if (this.#part.bytes === 0) return
     this.#trim()
-    const name = pieceName(this.#log, this.#part, this.#w.cut)
+    const name = segmentName(this.#log, this.#part, this.#w.cut)
     const summer = new Summer()
     for (const chunk of this.#chunks) {
-      this.#w.shelf.write(name, chunk)
+      this.#w.access.write(name, chunk)
       summer.add(chunk)
     }
     const { owners, held } = this.#tally
-    this.#pieces.push({ name, ...this.#part, ...summer.stated, owners, held })
+    this.#segments.push({ name, ...this.#part, ...summer.stated, owners, held })
     this.#chunks = []
     this.#tally = new Tally()
     this.#part = emptyPart()

@@ -3,9 +3,9 @@ import { crc32 } from 'node:zlib'
 import { readHead } from '../core/records/head.ts'
 import { parseLine, type Span, textOf } from '../core/records/lines.ts'
 import type { Data } from '../protocol/envelope.ts'
-import type { Stated } from './manifest.ts'
+import type { Checksummed } from './manifest.ts'
 
-export type Shelf = {
+export type FileAccess = {
   /** The logs that have a live file. */
   logs: readonly string[]
   /**
@@ -27,9 +27,9 @@ export const NEWLINE = 10
 export const asBuffer = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 
 /** The bytes [from, to) of a file, in chunks of whole lines. */
-export function* chunksOf(shelf: Shelf, path: string, from: number, to: number): Generator<Buffer> {
+export function* chunksOf(access: FileAccess, path: string, from: number, to: number): Generator<Buffer> {
   for (let at = from; at < to; ) {
-    const bytes = asBuffer(shelf.read(path, at, Math.min(to, at + CHUNK_BYTES)))
+    const bytes = asBuffer(access.read(path, at, Math.min(to, at + CHUNK_BYTES)))
     const length = bytes.lastIndexOf(NEWLINE) + 1
     if (length === 0 && to === Number.POSITIVE_INFINITY && bytes.length < CHUNK_BYTES) return
     if (length === 0) throw new Error(`${path} has no whole line at byte ${at}`)
@@ -39,8 +39,8 @@ export function* chunksOf(shelf: Shelf, path: string, from: number, to: number):
 }
 
 /** The lines of a live file from an offset on, up to a position. */
-export function* chunksUpTo(shelf: Shelf, log: string, from: number, position: number): Generator<Buffer> {
-  for (const chunk of chunksOf(shelf, `${log}.jsonl`, from, Number.POSITIVE_INFINITY)) {
+export function* chunksUpTo(access: FileAccess, log: string, from: number, position: number): Generator<Buffer> {
+  for (const chunk of chunksOf(access, `${log}.jsonl`, from, Number.POSITIVE_INFINITY)) {
     const end = endOf(chunk, position)
     if (end > 0) yield chunk.subarray(0, end)
     if (end < chunk.length) return
@@ -93,7 +93,7 @@ export class Summer {
   #bytes: number
   readonly #sums: number[] = []
 
-  constructor({ bytes, sums }: Stated = { bytes: 0, sums: '' }) {
+  constructor({ bytes, sums }: Checksummed = { bytes: 0, sums: '' }) {
     const stated = Buffer.from(sums, 'base64')
     for (let at = 0; at < stated.length; at += 4) this.#sums.push(stated.readUInt32LE(at))
     this.#bytes = bytes
@@ -109,7 +109,7 @@ export class Summer {
     }
   }
 
-  get stated(): Stated {
+  get stated(): Checksummed {
     const sums = Buffer.alloc(4 * this.#sums.length)
     for (const [block, sum] of this.#sums.entries()) sums.writeUInt32LE(sum, 4 * block)
     return { bytes: this.#bytes, sums: sums.toString('base64') }
@@ -117,10 +117,10 @@ export class Summer {
 }
 
 /** The checksums of a file's first bytes. */
-export function statedUpTo(shelf: Shelf, path: string, whole: Stated, bytes: number): Stated {
+export function statedUpTo(access: FileAccess, path: string, whole: Checksummed, bytes: number): Checksummed {
   const blocks = Math.floor(bytes / BLOCK_BYTES)
   const sums = Buffer.from(whole.sums, 'base64').toString('base64', 0, 4 * blocks)
   const summer = new Summer({ bytes: blocks * BLOCK_BYTES, sums })
-  summer.add(shelf.read(path, blocks * BLOCK_BYTES, bytes))
+  summer.add(access.read(path, blocks * BLOCK_BYTES, bytes))
   return summer.stated
 }

@@ -4,24 +4,24 @@ import { LEVELS } from '../protocol/levels.ts'
 import { CUTS_LOG, type Erasure, isPinned } from '../protocol/storage.ts'
 import { Authors } from './authors.ts'
 import { DEPENDENT_LOGS, Erasing, PERHAPS } from './erasing.ts'
-import { ALL, Expiry, type Limits, PUBLICATIONS } from './expiry.ts'
+import { ALL, Expiry, PUBLICATIONS, type RetentionLimits } from './expiry.ts'
 import { Leftovers } from './leftovers.ts'
-import { ARCHIVE, archivedOf, type Manifest, type Owner, type Part } from './manifest.ts'
+import { ARCHIVE, archivedOf, type ChannelSummary, type LogPart, type Manifest } from './manifest.ts'
 import { QUEUES, QueueSpans } from './queue-spans.ts'
-import { chunksOf, chunksUpTo, type Line, lastPosition, linesIn, positionAt, type Shelf, Summer } from './shelf.ts'
+import { chunksOf, chunksUpTo, type FileAccess, type Line, lastPosition, linesIn, positionAt, Summer } from './shelf.ts'
 
 /** A piece, or the head of a live file, which has no name. `erased` counts lines, whose bytes are among the dead. */
-export type Sifted = { path: string; name: string | null; part: Part; erased: number }
+export type FilteredPart = { path: string; name: string | null; part: LogPart; erased: number }
 
-export type SiftedLog = {
+export type FilteredLog = {
   log: string
   from: number
   /** The pieces, then the head. */
-  parts: Sifted[]
+  parts: FilteredPart[]
   floors: Map<string, number>
 }
 
-export type SiftOptions = Limits & {
+export type FilterOptions = RetentionLimits & {
   /** The level of rules at `position`. */
   level: number
   previous: Manifest | null
@@ -37,12 +37,12 @@ export type Verdict = 'stays' | 'held' | 'expired' | Erasure
 
 /** Adds up the lines of a part. */
 export class Tally {
-  readonly #owners: Map<string, Owner>
+  readonly #owners: Map<string, ChannelSummary>
   dead: number
   held: number
   erased = 0
 
-  constructor({ owners = [], dead = 0, held = 0 }: Partial<Part> = {}) {
+  constructor({ owners = [], dead = 0, held = 0 }: Partial<LogPart> = {}) {
     this.#owners = new Map(owners.map((owner) => [owner[0], [...owner]]))
     this.dead = dead
     this.held = held
@@ -62,18 +62,18 @@ export class Tally {
   }
 
   /** Adds later lines of an owner. */
-  addAll([name, bytes, lines, first, time]: Owner): void {
+  addAll([name, bytes, lines, first, time]: ChannelSummary): void {
     const [, before = 0, count = 0, oldest = first, since = time] = this.#owners.get(name) ?? []
     this.#owners.set(name, [name, before + bytes, count + lines, oldest, since])
   }
 
-  get owners(): Owner[] {
+  get owners(): ChannelSummary[] {
     return [...this.#owners.values()]
   }
 }
 
-export class Sieve {
-  readonly logs = new Map<string, SiftedLog>()
+export class LineFilter {
+  readonly logs = new Map<string, FilteredLog>()
   readonly spans: QueueSpans
   /** How many lines each erasure has in the files. */
   readonly counts = new Map<number, number>()
@@ -82,23 +82,23 @@ export class Sieve {
   readonly authors: Authors
   /** For each file and owner, the bytes and lines that have expired in this sifting. */
   readonly expired = new Map<string, Tally>()
-  readonly #shelf: Shelf
-  readonly #options: SiftOptions
+  readonly #access: FileAccess
+  readonly #options: FilterOptions
   #erasing: Erasing | null = null
 
-  constructor(shelf: Shelf, options: SiftOptions) {
+  constructor(access: FileAccess, options: FilterOptions) {
     const { previous, own, erasures } = options
-    this.#shelf = shelf
+    this.#access = access
     this.#options = options
     this.authors = new Authors(previous)
     this.spans = new QueueSpans(previous?.queues ?? [], options.open ?? erasures)
     // A line may depend on those of the files before it.
     const order = (log: string): number => DEPENDENT_LOGS.indexOf(log)
-    const logs = [...new Set([...shelf.logs, ...Object.keys(previous?.files ?? {})])].sort()
+    const logs = [...new Set([...access.logs, ...Object.keys(previous?.files ?? {})])].sort()
     for (const log of logs.sort((a, b) => order(a) - order(b))) this.#extend(log)
-    const sifted = [...this.logs.values()].filter(({ log }) => own.includes(log))
-    if (erasures.length > 0) this.#erase(sifted)
-    for (const file of sifted) this.#expire(file)
+    const filtered = [...this.logs.values()].filter(({ log }) => own.includes(log))
+    if (erasures.length > 0) this.#erase(filtered)
+    for (const file of filtered) this.#expire(file)
   }
 
   ownerOf(file: string, line: Line): string {
@@ -108,7 +108,7 @@ export class Sieve {
     return hasChannels && typeof channel === 'string' ? channel : ALL
   }
 
-  verdictOf({ log, floors }: SiftedLog, line: Line, owner: string): Verdict {
+  verdictOf({ log, floors }: FilteredLog, line: Line, owner: string): Verdict {
     const erasure = this.#erasing?.find(log, line, owner)
     if (erasure !== undefined) return erasure
     if (line.n > (floors.get(owner) ?? 0) && line.n > (floors.get(ALL) ?? 0)) return 'stays'
@@ -118,10 +118,10 @@ export class Sieve {
   /** Adds the lines since the last base to the head of a live file. */
   #extend(log: string): void {
     const { previous, position, own } = this.#options
-    const { pieces, from, head, floors } = archivedOf(previous, log)
+    const { pieces: segments, from, head, floors } = archivedOf(previous, log)
     const [summer, tally] = [new Summer(head), new Tally(head)]
     let { first, last } = head
-    for (const chunk of this.#shelf.logs.includes(log) ? chunksUpTo(this.#shelf, log, head.bytes, position) : []) {
+    for (const chunk of this.#access.logs.includes(log) ? chunksUpTo(this.#access, log, head.bytes, position) : []) {
       summer.add(chunk)
       first ||= positionAt(chunk, 0)
       last = lastPosition(chunk)
@@ -135,13 +135,18 @@ export class Sieve {
     // Servers differ in which empty files they have.
     if (last === 0 && from === 0) return
     const part = { ...head, ...summer.stated, first, last, owners: tally.owners }
-    const parts: Sifted[] = pieces.map(({ name, ...part }) => ({ path: `${ARCHIVE}/${name}`, name, part, erased: 0 }))
+    const parts: FilteredPart[] = segments.map(({ name, ...part }) => ({
+      path: `${ARCHIVE}/${name}`,
+      name,
+      part,
+      erased: 0,
+    }))
     parts.push({ path: `${log}.jsonl`, name: null, part, erased: 0 })
     this.logs.set(log, { log, from, parts, floors: new Map(floors) })
   }
 
   /** An erasure trusts no summary: it reads every line. */
-  #erase(files: readonly SiftedLog[]): void {
+  #erase(files: readonly FilteredLog[]): void {
     const { erasures, holds, previous, level } = this.#options
     const floors = new Map(archivedOf(previous, PUBLICATIONS).floors)
     const channels = new Set(this.spans.all.map(([, channel]) => channel))
@@ -155,8 +160,8 @@ export class Sieve {
     for (const { n } of erasures) this.counts.set(n, 0)
     this.leftovers = new Leftovers(this.#erasing, erasures, previous)
     for (const file of files)
-      for (const sifted of file.parts)
-        this.#measure(file, sifted, (line, owner, verdict) => {
+      for (const filtered of file.parts)
+        this.#measure(file, filtered, (line, owner, verdict) => {
           if (typeof verdict !== 'string' && verdict !== PERHAPS && line.log !== CUTS_LOG)
             this.counts.set(verdict.n, this.counts.get(verdict.n)! + 1)
           this.leftovers!.note(file.log, line, owner, typeof verdict !== 'string')
@@ -164,14 +169,14 @@ export class Sieve {
         })
   }
 
-  #expire(file: SiftedLog): void {
+  #expire(file: FilteredLog): void {
     const { log, parts, floors } = file
     const published = this.logs.get(PUBLICATIONS)?.floors ?? new Map()
     const all = parts.map(({ part }) => part)
     const expiry = new Expiry(this.#options, log, all, floors, published)
     const expired = this.expired.set(log, new Tally()).get(log)!
-    for (const sifted of parts) {
-      const { part } = sifted
+    for (const filtered of parts) {
+      const { part } = filtered
       // Nothing tells that a job was closed, so a part with lines of open jobs is read each time.
       const gone = part.held === 0 ? expiry.takeUnread(part) : null
       for (const owner of gone ?? []) expired.addAll(owner)
@@ -179,10 +184,10 @@ export class Sieve {
         const dead = gone.reduce((sum, [, bytes]) => sum + bytes, part.dead)
         const names = new Set(gone.map(([name]) => name))
         const owners = part.owners.filter(([name]) => !names.has(name))
-        if (dead > part.dead) sifted.part = { ...part, owners, dead, deadAt: part.deadAt || this.#options.now }
+        if (dead > part.dead) filtered.part = { ...part, owners, dead, deadAt: part.deadAt || this.#options.now }
         continue
       }
-      this.#measure(file, sifted, (line, owner, before) => {
+      this.#measure(file, filtered, (line, owner, before) => {
         if (before !== 'stays') return before
         expiry.take(owner, line.n, line.time, line.end - line.start)
         const verdict = this.verdictOf(file, line, owner)
@@ -192,16 +197,20 @@ export class Sieve {
     }
   }
 
-  #measure(file: SiftedLog, sifted: Sifted, judge: (line: Line, owner: string, verdict: Verdict) => Verdict): void {
-    const { path, part } = sifted
+  #measure(
+    file: FilteredLog,
+    filtered: FilteredPart,
+    judge: (line: Line, owner: string, verdict: Verdict) => Verdict,
+  ): void {
+    const { path, part } = filtered
     const tally = new Tally()
-    for (const chunk of chunksOf(this.#shelf, path, 0, part.bytes))
+    for (const chunk of chunksOf(this.#access, path, 0, part.bytes))
       for (const line of linesIn(file.log, chunk)) {
         const owner = this.ownerOf(file.log, line)
         tally.add(line, owner, judge(line, owner, this.verdictOf(file, line, owner)))
       }
     const { owners, dead, held, erased } = tally
-    sifted.part = { ...part, owners, dead, held, deadAt: dead === 0 ? 0 : part.deadAt || this.#options.now }
-    sifted.erased = erased
+    filtered.part = { ...part, owners, dead, held, deadAt: dead === 0 ? 0 : part.deadAt || this.#options.now }
+    filtered.erased = erased
   }
 }

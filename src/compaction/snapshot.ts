@@ -21,8 +21,8 @@ import { readDigest, showDigest } from '../protocol/hash.ts'
 import { inCluster } from '../protocol/levels.ts'
 import { type Cluster, NO_CLUSTER, type Origin, type Seqs } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
-import { ARCHIVE, archivedOf, type Manifest, type Stated, snapshotName } from './manifest.ts'
-import { asBuffer, chunksUpTo, endOf, lastPosition, NEWLINE, type Shelf, Summer } from './shelf.ts'
+import { ARCHIVE, archivedOf, type Checksummed, type Manifest, stateFileName } from './manifest.ts'
+import { asBuffer, chunksUpTo, endOf, type FileAccess, lastPosition, NEWLINE, Summer } from './shelf.ts'
 
 type Head = {
   formats: { state: number; window: number }
@@ -31,19 +31,19 @@ type Head = {
 }
 
 /** Its checkpoint names no cluster, and the plug-ins of its state have seen no event. */
-export type Snapshot = { checkpoint: Checkpoint; state: unknown; window: Window }
+export type SnapshotState = { checkpoint: Checkpoint; state: unknown; window: Window }
 
 /** @throws if a newer version wrote the bytes */
-export function readBaseSnapshot(app: Application, shown: Uint8Array, windowPositions: number): Snapshot {
+export function readStateFile(app: Application, shown: Uint8Array, windowPositions: number): SnapshotState {
   const bytes = asBuffer(shown)
   const start = bytes.indexOf(NEWLINE) + 1
   const { formats, checkpoint, windowBytes } = JSON.parse(bytes.toString('utf8', 0, start)) as Head
-  if (!(formats.state <= app.snapshots.format) || formats.window !== WINDOW_FORMAT)
+  if (!(formats.state <= app.stateCodec.format) || formats.window !== WINDOW_FORMAT)
     throw new Error(`the snapshot has the formats ${JSON.stringify(formats)}, which this version does not know`)
   const window = readWindow(windowPositions, bytes.subarray(start, start + windowBytes))
   if (window === null) throw new Error('the snapshot has an id window of another size')
   const state = app.create()
-  app.snapshots.restore(bytes.subarray(start + windowBytes), state)
+  app.stateCodec.restore(bytes.subarray(start + windowBytes), state)
   return { checkpoint: { cluster: NO_CLUSTER, ...checkpoint }, state, window }
 }
 
@@ -62,10 +62,10 @@ export type FoldOptions = {
 }
 
 /** Folds the lines from the last base up to a position. @throws if one is missing (K4) */
-export function foldUpTo(whole: Application, shelf: Shelf, options: FoldOptions): Ordering {
+export function foldUpTo(whole: Application, access: FileAccess, options: FoldOptions): Ordering {
   const { previous, position, own, windowPositions } = options
   const app = { ...whole, folds: new Map([...whole.folds].filter(([log]) => own.includes(log))) }
-  const stored = previous && shelf.read(`${ARCHIVE}/${snapshotName(previous.cut)}`, 0, previous.snapshot.bytes)
+  const stored = previous && access.read(`${ARCHIVE}/${stateFileName(previous.cut)}`, 0, previous.snapshot.bytes)
   const { checkpoint, state, window } =
     stored === null
       ? {
@@ -73,14 +73,14 @@ export function foldUpTo(whole: Application, shelf: Shelf, options: FoldOptions)
           state: inCluster(app.create(), options.cluster),
           window: createWindow(windowPositions),
         }
-      : readBaseSnapshot(app, stored, windowPositions)
+      : readStateFile(app, stored, windowPositions)
   const past = new Map(Object.entries(checkpoint.ordered)) as Map<Origin, number>
   const { clock, digest } = checkpoint
   const r = { app, state, window, digest: readDigest(digest), position: checkpoint.position, clock, past }
   const ordering: Ordering = { ...r, origins: new Map() }
-  const readers = shelf.logs.map((log) => ({
+  const readers = access.logs.map((log) => ({
     log,
-    chunks: chunksUpTo(shelf, log, archivedOf(previous, log).head.bytes, position),
+    chunks: chunksUpTo(access, log, archivedOf(previous, log).head.bytes, position),
     rest: Buffer.alloc(0) as Buffer,
   }))
   while (ordering.position < position) {
@@ -103,9 +103,9 @@ export function foldUpTo(whole: Application, shelf: Shelf, options: FoldOptions)
   return ordering
 }
 
-export function writeBaseSnapshot(shelf: Shelf, cut: number, r: Ordering): Stated {
+export function writeStateFile(access: FileAccess, cut: number, r: Ordering): Checksummed {
   const window = showWindow(r.window)
-  const capture = r.app.snapshots.capture(r.state)
+  const capture = r.app.stateCodec.capture(r.state)
   const head: Head = {
     formats: { state: capture.format, window: WINDOW_FORMAT },
     checkpoint: { position: r.position, ordered: orderedSeqs(r), digest: showDigest(r.digest), clock: r.clock },
@@ -114,7 +114,7 @@ export function writeBaseSnapshot(shelf: Shelf, cut: number, r: Ordering): State
   const summer = new Summer()
   for (const pieces of [[Buffer.from(`${JSON.stringify(head)}\n`)], window, capture.pieces])
     for (const piece of pieces) {
-      shelf.write(snapshotName(cut), piece)
+      access.write(stateFileName(cut), piece)
       summer.add(piece)
     }
   capture.release()

@@ -37,7 +37,7 @@ export type Timing = {
   joining: { at: number; cuts: number } | null
 }
 
-export type Situation = {
+export type TimingInputs = {
   /** A monotonic time, and the time on which the servers agree, ms. */
   now: number
   time: number
@@ -50,30 +50,30 @@ export type Situation = {
 }
 
 /** `urgent`: an operator waits, or a cut must be replaced. `user`: a user's erasure. The others come from rules. */
-export type Cause = 'urgent' | 'user' | 'size' | 'age'
+export type CompactionCause = 'urgent' | 'user' | 'size' | 'age'
 
 /** @returns why a cut is due now, or null */
-export function causeOfCut(timing: Timing, situation: Situation): Cause | null {
-  const cause = causeOf(timing, situation)
-  return cause === null || waitsForJoin(timing, situation, cause) ? null : cause
+export function causeOfCompaction(timing: Timing, inputs: TimingInputs): CompactionCause | null {
+  const cause = causeOf(timing, inputs)
+  return cause === null || waitsForJoin(timing, inputs, cause) ? null : cause
 }
 
-function causeOf({ paces, seen, known, buildMs, startedAt }: Timing, situation: Situation): Cause | null {
-  const { storage, now, time, base, grown, isFull } = situation
+function causeOf({ paces, seen, known, buildMs, startedAt }: Timing, inputs: TimingInputs): CompactionCause | null {
+  const { storage, now, time, base, grown, isFull } = inputs
   const since = now - seen.at
-  const after = (ms: number, cause: Cause): Cause | null => (since >= ms ? cause : null)
+  const after = (ms: number, cause: CompactionCause): CompactionCause | null => (since >= ms ? cause : null)
   if (storage.pending !== null)
     return after(Math.max(Math.min(paces.patience * 2 ** storage.misses, paces.calendar), 3 * buildMs), 'urgent')
   if (storage.cuts > 0 && since < paces.pause) return null
   const { next = 'settled', position = 0, slack = 0 } = base?.manifest ?? {}
-  const isRuled = hasLimits(storage.rules)
-  if (isRuled && storage.ruledAt > position) return 'urgent'
+  const hasPolicy = hasLimits(storage.policies)
+  if (hasPolicy && storage.ruledAt > position) return 'urgent'
   const erasures = storage.open.filter(({ n, upTo }) => upTo > 0 || n <= known)
   const cause = erasures.length === 0 ? 'size' : erasures.every(({ byUser }) => byUser) ? 'user' : 'urgent'
   if (erasures.some(({ upTo }) => upTo === 0)) return cause
   if (next === 'stuck') return after(paces.stuckPause, cause)
   if (next === 'more' || erasures.length > 0) return cause
-  if (!isRuled) return null
+  if (!hasPolicy) return null
   if (grown > 0 && grown >= slack) return after(grown >= paces.much ? 0 : paces.quietPause, 'size')
   if (next === 'settled' && grown === 0) return null
   if (isFull && since >= paces.stuckPause) return 'size'
@@ -88,8 +88,8 @@ function causeOf({ paces, seen, known, buildMs, startedAt }: Timing, situation: 
  * Each cut makes a server that copies begin again with the new base. So cuts wait for it, twice as long each time,
  * until one pause is long enough. The pauses have limits, because that server may never succeed.
  */
-function waitsForJoin({ paces, seen, joining }: Timing, situation: Situation, cause: Cause): boolean {
-  const { storage, now, grown, free, isFull } = situation
+function waitsForJoin({ paces, seen, joining }: Timing, inputs: TimingInputs, cause: CompactionCause): boolean {
+  const { storage, now, grown, free, isFull } = inputs
   if (joining === null || cause === 'urgent' || isFull || grown > free / 4) return false
   const factor = 2 ** (storage.cuts - joining.cuts)
   // A user's name is closed until its cut, so those pauses begin short.

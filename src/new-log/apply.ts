@@ -16,7 +16,7 @@ import { FOLLOWER_FILE, followerPath, planPath, SAVED_FILE } from '../store/dire
 import { pledgeOf, putMarker } from '../store/directory/marker.ts'
 import { checkFiles, closeFiles } from '../store/files/check.ts'
 import { publicPath } from '../store/files/files.ts'
-import { giveBase, openArchive } from './give-base.ts'
+import { giveSnapshot, openArchive } from './give-base.ts'
 import { type Plan, savePlan } from './plan.ts'
 import { PART_BYTES, readPart } from './read-part.ts'
 
@@ -37,7 +37,7 @@ export async function applyPlan(dataDir: string, plan: Plan, first: Entry, write
   const donor = join(dataDir, `server-${plan.donor}`)
   for (const { rank, has, moved } of plan.servers) {
     const directory = join(dataDir, `server-${rank}`)
-    if (moved !== undefined) await giveBase(directory, await openArchive(donor, base), moved)
+    if (moved !== undefined) await giveSnapshot(directory, await openArchive(donor, base), moved)
     for (const [log, file] of Object.entries(plan.files))
       await completeFile(publicPath(directory, log), has[log] ?? 0, publicPath(donor, log), file)
     await syncPath(directory)

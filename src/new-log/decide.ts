@@ -53,7 +53,7 @@ export async function decidePlan({ dataDir, app, replicas, isLost }: DecideOptio
   const end = oldLog === null ? endOfBuiltin(app, builtin, ref) : await endOfLog(followers)
 
   const { donor, position, digest, clock, joins } = end
-  for (const disk of disks) requireBase(disk, end)
+  for (const disk of disks) requireSnapshot(disk, end)
   const files: Plan['files'] = {}
   for (const log of [...new Set([...disks.flatMap((disk) => [...disk.files.keys()]), ...end.lines.keys()])].sort()) {
     const before = donor.files.get(log)?.sums ?? new BlockSums()
@@ -77,7 +77,7 @@ export async function decidePlan({ dataDir, app, replicas, isLost }: DecideOptio
 }
 
 /** M7. @throws {StartError} if the donor's files would bring back lines that a directory has removed, or drop its own */
-function requireBase(disk: Disk, { donor, position }: End): void {
+function requireSnapshot(disk: Disk, { donor, position }: End): void {
   const hasLater = [...disk.files.values()].some(({ last }) => last > position)
   if (cutOf(disk) === cutOf(donor) || (cutOf(disk) < cutOf(donor) && !hasLater)) return
   const [older, newer] = cutOf(disk) < cutOf(donor) ? [disk, donor] : [donor, disk]

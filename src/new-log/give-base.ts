@@ -5,9 +5,9 @@ import { StartError } from '../platform/base/start-error.ts'
 import { syncPath } from '../platform/disk/atomic.ts'
 import { DamageError } from '../platform/disk/damage.ts'
 import { privateFolder } from '../platform/disk/private-folder.ts'
-import { Archive, type BaseId } from '../store/archive/archive.ts'
+import { Archive, type SnapshotId } from '../store/archive/archive.ts'
 import { archiveFolder, archivePath, clearStaging, uncleanPath } from '../store/archive/places.ts'
-import { snapshotPath } from '../store/directory/snapshot-file.ts'
+import { stateCachePath } from '../store/directory/snapshot-file.ts'
 import { publicPath } from '../store/files/files.ts'
 import { indexPath } from '../store/files/index/file-index.ts'
 import type { Readable } from '../store/files/lines.ts'
@@ -22,7 +22,7 @@ const ifChanged =
   }
 
 /** @throws {StartError} if the manifest was changed since the plan was made */
-export const openArchive = (directory: string, base: BaseId | undefined): Promise<Archive> =>
+export const openArchive = (directory: string, base: SnapshotId | undefined): Promise<Archive> =>
   Archive.open(directory, base).catch(ifChanged(directory))
 
 /**
@@ -30,11 +30,11 @@ export const openArchive = (directory: string, base: BaseId | undefined): Promis
  * @param moved the logs whose live files go, because the donor's begin elsewhere
  * @throws {StartError} if a file of the donor was changed since the plan was made
  */
-export async function giveBase(directory: string, donor: Archive, moved: readonly string[]): Promise<void> {
+export async function giveSnapshot(directory: string, donor: Archive, moved: readonly string[]): Promise<void> {
   const { cut, erasedAt } = donor.manifest!
   await clearStaging(directory)
   const outdated = moved.flatMap((log) => [publicPath(directory, log), indexPath(directory, log)])
-  for (const path of [...outdated, snapshotPath(directory)]) await rm(path, { force: true })
+  for (const path of [...outdated, stateCachePath(directory)]) await rm(path, { force: true })
   if (erasedAt > 0) await writeFile(uncleanPath(directory), '')
   await mkdir(archiveFolder(directory), { recursive: true })
   for (const name of [...donor.stated.keys(), manifestName(cut)])

@@ -7,7 +7,7 @@ import { readChecked, showChecked } from '../platform/disk/checked-json.ts'
 import { ifMissing } from '../platform/disk/missing.ts'
 import { isLogName } from '../protocol/names.ts'
 import { isCluster, isRank, type Rank } from '../protocol/replica.ts'
-import { BASE, planPath } from '../store/directory/format.ts'
+import { planPath, SNAPSHOT_ID } from '../store/directory/format.ts'
 import { hasAllSums } from '../store/files/sums.ts'
 
 /** Format 2 has `base`, and is written only with one. */
@@ -29,7 +29,7 @@ const PLAN = z.object({
   /** The rank whose directory has all bytes of each public file before `lines`. */
   donor: rank,
   /** The donor's base, which all directories get. */
-  base: BASE.optional(),
+  base: SNAPSHOT_ID.optional(),
   /** The live files as they will be, and their last lines in base64. */
   files: z.record(log, z.object({ bytes: count, sums: z.string(), lines: z.string() }).refine(hasAllSums)),
   /**

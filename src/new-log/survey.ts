@@ -73,26 +73,26 @@ export async function surveyDisks(dataDir: string, app: Application): Promise<Di
   return disks
 }
 
-type Place = Pick<Common, 'rank' | 'name' | 'directory'>
+type ServerFolder = Pick<Common, 'rank' | 'name' | 'directory'>
 
 const damaged = (name: string, texts: readonly string[]): StartError =>
   new StartError(
     `${name} is damaged: ${texts.join('; ')}. Start the cluster, which repairs it, or move the directory away`,
   )
 
-async function requireEmpty({ name, directory }: Place): Promise<void> {
+async function requireEmpty({ name, directory }: ServerFolder): Promise<void> {
   const { whole } = await checkFiles(directory, {}, 0)
   await closeFiles(whole)
   if (whole.size > 0) throw damaged(name, ['it has public files, but no checkpoint'])
 }
 
-async function requireWhole({ name, directory }: Place, archive: Archive): Promise<void> {
+async function requireWhole({ name, directory }: ServerFolder, archive: Archive): Promise<void> {
   for (const [file, stated] of archive.stated)
     if (!(await isWhole(archivePath(directory, file), stated)))
       throw damaged(name, [`${shownName(file)} differs from what was written`])
 }
 
-async function surveyBuiltin(place: Place, app: Application): Promise<BuiltinDisk> {
+async function surveyBuiltin(place: ServerFolder, app: Application): Promise<BuiltinDisk> {
   await finishSwitch(place.directory, place.rank)
   const { files, archive, damages, recovery } = await loadDirectory(place.directory, place.rank, app)
   try {
@@ -106,7 +106,7 @@ async function surveyBuiltin(place: Place, app: Application): Promise<BuiltinDis
   }
 }
 
-async function surveyLog(place: Place): Promise<LogDisk> {
+async function surveyLog(place: ServerFolder): Promise<LogDisk> {
   const { name, directory } = place
   const saved = await readSavedFile(followerPath(directory))
   if (saved === null) throw damaged(name, [`private/${FOLLOWER_FILE} is missing`])

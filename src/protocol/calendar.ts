@@ -6,7 +6,14 @@
  * At the first level of rules, the wall clocks alone decide.
  */
 import { LEVELS } from './levels.ts'
-import { type Cut, type Dated, hasLimits, type Proposal, type Storage, type StorageState } from './storage.ts'
+import {
+  type Dated,
+  hasLimits,
+  type PendingCompaction,
+  type Proposal,
+  type Storage,
+  type StorageState,
+} from './storage.ts'
 
 /** Two entries are merged if they are closer than this share of their age. That only delays. */
 const SHARE = 1 / 100
@@ -18,8 +25,8 @@ type Moment = Pick<Proposal, 'now' | 'elapsed'>
 export type Ages = { calendar: readonly Dated[]; now: number; undatedNow: number }
 
 /** Call this before the event at position `n` sets a rule. After a time without rules, no cuts have dated the lines. */
-export function beginRule({ storage, level }: StorageState, n: number, now: number): void {
-  if (hasLimits(storage.rules)) return
+export function beginPolicy({ storage, level }: StorageState, n: number, now: number): void {
+  if (hasLimits(storage.policies)) return
   if (level < LEVELS.safeDeletion) storage.calendar = []
   else Object.assign(storage, { calendar: [[n, now, 0]], agedAt: now })
 }
@@ -45,14 +52,18 @@ export function agesAt(level: number, storage: Storage, moment: Moment): Ages {
 /** The highest ages that the next cut can have, for a preview. */
 export function agesAtMost(level: number, storage: Storage, now: number): Ages {
   const since = storage.calendar.at(-1)?.[0]
-  if (since === undefined || !hasLimits(storage.rules)) return { calendar: [], now, undatedNow: now }
+  if (since === undefined || !hasLimits(storage.policies)) return { calendar: [], now, undatedNow: now }
   return agesAt(level, storage, { now, elapsed: { since, seen: now, ran: now } })
 }
 
 /** Enters a cut. @param times those of the majority that has agreed on it */
-export function dateCut({ storage, level }: StorageState, cut: Cut, times: readonly number[]): void {
+export function dateCompaction(
+  { storage, level }: StorageState,
+  cut: PendingCompaction,
+  times: readonly number[],
+): void {
   const [earliest, latest] = [Math.min(...times), Math.max(...times)]
-  if (!hasLimits(storage.rules)) return
+  if (!hasLimits(storage.policies)) return
   if (level < LEVELS.safeDeletion) {
     // K10: the latest time dates the cut. An earlier cut with a later date had a clock that was ahead.
     const all = storage.calendar.map(([n, time]): Dated => [n, Math.min(time, latest)])

@@ -7,8 +7,8 @@ import { type Data, isMap } from './envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from './errors.ts'
 import type { Offer } from './levels.ts'
 import { isInternal } from './names.ts'
-import type { Snapshots } from './snapshot.ts'
-import type { Forgetting } from './storage.ts'
+import type { StateCodec } from './snapshot.ts'
+import type { Compactable } from './storage.ts'
 
 /** An ordered event as `apply` sees it: the body that `prepare` made, and when it was made. */
 export type AppliedEvent<Body = Data> = { time: number; clock: number; body: Body }
@@ -295,9 +295,9 @@ export type Application<State = unknown> = {
   switchedOff?: readonly string[]
   /** How many plug-ins are loaded. */
   plugins?: number
-  snapshots: Snapshots<State>
+  stateCodec: StateCodec<State>
   /** @internal Missing if rules and erasures are switched off. */
-  forgetting?: Forgetting<State> | undefined
+  compactable?: Compactable<State> | undefined
   /** The state before the first event. A start rebuilds the state from a snapshot and the public files. */
   create(): State
 }

@@ -10,7 +10,7 @@ export type Capture = {
   release(): void
 }
 
-export type Snapshots<State = unknown> = {
+export type StateCodec<State = unknown> = {
   /** The newest format. `restore` reads all formats up to it. */
   format: number
   /** The rules and write services that made the state. With others, the same lines might give another state. */

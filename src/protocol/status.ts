@@ -13,7 +13,7 @@ import {
   type Rank,
   type View,
 } from './replica.ts'
-import type { BaseReport } from './storage-tools.ts'
+import type { SnapshotReport } from './storage-tools.ts'
 
 /** `installed`: in a view, and answering. `frozen`: a newer view is known but not installed. `learner`: in no view. */
 export type BuiltinState = 'installed' | 'frozen' | 'learner'
@@ -56,7 +56,7 @@ export type ServerStatus = Partial<Outlook> & {
   /** The servers with which it exchanges messages through the proxy. Only the built-in engine has this. */
   throughProxy?: Rank[]
   /** The last cut to which it has switched its files. A server without one lacks the field. */
-  base?: BaseReport
+  base?: SnapshotReport
   /** Only a member has this, and none of a version that knows only the first level. */
   rules?: RulesStatus | undefined
 }

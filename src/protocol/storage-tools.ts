@@ -3,7 +3,7 @@
  * Times are in ms since 1970. `askStorage` in platform/net/ask-storage.ts gives each request an id and waits for it.
  */
 import type { Cluster, Rank } from './replica.ts'
-import type { Rule, RuledFile, Subject } from './storage.ts'
+import type { PolicyFile, RetentionPolicy, Subject } from './storage.ts'
 
 export type EngineName = 'builtin' | 'etcd' | 'rabbitmq'
 
@@ -27,7 +27,7 @@ export type FileReport = {
   /** How many lines have not expired. Null in a brief report, and for the file of a plug-in. */
   lines: number | null
   oldest: Oldest | null
-  rule: Rule | null
+  rule: RetentionPolicy | null
   /** The position of the newest line that has expired by the file's rule; 0 if none has. */
   floor: number
 }
@@ -37,7 +37,7 @@ export type ChannelReport = Amount & {
   channel: string
   oldest: Oldest | null
   /** Its own rule, or else the default. 0 in both fields keeps everything. */
-  rule: Rule | null
+  rule: RetentionPolicy | null
   isDefault: boolean
   /** The position of its newest message that has expired; 0 if none has. */
   floor: number
@@ -46,10 +46,10 @@ export type ChannelReport = Amount & {
 }
 
 /** The last cut to which a server has switched its files. `sha256` is that of the manifest. */
-export type BaseReport = { cut: number; position: number; sha256: string }
+export type SnapshotReport = { cut: number; position: number; sha256: string }
 
 /** A cut that is not agreed yet. A majority of `ranks` must build it, and `built` have. */
-export type CutReport = { cut: number; position: number; time: number; ranks: Rank[]; built: Rank[] }
+export type CompactionReport = { cut: number; position: number; time: number; ranks: Rank[]; built: Rank[] }
 
 /** Where an erasure stands. It never names the subject. */
 export type ErasureReport = {
@@ -92,13 +92,13 @@ export type StorageReport = {
   channels: ChannelReport[]
   /** How many more channels have messages or a rule. */
   moreChannels: number
-  defaultRule: Rule | null
+  defaultRule: RetentionPolicy | null
   /** Older versions leave it out. */
   jump?: Jump | null
-  base: BaseReport | null
+  base: SnapshotReport | null
   /** The last cut that is agreed, or 0. It is above that of `base` until this server has switched to it. */
   agreed: number
-  cut: CutReport | null
+  cut: CompactionReport | null
   /** All that are not complete and the newest that are, newest first. */
   erasures: ErasureReport[]
 }
@@ -123,19 +123,19 @@ export type TimeReply = { time: number }
 export type TimePreview = TimeReply & Preview & { jump: Jump | null }
 
 /** What a rule is for. */
-export type KeepTarget = { channel: string } | { default: true } | { file: RuledFile }
+export type KeepTarget = { channel: string } | { default: true } | { file: PolicyFile }
 
 /**
  * `ms` and `bytes` are 0 for no limit, and one of them may be left out. With `unset`, the rule is removed, and a
  * channel follows the default again. With `preview`, nothing changes. An unknown channel is refused with `not_found`.
  */
-export type KeepRequest = KeepTarget & (Partial<Rule> | { unset: true }) & { preview?: boolean }
+export type KeepRequest = KeepTarget & (Partial<RetentionPolicy> | { unset: true }) & { preview?: boolean }
 
 /** The lines that would go. Rewriting the files around them takes `roomBytes` for a while, or else several cuts. */
 export type Preview = Amount & { roomBytes: number; freeBytes: number }
 
 /** The channel is spelt as in the files. `rule` is null after `unset`, and `before` is the rule that it replaces. */
-type Keeping = { target: KeepTarget; rule: Rule | null; before: Rule | null }
+type Keeping = { target: KeepTarget; rule: RetentionPolicy | null; before: RetentionPolicy | null }
 
 /**
  * `openJobs` messages would leave `history`, but stay for the workers. `heldBy` has some of the queues that keep further
@@ -170,7 +170,7 @@ export type ErasureRequest = { erasure: number }
 export type ErasureReply = ErasureReport & Coverage
 
 /** Refused with `not_found` if the server has no base. `file` gives a file of `archive/` if `log` is its name. */
-export type BaseReply = BaseReport & { cluster: Cluster }
+export type SnapshotReply = SnapshotReport & { cluster: Cluster }
 
 /** Requests and replies by service. With `preview`, the replies are those of `StoragePreviews`. */
 export type StorageTools = {
@@ -179,7 +179,7 @@ export type StorageTools = {
   erase: [EraseRequest, ErasureReply]
   erasure: [ErasureRequest, ErasureReply]
   time: [TimeRequest, TimeReply]
-  base: [Record<string, never>, BaseReply]
+  base: [Record<string, never>, SnapshotReply]
 }
 
 export type StoragePreviews = { keep: KeepPreview; erase: ErasePreview; time: TimePreview }

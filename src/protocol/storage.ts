@@ -8,23 +8,23 @@ export const CUTS_LOG = 'cuts'
  * the default applies instead, if that may keep a line for longer (K13). It then has `leastMs`, the age that was asked
  * for, and its size removes no younger message.
  */
-export type Rule = { ms: number; bytes: number; asked?: true; yields?: true; leastMs?: number }
+export type RetentionPolicy = { ms: number; bytes: number; asked?: true; yields?: true; leastMs?: number }
 
 /** The files that can have a rule of their own. */
-export const RULED_FILES = ['messages', 'plays', 'skipped'] as const
-export type RuledFile = (typeof RULED_FILES)[number]
+export const POLICY_FILES = ['messages', 'plays', 'skipped'] as const
+export type PolicyFile = (typeof POLICY_FILES)[number]
 
-export type Rules = {
-  channels: Map<string, Rule>
+export type RetentionPolicies = {
+  channels: Map<string, RetentionPolicy>
   /** For channels without a rule of their own. */
-  default: Rule | null
-  files: Partial<Record<RuledFile, Rule>>
+  default: RetentionPolicy | null
+  files: Partial<Record<PolicyFile, RetentionPolicy>>
 }
 
 export const STORAGE_LIMITS = {
-  rules: 10_000,
+  policies: 10_000,
   /** With this many rules, programs can add none, so that an operator still can. */
-  askedRules: 9000,
+  askedPolicies: 9000,
   /** These two count for operators and for users apart. */
   openErasures: 1000,
   receipts: 1000,
@@ -104,22 +104,22 @@ export type Elapsed = { since: number; seen: number; ran: number }
 export type Dated = [n: number, time: number, age?: number]
 
 /** A cut at position `n` that is not agreed yet. */
-export type Cut = Proposal & { n: number; built: { rank: number; sha256: string; time: number }[] }
+export type PendingCompaction = Proposal & { n: number; built: { rank: number; sha256: string; time: number }[] }
 
 /** An agreed cut, with the SHA-256 of its manifest. */
-export type Base = { cut: number; after: number; n: number; sha256: string; time: number }
+export type AgreedSnapshot = { cut: number; after: number; n: number; sha256: string; time: number }
 
 export type Storage = {
-  rules: Rules
+  policies: RetentionPolicies
   /** The position of the last event that may have made a rule stricter. */
   ruledAt: number
   /** The number of the last cut, agreed or not. */
   cuts: number
-  pending: Cut | null
+  pending: PendingCompaction | null
   /** How many cuts in a row were replaced because they were not agreed in time. */
   misses: number
   /** The last agreed cuts, oldest first. */
-  bases: Base[]
+  bases: AgreedSnapshot[]
   /** Positions and times of agreed cuts since there are rules. A line is as old as the first of them after it. */
   calendar: Dated[]
   /** The time at which the calendar's ages held. The first level of rules has no ages. */
@@ -158,14 +158,14 @@ export function isPinned({ pinned }: Holds, log: string, n: number): boolean {
 }
 
 /** How the core finds these in an application's state. */
-export type Forgetting<State = unknown> = {
+export type Compactable<State = unknown> = {
   storage(state: State): Storage
   holds(state: State): Holds
   barrier(state: State): number
 }
 
 export const createStorage = (): Storage => ({
-  rules: { channels: new Map(), default: null, files: {} },
+  policies: { channels: new Map(), default: null, files: {} },
   ruledAt: 0,
   cuts: 0,
   pending: null,
@@ -177,29 +177,30 @@ export const createStorage = (): Storage => ({
   lingering: [],
 })
 
-export const isLimit = (rule: Rule | null | undefined): rule is Rule => rule != null && rule.ms + rule.bytes > 0
+export const isLimit = (policy: RetentionPolicy | null | undefined): policy is RetentionPolicy =>
+  policy != null && policy.ms + policy.bytes > 0
 
-export function ruleOf({ channels, default: other }: Rules, channel: string): Rule | null {
+export function policyOf({ channels, default: other }: RetentionPolicies, channel: string): RetentionPolicy | null {
   const own = channels.get(channel)
   const isOutweighed = own?.yields && other !== null && (other.ms === 0 || other.ms > own.ms)
   return isOutweighed ? { ...other, leastMs: own.ms } : (own ?? other)
 }
 
-export const followsDefault = (rules: Rules, channel: string): boolean =>
-  rules.default !== null && ruleOf(rules, channel) !== rules.channels.get(channel)
+export const followsDefault = (policies: RetentionPolicies, channel: string): boolean =>
+  policies.default !== null && policyOf(policies, channel) !== policies.channels.get(channel)
 
 /** All rules that remove anything. */
-export const limitsOf = ({ channels, default: other, files }: Rules): Rule[] =>
+export const limitsOf = ({ channels, default: other, files }: RetentionPolicies): RetentionPolicy[] =>
   [...channels.values(), other, ...Object.values(files)].filter(isLimit)
 
-export function hasLimits({ channels, default: other, files }: Rules): boolean {
-  for (const rule of channels.values()) if (isLimit(rule)) return true
+export function hasLimits({ channels, default: other, files }: RetentionPolicies): boolean {
+  for (const policy of channels.values()) if (isLimit(policy)) return true
   return isLimit(other) || Object.values(files).some(isLimit)
 }
 
 /** Whether the cut that is under way may remove messages of a channel after a position. It knows no later queue. */
-export const mayExpire = ({ pending, rules }: Storage, channel: string, after: number): boolean =>
-  pending !== null && after < pending.n && isLimit(ruleOf(rules, channel))
+export const mayExpire = ({ pending, policies }: Storage, channel: string, after: number): boolean =>
+  pending !== null && after < pending.n && isLimit(policyOf(policies, channel))
 
 /**
  * Since when a name has had its password (services/claims.ts). It is replaced, and never changed, because a snapshot

@@ -26,10 +26,10 @@ export type Method = {
 /** By name. */
 export type Methods = ReadonlyMap<string, Method>
 
-type Asked = { summary: string; schema: Schema; largeReplies?: true; publication?: unknown }
+type DescribedService = { summary: string; schema: Schema; largeReplies?: true; publication?: unknown }
 
 /** Creates the methods. If the schema of a service is not from zod, its parameters are unknown, and can be given only by name. */
-export function createMethods(services: ReadonlyMap<string, Asked>): Methods {
+export function createMethods(services: ReadonlyMap<string, DescribedService>): Methods {
   const names = [...services.keys()].sort()
   return new Map(
     names.map((name) => {

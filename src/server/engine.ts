@@ -13,7 +13,7 @@ import type { Peers } from './peers/peers.ts'
 import type { Receivers } from './peers/receive.ts'
 import type { Tools } from './peers/tools.ts'
 import type { PeerLink } from './ref/asking.ts'
-import type { Storing } from './storage/storing.ts'
+import type { OpenDirectory } from './storage/storing.ts'
 
 /** The parts that every server has before its engine starts. */
 export type ServerParts = Pick<RoleContext, 'config' | 'setHealth' | 'fatal'> & {
@@ -41,7 +41,7 @@ export type Engine = Required<Tools> &
     /** Null while the directory is being loaded. */
     state(): ChatState | null
     /** The same object for as long as the directory is open; null while it is being loaded. */
-    storing(): Storing | null
+    opened(): OpenDirectory | null
     /** Whether a request that arrives now may be checked against `state`, without a read before. */
     isCurrent(): boolean
     /** @returns a function that says whether every current server that can write has the state that this one has now */

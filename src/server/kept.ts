@@ -4,13 +4,13 @@ import { hiddenBy, withholds } from '../protocol/erasure.ts'
 import type { Application, Query } from '../protocol/service.ts'
 import type { Storage, StorageState } from '../protocol/storage.ts'
 import type { PublicFiles } from '../store/files/files.ts'
-import type { Whole } from '../store/files/whole.ts'
+import type { WholeLog } from '../store/files/whole.ts'
 
-export type Kept = {
+export type VisibleFiles = {
   /** That of this server's own base. */
   manifest(): Manifest | null
   /** Its reads may throw a `MovedError`. */
-  readable(log: string): Whole | null
+  readable(log: string): WholeLog | null
   query(query: Query, upTo: number): ReturnType<PublicFiles['query']>
   /** The position of the newest erasure; 0 if there is none. What was read before it may be gone. */
   erasedAt(): number
@@ -18,13 +18,13 @@ export type Kept = {
   isWithheld(n: number, dst: unknown): boolean
 }
 
-export function createKept(
+export function createVisibleFiles(
   files: Pick<PublicFiles, 'archive' | 'whole' | 'query'>,
   state: StorageState,
   { pluginLogs = [] }: Application,
-): Kept {
+): VisibleFiles {
   // Files and erasures are taken in the same tick, because a switch changes both.
-  const readable = (log: string): Whole | null => {
+  const readable = (log: string): WholeLog | null => {
     const file = files.whole(log)
     const hidden = pluginLogs.includes(log) ? null : hiddenBy(state.storage)
     if (file === null || hidden === null) return file

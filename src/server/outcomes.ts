@@ -18,9 +18,9 @@ import { createLookups, type Lookups } from './clients/lookups.ts'
 import type { Publisher } from './clients/publisher.ts'
 import { answer, answerFound, hasRoom, type ReplyTo } from './clients/replies.ts'
 import type { ServerContext } from './context.ts'
-import type { Kept } from './kept.ts'
+import type { VisibleFiles } from './kept.ts'
 import { complainOfDamage } from './peers/file-service.ts'
-import type { Desk } from './queues/desk.ts'
+import type { QueueReplies } from './queues/desk.ts'
 
 export type Outcomes = {
   /** @param position the last position that the answer to a query may contain */
@@ -33,8 +33,8 @@ export function createOutcomes(
   context: ServerContext,
   publisher: Publisher,
   state: ChatState,
-  kept: Pick<Kept, 'query' | 'isWithheld'>,
-  desk: Desk | null = null,
+  kept: Pick<VisibleFiles, 'query' | 'isWithheld'>,
+  queueReplies: QueueReplies | null = null,
 ): Outcomes {
   const look: Parameters<typeof createLookups<Query>>[0] = kept.query
   const chat = createChat(context.logger)
@@ -53,7 +53,7 @@ export function createOutcomes(
   }
   return {
     reply({ replyTo, outcome }, position) {
-      if (desk?.reply(replyTo as ReplyTo, outcome)) return
+      if (queueReplies?.reply(replyTo as ReplyTo, outcome)) return
       reply(context, position, lookups, replyTo as ReplyTo, checkReader(replyTo as ReplyTo, outcome))
     },
     notify(effect) {

@@ -43,7 +43,7 @@ import { createPeers } from './peers/peers.ts'
 import { answerTool, type Tools } from './peers/tools.ts'
 import { connectLink } from './ref/asking.ts'
 import { createMending, createRepairSource, readServers, type Server } from './ref/mending.ts'
-import { findPlace } from './ref/rank.ts'
+import { findRankedDirectory } from './ref/rank.ts'
 import { keepRegistry } from './registry.ts'
 import { type ServerStorage, startStorage } from './storage/storage.ts'
 import { createTime } from './time.ts'
@@ -113,7 +113,7 @@ export async function startServer({
     },
   })
   const mending = createMending(context, ref)
-  const { rank, directory, lock } = await findPlace(config, ref, logger)
+  const { rank, directory, lock } = await findRankedDirectory(config, ref, logger)
   onStop(() => lock.release())
   const orders = followOrders({ config, clusterKey, logger }, rank)
   await orders?.waitWhileDead()
@@ -146,7 +146,7 @@ export async function startServer({
   let guard: Guard | null = null
   const files = {
     file: createFileService(readable, complain),
-    ...createInspection(readable, () => tools.kept?.() ?? null),
+    ...createInspection(readable, () => tools.visibleFiles?.() ?? null),
     changes: changes.list,
     look: (limitMs: number) => guard?.look(limitMs),
     storage: () => storage,

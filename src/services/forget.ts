@@ -8,13 +8,13 @@ import { trimTail } from './queues/feed.ts'
 import { forgetChannel, forgetKey, forgetMessage } from './queues/forget.ts'
 import type { QueueState } from './queues/types.ts'
 
-export type Forgetful = ChatState & MusicState & QueueState
+export type ErasableState = ChatState & MusicState & QueueState
 
 /**
  * It is deterministic, and a repetition changes nothing. Sets of names are replaced, so a snapshot that is being
  * written keeps the old ones.
  */
-export function forget(state: Forgetful, subject: Subject, now: number): void {
+export function forget(state: ErasableState, subject: Subject, now: number): void {
   if (subject.kind === 'message') forgetMessage(state, subject.message, now)
   else if (subject.kind === 'key') forgetKey(state, subject.channel, subject.key, now)
   else if (subject.kind === 'user') {
@@ -27,18 +27,18 @@ export function forget(state: Forgetful, subject: Subject, now: number): void {
   } else {
     forgetChannel(state, subject.channel)
     state.channels = state.channels.without(subject.channel)
-    state.storage.rules.channels.delete(subject.channel)
+    state.storage.policies.channels.delete(subject.channel)
   }
 }
 
 /** A cut has taken an erasure up. Servers that did not know of it yet may have brought its subject back. */
-export function forgetAgain(state: Forgetful, subject: Subject, now: number): void {
+export function forgetAgain(state: ErasableState, subject: Subject, now: number): void {
   forget(state, subject, now)
   if (subject.kind === 'user') state.claims.delete(subject.user)
 }
 
 /** K6: after this, no channel's tail has a message that the cut may remove, and that a later queue could get. */
-export function beginCut(state: Forgetful): void {
+export function beginCompaction(state: ErasableState): void {
   for (const channel of state.queues.channels.values()) trimTail(state, channel)
 }
 

@@ -42,7 +42,7 @@ import { type Plugin, readPlugins } from './plugins.ts'
 import { withinLimits } from './queues/full.ts'
 import { holdsOf } from './queues/holds.ts'
 import { QUEUES } from './queues/index.ts'
-import { withoutRules } from './queues/set.ts'
+import { withoutPolicies } from './queues/set.ts'
 import { createQueues } from './queues/snapshot.ts'
 import type { Queues } from './queues/types.ts'
 import { serve } from './served/serve.ts'
@@ -130,7 +130,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
   const others = [...fixed, ...groups.flatMap((group) => (group === STORAGE ? [] : group.services))]
   const chosen = groups.includes(STORAGE)
     ? [...others.map(unlessClosed), ...STORAGE.services]
-    : others.map(withoutRules)
+    : others.map(withoutPolicies)
   const own: Service<State>[] = [...chosen.map(fromItsLevel), raiseLevel]
   const all = [...own, ...guarded]
   const services = new Map(all.map((service): [string, Service<State>] => [service.name, service]))
@@ -154,8 +154,8 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
     folds: new Map(folding.map((service) => [service.log, service])),
     writes: [...rules, ...plugins.flatMap(describeWriters)].sort(),
     rules: { knows: NEWEST_LEVEL, holds: false },
-    snapshots: { format: SNAPSHOT_FORMAT, rules, capture: captureState, restore: restoreState },
-    forgetting: groups.includes(STORAGE)
+    stateCodec: { format: SNAPSHOT_FORMAT, rules, capture: captureState, restore: restoreState },
+    compactable: groups.includes(STORAGE)
       ? { storage: ({ storage }) => storage, holds: holdsOf, barrier: ({ barrier }) => barrier }
       : undefined,
     create: () => ({

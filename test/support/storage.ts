@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { sha256Of } from '../../src/platform/disk/checked-json.ts'
-import type { Asked } from '../../src/platform/net/ask.ts'
+import type { AskTarget } from '../../src/platform/net/ask.ts'
 import { askStorage } from '../../src/platform/net/ask-storage.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import type { Whereabouts } from '../../src/protocol/status.ts'
@@ -15,7 +15,7 @@ import { TEST_KEY } from './keys.ts'
 
 const LIMIT_MS = 90_000
 
-export async function peerOf(cluster: Cluster, server: string): Promise<Asked> {
+export async function peerOf(cluster: Cluster, server: string): Promise<AskTarget> {
   const response = await fetch(cluster.healthUrl(server).replace('/healthz', '/peer'))
   const { endpoint } = (await response.json()) as Whereabouts
   return { url: endpoint.peer, port: 'peers', credentials: TEST_KEY.credentials }

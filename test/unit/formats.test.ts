@@ -76,7 +76,7 @@ for (const [name, folder] of fixtures)
       await server.close()
       const { position } = server.replica
       const opened = filesOf(directory)
-      const { archive } = server.store.bases
+      const { archive } = server.store.snapshots
       const lines = Buffer.concat(Object.values(opened)).toString().split('\n').slice(0, -1)
       const later = lines.filter((line) => JSON.parse(line).n > archive.position)
       assert.equal(position, archive.position + later.length, 'each position after the base has its line')

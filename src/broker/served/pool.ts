@@ -37,7 +37,7 @@ export type Shared = {
 export type Handed = { token: string; id: string | null; request: Buffer }
 
 /** One request of a client. @param key equal for the retries of a request; null if it has no id */
-export type Asked = { key: string | null; id: string | null; request: Buffer; settle(reply: Buffer): void }
+export type ServedRequest = { key: string | null; id: string | null; request: Buffer; settle(reply: Buffer): void }
 
 /** A `serve` that waits for a call. It gets null if its time is over. */
 export type Poll = {
@@ -47,7 +47,7 @@ export type Poll = {
   onAbandoned?: ((token: string) => void) | undefined
 }
 
-type Caller = { call: Call; since: number; settle: Asked['settle'] }
+type Caller = { call: Call; since: number; settle: ServedRequest['settle'] }
 
 type Call = {
   token: string
@@ -108,7 +108,7 @@ export class Pool<Connection> {
     return this.#workers.size === 0 && this.#callers.size === 0 && now >= this.#rememberedUntil
   }
 
-  call({ key, id, request, settle }: Asked, now: number): void {
+  call({ key, id, request, settle }: ServedRequest, now: number): void {
     const before = key === null ? undefined : this.#shared.memory.get(key)
     if (before?.reply) return settle(before.reply)
     let call = key === null ? undefined : this.#byKey.get(key)

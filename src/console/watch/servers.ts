@@ -1,7 +1,7 @@
 /** The console's connections to ref and to the servers' peer ports, and the servers' files. */
 import { z } from 'zod'
 import type { Credentials } from '../../platform/keys/pair.ts'
-import { AskError, type Asked, ask } from '../../platform/net/ask.ts'
+import { AskError, type AskTarget, ask } from '../../platform/net/ask.ts'
 import { createExchanges } from '../../platform/net/zmtp/exchange.ts'
 import type { Readable } from '../../store/files/lines.ts'
 
@@ -15,7 +15,7 @@ export function askWith(credentials: Credentials): void {
 }
 
 /** Whom to ask: a server's peer port. The request has this process's key, and uses its connections. */
-export const at = (url: string, limitMs = LIMIT_MS): Asked => ({ url, port: 'peers', limitMs, kept: connections })
+export const at = (url: string, limitMs = LIMIT_MS): AskTarget => ({ url, port: 'peers', limitMs, kept: connections })
 
 const PIECE = z.object({ length: z.number(), bytes: z.instanceof(Uint8Array) })
 

@@ -12,7 +12,7 @@ import {
   type FollowerEffect,
   type FollowerInput,
   LONG_AGO,
-  type Place,
+  type LogLocation,
 } from './state.ts'
 
 /** The time between two checkpoints, with new events and without, ms. */
@@ -38,11 +38,11 @@ export const firstCheckpoint = (cluster: Cluster): FollowerCheckpoint => ({
 })
 
 /** What a server finds on its disk. State and window are those at the checkpoint. */
-export type Found = Pick<Follower, 'state' | 'window' | 'held'> & { checkpoint: FollowerCheckpoint }
+export type FollowerDisk = Pick<Follower, 'state' | 'window' | 'held'> & { checkpoint: FollowerCheckpoint }
 
 export function createFollower(
   { app, rank, session, options, now }: Pick<Follower, 'app' | 'rank' | 'session' | 'options' | 'now'>,
-  { state, window, held, checkpoint }: Found,
+  { state, window, held, checkpoint }: FollowerDisk,
 ): Follower {
   const { cluster, position, clock, ledger } = checkpoint
   return {
@@ -153,7 +153,7 @@ function trimIfSafe(f: Follower): void {
 }
 
 /** @param heardAt a member that has been silent since before this offset may have lost its disk */
-function trimAt(f: Follower, { offset, cursor }: Place, heardAt: number): void {
+function trimAt(f: Follower, { offset, cursor }: LogLocation, heardAt: number): void {
   if (offset <= f.trimmed || !f.connection?.isChecked) return
   const holders = Object.values(f.ledger.members).filter(({ saved, heard }) => saved >= offset && heard >= heardAt)
   if (holders.length < f.options.quorum) return

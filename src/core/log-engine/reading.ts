@@ -47,7 +47,7 @@ function takeNext(f: Follower, { offset, cursor, bytes }: Entry, record: LogReco
     f.effects.push({ type: 'complain', text, fields: { offset, cluster: record?.cluster } })
   } else {
     // The entry that completes an erasure is passed over, so that no batch of that time stays in the log.
-    const cut = f.app.forgetting?.storage(f.state).receipts.at(-1)?.cut
+    const cut = f.app.compactable?.storage(f.state).receipts.at(-1)?.cut
     const mayHaveErased = isStale(f, record)
     foldRecord(f, record)
     if (f.hasEnded) return

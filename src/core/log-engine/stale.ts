@@ -10,7 +10,7 @@ import type { Follower, Member } from './state.ts'
 const TOO_LATE = UNAVAILABLE('this server was behind the others')
 
 export const isStale = ({ app, state }: Follower, record: LogRecord): boolean =>
-  record.type === 'batch' && record.logs.length > 0 && (record.made ?? 0) < (app.forgetting?.barrier(state) ?? 0)
+  record.type === 'batch' && record.logs.length > 0 && (record.made ?? 0) < (app.compactable?.barrier(state) ?? 0)
 
 /** The events that wait behind a stale batch go too, so that the origin's numbers have no gap. */
 export function dropOwnEvents(f: Follower, member: Member): void {

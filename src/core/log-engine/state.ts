@@ -11,8 +11,8 @@ import type { ClientRequest, Effect, Input, Notice } from '../types.ts'
 import type { Window } from '../writes/window.ts'
 
 /** A place in the log. Offsets count entries from 1. The cursor is the log's own name for the place. */
-export type Place = { offset: number; cursor: number }
-export type Entry = Place & { bytes: Buffer }
+export type LogLocation = { offset: number; cursor: number }
+export type Entry = LogLocation & { bytes: Buffer }
 
 /** The session that has a rank, how many of its batches and events were folded, and the offsets of its checkpoint and its last record. */
 export type Member = { session: string; origin: Origin; batches: number; events: number; saved: number; heard: number }
@@ -22,7 +22,7 @@ export type Ledger = {
   /** The session that appended the first entry; empty before that. It tells this log from any other (L8). */
   identity: string
   /** The last folded entry, with its CRC-32. */
-  last: Place & { sum: number }
+  last: LogLocation & { sum: number }
   /** The size of all entries so far. */
   bytes: number
   joins: number
@@ -30,9 +30,9 @@ export type Ledger = {
   /** The members' write services, and the level of rules in force. */
   writes: readonly string[]
   /** Up to two places, `keptBytes` apart. The log is trimmed at the older of two. */
-  milestones: (Place & { bytes: number })[]
+  milestones: (LogLocation & { bytes: number })[]
   /** The first entry after the last cut that has completed an erasure. The log is trimmed there at once (L9). */
-  erased?: (Place & { cut: number }) | undefined
+  erased?: (LogLocation & { cut: number }) | undefined
 }
 
 /** With the public files, this is all that a server needs to read on. It is valid for every server of the cluster. */
@@ -78,10 +78,10 @@ export type FollowerOptions = {
   queueBytes: number
 }
 
-type Asked<Service> = { replyTo: unknown; id: string; service: Service; request: Data; deadline: number }
-export type Write = Asked<WriteService<unknown>>
+type PendingRequest<Service> = { replyTo: unknown; id: string; service: Service; request: Data; deadline: number }
+export type Write = PendingRequest<WriteService<unknown>>
 /** A request that is answered when the batch with this number is back (L4). */
-export type Deferred = Asked<ReadService<unknown> | WriteService<unknown>> & { batch: number }
+export type Deferred = PendingRequest<ReadService<unknown> | WriteService<unknown>> & { batch: number }
 /** The clients that wait for the outcome of an id. */
 export type Waiter = { write: Write; replyTos: unknown[]; refusal: Refusal | null }
 /** `position` is that of the state from which the event was made. */

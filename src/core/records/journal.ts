@@ -96,7 +96,7 @@ export const bytesOf = (pieces: readonly Uint8Array[]): number => pieces.reduce(
  * - `corrupt`: where there is damage before something valid; null if the tail was just never committed
  * - `unknown`: the start of a group that has the right checksum but cannot be read, because a newer version wrote it
  */
-export type Segment = {
+export type JournalSegment = {
   records: JournalRecord[]
   commits: number
   groups: number
@@ -107,9 +107,17 @@ export type Segment = {
 }
 
 /** Reads a segment. It never throws; damage is reported in the result. */
-export function readSegment(bytes: Uint8Array, segment: number): Segment {
+export function readSegment(bytes: Uint8Array, segment: number): JournalSegment {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  const result: Segment = { records: [], commits: 0, groups: 0, end: 0, next: null, corrupt: null, unknown: null }
+  const result: JournalSegment = {
+    records: [],
+    commits: 0,
+    groups: 0,
+    end: 0,
+    next: null,
+    corrupt: null,
+    unknown: null,
+  }
   for (;;) {
     const group = readGroup(buffer, result.end, segment, result.commits + 1)
     if (group === null) break
@@ -177,7 +185,7 @@ function readRecord(header: Data, buffer: Buffer, at: number): { record: Journal
  * Looks for commit lines of this segment after the last readable group. If there is one, the bytes before it were
  * written.
  */
-function lookBehind(buffer: Buffer, segment: number, result: Segment): void {
+function lookBehind(buffer: Buffer, segment: number, result: JournalSegment): void {
   const { end: start, commits } = result
   for (let at = buffer.indexOf('{"commit":', start); at !== -1; at = buffer.indexOf('{"commit":', at + 1)) {
     const end = buffer.indexOf(10, at) + 1

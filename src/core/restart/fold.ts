@@ -12,8 +12,8 @@ import { foldWatched, isWatched } from '../writes/applying.ts'
  * What is needed next of a public file. `from`: its bytes from there on, with at least one whole line, or none at the
  * end. `after`: the offset of its first line with a higher position.
  */
-export type Wanted = { log: string; from: number } | { log: string; after: number }
-type Asking<Result> = Generator<Wanted, Result, Uint8Array | number>
+export type WantedLines = { log: string; from: number } | { log: string; after: number }
+type Asking<Result> = Generator<WantedLines, Result, Uint8Array | number>
 
 /** A state whose built-in parts are those at a position, and whose plug-ins have seen no event. */
 export type FoldFrom = { state: unknown; position: number }

@@ -50,7 +50,7 @@ export const EMPTY_CHECKPOINT: Checkpoint = {
   clock: 0,
 }
 
-export type Found = {
+export type RecoveryInput = {
   checkpoint: Checkpoint
   /** The services' state at the checkpoint. */
   state: unknown
@@ -73,7 +73,7 @@ export type Recovery = {
 type Replay = Ordering & { tails: Tails; writer: LineWriter }
 
 /** Makes the state to start with. Pure: the caller cuts the files and appends to them. */
-export function recover(app: Application, { checkpoint, state, window, tails, journal }: Found): Recovery {
+export function recover(app: Application, { checkpoint, state, window, tails, journal }: RecoveryInput): Recovery {
   const r: Replay = {
     app,
     state,

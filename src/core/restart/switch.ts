@@ -17,7 +17,7 @@ import { skipTo } from '../writes/ordering.ts'
 import { findId, NO_OUTCOME } from '../writes/window.ts'
 
 /** Whether this server needs a base from another one. */
-export const lacksBase = (r: Replica): boolean => r.copying.base > r.position && wantedUpTo(r) !== undefined
+export const lacksSnapshot = (r: Replica): boolean => r.copying.base > r.position && wantedUpTo(r) !== undefined
 
 /** @returns a function that says whether every current server that can write has the state that this one has now */
 export function trackReplication(r: Replica): () => boolean {

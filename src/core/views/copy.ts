@@ -69,7 +69,7 @@ export function answerCopy(r: Replica, copy: CopyMessage): void {
  * While an erasure is open, it also waits for the view without its earlier process, so that its receipt asks it again.
  */
 function mustWait(r: Replica, { rank, instance, from }: CopyMessage): boolean {
-  const { lingering = [], open = [] } = r.app.forgetting?.storage(r.state) ?? {}
+  const { lingering = [], open = [] } = r.app.compactable?.storage(r.state) ?? {}
   if (lingering.some(({ upTo }) => from < upTo)) return true
   const isSuccessor = (r.peers.get(rank)?.member.instance ?? instance) !== instance
   return isSuccessor && open.length > 0 && r.active && hearsQuorum(r)

@@ -6,7 +6,7 @@
 import { CallError, type Data, type Subscription } from '../../client/client.ts'
 import { pause } from '../../platform/base/waiting.ts'
 import { toJson } from '../../rpc/to-json.ts'
-import { createKept, type Item } from './kept.ts'
+import { createRecentItems, type Item } from './kept.ts'
 
 /** Subscribes to everything after a position. */
 export type Open = (from: number) => Subscription
@@ -38,14 +38,14 @@ const AGAIN_MS = 1000
 const LOST = ['expired', 'unknown_channel', 'unknown_user']
 
 export function createFeed({ open, newest, onFailure }: FeedOptions): Feed {
-  let kept = createKept(Number.POSITIVE_INFINITY)
+  let kept = createRecentItems(Number.POSITIVE_INFINITY)
   let subscription: Subscription | null = null
   const closed = new AbortController()
   const waiting = new Set<() => void>()
 
   const begin = async (): Promise<void> => {
     const from = await newest(closed.signal)
-    kept = createKept(from)
+    kept = createRecentItems(from)
     void follow(from)
   }
   const follow = async (from: number): Promise<void> => {
@@ -54,7 +54,7 @@ export function createFeed({ open, newest, onFailure }: FeedOptions): Feed {
         if (position === null) {
           position = await newest(closed.signal)
           if (closed.signal.aborted) return
-          kept = createKept(position)
+          kept = createRecentItems(position)
         }
         subscription = open(position)
         for await (const map of subscription) {
@@ -67,7 +67,7 @@ export function createFeed({ open, newest, onFailure }: FeedOptions): Feed {
         if (error instanceof CallError && LOST.includes(error.code)) {
           // Each reader now asks the history, which tells it what has happened.
           position = null
-          kept = createKept(Number.POSITIVE_INFINITY)
+          kept = createRecentItems(Number.POSITIVE_INFINITY)
           for (const wake of waiting) wake()
         } else if (!closed.signal.aborted) onFailure(error)
       }

@@ -3,7 +3,7 @@
 /** An event: its position, and the text that is sent to readers. */
 export type Item = { n: number; text: string }
 
-export type Kept = {
+export type RecentItems = {
   /** Every item after this position is here. */
   readonly base: number
   add(item: Item): void
@@ -17,7 +17,7 @@ const MAX_BYTES = 256 << 10
 const MAX_AGE_MS = 5000
 
 /** @param from every item after this position will be added */
-export function createKept(from: number): Kept {
+export function createRecentItems(from: number): RecentItems {
   const items: (Item & { at: number })[] = []
   let held = 0
   let base = from

@@ -12,14 +12,14 @@ export type Installation = {
 }
 
 /** Where a copy is, and where its user stands. `path` is the variable PATH. */
-export type Place = { root: string; cwd: string; path: string }
+export type InstallLocation = { root: string; cwd: string; path: string }
 
 const NPX = 'npx compasso'
 const NPM_START = 'npm start'
 const COMPOSE_UP = 'docker compose up'
 const LOCAL_LINKS = join('node_modules', '.bin')
 
-export function findInstallation({ root, cwd, path }: Place): Installation {
+export function findInstallation({ root, cwd, path }: InstallLocation): Installation {
   const program = join(root, 'bin', 'compasso.mjs')
   // The image has another entry point. Its user stands on the host, in the checkout.
   if (!existsSync(program) && existsSync(join(root, 'scripts', 'container.mjs')))

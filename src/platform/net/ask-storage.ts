@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import type { Data } from '../../protocol/envelope.ts'
 import type { StoragePreviews, StorageTools } from '../../protocol/storage-tools.ts'
-import { type Asked, ask } from './ask.ts'
+import { type AskTarget, ask } from './ask.ts'
 
 /** A server answers within a second that the reply is pending, but a busy one takes longer. */
 const LIMIT_MS = 10_000
@@ -10,7 +10,7 @@ const LIMIT_MS = 10_000
 /** To repeat a request after an error without doing it twice, also on another server, pass the same `id`. */
 export type Asking = { id?: string; onPending?(): void }
 
-async function askUntilDone(to: Asked, service: string, data: Data, asking: Asking): Promise<Data> {
+async function askUntilDone(to: AskTarget, service: string, data: Data, asking: Asking): Promise<Data> {
   const request = { ...data, id: asking.id ?? randomUUID() }
   for (;;) {
     const reply = await ask({ limitMs: LIMIT_MS, ...to }, service, request)
@@ -21,7 +21,7 @@ async function askUntilDone(to: Asked, service: string, data: Data, asking: Aski
 
 /** @throws {AskError} */
 export const askStorage = <Service extends keyof StorageTools>(
-  to: Asked,
+  to: AskTarget,
   service: Service,
   data: StorageTools[Service][0],
   asking: Asking = {},
@@ -29,7 +29,7 @@ export const askStorage = <Service extends keyof StorageTools>(
 
 /** Asks what `keep` or `erase` would remove. Nothing changes. @throws {AskError} */
 export const askPreview = <Service extends keyof StoragePreviews>(
-  to: Asked,
+  to: AskTarget,
   service: Service,
   data: StorageTools[Service][0],
   asking: Asking = {},

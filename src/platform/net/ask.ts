@@ -10,7 +10,7 @@ import type { createExchanges, Destination } from './zmtp/exchange.ts'
 export const ownClock = createClock()
 
 /** With `kept`, the request uses those connections and their key; otherwise it makes a connection of its own. */
-export type Asked = Destination & {
+export type AskTarget = Destination & {
   port: Port | undefined
   limitMs?: number
   kept?: ReturnType<typeof createExchanges>
@@ -27,7 +27,7 @@ export class AskError extends Error {
 }
 
 /** Sends `{service, data}`, and waits for the reply's data. @throws {AskError} */
-export async function ask(to: Asked, service: string, data: Data = {}): Promise<Data> {
+export async function ask(to: AskTarget, service: string, data: Data = {}): Promise<Data> {
   const { url, limitMs = 2000, kept } = to
   // Every command loads this file, but few of them ask.
   const { exchange } = await import('./zmtp/exchange.ts')
@@ -49,11 +49,11 @@ export async function ask(to: Asked, service: string, data: Data = {}): Promise<
 }
 
 /** Null if the server does not answer with a status. */
-export const askServerStatus = (to: Asked, data?: Data): Promise<ServerReply | null> =>
+export const askServerStatus = (to: AskTarget, data?: Data): Promise<ServerReply | null> =>
   ask(to, 'status', data).then(readServerStatus, () => null)
 
 /** @throws {AskError} */
-export async function askRefStatus(to: Asked): Promise<RefStatus & Data> {
+export async function askRefStatus(to: AskTarget): Promise<RefStatus & Data> {
   const status = readRefStatus(await ask(to, 'status'))
   if (status === null) throw new AskError('internal', `${to.url} sent a reply that is not a status`)
   return status

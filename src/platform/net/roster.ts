@@ -4,7 +4,7 @@
  */
 import { lookup } from 'node:dns/promises'
 import { type ListedServer, type RefStatus, readRefStatus, type Whereabouts } from '../../protocol/status.ts'
-import { type Asked, ask } from './ask.ts'
+import { type AskTarget, ask } from './ask.ts'
 
 /** The URLs behind `host:port` of a health port. A host name stands for all its addresses. */
 export async function healthUrlsOf(address: string): Promise<string[]> {
@@ -17,7 +17,10 @@ export async function healthUrlsOf(address: string): Promise<string[]> {
  * @param at how to ask a peer port
  * @returns null if none of the servers knows the cluster, or takes this key
  */
-export async function askRoster(found: readonly Whereabouts[], at: (url: string) => Asked): Promise<RefStatus | null> {
+export async function askRoster(
+  found: readonly Whereabouts[],
+  at: (url: string) => AskTarget,
+): Promise<RefStatus | null> {
   const asked = found.map(({ endpoint }) => ask(at(endpoint.peer), 'roster').then(readRefStatus, () => null))
   return mergeRosters(await Promise.all(asked), found)
 }

@@ -10,7 +10,7 @@
 import { isIP } from 'node:net'
 import { quote } from '../../protocol/errors.ts'
 
-export type Asked = {
+export type HttpRequestHead = {
   host: string | undefined
   origin: string | undefined
   /** `Sec-Fetch-Site` and `Sec-Fetch-Mode`, which browsers set and pages cannot change. */
@@ -26,7 +26,10 @@ export type GuardOptions = {
 }
 
 /** @returns why the request is refused, or null */
-export function refusalOf({ host, origin, site, mode }: Asked, { corsOrigin, ownNames }: GuardOptions): string | null {
+export function refusalOf(
+  { host, origin, site, mode }: HttpRequestHead,
+  { corsOrigin, ownNames }: GuardOptions,
+): string | null {
   if (host !== undefined && !isOwnHost(host, ownNames))
     return `the host name ${quote(host)} is not allowed: use an IP address or localhost, or add the name to HTTP_HOSTS`
   if (origin !== undefined) {

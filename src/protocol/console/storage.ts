@@ -1,8 +1,8 @@
 /** The answer of `GET /storage`. */
-import type { BaseReport, StorageReport } from '../storage-tools.ts'
+import type { SnapshotReport, StorageReport } from '../storage-tools.ts'
 
 /** What a server's disk holds. `bytes` are those of its public files, with the archive. */
-export type Stored = { base: BaseReport | null; bytes: number; freeBytes: number; diskFull: boolean }
+export type Stored = { base: SnapshotReport | null; bytes: number; freeBytes: number; diskFull: boolean }
 
 export type StorageOverview = {
   /** That of a server which is up to date. While it first reads its files, the report is brief. */

@@ -1,6 +1,6 @@
 /** Decodes a message without its payloads, and then puts them back in the form that the caller wants. */
 import { LIMITS } from '../limits.ts'
-import type { Layout, Place } from '../payload/places.ts'
+import type { Layout, PayloadField } from '../payload/places.ts'
 import {
   asBuffer,
   contentAt,
@@ -45,9 +45,9 @@ export function decodeAround(
   return value
 }
 
-const NOWHERE: readonly Place[] = []
+const NOWHERE: readonly PayloadField[] = []
 
-function placesFor(bytes: Buffer, start: number, { by, kinds }: Layout): readonly Place[] {
+function placesFor(bytes: Buffer, start: number, { by, kinds }: Layout): readonly PayloadField[] {
   if (!isMapType(bytes[start]!)) return NOWHERE
   let at = contentAt(bytes, start)
   for (let left = sizeAt(bytes, start); left > 0; left--) {
@@ -76,14 +76,14 @@ function inList({ bytes, path }: Search, start: number, inElement: (at: number) 
   return at
 }
 
-function inMap(search: Search, start: number, places: readonly Place[]): number {
+function inMap(search: Search, start: number, places: readonly PayloadField[]): number {
   const { bytes } = search
   if (places.length === 0 || !isMapType(bytes[start]!)) return endOfValue(bytes, start)
   let at = contentAt(bytes, start)
   for (let left = sizeAt(bytes, start); left > 0 && at >= 0; left--) {
     const valueAt = endOfValue(bytes, at)
     if (valueAt < 0) return -1
-    let found: Place | null = null
+    let found: PayloadField | null = null
     if (isTextType(bytes[at]!))
       for (const place of places) if (isText(bytes, contentAt(bytes, at), valueAt, place.name)) found = place
     at = found === null ? endOfValue(bytes, valueAt) : inPlace(search, valueAt, found)
@@ -91,7 +91,7 @@ function inMap(search: Search, start: number, places: readonly Place[]): number 
   return at
 }
 
-function inPlace(search: Search, start: number, { name, inner, isList }: Place): number {
+function inPlace(search: Search, start: number, { name, inner, isList }: PayloadField): number {
   const { bytes, path } = search
   let end: number
   path.push(name)

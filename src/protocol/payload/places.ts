@@ -4,29 +4,29 @@
  */
 
 /** A field of a map. Without `inner`, it is a payload. Otherwise it is a map, or a list of maps, with such fields. */
-export type Place = { name: string; inner: readonly Place[] | null; isList: boolean }
+export type PayloadField = { name: string; inner: readonly PayloadField[] | null; isList: boolean }
 
 /** The places in a message, which is a map or a list of maps. They depend on the text in the field `by` of each. */
-export type Layout = { by: string; kinds: readonly { kind: string; places: readonly Place[] }[] }
+export type Layout = { by: string; kinds: readonly { kind: string; places: readonly PayloadField[] }[] }
 
 /** By service: the places in the `data` of its requests or replies. */
-export type Places = Readonly<Record<string, readonly Place[]>>
+export type PayloadFields = Readonly<Record<string, readonly PayloadField[]>>
 
-const field = (name: string): Place => ({ name, inner: null, isList: false })
-const each = (name: string, inner: Place): Place => ({ name, inner: [inner], isList: true })
-export const within = (name: string, inner: readonly Place[]): Place => ({ name, inner, isList: false })
+const field = (name: string): PayloadField => ({ name, inner: null, isList: false })
+const each = (name: string, inner: PayloadField): PayloadField => ({ name, inner: [inner], isList: true })
+export const within = (name: string, inner: readonly PayloadField[]): PayloadField => ({ name, inner, isList: false })
 
 export const PAYLOAD = field('payload')
 const RESULT = field('result')
 export const RESULTS = each('done', RESULT)
 
-export const IN_REQUESTS: Places = {
+export const IN_REQUESTS: PayloadFields = {
   enqueue: [PAYLOAD],
   publish: [PAYLOAD],
   'queue.finish': [RESULTS, each('send', PAYLOAD)],
 }
 
-export const IN_REPLIES: Places = {
+export const IN_REPLIES: PayloadFields = {
   'queue.take': [each('jobs', PAYLOAD)],
   'queue.job': [RESULT],
   history: [each('items', PAYLOAD)],
@@ -34,11 +34,11 @@ export const IN_REPLIES: Places = {
   get_history: [each('messages', PAYLOAD)],
 }
 
-export const placesOf = (places: Places, service: string): readonly Place[] =>
+export const placesOf = (places: PayloadFields, service: string): readonly PayloadField[] =>
   Object.hasOwn(places, service) ? places[service]! : []
 
 /** The layout of envelopes. @param isOurs false for a name that a plug-in has taken */
-export const envelopes = (places: Places, isOurs: (service: string) => boolean = () => true): Layout => ({
+export const envelopes = (places: PayloadFields, isOurs: (service: string) => boolean = () => true): Layout => ({
   by: 'service',
   kinds: Object.keys(places)
     .filter(isOurs)

@@ -1,7 +1,7 @@
 /** Reads and writes JSON that has payloads in it, and keeps their texts. All JSON that is read here must be valid. */
 import { escapeJson } from '../escape.ts'
 import { Payload } from './payload.ts'
-import type { Place } from './places.ts'
+import type { PayloadField } from './places.ts'
 
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
@@ -110,7 +110,7 @@ export function restorePayloads(
   value: unknown,
   json: string,
   start: number,
-  places: readonly Place[],
+  places: readonly PayloadField[],
   read: (json: string, field: string) => unknown,
   prefix = '',
 ): void {

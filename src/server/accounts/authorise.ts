@@ -55,7 +55,7 @@ export function createAuthoriser(
   /** Call this for a request that `check` has allowed. */
   const needsClaim = ({ service, data }: ClientRequest): boolean =>
     service === eraseAccount.name &&
-    app.forgetting !== undefined &&
+    app.compactable !== undefined &&
     lacksClaim(engine.state() as State | null, data.user as string)
 
   /**
@@ -67,8 +67,8 @@ export function createAuthoriser(
     const service = app.services.get(name)
     // A worker may have recorded the name just now, so this refusal too is decided again.
     if (service === undefined) return state === null ? UNCERTAIN : refuseForeign(app, name, state as State)
-    if (beginsAtPosition(name, data) && !isOfPlugin(service) && engine.kept()?.manifest() != null)
-      return state === null ? UNCERTAIN : checkBeginning(state as State, engine.kept()!, data)
+    if (beginsAtPosition(name, data) && !isOfPlugin(service) && engine.visibleFiles()?.manifest() != null)
+      return state === null ? UNCERTAIN : checkBeginning(state as State, engine.visibleFiles()!, data)
     if (service.ack === 'stateless' || service.actor === undefined) return null
     const erases = name === eraseAccount.name && !isOfPlugin(service)
     if (erases && isLogKept) return STREAM_KEEPS

@@ -22,7 +22,7 @@ export async function recordClaim(engine: Engine, cause: ClientRequest, user: st
   const lastLine = async (log: string, fields: Data, before: number | null): Promise<Data | undefined> => {
     const query = { log, anyOf: [{ user, ...fields }], limit: 1, before, after: null }
     const page = await engine
-      .kept()
+      .visibleFiles()
       ?.query(query, engine.status().position)
       .catch(() => null)
     if (page == null || page.stale) throw new Refused(UNCERTAIN)

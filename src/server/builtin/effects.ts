@@ -11,10 +11,10 @@ import { isPublic } from '../accounts/privacy.ts'
 import type { Intake } from '../clients/intake.ts'
 import type { Publisher } from '../clients/publisher.ts'
 import type { ServerContext } from '../context.ts'
-import { createKept } from '../kept.ts'
+import { createVisibleFiles } from '../kept.ts'
 import { createOutcomes } from '../outcomes.ts'
 import type { Peers } from '../peers/peers.ts'
-import { createDesk } from '../queues/desk.ts'
+import { createQueueReplies } from '../queues/desk.ts'
 import type { Effects } from '../steps.ts'
 import { createCopySender } from './copies.ts'
 
@@ -42,18 +42,18 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
   const topic = replicaTopic(replica.rank)
   const give = createCopySender(context, options)
   const state = replica.state as State
-  const kept = createKept(store.files, state, replica.app)
-  const desk = createDesk(context, {
+  const visibleFiles = createVisibleFiles(store.files, state, replica.app)
+  const queueReplies = createQueueReplies(context, {
     app: replica.app,
     state,
     rank: replica.rank,
-    files: kept,
+    files: visibleFiles,
     intake,
     position: () => replica.position,
     canWrite: () => replica.active && !replica.requests.draining && !replica.requests.diskFull,
     onRequests: options.onRequests,
   })
-  const outcomes = createOutcomes(context, publisher, state, kept, desk)
+  const outcomes = createOutcomes(context, publisher, state, visibleFiles, queueReplies)
   const carryOut = (effect: Effect): Input | null => {
     switch (effect.type) {
       case 'broadcast': {
@@ -127,7 +127,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
     carryOut,
     stepDone() {
       publisher.flush()
-      desk?.stepDone()
+      queueReplies?.stepDone()
       options.stepDone()
     },
   }

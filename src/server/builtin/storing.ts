@@ -1,27 +1,32 @@
 /** The built-in engine's part in cuts: the replica decides when a switch or a purge begins, and the store does it. */
 
 import type { Replica } from '../../core/replica.ts'
-import { lacksBase } from '../../core/restart/switch.ts'
+import { lacksSnapshot } from '../../core/restart/switch.ts'
 import type { Input } from '../../core/types.ts'
 import type { State } from '../../services/index.ts'
 import type { Store } from '../../store/directory/store.ts'
-import type { Storing } from '../storage/storing.ts'
+import type { OpenDirectory } from '../storage/storing.ts'
 
 /** `onDone` is for the end of a rebase, and of a checkpoint that switches or purges. */
-export function createStoring(replica: Replica, store: Store, post: (input: Input) => void, isJoining: () => boolean) {
+export function createOpenDirectory(
+  replica: Replica,
+  store: Store,
+  post: (input: Input) => void,
+  isJoining: () => boolean,
+) {
   let onDone = (): void => {}
   const ask = (input: Input): Promise<void> =>
     new Promise((resolve) => {
       onDone = resolve
       post(input)
     })
-  const storing: Storing = {
-    bases: store.bases,
+  const opened: OpenDirectory = {
+    snapshots: store.snapshots,
     state: replica.state as State,
     window: replica.window,
     position: () => replica.position,
     canWrite: () => replica.active && !replica.requests.draining,
-    isBehind: () => lacksBase(replica),
+    isBehind: () => lacksSnapshot(replica),
     ranks() {
       const members = replica.known?.members ?? []
       const live = members.map(({ rank }) => rank)
@@ -32,5 +37,5 @@ export function createStoring(replica: Replica, store: Store, post: (input: Inpu
     purge: () => ask({ type: 'purge' }),
     saveRoom: (isOn) => store.saveRoom(isOn),
   }
-  return { storing, onDone: () => onDone() }
+  return { opened, onDone: () => onDone() }
 }

@@ -10,11 +10,11 @@ import { encode } from '../../protocol/msgpack/codec.ts'
 import type { Query } from '../../protocol/service.ts'
 
 /** An encoded answer. Call `release` once, after copying it into a reply or when it is not needed. */
-export type Found = { bytes: Uint8Array; stale: boolean; release(): void }
+export type EncodedAnswer = { bytes: Uint8Array; stale: boolean; release(): void }
 
 export type Lookups<Question = Query> = {
   /** Runs a query. @returns the answer, or null if there are too many queries; rejects if the files cannot be read */
-  ask(query: Question, upTo: number): Promise<Found | null>
+  ask(query: Question, upTo: number): Promise<EncodedAnswer | null>
 }
 
 const AT_ONCE = 4
@@ -58,7 +58,7 @@ export function createLookups<Question = Query>(
       else first.start()
     }
   }
-  const run = async (query: Question, upTo: number): Promise<Found> => {
+  const run = async (query: Question, upTo: number): Promise<EncodedAnswer> => {
     running++
     try {
       const { stale = false, ...data } = await look(query, upTo)

@@ -14,13 +14,13 @@ import { LIMITS } from '../../protocol/limits.ts'
 import { setLastClock, WIDE } from '../../protocol/msgpack/carried.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
 import type { Park } from '../../protocol/park.ts'
-import type { Found } from './lookups.ts'
+import type { EncodedAnswer } from './lookups.ts'
 
 /**
  * The answer to a request. The result of a query has already been looked up and encoded. With `park`, the request waits
  * in the broker for a better answer, if the broker allows that.
  */
-export type Answer = (Exclude<Outcome, { query: unknown }> | { found: Found; stale: boolean }) & {
+export type Answer = (Exclude<Outcome, { query: unknown }> | { found: EncodedAnswer; stale: boolean }) & {
   park?: Park | undefined
 }
 
@@ -68,7 +68,7 @@ export function answer({ batch, index }: ReplyTo, answered: Answer): void {
  * Records the result of a query, or a refusal if the reply has no room for it.
  * @param found null if the query was not run, because `hasRoom` was false
  */
-export function answerFound(replyTo: ReplyTo, found: Found | null, stale: boolean, park?: Park): void {
+export function answerFound(replyTo: ReplyTo, found: EncodedAnswer | null, stale: boolean, park?: Park): void {
   const { batch } = replyTo
   if (found !== null && batch.found + found.bytes.length <= LIMITS.frameBytes) {
     batch.found += found.bytes.length
@@ -80,7 +80,7 @@ export function answerFound(replyTo: ReplyTo, found: Found | null, stale: boolea
 }
 
 /** Whether the reply is sure to have room for a result, if its other answers are short. */
-export const fits = ({ batch }: ReplyTo, { bytes }: Found): boolean =>
+export const fits = ({ batch }: ReplyTo, { bytes }: EncodedAnswer): boolean =>
   batch.found + bytes.length <= LIMITS.frameBytes - 2 * ERROR_BYTES * batch.requests.length
 
 /** Whether the reply has room for further query results. */

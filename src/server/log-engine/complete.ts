@@ -3,15 +3,15 @@ import { appendFile, stat } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { retryWhenFull } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
-import { Archive, type BaseId } from '../../store/archive/archive.ts'
+import { Archive, type SnapshotId } from '../../store/archive/archive.ts'
 import { placeLiveFiles } from '../../store/archive/switch.ts'
-import { readBase } from '../../store/directory/bases.ts'
-import { isOutdated, type RepairSource, repairBase, repairFiles, setAllAside } from '../../store/directory/mend.ts'
+import { readSnapshotState } from '../../store/directory/bases.ts'
+import { isOutdated, type RepairSource, repairFiles, repairSnapshot, setAllAside } from '../../store/directory/mend.ts'
 import type { StoreOptions } from '../../store/directory/store.ts'
 import { checkFiles, closeFiles, type DamagedFile, openDamaged } from '../../store/files/check.ts'
 import { publicPath } from '../../store/files/files.ts'
 import type { Readable } from '../../store/files/lines.ts'
-import type { Saved, Whole } from './directory.ts'
+import type { CheckedDirectory, Saved } from './directory.ts'
 
 const AGAIN_MS = 1000
 const REMOVED = 'and the other servers have removed those bytes'
@@ -28,21 +28,21 @@ export async function completeDirectory(
   source: RepairSource,
   { base, files }: Saved,
   lend: (files: Lent | null) => void,
-): Promise<Whole | null> {
+): Promise<CheckedDirectory | null> {
   const { directory, app, changes } = disk
   await retryWhenFull(() => placeLiveFiles(directory, base), disk.onFull)
   for (let isExtended = false; ; ) {
     const { whole, damaged } = await checkFiles(directory, files, Number.POSITIVE_INFINITY)
     for (const log of whole.keys()) changes.repaired(log)
     let archive = new Archive(directory)
-    let ofBase: string | null = null
+    let ofSnapshot: string | null = null
     try {
       archive = await Archive.open(directory, base)
-      const start = await readBase(app, archive)
+      const start = await readSnapshotState(app, archive)
       if (damaged.length === 0) return { checked: whole, archive, start }
     } catch (error) {
       if (!(error instanceof DamageError)) throw error
-      ofBase = error.message
+      ofSnapshot = error.message
     }
     const all = new Map([...whole, ...(await openDamaged(directory, damaged))])
     lend((name) => {
@@ -50,7 +50,7 @@ export async function completeDirectory(
       return file?.sums.readable(name, file.handle.fd) ?? archive.readable(name)
     })
     let canGoOn = true
-    if (ofBase !== null) canGoOn = await repairBase(disk, base!, ofBase, source)
+    if (ofSnapshot !== null) canGoOn = await repairSnapshot(disk, base!, ofSnapshot, source)
     else if (isExtended)
       canGoOn = await repairFiles(disk, { damages: damaged.map((damage) => ({ of: 'file', ...damage })) }, source, base)
     else {
@@ -59,7 +59,7 @@ export async function completeDirectory(
     }
     lend(null)
     await closeFiles(all)
-    if (!canGoOn) return setAllAside(disk, `${ofBase ?? damaged[0]!.text}, ${REMOVED}`).then(() => null)
+    if (!canGoOn) return setAllAside(disk, `${ofSnapshot ?? damaged[0]!.text}, ${REMOVED}`).then(() => null)
   }
 }
 
@@ -68,7 +68,7 @@ async function extend(
   { directory, changes }: StoreOptions,
   source: RepairSource,
   { log, state, text }: DamagedFile,
-  base: BaseId | undefined,
+  base: SnapshotId | undefined,
 ): Promise<void> {
   const path = publicPath(directory, log)
   // A person may put a good copy in the file's place at any time.

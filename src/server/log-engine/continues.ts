@@ -24,7 +24,7 @@ const forgotten = (log: string): StartError =>
  * @returns false if that is not possible now
  * @throws {StartError} if they differ
  */
-export async function continues({ files, bases: { archive } }: Directory, donor: Donor): Promise<boolean> {
+export async function continues({ files, snapshots: { archive } }: Directory, donor: Donor): Promise<boolean> {
   for (const { log, length } of files.readable()) {
     const handle = await open(publicPath(archive.directory, log))
     try {

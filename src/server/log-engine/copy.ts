@@ -9,8 +9,8 @@ import { StartError } from '../../platform/base/start-error.ts'
 import { type Application, firstLine } from '../../protocol/service.ts'
 import { readServerStatus } from '../../protocol/status.ts'
 import { canFollow, describeWrites, levelIn } from '../../protocol/writes.ts'
-import type { BaseId } from '../../store/archive/archive.ts'
-import { assemble, fetchListing, type Supply } from '../../store/archive/assemble.ts'
+import type { SnapshotId } from '../../store/archive/archive.ts'
+import { assemble, type BlockSupply, fetchListing } from '../../store/archive/assemble.ts'
 import { logsToMove } from '../../store/archive/fetch.ts'
 import { stagedLivePath } from '../../store/archive/places.ts'
 import { FOLLOWER_FILE } from '../../store/directory/format.ts'
@@ -24,7 +24,7 @@ const AGAIN_MS = 1000
 const ANSWER_MS = 2000
 /** How often a new server asks for another one that may be starting, and tries to get a base that one has. */
 const ROUNDS_FOR_ANSWER = 5
-const ROUNDS_FOR_BASE = 30
+const ROUNDS_FOR_SNAPSHOT = 30
 
 /** A server that does not fold meanwhile, and whose keeper has stopped. */
 export type Copier = {
@@ -43,7 +43,7 @@ export type Copier = {
  */
 export async function findCheckpoint(copier: Copier): Promise<Saved | null> {
   for (; !copier.signal.aborted; await sleep(AGAIN_MS)) {
-    const { taken } = await askAround(copier, cutOf(copier.directory.bases.archive))
+    const { taken } = await askAround(copier, cutOf(copier.directory.snapshots.archive))
     if (taken !== null) return taken
     const { offset } = copier.own.ledger.last
     copier.context.complain(`waiting for a server whose checkpoint is beyond entry ${offset} of the log`)
@@ -56,11 +56,11 @@ export async function findCheckpoint(copier: Copier): Promise<Saved | null> {
  * @param isExpected whether other servers have followed the log before
  * @returns null if no server gives a base
  */
-export async function findBase(copier: Copier, isExpected: boolean): Promise<Saved | null> {
+export async function findSnapshot(copier: Copier, isExpected: boolean): Promise<Saved | null> {
   for (let round = 1; !copier.signal.aborted; round++, await sleep(AGAIN_MS)) {
     const { taken, cuts } = await askAround(copier, 1)
     const isUnheard = isExpected && cuts.length === 0
-    const rounds = cuts.some((cut) => cut > 0) ? ROUNDS_FOR_BASE : isUnheard ? ROUNDS_FOR_ANSWER : 0
+    const rounds = cuts.some((cut) => cut > 0) ? ROUNDS_FOR_SNAPSHOT : isUnheard ? ROUNDS_FOR_ANSWER : 0
     if (taken !== null || round >= rounds) return taken
   }
   return null
@@ -104,7 +104,7 @@ function isFurther({ app, own }: Copier, { checkpoint }: Saved, status: ReturnTy
 /** @returns false if it cannot be done now  @throws {StartError} if the files contradict each other */
 async function prepare(copier: Copier, saved: Saved, connect: () => PeerLink): Promise<boolean> {
   const { context, directory, signal } = copier
-  const { archive } = directory.bases
+  const { archive } = directory.snapshots
   const source = createRepairSource(context, copier.others)
   const base = cutOf(saved) > cutOf(archive) ? saved.base : undefined
   try {
@@ -125,14 +125,19 @@ async function prepare(copier: Copier, saved: Saved, connect: () => PeerLink): P
   }
 }
 
-async function stage({ files, bases }: Directory, base: BaseId, saved: Saved, supply: Supply): Promise<boolean> {
-  const fetched = await bases.fetch(base, supply)
+async function stage(
+  { files, snapshots }: Directory,
+  base: SnapshotId,
+  saved: Saved,
+  supply: BlockSupply,
+): Promise<boolean> {
+  const fetched = await snapshots.fetch(base, supply)
   if (fetched === null) return false
-  await bases.prepare(base, supply.signal)
+  await snapshots.prepare(base, supply.signal)
   // The next cut may replace these live files on the other servers, so they are complete before they count here.
-  for (const log of logsToMove(bases.archive, fetched.manifest, (name) => files.find(name))) {
+  for (const log of logsToMove(snapshots.archive, fetched.manifest, (name) => files.find(name))) {
     const stated = saved.files[log]
-    const path = stagedLivePath(bases.archive.directory, base.cut, log)
+    const path = stagedLivePath(snapshots.archive.directory, base.cut, log)
     if (stated !== undefined && 'sums' in stated && !(await assemble(path, { name: log, stated, nearby: [] }, supply)))
       return false
   }

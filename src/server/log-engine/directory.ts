@@ -2,8 +2,8 @@
 import { readFile, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { z } from 'zod'
-import type { Snapshot } from '../../compaction/snapshot.ts'
-import type { Found } from '../../core/log-engine/follower.ts'
+import type { SnapshotState } from '../../compaction/snapshot.ts'
+import type { FollowerDisk } from '../../core/log-engine/follower.ts'
 import { wholeLines } from '../../core/log-engine/held.ts'
 import type { FollowerCheckpoint } from '../../core/log-engine/state.ts'
 import { StartError, unusable } from '../../platform/base/start-error.ts'
@@ -13,13 +13,13 @@ import { firstLevelOf } from '../../protocol/levels.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, type Origin } from '../../protocol/replica.ts'
 import { levelIn } from '../../protocol/writes.ts'
-import type { Archive, BaseId } from '../../store/archive/archive.ts'
-import { Bases } from '../../store/directory/bases.ts'
-import { BASE, FOLLOWER_FILE, followerPath } from '../../store/directory/format.ts'
+import type { Archive, SnapshotId } from '../../store/archive/archive.ts'
+import { SnapshotStore } from '../../store/directory/bases.ts'
+import { FOLLOWER_FILE, followerPath, SNAPSHOT_ID } from '../../store/directory/format.ts'
 import { arrange, isFlat, type LayoutOptions } from '../../store/directory/layout.ts'
 import { windowAt } from '../../store/directory/load.ts'
 import { putMarker } from '../../store/directory/marker.ts'
-import { loadState, startSnapshots } from '../../store/directory/snapshots.ts'
+import { loadState, startStateCache } from '../../store/directory/snapshots.ts'
 import type { StoreOptions } from '../../store/directory/store.ts'
 import { type CheckedFile, closeFiles } from '../../store/files/check.ts'
 import { PublicFiles, publicPath } from '../../store/files/files.ts'
@@ -60,7 +60,7 @@ const SAVED = z.object({
       erased: z.object({ ...place, cut: count }).optional(),
     }),
   }),
-  base: BASE.optional(),
+  base: SNAPSHOT_ID.optional(),
   files: z.record(z.string().refine(isLogName), z.object({ bytes: count, sums: z.string() }).refine(hasAllSums)),
   stopped: z.boolean().optional(),
 })
@@ -69,7 +69,7 @@ const SAVED = z.object({
 export type Saved = {
   checkpoint: FollowerCheckpoint
   /** The cut whose manifest says what is in `archive/`, and where the live files begin. */
-  base?: BaseId | undefined
+  base?: SnapshotId | undefined
   files: ReturnType<PublicFiles['mark']>['files']
   /** The server has stopped cleanly, so the files have every write that it has ever acknowledged. */
   stopped?: boolean | undefined
@@ -77,7 +77,7 @@ export type Saved = {
 
 export const showSaved = (saved: Saved): string => showChecked({ format: saved.base ? FORMAT : PLAIN_FORMAT, ...saved })
 
-export const cutOf = ({ base }: { base?: BaseId | null | undefined }): number => base?.cut ?? 0
+export const cutOf = ({ base }: { base?: SnapshotId | null | undefined }): number => base?.cut ?? 0
 
 /** @throws an error that says what is wrong */
 export function readSaved(text: string): Saved {
@@ -127,7 +127,7 @@ export const save = ({ directory, onFull }: StoreOptions, saved: Saved): Promise
 
 export type Directory = {
   readonly files: PublicFiles
-  readonly bases: Bases
+  readonly snapshots: SnapshotStore
   /** Appends lines, of which the file has the first `held` bytes already. */
   write(log: string, lines: Uint8Array, held: number): void
   /** Makes the lines that were written so far durable, and then the checkpoint. The state must be at it. */
@@ -146,7 +146,11 @@ export type Directory = {
 }
 
 /** What a start has found to match the checkpoint. `start` is the snapshot of its base. */
-export type Whole = { checked: ReadonlyMap<string, CheckedFile>; archive: Archive; start: Snapshot | null }
+export type CheckedDirectory = {
+  checked: ReadonlyMap<string, CheckedFile>
+  archive: Archive
+  start: SnapshotState | null
+}
 
 /** `log.json` as the service `file` gives it. */
 export function readableOf(saved: Saved): Readable {
@@ -158,8 +162,8 @@ export function readableOf(saved: Saved): Readable {
 export async function openDirectory(
   disk: StoreOptions,
   saved: Saved,
-  { checked, archive, start }: Whole,
-): Promise<{ directory: Directory; found: Found }> {
+  { checked, archive, start }: CheckedDirectory,
+): Promise<{ directory: Directory; found: FollowerDisk }> {
   const { app, logger } = disk
   const files = new PublicFiles(disk, archive)
   const held = new Map<string, Buffer>()
@@ -180,8 +184,8 @@ export async function openDirectory(
   const { position } = saved.checkpoint
   const window = await windowAt(files.readable(), position, start)
   const folded = await loadState(disk.directory, app, files.readable(), saved.checkpoint, start)
-  const snapshots = await startSnapshots(disk, files, folded)
-  const bases = await Bases.start(disk, archive, files, snapshots)
+  const stateCache = await startStateCache(disk, files, folded)
+  const snapshots = await SnapshotStore.start(disk, archive, files, stateCache)
 
   const savedOf = (checkpoint: FollowerCheckpoint, states: Saved['files']): Saved => ({
     checkpoint,
@@ -206,7 +210,7 @@ export async function openDirectory(
   }
   const directory: Directory = {
     files,
-    bases,
+    snapshots,
     write(log, lines, held) {
       if (held > 0) files.confirm(log, lines.subarray(0, held))
       if (held < lines.length) files.append(log, lines.subarray(held))
@@ -214,25 +218,25 @@ export async function openDirectory(
     checkpoint(checkpoint, stopped = false) {
       const marked = files.mark()
       const next = savedOf(checkpoint, marked.files)
-      const writeSnapshot = snapshots.begin(checkpoint.position, marked.files)
+      const writeSnapshot = stateCache.begin(checkpoint.position, marked.files)
       saving = saving.then(() => store(next, marked.sync, stopped)).then(writeSnapshot)
       return saving
     },
     switch: (checkpoint) =>
       alone(() => {
         const now = checkpoint()
-        const { commit } = bases.enter()
+        const { commit } = snapshots.enter()
         const marked = files.mark()
         return commit(() => store(savedOf(now, marked.files), marked.sync)).catch(disk.onFailure)
       }),
     adopt: (theirs) =>
       alone(() =>
-        cutOf(theirs) > cutOf(archive) ? bases.enter().commit(() => save(disk, theirs)) : save(disk, theirs),
+        cutOf(theirs) > cutOf(archive) ? snapshots.enter().commit(() => save(disk, theirs)) : save(disk, theirs),
       ),
-    readable: (log) => (log === FOLLOWER_FILE ? readableOf(last) : bases.readable(log)),
+    readable: (log) => (log === FOLLOWER_FILE ? readableOf(last) : snapshots.readable(log)),
     async close() {
-      await snapshots.close()
-      bases.close()
+      await stateCache.close()
+      snapshots.close()
       files.close()
     },
   }

@@ -1,7 +1,7 @@
 /** Runs one follower: connects it with the log, the directory and the clients, and carries out its effects. */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { checkpointOf, createFollower, type Found, stepFollower } from '../../core/log-engine/follower.ts'
+import { checkpointOf, createFollower, type FollowerDisk, stepFollower } from '../../core/log-engine/follower.ts'
 import { type Follower, type FollowerEffect, type FollowerInput, stateOf } from '../../core/log-engine/state.ts'
 import { quorumOf } from '../../core/ref/state.ts'
 import type { LogAddress } from '../../platform/config/log-url.ts'
@@ -11,11 +11,11 @@ import { FOLLOWER_FILE } from '../../store/directory/format.ts'
 import { putMarker } from '../../store/directory/marker.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
-import { createKept } from '../kept.ts'
+import { createVisibleFiles } from '../kept.ts'
 import { createOutcomes } from '../outcomes.ts'
-import { createDesk } from '../queues/desk.ts'
+import { createQueueReplies } from '../queues/desk.ts'
 import { createSteps } from '../steps.ts'
-import type { Storing } from '../storage/storing.ts'
+import type { OpenDirectory } from '../storage/storing.ts'
 import type { Directory, Saved } from './directory.ts'
 import { type Connection, connectLog } from './drivers/connection.ts'
 
@@ -28,7 +28,7 @@ const QUIET_LIMIT_MS = 2500
 /** Long enough for the last batches of other servers that stop at the same time. */
 const LOOK_MS = 120
 
-export type Session = Pick<Engine, 'onRequests' | 'readable' | 'kept' | 'storing'> & {
+export type Session = Pick<Engine, 'onRequests' | 'readable' | 'visibleFiles' | 'opened'> & {
   readonly follower: Follower
   whyUntrimmed: Connection['whyUntrimmed']
   /** Answers the requests that were read. */
@@ -37,10 +37,10 @@ export type Session = Pick<Engine, 'onRequests' | 'readable' | 'kept' | 'storing
   close(next?: Saved): Promise<void>
 }
 
-export type SessionOptions = Pick<Storing, 'ranks'> & {
+export type SessionOptions = Pick<OpenDirectory, 'ranks'> & {
   address: LogAddress
   directory: Directory
-  found: Found
+  found: FollowerDisk
   /** Whether the server may make events, once it follows the log. */
   isAllowed(): boolean
   stepDone(): void
@@ -52,7 +52,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   const { logger, complain, time } = context
   const { app, rank, config, disk, space, publisher, intake, fatal } = parts
   const { address, directory } = options
-  const { files, bases } = directory
+  const { files, snapshots } = directory
   const limits = {
     requestTimeoutMs: config.requestTimeoutMs,
     quorum: quorumOf(config.replicas),
@@ -63,20 +63,20 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   const follower = createFollower({ app, rank, session, options: limits, now: performance.now() }, options.found)
   parts.keepClockIn(follower)
   const state = follower.state as State
-  const kept = createKept(files, state, app)
+  const visibleFiles = createVisibleFiles(files, state, app)
   const isFollowing = (): boolean => closing === null && stateOf(follower) === 'following'
-  const desk = createDesk(context, {
+  const queueReplies = createQueueReplies(context, {
     app,
     state,
     rank,
-    files: kept,
+    files: visibleFiles,
     intake,
     position: () => follower.position,
     canWrite: () => isFollowing() && !space.isFull,
     onRequests: (requests) => steps.request(requests),
   })
-  const outcomes = createOutcomes(context, publisher, state, kept, desk)
-  const guard = disk.guard?.(files, bases.archive)
+  const outcomes = createOutcomes(context, publisher, state, visibleFiles, queueReplies)
+  const guard = disk.guard?.(files, snapshots.archive)
   let connection: Connection | null = null
   let closing: Promise<void> | null = null
 
@@ -126,7 +126,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
       },
       stepDone() {
         publisher.flush()
-        desk?.stepDone()
+        queueReplies?.stepDone()
         readIfRoom()
         options.stepDone()
       },
@@ -153,8 +153,8 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   readIfRoom()
 
   const isOver = (): boolean => closing !== null || follower.hasEnded
-  const storing: Storing = {
-    bases,
+  const opened: OpenDirectory = {
+    snapshots,
     state,
     window: follower.window,
     position: () => follower.position,
@@ -170,12 +170,12 @@ export function startSession(context: ServerContext, parts: ServerParts, options
         return checkpointOf(follower)
       })
     },
-    purge: () => bases.purge(),
+    purge: () => snapshots.purge(),
   }
 
   const close = async (next?: Saved): Promise<void> => {
     clearInterval(ticker)
-    desk?.stop()
+    queueReplies?.stop()
     steps.stop()
     connection?.close()
     await guard?.stop()
@@ -186,10 +186,10 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   return {
     follower,
     whyUntrimmed: () => connection?.whyUntrimmed(),
-    storing: () => (isOver() ? null : storing),
+    opened: () => (isOver() ? null : opened),
     onRequests: steps.request,
     readable: (log) => (closing === null ? directory.readable(log) : null),
-    kept: () => (closing === null ? kept : null),
+    visibleFiles: () => (closing === null ? visibleFiles : null),
     async drain() {
       steps.post({ type: 'drain' })
       const until = performance.now() + QUIET_LIMIT_MS

@@ -18,9 +18,9 @@ import type { Engine, ServerParts } from '../engine.ts'
 import { createReadiness } from '../readiness.ts'
 import { createRepairSource } from '../ref/mending.ts'
 import { createMark } from '../ref/rank.ts'
-import type { Storing } from '../storage/storing.ts'
+import type { OpenDirectory } from '../storage/storing.ts'
 import { completeDirectory, type Lent } from './complete.ts'
-import { findBase, findCheckpoint } from './copy.ts'
+import { findCheckpoint, findSnapshot } from './copy.ts'
 import { type Directory, loadSaved, openDirectory, readableOf, type Saved, save } from './directory.ts'
 import { register } from './registration.ts'
 import { type Session, startSession } from './session.ts'
@@ -106,7 +106,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
   })
 
   const { others } = registration
-  const ranks: Storing['ranks'] = () => {
+  const ranks: OpenDirectory['ranks'] = () => {
     const { ranks, servers } = registration.roster()
     return {
       ranks,
@@ -134,7 +134,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     const { directory, found } = await openDirectory(disk, saved, whole)
     if (ledger.last.offset === 0) {
       const copier = { context, app, others, directory, own: saved.checkpoint, signal }
-      const theirs = await findBase(copier, registration.hasSeniors())
+      const theirs = await findSnapshot(copier, registration.hasSeniors())
       if (theirs !== null && !signal.aborted) {
         logger.info({ cut: theirs.base?.cut }, 'the cluster has removed lines; copying the files from another server')
         await directory.adopt(theirs)
@@ -201,8 +201,8 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
       if (fileName === FOLLOWER_FILE && loading !== null) return readableOf(loading)
       return lent?.(fileName) ?? session?.readable(fileName) ?? null
     },
-    kept: () => session?.kept() ?? null,
-    storing: () => session?.storing() ?? null,
+    visibleFiles: () => session?.visibleFiles() ?? null,
+    opened: () => session?.opened() ?? null,
     state: () => (session?.follower.state ?? null) as ChatState | null,
     isCurrent: () => session !== null && performance.now() - session.follower.currentAt < LEASE_MS,
     trackReplication() {

@@ -6,7 +6,7 @@ import { isCount } from '../../protocol/replica.ts'
 import { keptLines } from '../../store/files/kept-lines.ts'
 import type { Readable } from '../../store/files/lines.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
-import type { Kept } from '../kept.ts'
+import type { VisibleFiles } from '../kept.ts'
 import { type FileService, LOADING } from './tools.ts'
 
 /** The maximum number of reads at the same time. `file` has its own limit, so the console cannot hold up a repair. */
@@ -16,7 +16,7 @@ const MAX_READS = 8
  * @param readable finds the readable part of a live file; null if there is none
  * @param keptNow null while the server cannot know what is erased
  */
-export function createInspection(readable: (log: string) => Readable | null, keptNow: () => Kept | null) {
+export function createInspection(readable: (log: string) => Readable | null, keptNow: () => VisibleFiles | null) {
   /**
    * For each file in `bytes` that exists here: its length, and the checksum of that many bytes at its beginning. The
    * checksum is null if the file is damaged.
@@ -40,9 +40,9 @@ export function createInspection(readable: (log: string) => Readable | null, kep
   /** The line with position `n` in a public file. */
   const line: FileService = async ({ log, n }) => {
     if (typeof log !== 'string' || !isCount(n)) return refuse('bad_request', 'line needs log: text, n: a whole number')
-    const kept = keptNow()
-    if (kept === null) return LOADING
-    const file = kept.readable(log)
+    const visibleFiles = keptNow()
+    if (visibleFiles === null) return LOADING
+    const file = visibleFiles.readable(log)
     if (file === null) return refuse('not_found', 'this server has no such public file')
     const { bytes } = await keptLines(file, n - 1, n)
     return bytes.length > 0 ? { line: bytes.toString() } : refuse('not_found', `the file has no position ${n}`)
@@ -52,10 +52,10 @@ export function createInspection(readable: (log: string) => Readable | null, kep
   const lines: FileService = async ({ log, after, to }) => {
     if (typeof log !== 'string' || !isCount(after) || !isCount(to))
       return refuse('bad_request', 'lines needs log: text, after and to: whole numbers')
-    const kept = keptNow()
-    if (kept === null) return LOADING
-    const erased = kept.erasedAt()
-    return { ...(await keptLines(kept.readable(log), after, to)), erased }
+    const visibleFiles = keptNow()
+    if (visibleFiles === null) return LOADING
+    const erased = visibleFiles.erasedAt()
+    return { ...(await keptLines(visibleFiles.readable(log), after, to)), erased }
   }
 
   let reading = 0

@@ -8,10 +8,10 @@ import { type Data, errorReply, type Request, readBody, replyEnvelope } from '..
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { decodeRequest, encode } from '../../protocol/msgpack/codec.ts'
 import type { RefStatus, ServerStatus } from '../../protocol/status.ts'
-import type { BaseReport } from '../../protocol/storage-tools.ts'
+import type { SnapshotReport } from '../../protocol/storage-tools.ts'
 import type { Readable } from '../../store/files/lines.ts'
 import type { ServerContext } from '../context.ts'
-import type { Kept } from '../kept.ts'
+import type { VisibleFiles } from '../kept.ts'
 import type { ClusterTime } from '../time.ts'
 
 /** The part of a server that answers: the engine, or a stand-in while the server is still loading. */
@@ -22,7 +22,7 @@ export type Tools = {
   /** The readable part of a public file; null if there is no such file. */
   readable(log: string): Readable | null
   /** What readers may see of the files. Only an engine that has its state knows that. */
-  kept?(): Kept | null
+  visibleFiles?(): VisibleFiles | null
 }
 
 export type FileService = (data: Data) => Promise<Data | Refusal>
@@ -37,7 +37,7 @@ type FileServices = Record<'file' | 'line' | 'lines' | 'checksums', FileService>
 export type StorageTools = {
   /** Answers one of the requests of protocol/storage-tools.ts. Never rejects. */
   answer(request: Request): Promise<Data | Refusal>
-  base(): BaseReport | null
+  base(): SnapshotReport | null
 }
 
 const ABOUT_STORAGE = ['base', 'erase', 'erasure', 'keep', 'storage', 'time']

@@ -4,7 +4,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { hiddenBy } from '../../protocol/erasure.ts'
 import type { JobQuery } from '../../protocol/job-query.ts'
 import type { Query } from '../../protocol/service.ts'
-import { judgeLines, type OwnBase } from '../../services/queues/erased.ts'
+import { judgeLines, type OwnSnapshot } from '../../services/queues/erased.ts'
 import { PUBLICATIONS } from '../../services/queues/feed.ts'
 import { QUEUES_LOG } from '../../services/queues/fields.ts'
 import { endStory, errorIn, type JobStory, tell } from '../../services/queues/story.ts'
@@ -25,9 +25,9 @@ export type Files = {
   query(query: Query | JobQuery, upTo: number): Promise<{ items: Data[]; next: number | null; stale: boolean }>
 }
 
-const NO_BASE: OwnBase = { cut: 0, position: 0 }
+const NO_SNAPSHOT: OwnSnapshot = { cut: 0, position: 0 }
 
-export const baseOf = (files: Files): OwnBase => files.manifest() ?? NO_BASE
+export const snapshotOf = (files: Files): OwnSnapshot => files.manifest() ?? NO_SNAPSHOT
 
 /** The position of the newest message of a channel that has expired, or 0. */
 export const floorOf = (files: Files, channel: string): number =>
@@ -45,11 +45,11 @@ export type Completion = {
   /** @param lines for each job, the positions of the lines with its error and its `take`, if they are above 0 */
   jobs(page: Data, lines: readonly Pick<Job, 'failedAt' | 'lease'>[], position: number): Promise<Data>
   /** @returns null if there is no such job */
-  job(seen: JobStory, known: Known, position: number): Promise<Data | null | 'erased'>
+  job(seen: JobStory, known: KnownJob, position: number): Promise<Data | null | 'erased'>
 }
 
 /** What the state knew of a job when it was asked. */
-export type Known = { queue: Queue; lease: number; is: 'new' | 'named' | 'unloaded' | 'closed' }
+export type KnownJob = { queue: Queue; lease: number; is: 'new' | 'named' | 'unloaded' | 'closed' }
 
 export function createCompletion(files: Files, state: QueueState): Completion {
   const readers = { [PUBLICATIONS]: createLineReader(), [QUEUES_LOG]: createLineReader() }
@@ -71,7 +71,7 @@ export function createCompletion(files: Files, state: QueueState): Completion {
   }
   /** The lines of open jobs; null for each that is erased. */
   const linesOf = async (jobs: readonly number[], position: number): Promise<(Data | null)[]> => {
-    const judged = judgeLines(state, baseOf(files))
+    const judged = judgeLines(state, snapshotOf(files))
     const items = await itemsAt(PUBLICATIONS, jobs, position)
     const isErased = judged()
     return items.map((item, index) => {
@@ -83,7 +83,7 @@ export function createCompletion(files: Files, state: QueueState): Completion {
   /** Those jobs, open or not, whose results and errors are still in the files although they are erased. */
   const hiddenAmong = async (jobs: readonly number[], position: number): Promise<number[]> => {
     if (hiddenBy(state.storage) === null) return []
-    const judged = judgeLines(state, NO_BASE)
+    const judged = judgeLines(state, NO_SNAPSHOT)
     const items = await itemsAt(PUBLICATIONS, jobs, position)
     const isErased = judged()
     return jobs.filter((n, index) => isErased(n, items[index]!))

@@ -28,7 +28,7 @@ import { answer, answerFound, fits, type ReplyTo } from '../clients/replies.ts'
 import type { ServerContext } from '../context.ts'
 import { ask, Refused } from '../own-request.ts'
 import { complainOfDamage } from '../peers/file-service.ts'
-import { createCompletion, type Files, floorOf, type Known, MissingLines } from './completion.ts'
+import { createCompletion, type Files, floorOf, type KnownJob, MissingLines } from './completion.ts'
 import { createLoader } from './loader.ts'
 import { measureQueues } from './metrics.ts'
 import { probe } from './probe.ts'
@@ -42,7 +42,7 @@ const NO_ROOM = refuse('unavailable', 'the reply to this batch has no room for t
 const UNREADABLE = refuse('unavailable', 'this server cannot read the lines of the jobs; try again')
 const UNCERTAIN = refuse('unavailable', 'it is not certain whether there is such a job; try again')
 
-export type DeskOptions = {
+export type QueueRepliesOptions = {
   app: Application
   state: QueueState
   rank: number
@@ -58,7 +58,7 @@ const MANY_JOBS = 100_000
 const DEFAULT_APPLIES =
   "the operator's default applies in place of keep_ms, which may keep less; compasso keep can change that"
 
-export type Desk = {
+export type QueueReplies = {
   /** Takes over the answer to a request if it needs more than the state. @returns whether it has */
   reply(replyTo: ReplyTo, outcome: Outcome): boolean
   /** Call this when all effects of a step are carried out. */
@@ -67,7 +67,10 @@ export type Desk = {
 }
 
 /** @returns null if queues are switched off */
-export function createDesk({ jobsInMemory, time, clock, complain }: ServerContext, options: DeskOptions): Desk | null {
+export function createQueueReplies(
+  { jobsInMemory, time, clock, complain }: ServerContext,
+  options: QueueRepliesOptions,
+): QueueReplies | null {
   if (options.app.watch === undefined) return null
   const { state, rank, files, intake, position, canWrite } = options
   measureQueues(state, () => time.agreed())
@@ -163,7 +166,7 @@ export function createDesk({ jobsInMemory, time, clock, complain }: ServerContex
   const replyToJob = (replyTo: ReplyTo, queue: Queue, seen: JobStory, stale: boolean): void => {
     const { n } = seen
     const job = queue.jobs.get(n)
-    const known: Known = {
+    const known: KnownJob = {
       queue,
       lease: seen.state === 'leased' ? (job?.lease ?? 0) : 0,
       is: isGuess(seen) ? (seen.state === 'done' ? 'closed' : 'unloaded') : job?.namedAt === 0 ? 'new' : 'named',

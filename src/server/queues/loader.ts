@@ -3,7 +3,7 @@ import { mayLoad } from '../../services/queues/erased.ts'
 import { load, loadOf, queryOf, wantsLoad } from '../../services/queues/load.ts'
 import type { Queue, QueueState } from '../../services/queues/types.ts'
 import { Refused } from '../own-request.ts'
-import { baseOf, type Files, MissingLines } from './completion.ts'
+import { type Files, MissingLines, snapshotOf } from './completion.ts'
 
 /** The pause after a load that has failed, ms. */
 const AGAIN_MS = 500
@@ -53,7 +53,8 @@ export function createLoader({ state, rank, files, position, canWrite, ask, onEr
   }
   const start = (queue: Queue): void => {
     const all = state.queues
-    if (running.has(queue) || !wantsLoad(state, queue, rank) || !mayLoad(state.storage, queue, baseOf(files))) return
+    if (running.has(queue) || !wantsLoad(state, queue, rank) || !mayLoad(state.storage, queue, snapshotOf(files)))
+      return
     if (!canWrite() || all.byName.get(queue.name) !== queue || performance.now() - failedAt < AGAIN_MS) return
     running.set(queue, run(queue))
   }

@@ -1,17 +1,17 @@
 /** The metrics of job queues. They are made from the state for each scrape, so a job costs nothing extra. */
 import { measure, type Readings } from '../../platform/metrics/measure.ts'
-import { fullAt, type Memory } from '../../services/queues/room.ts'
+import { fullAt, type MemoryState } from '../../services/queues/room.ts'
 import { type QueueView, viewQueue } from '../../services/queues/view.ts'
 
 let read: (() => Readings) | null = null
 
 /** A later call replaces an earlier one, because the log engine makes a new state whenever it reads its files again. */
-export function measureQueues(state: Memory, now: () => number): void {
+export function measureQueues(state: MemoryState, now: () => number): void {
   if (read === null) measure((isScrape) => (isScrape ? read!() : {}))
   read = () => readingsOf(state, now())
 }
 
-function readingsOf(state: Memory, now: number): Readings {
+function readingsOf(state: MemoryState, now: number): Readings {
   const { byName, entries } = state.queues
   const views = [...byName.values()].map((queue) => viewQueue(queue, now))
   const each = <Value>(value: (view: QueueView) => Value, among = views): Record<string, Value> =>

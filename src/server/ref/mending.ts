@@ -6,9 +6,9 @@
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type Endpoint, type Instance, isCount, isEndpoint, type Rank, type Report } from '../../protocol/replica.ts'
 import type { ServerStatus } from '../../protocol/status.ts'
-import type { BaseReply } from '../../protocol/storage-tools.ts'
+import type { SnapshotReply } from '../../protocol/storage-tools.ts'
 import type { RepairSource } from '../../store/directory/mend.ts'
-import type { Others, Standing } from '../../store/directory/store.ts'
+import type { RepairPeers, StartupState } from '../../store/directory/store.ts'
 import type { ServerContext } from '../context.ts'
 import type { Tools } from '../peers/tools.ts'
 import { connectLink, type PeerLink } from './asking.ts'
@@ -24,17 +24,17 @@ export type Mending = {
   readonly tools: Tools
   /** Handles the data of an answer from ref. */
   take(data: Data): void
-  of(damaged: DamagedServer): Others
+  of(damaged: DamagedServer): RepairPeers
   /** The other servers, as ref has listed them last. */
   servers(): Server[]
 }
 
 export function createMending(context: ServerContext, ref: PeerLink): Mending {
   const { instance } = context
-  let repair: { damaged: DamagedServer; standing: Standing } | null = null
+  let repair: { damaged: DamagedServer; standing: StartupState } | null = null
   let servers: Server[] = []
   const source = createRepairSource(context, () => servers)
-  const beat = (damaged: DamagedServer, standing: Standing): void => {
+  const beat = (damaged: DamagedServer, standing: StartupState): void => {
     const { rank, name, endpoint } = damaged
     const { cluster, position, known, recorded, quorum, fresh } = standing
     damaged.onBeat({ rank, state: 'repairing', position })
@@ -90,7 +90,7 @@ export function createMending(context: ServerContext, ref: PeerLink): Mending {
 
 function statusOfDamaged(
   instance: Instance,
-  repair: { damaged: DamagedServer; standing: Standing } | null,
+  repair: { damaged: DamagedServer; standing: StartupState } | null,
 ): ServerStatus {
   const { rank = null, name = null } = repair?.damaged ?? {}
   const { position = 0, digest = null } = repair?.standing ?? {}
@@ -126,11 +126,11 @@ export const connectForFiles = (context: ServerContext, { peer }: Endpoint, purp
 
 export type FileSource = Required<RepairSource> & {
   /** The bases of the servers that answer now; null for each that has none. */
-  bases(): Promise<(BaseReply | null)[]>
+  bases(): Promise<(SnapshotReply | null)[]>
   close(): void
 }
 
-const isBase = ({ cut, position, sha256 }: Data): boolean =>
+const isSnapshotId = ({ cut, position, sha256 }: Data): boolean =>
   isCount(cut) && isCount(position) && typeof sha256 === 'string'
 
 /**
@@ -148,9 +148,11 @@ export function createRepairSource(context: ServerContext, servers: () => Server
     }
     return link
   }
-  const bases = async (): Promise<(BaseReply | null)[]> => {
+  const bases = async (): Promise<(SnapshotReply | null)[]> => {
     const answers = await Promise.all(servers().map((server) => linkTo(server).ask('base', {}, ANSWER_MS)))
-    return answers.filter((answer) => answer !== null).map((answer) => (isBase(answer) ? (answer as BaseReply) : null))
+    return answers
+      .filter((answer) => answer !== null)
+      .map((answer) => (isSnapshotId(answer) ? (answer as SnapshotReply) : null))
   }
   return {
     bases,

@@ -28,17 +28,17 @@ const RETRY_MS = 250
 /** How long a server that has a directory waits for ref. */
 const ANSWER_MS = 1000
 
-export type Place = { rank: Rank; directory: string; lock: DirectoryLock }
+export type RankedDirectory = { rank: Rank; directory: string; lock: DirectoryLock }
 
 /**
  * Asks ref for this server's rank and locks its directory. If the directory stays in use, asks for another rank.
  * @throws {StartError} if ref refuses, or if a directory cannot be used or belongs to another cluster
  */
-export async function findPlace(
+export async function findRankedDirectory(
   config: Pick<Config, 'name' | 'dataDir' | 'refUrl'>,
   ref: PeerLink,
   logger: Logger,
-): Promise<Place> {
+): Promise<RankedDirectory> {
   const exclude: Rank[] = []
   for (;;) {
     const disks = findDisks(config.dataDir)

@@ -15,11 +15,11 @@ import { offsetAfter, type Readable } from '../../store/files/lines.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
 import { Refused } from '../own-request.ts'
 import { engineOf, reportErasure } from './report.ts'
-import { type Asked, checkFields, readSubject, wrong } from './requests.ts'
-import { catchUp, request, type Site } from './site.ts'
-import type { Storing } from './storing.ts'
-import type { Summary } from './summary.ts'
-import { storingOf, surveyFiles } from './surveys.ts'
+import { checkFields, readSubject, type ToolCall, wrong } from './requests.ts'
+import { catchUp, request, type StorageHost } from './site.ts'
+import type { OpenDirectory } from './storing.ts'
+import type { SurveySummary } from './summary.ts'
+import { requireOpen, surveyFiles } from './surveys.ts'
 
 const STREAM_KEEPS =
   "this cluster's log is a stream of RabbitMQ, which keeps every event, so an erasure would be incomplete; " +
@@ -31,74 +31,81 @@ const OF_ENGINE: Readonly<Record<EngineName, string[]>> = {
   rabbitmq: ["RabbitMQ's stream, which keeps every event"],
 }
 
-function coverageOf({ app, config }: Site): Coverage {
+function coverageOf({ app, config }: StorageHost): Coverage {
   const ofPlugins = app.pluginLogs?.length ? ['files of plug-ins'] : []
   const always = ['backups', 'exports', 'log output', 'copies that subscribers have made']
   return { notCovered: [...OF_ENGINE[engineOf(config)], ...always, ...ofPlugins], logsTexts: config.logTexts }
 }
 
-function receiptOf(site: Site, n: number): ErasureReply | null {
-  const { open, receipts } = storingOf(site).state.storage
+function receiptOf(host: StorageHost, n: number): ErasureReply | null {
+  const { open, receipts } = requireOpen(host).state.storage
   const found = [...receipts, ...open].find((one) => one.n === n)
-  return found === undefined ? null : { ...reportErasure(found), ...coverageOf(site) }
+  return found === undefined ? null : { ...reportErasure(found), ...coverageOf(host) }
 }
 
 /** @throws {Refused} */
-export async function answerErasure(site: Site, data: Data): Promise<ErasureReply> {
+export async function answerErasure(host: StorageHost, data: Data): Promise<ErasureReply> {
   checkFields('erasure', data, ['erasure'], [])
   const n = data.erasure
   if (!isCount(n)) throw wrong(`erasure must be the number of an erasure, got ${quote(n)}`)
-  if (receiptOf(site, n) === null) await catchUp(site)
-  const receipt = receiptOf(site, n)
+  if (receiptOf(host, n) === null) await catchUp(host)
+  const receipt = receiptOf(host, n)
   if (receipt !== null) return receipt
   throw new Refused(refuse('not_found', `there is no erasure ${n}; the last ${STORAGE_LIMITS.receipts} are kept`))
 }
 
 /** @throws {Refused} */
-export async function answerErase(site: Site, data: Data, { id, signal }: Asked): Promise<ErasureReply | ErasePreview> {
+export async function answerErase(
+  host: StorageHost,
+  data: Data,
+  { id, signal }: ToolCall,
+): Promise<ErasureReply | ErasePreview> {
   const sent = readSubject(data)
-  if (engineOf(site.config) === 'rabbitmq' && data.files_only !== true) throw wrong(STREAM_KEEPS)
-  await catchUp(site)
-  if (data.preview === true) return preview(site, sent, signal)
+  if (engineOf(host.config) === 'rabbitmq' && data.files_only !== true) throw wrong(STREAM_KEEPS)
+  await catchUp(host)
+  if (data.preview === true) return preview(host, sent, signal)
   // A repeated request gets the first one's answer, although its subject may be gone by now.
-  const isRepeated = findId(storingOf(site).window, id) !== NO_OUTCOME
-  const subject = isRepeated ? sent : await find(site, sent, signal)
+  const isRepeated = findId(requireOpen(host).window, id) !== NO_OUTCOME
+  const subject = isRepeated ? sent : await find(host, sent, signal)
   signal.throwIfAborted()
-  const { open } = storingOf(site).state.storage
+  const { open } = requireOpen(host).state.storage
   const same = isRepeated ? undefined : open.find((one) => one.upTo === 0 && isDeepStrictEqual(one.subject, subject))
-  if (same !== undefined) return answerErasure(site, { erasure: same.n })
-  const erasure = (await request(site, erase.name, subject, id)).erasure as number
-  if (!isRepeated) site.context.logger.tell('info', 'began an erasure', { erasure, kind: subject.kind })
-  return answerErasure(site, { erasure })
+  if (same !== undefined) return answerErasure(host, { erasure: same.n })
+  const erasure = (await request(host, erase.name, subject, id)).erasure as number
+  if (!isRepeated) host.context.logger.tell('info', 'began an erasure', { erasure, kind: subject.kind })
+  return answerErasure(host, { erasure })
 }
 
-async function preview(site: Site, sent: Subject, signal: AbortSignal): Promise<ErasePreview> {
-  const { state, bases } = storingOf(site)
-  const parts = Object.values(bases.archive.manifest?.files ?? {}).flatMap(({ pieces, head }) => [...pieces, head])
+async function preview(host: StorageHost, sent: Subject, signal: AbortSignal): Promise<ErasePreview> {
+  const { state, snapshots } = requireOpen(host)
+  const parts = Object.values(snapshots.archive.manifest?.files ?? {}).flatMap(({ pieces: segments, head }) => [
+    ...segments,
+    head,
+  ])
   const expired = sumOf(parts.map(({ dead }) => dead))
-  const { subject, lines, summary } = await search(site, sent, signal)
+  const { subject, lines, summary } = await search(host, sent, signal)
   const queues = subject.kind === 'channel' ? state.queues.channels.get(subject.channel)?.queues : undefined
-  const message = subject.kind === 'message' ? await findMessage(site, subject.message) : null
+  const message = subject.kind === 'message' ? await findMessage(host, subject.message) : null
   return {
     subject: subject.kind === 'message' ? sent : subject,
     ...(message !== null && { found: message.found }),
     lines,
     bytes: Math.max(0, summary.freed - expired),
     roomBytes: summary.room,
-    freeBytes: await bases.free(),
+    freeBytes: await snapshots.free(),
     queues: (queues ?? []).map(({ name }) => name).sort(),
-    ...coverageOf(site),
+    ...coverageOf(host),
   }
 }
 
-const find = async (site: Site, sent: Subject, signal: AbortSignal): Promise<Subject> =>
-  (await known(site, sent)) ?? (await search(site, sent, signal)).subject
+const find = async (host: StorageHost, sent: Subject, signal: AbortSignal): Promise<Subject> =>
+  (await known(host, sent)) ?? (await search(host, sent, signal)).subject
 
 /** The subject as its event has it, if it is known without a survey that it exists as it is spelt. */
-async function known(site: Site, subject: Subject): Promise<Subject | null> {
-  const { users, channels } = storingOf(site).state
+async function known(host: StorageHost, subject: Subject): Promise<Subject | null> {
+  const { users, channels } = requireOpen(host).state
   if (subject.kind === 'message') {
-    const message = await findMessage(site, subject.message)
+    const message = await findMessage(host, subject.message)
     return message === null ? null : { ...subject, request: message.id }
   }
   if (subject.kind === 'user') return users.has(subject.user) ? subject : null
@@ -107,13 +114,13 @@ async function known(site: Site, subject: Subject): Promise<Subject | null> {
 
 type Message = { id: string; found: FoundMessage }
 
-const findMessage = (site: Site, n: number): Promise<Message | null> =>
-  readAgainIfMoved(() => readMessage(storingOf(site), n))
+const findMessage = (host: StorageHost, n: number): Promise<Message | null> =>
+  readAgainIfMoved(() => readMessage(requireOpen(host), n))
 
-async function readMessage({ bases }: Storing, n: number): Promise<Message | null> {
+async function readMessage({ snapshots }: OpenDirectory, n: number): Promise<Message | null> {
   const files = MESSAGE_LOGS.flatMap((log): (Readable | null)[] => [
-    ...bases.archive.pieces(log).filter(({ piece }) => piece.first <= n && n <= piece.last),
-    bases.readable(log),
+    ...snapshots.archive.segments(log).filter(({ segment }) => segment.first <= n && n <= segment.last),
+    snapshots.readable(log),
   ])
   for (const file of files) {
     const line = await file?.read(await offsetAfter(file, n - 1), await offsetAfter(file, n))
@@ -124,21 +131,21 @@ async function readMessage({ bases }: Storing, n: number): Promise<Message | nul
   return null
 }
 
-type Found = { subject: Subject; lines: number; summary: Summary }
+type FoundSubject = { subject: Subject; lines: number; summary: SurveySummary }
 
 /** Counts the lines of a subject. Another spelling is tried only if nothing has the one that was sent. */
-async function search(site: Site, sent: Subject, signal: AbortSignal): Promise<Found> {
-  const other = respelt(storingOf(site).state, sent)
+async function search(host: StorageHost, sent: Subject, signal: AbortSignal): Promise<FoundSubject> {
+  const other = respelt(requireOpen(host).state, sent)
   for (const spelt of isDeepStrictEqual(sent, other) ? [sent] : [sent, other]) {
-    const existing = await known(site, spelt)
+    const existing = await known(host, spelt)
     if (spelt.kind === 'message' && existing === null) break
     const subject = existing ?? spelt
     const erasures = [{ n: 0, time: 0, kind: subject.kind, subject, upTo: 0 }]
-    const summary = await surveyFiles(site, { erasures }, signal)
+    const summary = await surveyFiles(host, { erasures }, signal)
     const lines = summary.erasures[0]?.[1] ?? 0
     if (existing !== null || lines > 0) return { subject, lines, summary }
   }
-  throw new Refused(refuse('not_found', describeMissing(storingOf(site).state, other)))
+  throw new Refused(refuse('not_found', describeMissing(requireOpen(host).state, other)))
 }
 
 function respelt(state: State, subject: Subject): Subject {

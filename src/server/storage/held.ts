@@ -1,32 +1,37 @@
 /** Finds the queues that hold back their channel: its rule would remove a message that they have not loaded (K6). */
 import { PUBLICATIONS } from '../../compaction/expiry.ts'
-import { archivedOf, type Manifest, type Owner } from '../../compaction/manifest.ts'
-import { isLimit, type Rules, ruleOf } from '../../protocol/storage.ts'
+import { archivedOf, type ChannelSummary, type Manifest } from '../../compaction/manifest.ts'
+import { isLimit, policyOf, type RetentionPolicies } from '../../protocol/storage.ts'
 import type { Queues } from '../../services/queues/types.ts'
 
-export type Held = { channel: string; queue: string }
+export type HeldChannel = { channel: string; queue: string }
 
 /**
  * @param kept what is left of each channel with queues when the rules have removed what they may
  * @returns for each channel, the queue that is furthest behind comes first
  */
-export function findHeld(queues: Queues, rules: Rules, kept: ReadonlyMap<string, Owner>, now: number): Held[] {
+export function findHeld(
+  queues: Queues,
+  policies: RetentionPolicies,
+  kept: ReadonlyMap<string, ChannelSummary>,
+  now: number,
+): HeldChannel[] {
   return [...queues.channels.values()].flatMap(({ name: channel, queues }) => {
-    const [rule, owner] = [ruleOf(rules, channel), kept.get(channel)]
-    if (!isLimit(rule) || owner === undefined) return []
+    const [policy, owner] = [policyOf(policies, channel), kept.get(channel)]
+    if (!isLimit(policy) || owner === undefined) return []
     const [, bytes, , first, time] = owner
-    const isDue = (rule.bytes > 0 && bytes > rule.bytes) || (rule.ms > 0 && time <= now - rule.ms)
+    const isDue = (policy.bytes > 0 && bytes > policy.bytes) || (policy.ms > 0 && time <= now - policy.ms)
     const behind = isDue ? queues.filter(({ loaded }) => loaded < first) : []
     return behind.sort((a, b) => a.loaded - b.loaded).map(({ name }) => ({ channel, queue: name }))
   })
 }
 
 /** What the last cut has left of the channels with queues. */
-export function keptAtBase(manifest: Manifest | null, { channels }: Queues): Map<string, Owner> {
-  const kept = new Map<string, Owner>()
+export function keptAtSnapshot(manifest: Manifest | null, { channels }: Queues): Map<string, ChannelSummary> {
+  const kept = new Map<string, ChannelSummary>()
   if (channels.size === 0) return kept
-  const { pieces, head } = archivedOf(manifest, PUBLICATIONS)
-  for (const { owners } of [...pieces, head])
+  const { pieces: segments, head } = archivedOf(manifest, PUBLICATIONS)
+  for (const { owners } of [...segments, head])
     for (const [name, bytes, lines, first, time] of owners) {
       if (!channels.has(name)) continue
       const [, before = 0, count = 0, oldest = first, since = time] = kept.get(name) ?? [name]

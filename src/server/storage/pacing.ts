@@ -3,7 +3,7 @@
  * priority would not do that: Linux shares the CPU among sessions and containers first, and each server has its own.
  */
 import { cpus } from 'node:os'
-import type { Sight } from '../../compaction/keeper.ts'
+import type { SchedulerInputs } from '../../compaction/keeper.ts'
 import { PACES } from '../../compaction/timing.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import { hasLimits, type Storage } from '../../protocol/storage.ts'
@@ -24,12 +24,12 @@ const BACKLOG_BYTES = 2 * PACES.piece
  */
 export function restOfBuild(
   storage: Storage,
-  begun: Pick<Sight, 'base' | 'grown'>,
+  begun: Pick<SchedulerInputs, 'base' | 'grown'>,
   grown: number,
   isFull: boolean,
 ): number {
   // What was written without the present rules says nothing about the speed of builds.
-  const isRoutine = hasLimits(storage.rules) && storage.ruledAt < (begun.base?.manifest.position ?? 0)
+  const isRoutine = hasLimits(storage.policies) && storage.ruledAt < (begun.base?.manifest.position ?? 0)
   const hasLagged = isRoutine && begun.grown > BACKLOG_BYTES
   const isLagging = grown - begun.grown > (isRoutine ? begun.grown / 4 : Math.max(BACKLOG_BYTES, begun.grown))
   const isAwaited = storage.open.length > 0 || storage.misses > 0 || storage.pending?.built.length !== 0

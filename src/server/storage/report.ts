@@ -9,26 +9,26 @@ import type { Rank } from '../../protocol/replica.ts'
 import {
   type Erasure,
   followsDefault,
+  type PolicyFile,
+  policyOf,
   type Receipt,
-  type RuledFile,
-  ruleOf,
   type Storage,
 } from '../../protocol/storage.ts'
 import {
-  type BaseReport,
   type ChannelReport,
   type EngineName,
   type ErasureReport,
   type FileReport,
   REPORT_CHANNELS,
+  type SnapshotReport,
   type StorageReport,
 } from '../../protocol/storage-tools.ts'
 import { stateOfErasure } from '../../services/storage/erase.ts'
-import type { Bases } from '../../store/directory/bases.ts'
-import { findHeld, type Held, keptAtBase } from './held.ts'
-import type { Site } from './site.ts'
-import type { Storing } from './storing.ts'
-import type { Summary } from './summary.ts'
+import type { SnapshotStore } from '../../store/directory/bases.ts'
+import { findHeld, type HeldChannel, keptAtSnapshot } from './held.ts'
+import type { StorageHost } from './site.ts'
+import type { OpenDirectory } from './storing.ts'
+import type { SurveySummary } from './summary.ts'
 import { jumpOf } from './time.ts'
 
 /** How many complete erasures a report has. */
@@ -37,7 +37,7 @@ const COMPLETE = 20
 export const engineOf = ({ logAddress }: Config): EngineName =>
   logAddress === null ? 'builtin' : logAddress.kind === 'etcd' ? 'etcd' : 'rabbitmq'
 
-export function baseOf({ archive }: Bases): BaseReport | null {
+export function snapshotOf({ archive }: SnapshotStore): SnapshotReport | null {
   const { base, position } = archive
   return base && { cut: base.cut, position, sha256: base.sha256 }
 }
@@ -63,41 +63,50 @@ const unfinished = ({ open, receipts }: Storage): (Erasure | Receipt)[] => [
   ...receipts.filter(({ waiting }) => waiting.length > 0),
 ]
 
-const heldOf = ({ context }: Site, { state, bases }: Storing): Held[] =>
-  findHeld(state.queues, state.storage.rules, keptAtBase(bases.archive.manifest, state.queues), context.time.agreed())
+const heldOf = ({ context }: StorageHost, { state, snapshots }: OpenDirectory): HeldChannel[] =>
+  findHeld(
+    state.queues,
+    state.storage.policies,
+    keptAtSnapshot(snapshots.archive.manifest, state.queues),
+    context.time.agreed(),
+  )
 
-function reportFiles({ app }: Site, { bases, state }: Storing, summary: Summary | null): FileReport[] {
-  const { manifest } = bases.archive
+function reportFiles(
+  { app }: StorageHost,
+  { snapshots, state }: OpenDirectory,
+  summary: SurveySummary | null,
+): FileReport[] {
+  const { manifest } = snapshots.archive
   const logs = [...new Set([...app.logs, SKIPPED, ...Object.keys(manifest?.files ?? {})])].sort()
   return logs.flatMap((file) => {
-    const { pieces, floors } = archivedOf(manifest, file)
-    const live = bases.readable(file)
-    const { files } = state.storage.rules
-    if (live === null && pieces.length === 0 && !Object.hasOwn(files, file)) return []
+    const { pieces: segments, floors } = archivedOf(manifest, file)
+    const live = snapshots.readable(file)
+    const { files } = state.storage.policies
+    if (live === null && segments.length === 0 && !Object.hasOwn(files, file)) return []
     const isCounted = summary !== null && !app.pluginLogs?.includes(file)
     const { lines = 0, oldest = null } = summary?.files.get(file) ?? {}
     return {
       file,
-      bytes: sumOf(pieces.map(({ bytes }) => bytes)) + (live?.length ?? 0),
-      pieces: pieces.length,
+      bytes: sumOf(segments.map(({ bytes }) => bytes)) + (live?.length ?? 0),
+      pieces: segments.length,
       lines: isCounted ? lines : null,
       oldest,
-      rule: Object.hasOwn(files, file) ? files[file as RuledFile]! : null,
+      rule: Object.hasOwn(files, file) ? files[file as PolicyFile]! : null,
       floor: floors.find(([name]) => name === ALL)?.[1] ?? 0,
     }
   })
 }
 
-function reportChannels(site: Site, storing: Storing, summary: Summary | null) {
-  const { rules, open, lingering } = storing.state.storage
+function reportChannels(host: StorageHost, opened: OpenDirectory, summary: SurveySummary | null) {
+  const { policies, open, lingering } = opened.state.storage
   const held = new Map(
-    heldOf(site, storing)
+    heldOf(host, opened)
       .reverse()
       .map(({ channel, queue }) => [channel, queue]),
   )
-  const names = new Set([...held.keys(), ...rules.channels.keys(), ...(summary?.channels.keys() ?? [])])
+  const names = new Set([...held.keys(), ...policies.channels.keys(), ...(summary?.channels.keys() ?? [])])
   for (const { subject } of [...open, ...lingering]) if (subject?.kind === 'channel') names.delete(subject.channel)
-  const { floors } = archivedOf(storing.bases.archive.manifest, PUBLICATIONS)
+  const { floors } = archivedOf(opened.snapshots.archive.manifest, PUBLICATIONS)
   const floorOf = new Map(floors.filter(([name]) => names.has(name)))
   const all = [...names].map((channel): ChannelReport => {
     const [, bytes = 0, lines = 0, n = 0, time = 0] = summary?.channels.get(channel) ?? []
@@ -106,39 +115,45 @@ function reportChannels(site: Site, storing: Storing, summary: Summary | null) {
       bytes,
       lines,
       oldest: lines === 0 ? null : { n, time },
-      rule: ruleOf(rules, channel),
-      isDefault: followsDefault(rules, channel),
+      rule: policyOf(policies, channel),
+      isDefault: followsDefault(policies, channel),
       floor: floorOf.get(channel) ?? 0,
       heldBy: held.get(channel) ?? null,
     }
   })
-  const weight = ({ channel }: ChannelReport): number => (held.has(channel) ? 2 : Number(rules.channels.has(channel)))
+  const weight = ({ channel }: ChannelReport): number =>
+    held.has(channel) ? 2 : Number(policies.channels.has(channel))
   const bySize = (a: ChannelReport, b: ChannelReport): number => b.bytes - a.bytes || (a.channel < b.channel ? -1 : 1)
   const channels = all.sort((a, b) => weight(b) - weight(a) || bySize(a, b)).slice(0, REPORT_CHANNELS)
   return { channels: channels.sort(bySize), moreChannels: all.length - channels.length + (summary?.more ?? 0) }
 }
 
 /** A survey without rules and erasures, and when it began. */
-export type Surveyed = { summary: Summary; time: number }
+export type TimedSummary = { summary: SurveySummary; time: number }
 
-export function reportStorage(site: Site, storing: Storing, surveyed: Surveyed | null, free: number): StorageReport {
-  const { rank, config, space } = site
-  const { storage } = storing.state
-  const { pending, receipts, rules } = storage
+export function reportStorage(
+  host: StorageHost,
+  opened: OpenDirectory,
+  surveyed: TimedSummary | null,
+  free: number,
+): StorageReport {
+  const { rank, config, space } = host
+  const { storage } = opened.state
+  const { pending, receipts, policies } = storage
   const complete = receipts.filter(({ waiting }) => waiting.length === 0).slice(-COMPLETE)
   return {
     rank,
     engine: engineOf(config),
-    position: storing.position(),
+    position: opened.position(),
     surveyed: surveyed?.time ?? null,
     freeBytes: free,
     diskFull: space.isFull,
     logsTexts: config.logTexts,
-    files: reportFiles(site, storing, surveyed?.summary ?? null),
-    ...reportChannels(site, storing, surveyed?.summary ?? null),
-    defaultRule: rules.default,
-    jump: jumpOf(site, storing),
-    base: baseOf(storing.bases),
+    files: reportFiles(host, opened, surveyed?.summary ?? null),
+    ...reportChannels(host, opened, surveyed?.summary ?? null),
+    defaultRule: policies.default,
+    jump: jumpOf(host, opened),
+    base: snapshotOf(opened.snapshots),
     agreed: storage.bases.at(-1)?.cut ?? 0,
     cut: pending && {
       cut: pending.cut,
@@ -152,28 +167,28 @@ export function reportStorage(site: Site, storing: Storing, surveyed: Surveyed |
 }
 
 /** @returns the function that reads the metrics */
-export function createReadings(site: Site): (isScrape: boolean) => Readings {
+export function createReadings(host: StorageHost): (isScrape: boolean) => Readings {
   /** A cut that is not agreed in time is replaced by another one. The age is that of the first. */
   let waiting: { after: number; since: number } | null = null
   return (isScrape) => {
-    const storing = site.engine.storing()
-    if (storing === null) return {}
-    const { storage } = storing.state
+    const opened = host.engine.opened()
+    if (opened === null) return {}
+    const { storage } = opened.state
     const { pending } = storage
     if (pending === null || pending.after !== waiting?.after)
       waiting = pending && { after: pending.after, since: pending.now }
-    const now = site.context.time.agreed()
+    const now = host.context.time.agreed()
     const ageOf = (time = now): number => Math.max(0, now - time) / 1000
-    const stored = reportFiles(site, storing, null).map(({ file, bytes }): [string, number] => [file, bytes])
+    const stored = reportFiles(host, opened, null).map(({ file, bytes }): [string, number] => [file, bytes])
     const erasures = unfinished(storage)
     return {
       files_bytes: sumOf(stored.map(([, bytes]) => bytes)),
       stored_bytes: Object.fromEntries(stored),
-      base_position: storing.bases.archive.position,
+      base_position: opened.snapshots.archive.position,
       cut_age_seconds: ageOf(waiting?.since),
       erasures_open: erasures.length,
       erasure_age_seconds: ageOf(Math.min(now, ...erasures.map(({ time }) => time))),
-      ...(isScrape && { holding_queues: heldOf(site, storing).length }),
+      ...(isScrape && { holding_queues: heldOf(host, opened).length }),
     }
   }
 }

@@ -5,14 +5,14 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { checkRequest } from '../../protocol/service.ts'
-import type { Rule, Subject } from '../../protocol/storage.ts'
+import type { RetentionPolicy, Subject } from '../../protocol/storage.ts'
 import type { KeepTarget } from '../../protocol/storage-tools.ts'
 import { namedSubject } from '../../services/storage/erase.ts'
 import { keep } from '../../services/storage/keep.ts'
 import { Refused } from '../own-request.ts'
 
 /** The id for the request's event, and a signal that nobody waits for the answer any more. */
-export type Asked = { id: string; signal: AbortSignal }
+export type ToolCall = { id: string; signal: AbortSignal }
 
 export const wrong = (description: string): Refused => new Refused(refuse('bad_request', description))
 
@@ -32,12 +32,12 @@ function checked(schema: Parameters<typeof checkRequest>[0], data: Data): Data {
 }
 
 /** @returns a null rule for `unset`  @throws {Refused} */
-export function readKeep(data: Data): { target: KeepTarget; rule: Rule | null } {
+export function readKeep(data: Data): { target: KeepTarget; rule: RetentionPolicy | null } {
   checkFields('keep', data, ['channel', 'default', 'file', 'ms', 'bytes', 'unset'], ['preview'])
   const { channel, file, ms, bytes, unset } = checked(keep.schema, data)
   if ((unset === true) === (data.ms != null || data.bytes != null)) throw wrong('give ms or bytes, or else unset')
   const target = channel !== undefined ? { channel } : file !== undefined ? { file } : { default: true }
-  return { target: target as KeepTarget, rule: unset === true ? null : ({ ms, bytes } as Rule) }
+  return { target: target as KeepTarget, rule: unset === true ? null : ({ ms, bytes } as RetentionPolicy) }
 }
 
 /** @throws {Refused} */

@@ -9,7 +9,7 @@ import type { Server } from '../ref/mending.ts'
 import type { Registry } from '../registry.ts'
 import type { Turns } from './turns.ts'
 
-export type Site = Pick<ServerParts, 'config' | 'app' | 'rank' | 'space'> & {
+export type StorageHost = Pick<ServerParts, 'config' | 'app' | 'rank' | 'space'> & {
   context: ServerContext
   engine: Engine
   registry: Pick<Registry, 'purge'>
@@ -23,15 +23,20 @@ const MARGIN_MS = 2000
 const NOT_CURRENT = refuse('unavailable', 'this server is not certain that it is up to date; try again')
 
 /** Makes a request to this server's engine. @throws {Refused} */
-export async function request({ engine, config }: Site, service: string, data: Data, id?: string): Promise<Data> {
+export async function request(
+  { engine, config }: StorageHost,
+  service: string,
+  data: Data,
+  id?: string,
+): Promise<Data> {
   const answer = ask(engine, { clock: 0, stamp: 0 }, service, data, id)
   if (await isDoneWithin(answer, config.requestTimeoutMs + MARGIN_MS)) return answer
   throw new Refused(refuse('timeout', 'the request was not ordered in time; try again'))
 }
 
 /** Waits until the state has everything that was answered before now. Any read does that. @throws {Refused} */
-export async function catchUp(site: Site): Promise<void> {
-  await request(site, 'users', { limit: 1 }).catch((error) => {
+export async function catchUp(host: StorageHost): Promise<void> {
+  await request(host, 'users', { limit: 1 }).catch((error) => {
     throw error instanceof Refused && error.refusal === UNCERTAIN ? new Refused(NOT_CURRENT) : error
   })
 }

@@ -1,23 +1,23 @@
 /** Starts all that a server does about storage, once its engine runs. */
 import { measure } from '../../platform/metrics/measure.ts'
 import type { StorageTools } from '../peers/tools.ts'
-import { type Keeping, startKeeping } from './keeping.ts'
-import { baseOf, createReadings } from './report.ts'
-import type { Site } from './site.ts'
+import { type Compactor, startCompactor } from './keeping.ts'
+import { createReadings, snapshotOf } from './report.ts'
+import type { StorageHost } from './site.ts'
 import { createTools } from './tools.ts'
 import { createTurns } from './turns.ts'
 
-export type ServerStorage = Keeping & StorageTools
+export type ServerStorage = Compactor & StorageTools
 
-export function startStorage(options: Omit<Site, 'turns'>): ServerStorage {
-  const site = { ...options, turns: createTurns() }
-  measure(createReadings(site))
+export function startStorage(options: Omit<StorageHost, 'turns'>): ServerStorage {
+  const host = { ...options, turns: createTurns() }
+  measure(createReadings(host))
   return {
-    ...startKeeping(site),
-    answer: createTools(site),
+    ...startCompactor(host),
+    answer: createTools(host),
     base() {
-      const storing = site.engine.storing()
-      return storing && baseOf(storing.bases)
+      const opened = host.engine.opened()
+      return opened && snapshotOf(opened.snapshots)
     },
   }
 }

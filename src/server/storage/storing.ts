@@ -1,14 +1,14 @@
 /** What an engine gives to the parts of this folder, and what they share. */
 
-import type { Sight } from '../../compaction/keeper.ts'
+import type { SchedulerInputs } from '../../compaction/keeper.ts'
 import type { Window } from '../../core/writes/window.ts'
 import type { Position } from '../../protocol/replica.ts'
 import type { State } from '../../services/index.ts'
-import type { Bases } from '../../store/directory/bases.ts'
+import type { SnapshotStore } from '../../store/directory/bases.ts'
 
 /** An open directory with its core. An engine that opens its directory again makes a new one. */
-export type Storing = {
-  readonly bases: Bases
+export type OpenDirectory = {
+  readonly snapshots: SnapshotStore
   readonly state: State
   readonly window: Window
   /** The files must have all lines up to it, whenever no step is running. */
@@ -18,7 +18,7 @@ export type Storing = {
   /** Whether it lacks lines that the others no longer give, so that it needs their base. */
   isBehind(): boolean
   /** Which servers count, and which run. */
-  ranks(): Pick<Sight, 'ranks' | 'live' | 'instances' | 'isJoining'>
+  ranks(): Pick<SchedulerInputs, 'ranks' | 'live' | 'instances' | 'isJoining'>
   /**
    * Goes over to the base that `bases` has prepared, and resolves when that is durable. If the base is ahead of the
    * server, this is a rebase.

@@ -1,20 +1,20 @@
 /** What the server needs of a survey. The worker makes it, so a million channels never reach the server's thread. */
 import { ALL, PUBLICATIONS } from '../../compaction/expiry.ts'
-import type { Owner } from '../../compaction/manifest.ts'
+import type { ChannelSummary } from '../../compaction/manifest.ts'
 import type { Survey } from '../../compaction/survey.ts'
 import { type Amount, type Oldest, REPORT_CHANNELS } from '../../protocol/storage-tools.ts'
 
-export type Summary = Pick<Survey, 'erasures' | 'freed' | 'room' | 'held'> & {
+export type SurveySummary = Pick<Survey, 'erasures' | 'freed' | 'room' | 'held'> & {
   files: Map<string, { lines: number; oldest: Oldest | null }>
   /** What would stay of the named channels and of the largest others, and how many channels are left out. */
-  channels: Map<string, Owner>
+  channels: Map<string, ChannelSummary>
   more: number
   /** What would expire. */
   goes: Amount
 }
 
-export function summarise({ files, erasures, freed, room, held }: Survey, named: ReadonlySet<string>): Summary {
-  const summary: Summary = {
+export function summarise({ files, erasures, freed, room, held }: Survey, named: ReadonlySet<string>): SurveySummary {
+  const summary: SurveySummary = {
     erasures,
     freed,
     room,

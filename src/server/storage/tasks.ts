@@ -1,81 +1,91 @@
 /** Carries out the tasks of the keeper (compaction/keeper.ts). */
 import { ownLogs } from '../../compaction/build.ts'
-import type { Local, Task } from '../../compaction/keeper.ts'
+import type { CompactionTask, LocalSnapshot } from '../../compaction/keeper.ts'
 import { recentLog } from '../../platform/logger/recent-log.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
-import { cut as cutService } from '../../services/storage/cuts.ts'
+import { compact } from '../../services/storage/cuts.ts'
 import { unlessAborted } from '../../store/files/source.ts'
 import { createRepairSource } from '../ref/mending.ts'
 import { restOfBuild } from './pacing.ts'
-import { request, type Site } from './site.ts'
-import type { Storing } from './storing.ts'
+import { request, type StorageHost } from './site.ts'
+import type { OpenDirectory } from './storing.ts'
 import { runInThread } from './threads.ts'
 
-type Of<Type> = Extract<Task, { type: Type }>
+type Of<Type> = Extract<CompactionTask, { type: Type }>
 
 const DIVERGED = 'DIVERGED: this server has built other files for a cut than the majority, and fetches theirs'
 
 /** @returns what `endTask` takes  @throws if the task has failed, or the signal is aborted */
-export async function runTask(site: Site, storing: Storing, task: Task, signal: AbortSignal): Promise<Local | boolean> {
+export async function runTask(
+  host: StorageHost,
+  opened: OpenDirectory,
+  task: CompactionTask,
+  signal: AbortSignal,
+): Promise<LocalSnapshot | boolean> {
   switch (task.type) {
     case 'build':
-      return build(site, storing, task, signal)
+      return build(host, opened, task, signal)
     case 'fetch':
-      return fetch(site, storing, task, signal)
+      return fetch(host, opened, task, signal)
     case 'switch':
-      await switchTo(site, storing, task, signal)
+      await switchTo(host, opened, task, signal)
       return true
     case 'purge':
-      await purge(site, storing, signal)
+      await purge(host, opened, signal)
       return true
     case 'event':
-      await unlessAborted(request(site, cutService.name, task.body), signal)
+      await unlessAborted(request(host, compact.name, task.body), signal)
       return true
   }
 }
 
 async function build(
-  site: Site,
-  storing: Storing,
+  host: StorageHost,
+  opened: OpenDirectory,
   { cut, position }: Of<'build'>,
   signal: AbortSignal,
-): Promise<Local> {
-  const { bases, state } = storing
+): Promise<LocalSnapshot> {
+  const { snapshots, state } = opened
   const from = performance.now()
-  const begun = bases.sight
-  const rest = (): number => restOfBuild(state.storage, begun, bases.sight.grown, site.space.isFull)
+  const begun = snapshots.schedulerInputs
+  const rest = (): number => restOfBuild(state.storage, begun, snapshots.schedulerInputs.grown, host.space.isFull)
   try {
-    const options = { cluster: site.engine.status().cluster!, cut, position, own: ownLogs(site.app) }
-    const built = await runInThread(bases, { type: 'build', plan: await bases.planBuild(cut), options }, rest, signal)
-    site.context.logger.tell('info', 'built a cut', { cut, position, ms: Math.round(performance.now() - from) })
+    const options = { cluster: host.engine.status().cluster!, cut, position, own: ownLogs(host.app) }
+    const built = await runInThread(
+      snapshots,
+      { type: 'build', plan: await snapshots.planBuild(cut), options },
+      rest,
+      signal,
+    )
+    host.context.logger.tell('info', 'built a cut', { cut, position, ms: Math.round(performance.now() - from) })
     return built
   } catch (error) {
-    await bases.discard()
+    await snapshots.discard()
     throw error
   }
 }
 
 /** Stages the newest base that another server has. A server has only bases on which a majority has agreed (K3). */
 async function fetch(
-  { context, engine, others }: Site,
-  { bases, state }: Storing,
+  { context, engine, others }: StorageHost,
+  { snapshots, state }: OpenDirectory,
   { differs }: Of<'fetch'>,
   signal: AbortSignal,
-): Promise<Local | false> {
+): Promise<LocalSnapshot | false> {
   if (differs !== undefined) context.logger.error(differs, DIVERGED)
   const source = createRepairSource(context, others, 'base')
   try {
     const { cluster } = engine.status()
     const [newest] = ((await unlessAborted(source.bases(), signal)) ?? [])
       .filter((base) => base !== null)
-      .filter((base) => base.cluster === cluster && base.cut > (bases.archive.base?.cut ?? 0))
+      .filter((base) => base.cluster === cluster && base.cut > (snapshots.archive.base?.cut ?? 0))
       .filter((base) => state.storage.bases.every(({ cut, sha256 }) => cut !== base.cut || sha256 === base.sha256))
       .sort((a, b) => b.cut - a.cut)
     if (newest === undefined) return false
     const { cut, position, sha256 } = newest
     const from = performance.now()
     let bytes = 0
-    const fetched = await bases.fetch({ cut, sha256 }, { source, signal, onBytes: (count) => (bytes += count) })
+    const fetched = await snapshots.fetch({ cut, sha256 }, { source, signal, onBytes: (count) => (bytes += count) })
     if (fetched === null) return false
     context.logger.tell('info', 'fetched a cut', { cut, position, bytes, ms: Math.round(performance.now() - from) })
     return fetched
@@ -84,17 +94,19 @@ async function fetch(
   }
 }
 
-function switchTo(site: Site, storing: Storing, { to }: Of<'switch'>, signal: AbortSignal): Promise<void> {
-  const { context, rank, space, turns } = site
+function switchTo(host: StorageHost, opened: OpenDirectory, { to }: Of<'switch'>, signal: AbortSignal): Promise<void> {
+  const { context, rank, space, turns } = host
   const { cut, position, files } = to.manifest
-  return turns.switch(signal.aborted || storing.isBehind() || space.isFull, async () => {
+  return turns.switch(signal.aborted || opened.isBehind() || space.isFull, async () => {
     const began = performance.now()
-    await storing.bases.prepare({ cut, sha256: to.sha256 }, signal)
+    await opened.snapshots.prepare({ cut, sha256: to.sha256 }, signal)
     signal.throwIfAborted()
-    const from = storing.position()
-    await unlessAborted(storing.switchTo(position), signal)
+    const from = opened.position()
+    await unlessAborted(opened.switchTo(position), signal)
     signal.throwIfAborted()
-    const bytes = sumOf(Object.values(files).flatMap(({ pieces, head }) => [...pieces, head].map((one) => one.bytes)))
+    const bytes = sumOf(
+      Object.values(files).flatMap(({ pieces: segments, head }) => [...segments, head].map((one) => one.bytes)),
+    )
     const fields = { rank, cut, position, bytes, ms: Math.round(performance.now() - began) }
     if (from < position) context.logger.tell('info', 'rebased on a cut', { ...fields, from })
     else context.logger.tell('info', 'switched to a cut', fields)
@@ -102,11 +114,15 @@ function switchTo(site: Site, storing: Storing, { to }: Of<'switch'>, signal: Ab
 }
 
 /** The engine's part comes last, because the server counts as clean after it, also if it crashes then. */
-async function purge({ context, rank, registry }: Site, storing: Storing, signal: AbortSignal): Promise<void> {
+async function purge(
+  { context, rank, registry }: StorageHost,
+  opened: OpenDirectory,
+  signal: AbortSignal,
+): Promise<void> {
   await registry.purge()
   recentLog.clear()
   signal.throwIfAborted()
-  await unlessAborted(storing.purge(), signal)
+  await unlessAborted(opened.purge(), signal)
   signal.throwIfAborted()
-  context.logger.tell('info', 'clean after an erasure', { rank, cut: storing.bases.archive.base?.cut ?? 0 })
+  context.logger.tell('info', 'clean after an erasure', { rank, cut: opened.snapshots.archive.base?.cut ?? 0 })
 }

@@ -4,27 +4,27 @@
  */
 import { Worker } from 'node:worker_threads'
 import type { BuildOptions } from '../../compaction/build.ts'
-import type { Local } from '../../compaction/keeper.ts'
+import type { LocalSnapshot } from '../../compaction/keeper.ts'
 import { filesOf } from '../../compaction/manifest.ts'
 import type { SurveyOptions } from '../../compaction/survey.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
-import type { ShelfPlan } from '../../store/archive/shelf.ts'
-import type { Bases } from '../../store/directory/bases.ts'
+import type { FileAccessPlan } from '../../store/archive/shelf.ts'
+import type { SnapshotStore } from '../../store/directory/bases.ts'
 import { digestCode, OTHER_CODE } from './own-code.ts'
 import { createPace, keepPace, type Pace } from './pacing.ts'
-import type { Summary } from './summary.ts'
+import type { SurveySummary } from './summary.ts'
 
-type Planned = { plan: ShelfPlan }
-export type BuildJob = Planned & { type: 'build'; options: Omit<BuildOptions, 'previous' | 'windowPositions'> }
-export type SurveyJob = Planned & { type: 'survey'; options: Omit<SurveyOptions, 'previous'>; named: Set<string> }
-export type Job = BuildJob | SurveyJob
+type Planned = { plan: FileAccessPlan }
+export type BuildTask = Planned & { type: 'build'; options: Omit<BuildOptions, 'previous' | 'windowPositions'> }
+export type SurveyTask = Planned & { type: 'survey'; options: Omit<SurveyOptions, 'previous'>; named: Set<string> }
+export type ThreadTask = BuildTask | SurveyTask
 type Rest = () => number
 
-export type Ended = { result: Local | Summary } | { error: string; damaged: string | null }
+export type ThreadResult = { result: LocalSnapshot | SurveySummary } | { error: string; damaged: string | null }
 
 /** `code` is the digest of the sender's code. A version that does not compare them sends none. */
-export type ToThread = { job: Job; pace: Pace; code?: string }
-export type FromThread = { ended: Ended; heapBytes: number; code?: string }
+export type ToThread = { job: ThreadTask; pace: Pace; code?: string }
+export type FromThread = { ended: ThreadResult; heapBytes: number; code?: string }
 
 const CODE = digestCode()
 
@@ -34,7 +34,7 @@ const IDLE_MS = 5000
 /** A thread with a larger heap ends at once, or its next job would begin beside the garbage of this one. */
 const MOST_IDLE_BYTES = 48 << 20
 
-const sizeOf = ({ live, previous }: ShelfPlan): number =>
+const sizeOf = ({ live, previous }: FileAccessPlan): number =>
   sumOf([...Object.values(live), ...(previous === null ? [] : filesOf(previous).values())].map(({ bytes }) => bytes))
 
 /**
@@ -42,16 +42,31 @@ const sizeOf = ({ live, previous }: ShelfPlan): number =>
  * @param rest how long the thread rests for each ms of work while CPU time is short; it is asked again and again
  * @throws if the job fails, or the signal is aborted
  */
-export async function runInThread(bases: Bases, job: BuildJob, rest: Rest, signal: AbortSignal): Promise<Local>
-export async function runInThread(bases: Bases, job: SurveyJob, rest: Rest, signal: AbortSignal): Promise<Summary>
-export async function runInThread(bases: Bases, job: Job, rest: Rest, signal: AbortSignal): Promise<Local | Summary> {
+export async function runInThread(
+  snapshots: SnapshotStore,
+  job: BuildTask,
+  rest: Rest,
+  signal: AbortSignal,
+): Promise<LocalSnapshot>
+export async function runInThread(
+  snapshots: SnapshotStore,
+  job: SurveyTask,
+  rest: Rest,
+  signal: AbortSignal,
+): Promise<SurveySummary>
+export async function runInThread(
+  snapshots: SnapshotStore,
+  job: ThreadTask,
+  rest: Rest,
+  signal: AbortSignal,
+): Promise<LocalSnapshot | SurveySummary> {
   signal.throwIfAborted()
   const worker = takeWorker()
   const pace = createPace()
   const stopPacing = sizeOf(job.plan) < SMALL_BYTES ? null : keepPace(pace, rest)
   const end = (): void => void worker.terminate()
   signal.addEventListener('abort', end)
-  let ended = { error: 'its thread has ended early', damaged: null } as Ended
+  let ended = { error: 'its thread has ended early', damaged: null } as ThreadResult
   const hasEnded = await new Promise<boolean>((resolve) => {
     worker.on('message', (message: FromThread) => {
       const isOwn = message.code === CODE
@@ -70,7 +85,7 @@ export async function runInThread(bases: Bases, job: Job, rest: Rest, signal: Ab
   if (!hasEnded) keepWorker(worker)
   signal.throwIfAborted()
   if ('result' in ended) return ended.result
-  if (ended.damaged !== null && bases.archive.manifest === job.plan.previous) bases.suspect(ended.damaged)
+  if (ended.damaged !== null && snapshots.archive.manifest === job.plan.previous) snapshots.suspect(ended.damaged)
   throw new Error(ended.error)
 }
 

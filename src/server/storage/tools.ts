@@ -5,15 +5,15 @@ import type { Data, Request } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { checkId } from '../../protocol/names.ts'
 import { firstLine } from '../../protocol/service.ts'
-import type { BaseReply, StorageReport, StorageTools } from '../../protocol/storage-tools.ts'
+import type { SnapshotReply, StorageReport, StorageTools } from '../../protocol/storage-tools.ts'
 import { Refused } from '../own-request.ts'
 import { answerErase, answerErasure } from './erase.ts'
 import { answerKeep } from './keep.ts'
 import { createPending, type Work } from './pending.ts'
-import { baseOf, reportStorage, type Surveyed } from './report.ts'
-import { type Asked, checkFields } from './requests.ts'
-import { catchUp, type Site } from './site.ts'
-import { storingOf, surveyFiles } from './surveys.ts'
+import { reportStorage, snapshotOf, type TimedSummary } from './report.ts'
+import { checkFields, type ToolCall } from './requests.ts'
+import { catchUp, type StorageHost } from './site.ts'
+import { requireOpen, surveyFiles } from './surveys.ts'
 import { answerTime } from './time.ts'
 
 /** A survey for `storage` is repeated after this time, or after so many times as long as it took. */
@@ -29,19 +29,19 @@ const SWITCHED_OFF = refuse(
 type StorageService = keyof StorageTools
 
 /** The function never rejects. */
-export function createTools(site: Site): (request: Request) => Promise<Data | Refusal> {
+export function createTools(host: StorageHost): (request: Request) => Promise<Data | Refusal> {
   const pending = createPending()
-  const answerStorage = createReporter(site)
-  const answer = async (service: StorageService, data: Data, asked: Asked): Promise<Data | Refusal> => {
+  const answerStorage = createReporter(host)
+  const answer = async (service: StorageService, data: Data, call: ToolCall): Promise<Data | Refusal> => {
     try {
-      if (service === 'base') return answerBase(site)
+      if (service === 'base') return answerSnapshot(host)
       if (service === 'storage') return await answerStorage(data)
-      if (site.app.forgetting === undefined) return SWITCHED_OFF
+      if (host.app.compactable === undefined) return SWITCHED_OFF
       const answers = { keep: answerKeep, erase: answerErase, erasure: answerErasure, time: answerTime }
-      return await answers[service](site, data, asked)
+      return await answers[service](host, data, call)
     } catch (error) {
       if (error instanceof Refused) return error.refusal
-      return refuse('unavailable', `server ${site.rank} cannot answer now: ${firstLine(error)}`)
+      return refuse('unavailable', `server ${host.rank} cannot answer now: ${firstLine(error)}`)
     }
   }
   return async (request) => {
@@ -58,39 +58,39 @@ export function createTools(site: Site): (request: Request) => Promise<Data | Re
   }
 }
 
-function answerBase(site: Site): BaseReply | Refusal {
-  const base = baseOf(storingOf(site).bases)
+function answerSnapshot(host: StorageHost): SnapshotReply | Refusal {
+  const base = snapshotOf(requireOpen(host).snapshots)
   if (base === null) return refuse('not_found', 'this server has no base, because no cut has been agreed')
-  return { ...base, cluster: site.engine.status().cluster! }
+  return { ...base, cluster: host.engine.status().cluster! }
 }
 
-function createReporter(site: Site): (data: Data) => Promise<StorageReport> {
-  let last: (Surveyed & { marks: Marks; againAt: number }) | null = null
-  let surveying: Promise<Surveyed> | null = null
+function createReporter(host: StorageHost): (data: Data) => Promise<StorageReport> {
+  let last: (TimedSummary & { marks: Marks; againAt: number }) | null = null
+  let surveying: Promise<TimedSummary> | null = null
 
   type Marks = { position: number; cut: number; erasedAt: number }
   const marksOf = (): Marks => {
-    const storing = storingOf(site)
-    const { cut = 0, erasedAt = 0 } = storing.bases.archive.manifest ?? {}
-    return { position: storing.position(), cut, erasedAt }
+    const opened = requireOpen(host)
+    const { cut = 0, erasedAt = 0 } = opened.snapshots.archive.manifest ?? {}
+    return { position: opened.position(), cut, erasedAt }
   }
-  const survey = async (): Promise<Surveyed> => {
-    const [marks, time, from] = [marksOf(), site.context.time.agreed(), performance.now()]
-    const summary = await surveyFiles(site, {})
+  const survey = async (): Promise<TimedSummary> => {
+    const [marks, time, from] = [marksOf(), host.context.time.agreed(), performance.now()]
+    const summary = await surveyFiles(host, {})
     const now = performance.now()
     last = { summary, time, marks, againAt: now + Math.max(SURVEY_AGAIN_MS, SURVEY_AGAIN_TIMES * (now - from)) }
     return last
   }
-  const shared = (): Promise<Surveyed> => {
+  const shared = (): Promise<TimedSummary> => {
     surveying ??= survey().finally(() => {
       surveying = null
     })
     return surveying
   }
-  const find = async (isFresh: boolean): Promise<Surveyed> => {
+  const find = async (isFresh: boolean): Promise<TimedSummary> => {
     if (isFresh) {
       // Without a quorum, the server says what it has.
-      await catchUp(site).catch(() => {})
+      await catchUp(host).catch(() => {})
       await surveying?.catch(() => {})
     }
     const { position, cut, erasedAt } = marksOf()
@@ -107,7 +107,7 @@ function createReporter(site: Site): (data: Data) => Promise<StorageReport> {
   return async (data) => {
     checkFields('storage', data, [], ['fresh', 'brief'])
     const surveyed = data.brief === true ? null : await find(data.fresh === true)
-    const storing = storingOf(site)
-    return reportStorage(site, storing, surveyed, await storing.bases.free())
+    const opened = requireOpen(host)
+    return reportStorage(host, opened, surveyed, await opened.snapshots.free())
   }
 }

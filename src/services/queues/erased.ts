@@ -11,19 +11,19 @@ import { PUBLICATIONS } from './feed.ts'
 import type { Queue, QueueState } from './types.ts'
 
 /** The cut to which a server has switched its files, and its position; both are 0 if there is none. */
-export type OwnBase = { cut: number; position: number }
+export type OwnSnapshot = { cut: number; position: number }
 
 export const hasErased = ({ open, receipts }: Storage): boolean => open.length + receipts.length > 0
 
 /** Says whether the message at a position is erased. @param item its line, or null if the files lack it */
-export type Judge = (n: number, item: Data | null) => boolean
+export type ErasureTest = (n: number, item: Data | null) => boolean
 
 /**
  * Call this before the files are read, and the result afterwards: a switch in between ends the hiding, and raises the
  * base. Up to its base, a server's files are complete, and no open job expires (K6). So a line that is missing there
  * was erased. After the base, a line may be missing because the disk is full.
  */
-export function judgeLines(state: QueueState, base: OwnBase): () => Judge {
+export function judgeLines(state: QueueState, base: OwnSnapshot): () => ErasureTest {
   const before = hiddenBy(state.storage)
   return () => {
     const after = hiddenBy(state.storage)
@@ -66,7 +66,7 @@ export function awaitsSweep({ storage, queues }: QueueState, lease: number): boo
 }
 
 /** K6: a queue that was made after a cut must not get the messages that this cut removes. */
-export function mayLoad(storage: Storage, { since, channel, loaded }: Queue, own: OwnBase): boolean {
+export function mayLoad(storage: Storage, { since, channel, loaded }: Queue, own: OwnSnapshot): boolean {
   const { bases, pending } = storage
   if (mayExpire(storage, channel.name, loaded) && since > pending!.n) return false
   const next = bases.find(({ cut }) => cut > own.cut)

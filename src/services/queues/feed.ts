@@ -8,7 +8,7 @@ import { isCount } from '../../protocol/replica.ts'
 import type { Watch, WatchedLine } from '../../protocol/service.ts'
 import { Dedupe } from './dedupe.ts'
 import { addJob, letWait } from './jobs.ts'
-import { hasRoom, lowerLimit, type Memory, mostTail, raiseLimit } from './room.ts'
+import { hasRoom, lowerLimit, type MemoryState, mostTail, raiseLimit } from './room.ts'
 import type { Channel, Message, Queue, QueueState, Queues } from './types.ts'
 
 export const PUBLICATIONS = 'publications'
@@ -38,7 +38,7 @@ export const watch: Watch<QueueState> = {
 }
 
 /** Only `enqueue` writes `dedupe` and `limited`. Other messages may have been answered `OK`, so they all count. */
-function takeMessage(state: Memory, { n, rank, time, bytes, fields }: WatchedLine): ErrorCode | null {
+function takeMessage(state: MemoryState, { n, rank, time, bytes, fields }: WatchedLine): ErrorCode | null {
   const all = state.queues
   const channel = all.channels.get(fields.channel as string)
   if (channel === undefined) return null
@@ -71,7 +71,7 @@ export function admit(all: Queues, queue: Queue, message: Message, now: number):
 }
 
 /** Takes messages from the tail, unless some before them are missing. */
-export function refill(state: Memory, queue: Queue, now: number): void {
+export function refill(state: MemoryState, queue: Queue, now: number): void {
   lowerLimit(state)
   const { tail, tailAfter } = queue.channel
   if (queue.loaded < tailAfter) return
@@ -91,7 +91,7 @@ export function recount(queue: Queue): void {
 }
 
 /** Drops the messages that every queue has loaded, and the oldest ones if there are too many. */
-export function trimTail(state: Memory, channel: Channel): void {
+export function trimTail(state: MemoryState, channel: Channel): void {
   const most = mostTail(state)
   const { tail } = channel
   let loaded = Number.POSITIVE_INFINITY

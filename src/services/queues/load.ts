@@ -8,7 +8,7 @@ import { isCount } from '../../protocol/replica.ts'
 import type { Query } from '../../protocol/service.ts'
 import { admit, isBehind, keyOf, PUBLICATIONS } from './feed.ts'
 import { QUEUES_LOG } from './fields.ts'
-import { hasRoom, type Memory, mostStock, placesFor, stockOf } from './room.ts'
+import { hasRoom, type MemoryState, mostStock, placesFor, stockOf } from './room.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
 /** A message in a `load`. Position and time are differences from the message before; key and due may be missing. */
@@ -21,14 +21,14 @@ export type LoadRequest = { queue: string; since: number; from: number; to: numb
  * Whether this server should load messages now. One server keeps the queue well stocked. The others step in only if
  * the stock runs low, because that server may be gone.
  */
-export function wantsLoad(state: Memory, queue: Queue, rank: number): boolean {
+export function wantsLoad(state: MemoryState, queue: Queue, rank: number): boolean {
   if (!isBehind(queue) || !hasRoom(state, queue)) return false
   const most = mostStock(state)
   return stockOf(queue) <= (queue.loadedBy === rank ? Math.max(most - state.queues.sizes.load, most / 2) : most / 4)
 }
 
 /** The question for the files, whose answer `loadOf` takes. */
-export function queryOf(state: Memory, queue: Queue): Query {
+export function queryOf(state: MemoryState, queue: Queue): Query {
   const limit = Math.min(state.queues.sizes.load, Math.max(1, placesFor(state, queue)))
   return { log: PUBLICATIONS, anyOf: [{ channel: queue.channel.name }], limit, before: null, after: queue.loaded }
 }

@@ -3,7 +3,7 @@ import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Queue, QueueState } from './types.ts'
 
-export type Memory = Pick<QueueState, 'queues' | 'level'>
+export type MemoryState = Pick<QueueState, 'queues' | 'level'>
 
 const FULL = LIMITS.jobsInMemory
 /** The queues load so many more, so that jobs which can run still pass. */
@@ -16,43 +16,43 @@ const STOCKS = 40_000
 /** The messages in the tails of all channels. */
 const TAILS = 20_000
 
-const hasSmallLimits = ({ level }: Memory): boolean => level >= LEVELS.fairAttempts
+const hasSmallLimits = ({ level }: MemoryState): boolean => level >= LEVELS.fairAttempts
 
 /** A higher limit, as earlier levels have it, follows the jobs down. So a cluster with more of them works on. */
-export function lowerLimit(state: Memory): void {
+export function lowerLimit(state: MemoryState): void {
   const { sizes, entries } = state.queues
   const limit = Math.max(FULL, entries) + HEADROOM
   if (limit < sizes.entries && hasSmallLimits(state)) state.queues.sizes = { ...sizes, entries: limit }
 }
 
 /** Call this for a delayed job that `enqueue` has accepted. Its server may have a higher JOBS_IN_MEMORY. */
-export function raiseLimit(state: Memory): void {
+export function raiseLimit(state: MemoryState): void {
   const { sizes, entries } = state.queues
   if (entries >= FULL && hasSmallLimits(state)) state.queues.sizes = { ...sizes, entries: sizes.entries + 1 }
 }
 
 /** From so many jobs on, this server refuses delayed ones. No event may depend on it. */
-function delayedFullAt(state: Memory): number {
+function delayedFullAt(state: MemoryState): number {
   const { sizes, accepted } = state.queues
   return hasSmallLimits(state) && sizes.entries >= FULL ? accepted : sizes.entries
 }
 
 /** The same for other jobs that would stay in memory. They do not raise the limit, so they must stop short of it. */
-function othersFullAt(state: Memory): number {
+function othersFullAt(state: MemoryState): number {
   const { sizes } = state.queues
   if (!hasSmallLimits(state)) return Number.POSITIVE_INFINITY
   return Math.min(delayedFullAt(state), sizes.entries >= FULL ? sizes.entries - HEADROOM / 2 : sizes.entries)
 }
 
 /** The limit that the metrics show: the lower one as soon as the jobs have reached it. */
-export const fullAt = (state: Memory): number =>
+export const fullAt = (state: MemoryState): number =>
   state.queues.entries >= othersFullAt(state) ? othersFullAt(state) : delayedFullAt(state)
 
 /** The jobs that count as ready. In a serial queue nearly all are behind another one, so all count. */
 export const stockOf = (queue: Queue): number => (queue.settings.serial ? queue.jobs.size : queue.ready.size)
 
 /** Ready jobs can as well wait in the files. So a queue keeps fewer as memory fills, and they alone never fill it. */
-export function mostStock(state: Memory): number {
+export function mostStock(state: MemoryState): number {
   const { sizes, entries, byName } = state.queues
   const used = entries / Math.min(FULL, sizes.entries)
   if (!hasSmallLimits(state) || used <= 1 / 2) return sizes.ready
@@ -60,22 +60,27 @@ export function mostStock(state: Memory): number {
 }
 
 /** How many more jobs the limit of all queues allows this one. */
-export function placesFor(state: Memory, queue: Queue): number {
+export function placesFor(state: MemoryState, queue: Queue): number {
   const { sizes, entries } = state.queues
   const short = hasSmallLimits(state) && entries >= sizes.entries + SPARE ? SHORTEST : sizes.load
   return Math.max(sizes.entries - entries, short - queue.jobs.size)
 }
 
-export const hasRoom = (state: Memory, queue: Queue): boolean =>
+export const hasRoom = (state: MemoryState, queue: Queue): boolean =>
   stockOf(queue) < mostStock(state) && placesFor(state, queue) > 0
 
-export function mostTail(state: Memory): number {
+export function mostTail(state: MemoryState): number {
   const { sizes, channels } = state.queues
   return hasSmallLimits(state) ? Math.min(sizes.tail, Math.ceil(TAILS / channels.size)) : sizes.tail
 }
 
 /** @returns which kind of job cannot be added to these queues now, or null if this one can */
-export function lackOfRoom(state: Memory, queues: readonly Queue[], isDelayed: boolean, key: number): string | null {
+export function lackOfRoom(
+  state: MemoryState,
+  queues: readonly Queue[],
+  isDelayed: boolean,
+  key: number,
+): string | null {
   const { entries } = state.queues
   if (isDelayed) return entries < delayedFullAt(state) ? null : 'a delayed job'
   if (entries < othersFullAt(state)) return null

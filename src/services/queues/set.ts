@@ -1,6 +1,6 @@
 /** Makes a queue, or changes its settings. */
 import { z } from 'zod'
-import { beginRule } from '../../protocol/calendar.ts'
+import { beginPolicy } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { isClosed } from '../../protocol/erasure.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
@@ -8,7 +8,7 @@ import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { type Occasion, type OwnPrepared, orderedService, prepareWrite } from '../../protocol/own-service.ts'
 import type { Service } from '../../protocol/service.ts'
-import { followsDefault, type Keeps, mayExpire, ruleOf, STORAGE_LIMITS } from '../../protocol/storage.ts'
+import { followsDefault, type Keeps, mayExpire, policyOf, STORAGE_LIMITS } from '../../protocol/storage.ts'
 import { CLOSED } from '../closed.ts'
 import { markOf } from '../look-alikes.ts'
 import { name, omissible, optional, shown } from '../schema.ts'
@@ -49,7 +49,7 @@ function settingsOf(request: Data): Partial<Settings> {
 }
 
 function describe(code: ErrorCode, { queue, channel, from, keep_ms }: Request): string {
-  const rules = keep_ms == null ? '' : `, and programs may add rules up to ${STORAGE_LIMITS.askedRules}`
+  const rules = keep_ms == null ? '' : `, and programs may add rules up to ${STORAGE_LIMITS.askedPolicies}`
   if (code === 'too_large') return `a cluster may have at most ${LIMITS.queues} queues${rules}`
   if (code === 'bad_request') {
     const early = `from: the cluster has not reached position ${from}`
@@ -70,15 +70,15 @@ function check({ queues, channels }: QueueState, queue: Queue | undefined, chann
 
 /** Why `keep_ms` is refused, or null. An operator's rule outweighs it, so a program can repeat its request. */
 function checkKeep(
-  { channels, queues, storage: { rules } }: QueueState,
+  { channels, queues, storage: { policies } }: QueueState,
   channel: string,
   ms: unknown,
 ): ErrorCode | null {
   if (ms == null) return null
-  const rule = rules.channels.get(channel)
-  if (rule !== undefined) return rule.asked && rule.ms !== ms ? 'bad_request' : null
+  const policy = policies.channels.get(channel)
+  if (policy !== undefined) return policy.asked && policy.ms !== ms ? 'bad_request' : null
   if (channels.has(channel) || queues.channels.has(channel)) return 'bad_request'
-  return rules.channels.size >= STORAGE_LIMITS.askedRules ? 'too_large' : null
+  return policies.channels.size >= STORAGE_LIMITS.askedPolicies ? 'too_large' : null
 }
 
 export const setQueue = orderedService({
@@ -111,24 +111,24 @@ export const setQueue = orderedService({
 })
 
 function keepsOf(state: QueueState, queue: string): Keeps | null {
-  const { rules } = state.storage
+  const { policies } = state.storage
   const channel = findQueue(state, queue)?.channel.name
-  const rule = channel === undefined ? null : ruleOf(rules, channel)
-  if (rule === null) return null
+  const policy = channel === undefined ? null : policyOf(policies, channel)
+  if (policy === null) return null
   return {
-    ms: rule.ms,
-    bytes: rule.bytes,
-    by: followsDefault(rules, channel!) ? 'default' : rule.asked ? 'request' : 'operator',
+    ms: policy.ms,
+    bytes: policy.bytes,
+    by: followsDefault(policies, channel!) ? 'default' : policy.asked ? 'request' : 'operator',
   }
 }
 
-const NO_RULES = refuse('bad_request', 'keep_ms: rules are switched off, because a plug-in has one of their names')
+const NO_POLICIES = refuse('bad_request', 'keep_ms: rules are switched off, because a plug-in has one of their names')
 
 /** Stands for `queue.set` in a cluster that cannot remove anything. Other services stay as they are. */
-export function withoutRules<State>(service: Service<State>): Service<State> {
+export function withoutPolicies<State>(service: Service<State>): Service<State> {
   if (service.name !== setQueue.name || !('log' in service)) return service
   const prepare = (request: Data, state: State, at: Occasion): OwnPrepared =>
-    request.keep_ms == null ? prepareWrite(service, request, state, at) : { refusal: NO_RULES }
+    request.keep_ms == null ? prepareWrite(service, request, state, at) : { refusal: NO_POLICIES }
   return { ...service, prepare } as Service<State>
 }
 
@@ -143,10 +143,10 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   const from = request.from === 'last' ? n : (request.from ?? 0)
   if (from > n) return 'bad_request'
   const { storage } = state
-  if (request.keep_ms != null && !storage.rules.channels.has(channel)) {
-    beginRule(state, n, now)
+  if (request.keep_ms != null && !storage.policies.channels.has(channel)) {
+    beginPolicy(state, n, now)
     const rule = { ms: request.keep_ms, bytes: 0, asked: true } as const
-    storage.rules.channels.set(channel, state.level < LEVELS.safeDeletion ? rule : { ...rule, yields: true })
+    storage.policies.channels.set(channel, state.level < LEVELS.safeDeletion ? rule : { ...rule, yields: true })
   }
   const watched = state.queues.channels.get(channel) ?? { name: channel, queues: [], tail: [], skip: 0, tailAfter: n }
   const loaded = state.channels.has(channel) || watched.queues.length > 0 ? from : n

@@ -2,7 +2,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { LEASE_RAN_OUT, type OpenJob, type OpenState } from './view.ts'
 
-export type Happening = {
+export type JobEvent = {
   event: 'failed' | 'expired' | 'released' | 'retried' | 'dropped' | 'done'
   attempt?: number | undefined
   timestamp?: number
@@ -14,7 +14,7 @@ export type JobStory = Omit<OpenJob, 'state' | 'timestamp'> & {
   state: OpenState | 'done' | 'dropped'
   channel: string
   result?: unknown
-  history: Happening[]
+  history: JobEvent[]
 }
 
 /** The last so many happenings are told. */
@@ -55,7 +55,7 @@ export function endStory(story: JobStory, isOpen: boolean): boolean {
   return true
 }
 
-function sinceRetry({ history }: JobStory): Happening[] {
+function sinceRetry({ history }: JobStory): JobEvent[] {
   return history.slice(history.findLastIndex(({ event }) => event === 'retried') + 1)
 }
 
@@ -66,6 +66,6 @@ function tellExpired(story: JobStory, upTo: number): void {
     add(story, { event: 'expired', attempt, error: LEASE_RAN_OUT })
 }
 
-function add({ history }: JobStory, happening: Happening): void {
+function add({ history }: JobStory, happening: JobEvent): void {
   if (history.push(happening) > MOST_TOLD) history.shift()
 }

@@ -1,16 +1,16 @@
 /** The servers' agreement on a cut: one proposes it, and a majority builds the same base. */
 import { z } from 'zod'
-import { dateCut } from '../../protocol/calendar.ts'
+import { dateCompaction } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { orderedService } from '../../protocol/own-service.ts'
 import { CUTS_LOG, type Storage, type StorageState } from '../../protocol/storage.ts'
-import { beginCut, type Forgetful, forgetAgain } from '../forget.ts'
+import { beginCompaction, type ErasableState, forgetAgain } from '../forget.ts'
 import { giveReceipts } from './receipts.ts'
 
 /** A server that is fewer bases behind builds them, and need not fetch. */
-const BASES = 16
+const KEPT_SNAPSHOTS = 16
 
 const count = z.int().min(0)
 const ranks = z.array(z.int().min(1)).min(1)
@@ -36,7 +36,7 @@ const built = z.object({
 const isNext = ({ cuts, bases }: Storage, { cut, after }: Data): boolean =>
   cut === cuts + 1 && after === (bases.at(-1)?.cut ?? 0)
 
-export const cut = orderedService({
+export const compact = orderedService({
   name: '(cut)',
   summary: "Proposes a cut, or reports a server's progress with one.",
   schema: z.custom<Data>(),
@@ -49,7 +49,7 @@ export const cut = orderedService({
 
 // An event that comes too late has no effect, but is no error: its line would only fill `skipped.jsonl`.
 
-export function applyCut(n: number, body: Data, state: Forgetful): ErrorCode | null {
+export function applyProposal(n: number, body: Data, state: ErasableState): ErrorCode | null {
   const { data } = proposed.safeParse(body)
   if (data === undefined) return 'bad_request'
   const { storage } = state
@@ -57,7 +57,7 @@ export function applyCut(n: number, body: Data, state: Forgetful): ErrorCode | n
   if (storage.pending !== null) storage.misses++
   storage.cuts = data.cut
   storage.pending = { ...data, n, built: [] }
-  beginCut(state)
+  beginCompaction(state)
   for (const erasure of storage.open) {
     if (erasure.upTo !== 0 || erasure.n > data.known) continue
     erasure.upTo = n
@@ -67,7 +67,7 @@ export function applyCut(n: number, body: Data, state: Forgetful): ErrorCode | n
   return null
 }
 
-export function applyBuilt(rank: number, body: Data, state: Forgetful): ErrorCode | null {
+export function applyBuilt(rank: number, body: Data, state: ErasableState): ErrorCode | null {
   const { storage } = state
   const { data } = built.safeParse(body)
   if (data === undefined) return 'bad_request'
@@ -81,8 +81,8 @@ export function applyBuilt(rank: number, body: Data, state: Forgetful): ErrorCod
   const { cut, after, n } = pending
   storage.pending = null
   storage.misses = 0
-  storage.bases = [...storage.bases, { cut, after, n, sha256, time: Math.max(...times) }].slice(-BASES)
-  dateCut(state, pending, times)
+  storage.bases = [...storage.bases, { cut, after, n, sha256, time: Math.max(...times) }].slice(-KEPT_SNAPSHOTS)
+  dateCompaction(state, pending, times)
   giveReceipts(state, pending, new Map(data.erasures), new Map(data.kept))
   return null
 }

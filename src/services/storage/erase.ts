@@ -14,7 +14,7 @@ import {
   type Subject,
 } from '../../protocol/storage.ts'
 import { ownLinesOf } from '../claims.ts'
-import { type Forgetful, forget } from '../forget.ts'
+import { type ErasableState, forget } from '../forget.ts'
 import { whole } from '../schema.ts'
 
 /** The files may have names that are no longer allowed, and those can be erased too. */
@@ -58,7 +58,7 @@ export const erase = orderedService({
   reply: (n) => ({ status: 'OK', erasure: n }),
 })
 
-export function applyErase(n: number, now: number, body: Data, state: Forgetful): ErrorCode | null {
+export function applyErase(n: number, now: number, body: Data, state: ErasableState): ErrorCode | null {
   const { data } = subject.safeParse(body)
   if (data === undefined || (data.kind === 'message' && data.message >= n)) return 'bad_request'
   const byUser = data.kind === 'user' && data.own !== undefined

@@ -3,9 +3,9 @@ import type { ErrorCode } from '../../protocol/errors.ts'
 import type { PlacedEvent } from '../../protocol/own-service.ts'
 import { readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
-import type { Forgetful } from '../forget.ts'
+import type { ErasableState } from '../forget.ts'
 import { eraseAccount } from './account.ts'
-import { applyBuilt, applyCut, cut } from './cuts.ts'
+import { applyBuilt, applyProposal, compact } from './cuts.ts'
 import { applyErase, erase, erasure } from './erase.ts'
 import { applyKeep, keep } from './keep.ts'
 import { applyClean } from './receipts.ts'
@@ -14,10 +14,10 @@ import { applyTime, confirmTime } from './time.ts'
 /** @internal */
 export const STORAGE = {
   name: 'rules and erasures',
-  services: [erasure, eraseAccount, keep, erase, confirmTime, { ...cut, apply }],
+  services: [erasure, eraseAccount, keep, erase, confirmTime, { ...compact, apply }],
 }
 
-function apply(event: AppliedEvent, state: Forgetful): ErrorCode | null {
+function apply(event: AppliedEvent, state: ErasableState): ErrorCode | null {
   const { n, origin, body, time } = event as PlacedEvent
   const rank = readOrigin(origin)?.rank ?? 0
   const now = typeof body.now === 'number' ? body.now : time
@@ -29,7 +29,7 @@ function apply(event: AppliedEvent, state: Forgetful): ErrorCode | null {
     case 'erase':
       return applyErase(n, now, body, state)
     case 'cut':
-      return applyCut(n, body, state)
+      return applyProposal(n, body, state)
     case 'built':
       return applyBuilt(rank, body, state)
     case 'clean':

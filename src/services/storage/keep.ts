@@ -1,10 +1,10 @@
 /** Sets or removes the rule of a channel or a file, or the default. */
 import { z } from 'zod'
-import { beginRule } from '../../protocol/calendar.ts'
+import { beginPolicy } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { orderedService } from '../../protocol/own-service.ts'
-import { CUTS_LOG, RULED_FILES, STORAGE_LIMITS, type StorageState } from '../../protocol/storage.ts'
+import { CUTS_LOG, POLICY_FILES, STORAGE_LIMITS, type StorageState } from '../../protocol/storage.ts'
 import type { SpeltNames } from '../look-alikes.ts'
 import { name, shown } from '../schema.ts'
 
@@ -20,7 +20,7 @@ const event = z
   .object({
     channel: name('channel', 'the channel').optional(),
     default: z.literal(true).optional(),
-    file: z.enum(RULED_FILES).optional(),
+    file: z.enum(POLICY_FILES).optional(),
     ms: amount('ms'),
     bytes: amount('bytes'),
     unset: z.literal(true).optional(),
@@ -32,15 +32,18 @@ const event = z
 
 const schema = event.refine(({ ms }) => ms === 0 || ms >= STORAGE_LIMITS.leastMs, 'an age must be at least an hour')
 
-function check({ channels, storage: { rules } }: State, { channel, unset }: z.output<typeof event>): ErrorCode | null {
-  if (channel === undefined || rules.channels.has(channel)) return null
+function check(
+  { channels, storage: { policies } }: State,
+  { channel, unset }: z.output<typeof event>,
+): ErrorCode | null {
+  if (channel === undefined || policies.channels.has(channel)) return null
   if (!channels.has(channel)) return 'unknown_channel'
-  return unset || rules.channels.size < STORAGE_LIMITS.rules ? null : 'too_large'
+  return unset || policies.channels.size < STORAGE_LIMITS.policies ? null : 'too_large'
 }
 
 const describe = (code: ErrorCode, { channel }: z.output<typeof event>): string =>
   code === 'too_large'
-    ? `at most ${STORAGE_LIMITS.rules} channels may have a rule of their own; the default covers all others`
+    ? `at most ${STORAGE_LIMITS.policies} channels may have a rule of their own; the default covers all others`
     : `there is no channel ${quote(channel)}`
 
 export const keep = orderedService({
@@ -63,12 +66,12 @@ export function applyKeep(n: number, now: number, body: Data, state: State): Err
   if (data === undefined || code !== null) return code
   const { channel, file, ms, bytes, unset } = data
   const { storage } = state
-  const { rules } = storage
-  beginRule(state, n, now)
-  if (channel !== undefined) unset ? rules.channels.delete(channel) : rules.channels.set(channel, { ms, bytes })
-  else if (file === undefined) rules.default = unset ? null : { ms, bytes }
-  else if (unset) delete rules.files[file]
-  else rules.files[file] = { ms, bytes }
+  const { policies } = storage
+  beginPolicy(state, n, now)
+  if (channel !== undefined) unset ? policies.channels.delete(channel) : policies.channels.set(channel, { ms, bytes })
+  else if (file === undefined) policies.default = unset ? null : { ms, bytes }
+  else if (unset) delete policies.files[file]
+  else policies.files[file] = { ms, bytes }
   storage.ruledAt = n
   // The rule may have been taken back just in time.
   storage.pending = null

@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
-import { type Cut, type Receipt, STORAGE_LIMITS, type StorageState } from '../../protocol/storage.ts'
+import { type PendingCompaction, type Receipt, STORAGE_LIMITS, type StorageState } from '../../protocol/storage.ts'
 
 type Counts = ReadonlyMap<number, number>
 
@@ -14,7 +14,12 @@ const cleaned = z.object({
 })
 
 /** @param lines for each erasure that the cut has finished, how many lines it has removed */
-export function giveReceipts({ storage }: StorageState, { cut, ranks }: Cut, lines: Counts, kept: Counts): void {
+export function giveReceipts(
+  { storage }: StorageState,
+  { cut, ranks }: PendingCompaction,
+  lines: Counts,
+  kept: Counts,
+): void {
   for (const erasure of storage.open.filter(({ n }) => lines.has(n))) {
     const { n, time, kind, byUser } = erasure
     const receipt = { n, time, kind, cut, lines: lines.get(n)!, clean: [], waiting: [...ranks], forgotten: [] }

@@ -15,6 +15,6 @@ export const confirmTime = orderedService({
 })
 
 export function applyTime(n: number, now: number, { storage }: StorageState): null {
-  if (hasLimits(storage.rules)) Object.assign(storage, confirmed(storage, n, now), { ruledAt: n, pending: null })
+  if (hasLimits(storage.policies)) Object.assign(storage, confirmed(storage, n, now), { ruledAt: n, pending: null })
   return null
 }

@@ -12,30 +12,30 @@ import { type FileHandle, open, readFile } from 'node:fs/promises'
 import {
   ARCHIVE,
   archivedOf,
+  type Checksummed,
   filesOf,
   type Manifest,
   manifestName,
   readManifest,
-  type Stated,
-  snapshotName,
+  stateFileName,
 } from '../../compaction/manifest.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import { DamageError, reading } from '../../platform/disk/damage.ts'
-import type { Older, ReadablePiece } from '../files/files.ts'
+import type { ArchivedSegments, ReadableSegment } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
 import { MovedError } from '../files/moved.ts'
 import { BlockSums } from '../files/sums.ts'
 import { archivePath } from './places.ts'
 
 /** Names a base: its cut, and the SHA-256 of its manifest. A checkpoint has this as `base`. */
-export type BaseId = { cut: number; sha256: string }
+export type SnapshotId = { cut: number; sha256: string }
 
 /** A manifest with the bytes that it was read from. */
-export type Listing = BaseId & { manifest: Manifest; bytes: Buffer }
+export type StoredManifest = SnapshotId & { manifest: Manifest; bytes: Buffer }
 
 /** @returns null if the bytes are not those of that base  @throws if a newer version wrote them */
-export function listingOf({ cut, sha256 }: BaseId, bytes: Buffer): Listing | null {
+export function storedManifestOf({ cut, sha256 }: SnapshotId, bytes: Buffer): StoredManifest | null {
   return sha256Of(bytes) === sha256 ? { cut, sha256, manifest: readManifest(bytes), bytes } : null
 }
 
@@ -50,15 +50,15 @@ function asDamage(name: string, error: unknown): unknown {
   return isGone ? new DamageError(`${shownName(name)} is missing`) : error
 }
 
-export class Archive implements Older {
+export class Archive implements ArchivedSegments {
   readonly directory: string
   /** The names of the files in which a read has found damage. The guard takes them out, and repairs them. */
   readonly suspects: Set<string> = new Set()
   /** Whether a switch is under way. Meanwhile a piece may be longer than the manifest says. */
   isSwitching = false
-  #listing: Listing | null = null
-  #stated = new Map<string, Stated>()
-  #pieces = new Map<string, ReadablePiece[]>()
+  #listing: StoredManifest | null = null
+  #stated = new Map<string, Checksummed>()
+  #segments = new Map<string, ReadableSegment[]>()
   #sums = new Map<string, BlockSums>()
 
   /** An archive without a base. It has no folder. */
@@ -71,7 +71,7 @@ export class Archive implements Older {
    * @throws {DamageError} if the manifest is missing or damaged
    * @throws {StartError} if a newer version wrote it
    */
-  static async open(directory: string, base: BaseId | null | undefined): Promise<Archive> {
+  static async open(directory: string, base: SnapshotId | null | undefined): Promise<Archive> {
     const archive = new Archive(directory)
     if (base == null) return archive
     const name = manifestName(base.cut)
@@ -80,7 +80,7 @@ export class Archive implements Older {
       throw asDamage(name, error)
     })
     try {
-      const listing = listingOf(base, bytes)
+      const listing = storedManifestOf(base, bytes)
       if (listing === null) throw new DamageError(`${shownName(name)} differs from what was written (SHA-256)`)
       archive.adopt(listing)
     } catch (error) {
@@ -94,7 +94,7 @@ export class Archive implements Older {
     return this.#listing?.manifest ?? null
   }
 
-  get base(): BaseId | null {
+  get base(): SnapshotId | null {
     return this.#listing && { cut: this.#listing.cut, sha256: this.#listing.sha256 }
   }
 
@@ -104,21 +104,21 @@ export class Archive implements Older {
   }
 
   /** Lengths and checksums of the snapshot and the pieces, by name. */
-  get stated(): ReadonlyMap<string, Stated> {
+  get stated(): ReadonlyMap<string, Checksummed> {
     return this.#stated
   }
 
   /** The pieces of a log, in the order of their positions. */
-  pieces(log: string): readonly ReadablePiece[] {
-    if (!this.#pieces.has(log)) {
-      const { pieces } = archivedOf(this.manifest, log)
-      if (pieces.length === 0) return []
-      this.#pieces.set(
+  segments(log: string): readonly ReadableSegment[] {
+    if (!this.#segments.has(log)) {
+      const { pieces: segments } = archivedOf(this.manifest, log)
+      if (segments.length === 0) return []
+      this.#segments.set(
         log,
-        pieces.map((piece) => ({ ...this.#readable(piece.name, piece), log, piece })),
+        segments.map((segment) => ({ ...this.#readable(segment.name, segment), log, segment })),
       )
     }
-    return this.#pieces.get(log)!
+    return this.#segments.get(log)!
   }
 
   /** A piece, the snapshot or the manifest, by its name in the folder. Null for any other name. */
@@ -132,19 +132,19 @@ export class Archive implements Older {
 
   /** The bytes of the base's snapshot; null without a base. @throws {DamageError} */
   async snapshot(): Promise<Buffer | null> {
-    const file = this.#listing && this.readable(snapshotName(this.#listing.cut))
+    const file = this.#listing && this.readable(stateFileName(this.#listing.cut))
     return file === null ? null : file.read(0, file.length)
   }
 
   /** Goes over to a base whose files are in the folder. Only a switch calls this. */
-  adopt(listing: Listing): void {
+  adopt(listing: StoredManifest): void {
     this.#listing = listing
     this.#stated = filesOf(listing.manifest)
-    this.#pieces = new Map()
+    this.#segments = new Map()
     this.#sums = new Map([...this.#sums].filter(([name]) => this.#stated.has(name)))
   }
 
-  #readable(name: string, stated: Stated): Readable {
+  #readable(name: string, stated: Checksummed): Readable {
     const read: Readable['read'] = async (start, end, room) => {
       let handle: FileHandle | undefined
       try {

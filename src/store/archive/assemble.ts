@@ -1,11 +1,11 @@
 /** Puts a file together whose checksums are known, from blocks on this disk and from the other servers. */
 import { constants } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
-import { manifestName, type Stated } from '../../compaction/manifest.ts'
+import { type Checksummed, manifestName } from '../../compaction/manifest.ts'
 import { readAt, readRange } from '../files/lines.ts'
 import { type RepairSource, unlessAborted, writeChunk } from '../files/source.ts'
 import { BLOCK_BYTES, BlockSums, takeBlocks, wrongBlocks } from '../files/sums.ts'
-import { type BaseId, type Listing, listingOf } from './archive.ts'
+import { type SnapshotId, type StoredManifest, storedManifestOf } from './archive.ts'
 
 /** The most that the service `file` gives at once. */
 const CHUNK_BYTES = 512 * 1024
@@ -16,17 +16,17 @@ const WRONG_ANSWERS = 5
 /** A manifest has 6 bytes for each 16 KiB of the archive, and about 50 for each channel in each piece. */
 const MANIFEST_BYTES = 256 << 20
 
-export type Supply = {
+export type BlockSupply = {
   source: RepairSource
   signal?: AbortSignal | undefined
   /** Called when bytes of another server have arrived. */
   onBytes?(count: number): void
 }
 
-export type Wanted = {
+export type WantedFile = {
   /** The name under which other servers give it. */
   name: string
-  stated: Stated
+  stated: Checksummed
   /** Files that may have some of its blocks at the same offsets. They are only read. */
   nearby: readonly string[]
 }
@@ -36,7 +36,7 @@ export type Wanted = {
  * @param path must have no other name, because it is written in place
  * @returns false if nobody has some of the bytes now, or the signal is aborted
  */
-export async function assemble(path: string, wanted: Wanted, supply: Supply): Promise<boolean> {
+export async function assemble(path: string, wanted: WantedFile, supply: BlockSupply): Promise<boolean> {
   const { bytes } = wanted.stated
   const sums = BlockSums.stated(wanted.stated).snapshot()
   const file = await open(path, constants.O_RDWR | constants.O_CREAT)
@@ -98,7 +98,12 @@ async function seal(file: FileHandle, bytes: number): Promise<void> {
   await file.sync()
 }
 
-async function ask({ source, signal }: Supply, name: string, from: number, to: number): Promise<Uint8Array | null> {
+async function ask(
+  { source, signal }: BlockSupply,
+  name: string,
+  from: number,
+  to: number,
+): Promise<Uint8Array | null> {
   if (signal?.aborted) return null
   const asking = source.give(name, from, to)
   const given = await (signal === undefined ? asking : unlessAborted(asking, signal))
@@ -106,7 +111,7 @@ async function ask({ source, signal }: Supply, name: string, from: number, to: n
 }
 
 /** @returns null if no server gives the manifest of this base now */
-export async function fetchListing(base: BaseId, supply: Supply): Promise<Listing | null> {
+export async function fetchListing(base: SnapshotId, supply: BlockSupply): Promise<StoredManifest | null> {
   const name = manifestName(base.cut)
   for (let answers = 0; answers < WRONG_ANSWERS; answers++) {
     const chunks: Uint8Array[] = []
@@ -117,7 +122,7 @@ export async function fetchListing(base: BaseId, supply: Supply): Promise<Listin
       chunks.push(given)
     }
     if (chunks.at(-1)?.at(-1) !== 0x0a) throw new Error(`${name} has more than ${MANIFEST_BYTES} bytes`)
-    const listing = listingOf(base, Buffer.concat(chunks))
+    const listing = storedManifestOf(base, Buffer.concat(chunks))
     if (listing !== null) return listing
     supply.source.next(name)
   }

@@ -2,12 +2,12 @@
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { archivedOf, filesOf, type Manifest, manifestName, type Stated } from '../../compaction/manifest.ts'
+import { archivedOf, type Checksummed, filesOf, type Manifest, manifestName } from '../../compaction/manifest.ts'
 import { replaceFile, syncPath } from '../../platform/disk/atomic.ts'
 import { publicPath } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
-import { type Archive, type BaseId, type Listing, listingOf } from './archive.ts'
-import { assemble, fetchListing, type Supply } from './assemble.ts'
+import { type Archive, type SnapshotId, type StoredManifest, storedManifestOf } from './archive.ts'
+import { assemble, type BlockSupply, fetchListing } from './assemble.ts'
 import { isWhole } from './live-copy.ts'
 import { archivePath, clearStaging, LIVE_ENDING, stagedLivePath, stagingFolder, stagingFolders } from './places.ts'
 
@@ -22,12 +22,12 @@ export const logsToMove = (archive: Archive, next: Manifest, live: LiveFiles): s
   })
 
 /** The manifest of a base that was built or fetched; null if it is not on this disk. */
-export async function stagedListing(directory: string, base: BaseId): Promise<Listing | null> {
+export async function stagedListing(directory: string, base: SnapshotId): Promise<StoredManifest | null> {
   const name = manifestName(base.cut)
   // A switch that was prepared and given up has moved it already.
   for (const path of [join(stagingFolder(directory, base.cut), name), archivePath(directory, name)]) {
     const bytes = await readFile(path).catch(() => null)
-    const listing = bytes && listingOf(base, bytes)
+    const listing = bytes && storedManifestOf(base, bytes)
     if (listing !== null) return listing
   }
   return null
@@ -38,11 +38,11 @@ export async function stagedListing(directory: string, base: BaseId): Promise<Li
  * It uses whatever an earlier attempt or a build has left, also for another cut, and checks every byte.
  * @returns null if nobody has some of the bytes now, or the signal is aborted
  */
-export async function fetchBase(
+export async function fetchSnapshot(
   archive: Archive,
   live: LiveFiles,
-  base: BaseId,
-  supply: Supply,
+  base: SnapshotId,
+  supply: BlockSupply,
 ): Promise<Manifest | null> {
   const { directory } = archive
   const folder = stagingFolder(directory, base.cut)
@@ -78,8 +78,8 @@ async function stage(
   directory: string,
   folder: string,
   name: string,
-  stated: Stated,
-  supply: Supply,
+  stated: Checksummed,
+  supply: BlockSupply,
 ): Promise<boolean> {
   const path = join(folder, name)
   // A switch that was prepared and given up has moved the file already. A build that was ended has not fsynced it.

@@ -4,7 +4,7 @@
  */
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
-import type { Archived, Stated } from '../../compaction/manifest.ts'
+import type { ArchivedLog, Checksummed } from '../../compaction/manifest.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { NEWLINE, offsetAfter, positionAt, type Readable } from '../files/lines.ts'
@@ -18,7 +18,7 @@ const PORTION_BYTES = 8 << 20
 const WAITING_BYTES = 1 << 20
 
 /** Whether a file begins with the stated bytes. */
-export async function isWhole(path: string, stated: Stated, signal?: AbortSignal): Promise<boolean> {
+export async function isWhole(path: string, stated: Checksummed, signal?: AbortSignal): Promise<boolean> {
   const handle = await open(path).catch(() => null)
   if (handle === null) return false
   try {
@@ -58,7 +58,7 @@ export class LiveCopy {
    * Makes the file, and all but its last lines durable. A head that was fetched into it is kept.
    * @throws {DamageError} if the old file is damaged where it is needed, or lacks the head
    */
-  async fill(path: string, archived: Archived, signal?: AbortSignal): Promise<void> {
+  async fill(path: string, archived: ArchivedLog, signal?: AbortSignal): Promise<void> {
     const hasHead = await isWhole(path, archived.head, signal)
     signal?.throwIfAborted()
     const file = await open(path, constants.O_RDWR | constants.O_CREAT)
@@ -89,7 +89,7 @@ export class LiveCopy {
     this.#descriptor = null
   }
 
-  async #copyHead(file: FileHandle, { from, head }: Archived, signal?: AbortSignal): Promise<void> {
+  async #copyHead(file: FileHandle, { from, head }: ArchivedLog, signal?: AbortSignal): Promise<void> {
     const old = this.#files.find(this.log)
     if (old !== null && head.bytes > 0) {
       const start = await offsetAfter(old, from)

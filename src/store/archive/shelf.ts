@@ -6,8 +6,8 @@
  */
 import { closeSync, fdatasyncSync, linkSync, mkdirSync, openSync, readSync, rmSync, statSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import { filesOf, isArchiveName, type Manifest, type Stated } from '../../compaction/manifest.ts'
-import type { Shelf } from '../../compaction/shelf.ts'
+import { type Checksummed, filesOf, isArchiveName, type Manifest } from '../../compaction/manifest.ts'
+import type { FileAccess } from '../../compaction/shelf.ts'
 import { syncPathSync } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
@@ -19,18 +19,18 @@ const COPY_BYTES = 1 << 20
 /** Written bytes are fsynced in portions of this size, because the journal's fsyncs may have to wait for them. */
 const UNSYNCED_BYTES = 4 << 20
 
-export type ShelfPlan = {
+export type FileAccessPlan = {
   directory: string
   /** The cut whose staging folder is written; null for a shelf that only reads. */
   cut: number | null
   /** The manifest of the server's base. */
   previous: Manifest | null
   /** What each live file had when the plan was made, by log. Later lines are not read. */
-  live: Record<string, Stated>
+  live: Record<string, Checksummed>
 }
 
-/** Give its `path` to `Bases.suspect` on the main thread, so that the file is repaired. */
-export class ShelfDamage extends DamageError {
+/** Give its `path` to `SnapshotStore.suspect` on the main thread, so that the file is repaired. */
+export class DamagedFile extends DamageError {
   readonly path: string
 
   constructor(path: string, text: string) {
@@ -41,33 +41,33 @@ export class ShelfDamage extends DamageError {
 
 /**
  * Runs work on a shelf. What it has staged is durable when this returns. After an error, nothing of it is left.
- * @throws {ShelfDamage} also if a switch has replaced a file since the plan was made
+ * @throws {DamagedFile} also if a switch has replaced a file since the plan was made
  */
-export function withShelf<T>(plan: ShelfPlan, work: (shelf: Shelf) => T): T {
-  const shelf = new DiskShelf(plan)
+export function withFileAccess<T>(plan: FileAccessPlan, work: (access: FileAccess) => T): T {
+  const access = new DiskAccess(plan)
   try {
-    const result = work(shelf)
-    shelf.finish()
+    const result = work(access)
+    access.finish()
     return result
   } catch (error) {
     if (plan.cut !== null) rmSync(stagingFolder(plan.directory, plan.cut), { recursive: true, force: true })
     throw error
   } finally {
-    shelf.close()
+    access.close()
   }
 }
 
-class DiskShelf implements Shelf {
+class DiskAccess implements FileAccess {
   readonly logs: readonly string[]
-  readonly #plan: ShelfPlan
-  readonly #stated = new Map<string, Stated>()
+  readonly #plan: FileAccessPlan
+  readonly #stated = new Map<string, Checksummed>()
   /** The live files that have been read, and the last file of the archive. */
   readonly #reading = new Map<string, { descriptor: number; sums: Sums }>()
   #writing: { name: string; descriptor: number; unsynced: number } | null = null
   /** The staged files, and whether each is a link. */
   readonly #staged = new Map<string, boolean>()
 
-  constructor(plan: ShelfPlan) {
+  constructor(plan: FileAccessPlan) {
     this.#plan = plan
     this.logs = Object.keys(plan.live).sort()
     for (const [log, stated] of Object.entries(plan.live)) this.#stated.set(`${log}.jsonl`, stated)
@@ -84,15 +84,15 @@ class DiskShelf implements Shelf {
       const { descriptor, sums } = this.#open(path)
       for (let done = 0; done < bytes.length; ) {
         const count = readSync(descriptor, bytes, done, bytes.length - done, start + done)
-        if (count === 0) throw new ShelfDamage(path, ` ends at byte ${start + done}; ${length} were written`)
+        if (count === 0) throw new DamagedFile(path, ` ends at byte ${start + done}; ${length} were written`)
         done += count
       }
       const [wrong] = wrongBlocks(sums, bytes, start)
       if (wrong !== undefined)
-        throw new ShelfDamage(path, ` differs from what was written after byte ${wrong} (CRC-32)`)
+        throw new DamagedFile(path, ` differs from what was written after byte ${wrong} (CRC-32)`)
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
-      throw code === 'ENOENT' || code === 'EIO' ? new ShelfDamage(path, ` cannot be read (${code})`) : error
+      throw code === 'ENOENT' || code === 'EIO' ? new DamagedFile(path, ` cannot be read (${code})`) : error
     }
     return bytes.subarray(from - start, stop - start)
   }
@@ -126,7 +126,7 @@ class DiskShelf implements Shelf {
     }
     this.#staged.set(name, true)
     const { size } = statSync(staged)
-    if (size < bytes) throw new ShelfDamage(path, ` ends at byte ${size}; ${bytes} were written`)
+    if (size < bytes) throw new DamagedFile(path, ` ends at byte ${size}; ${bytes} were written`)
     syncPathSync(staged)
   }
 
@@ -161,7 +161,7 @@ class DiskShelf implements Shelf {
 
   #pathOf(name: string): string {
     const { directory, cut } = this.#plan
-    if (cut === null) throw new Error('this shelf is only for reading')
+    if (cut === null) throw new Error('a survey cannot write files')
     if (!isArchiveName(name)) throw new Error(`${name} cannot be in the archive`)
     if (this.#staged.size === 0) mkdirSync(stagingFolder(directory, cut), { recursive: true })
     return join(stagingFolder(directory, cut), name)

@@ -16,7 +16,7 @@ import { retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { ifMissing } from '../../platform/disk/missing.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import { type PublicFiles, publicPath } from '../files/files.ts'
-import type { Archive, BaseId, Listing } from './archive.ts'
+import type { Archive, SnapshotId, StoredManifest } from './archive.ts'
 import { logsToMove, stagedListing } from './fetch.ts'
 import { LiveCopy } from './live-copy.ts'
 import {
@@ -30,13 +30,13 @@ import {
 } from './places.ts'
 
 export class Switch {
-  readonly listing: Listing
+  readonly listing: StoredManifest
   readonly #archive: Archive
   readonly #files: PublicFiles
   readonly #copies: LiveCopy[] = []
   readonly #erases: boolean
 
-  private constructor(archive: Archive, files: PublicFiles, listing: Listing) {
+  private constructor(archive: Archive, files: PublicFiles, listing: StoredManifest) {
     this.listing = listing
     this.#archive = archive
     this.#files = files
@@ -47,7 +47,7 @@ export class Switch {
    * Makes the new live files, and moves the staged files into `archive/`. It may be repeated after any error.
    * @throws if the base is not staged completely, a live file is damaged, or the disk is full
    */
-  static async prepare(archive: Archive, files: PublicFiles, base: BaseId, signal?: AbortSignal): Promise<Switch> {
+  static async prepare(archive: Archive, files: PublicFiles, base: SnapshotId, signal?: AbortSignal): Promise<Switch> {
     const listing = await stagedListing(archive.directory, base)
     if (listing === null) throw new Error(`the manifest of cut ${base.cut} is not staged`)
     const prepared = new Switch(archive, files, listing)
@@ -103,7 +103,7 @@ export class Switch {
 }
 
 /** W1. Equal names have equal bytes, so nothing that the old manifest names is replaced. */
-async function moveIn(archive: Archive, { cut, manifest, bytes }: Listing): Promise<void> {
+async function moveIn(archive: Archive, { cut, manifest, bytes }: StoredManifest): Promise<void> {
   const { directory } = archive
   const lengths = [...filesOf(manifest)].map(([name, stated]): [string, number] => [name, stated.bytes])
   await mkdir(archiveFolder(directory), { recursive: true })
@@ -129,7 +129,7 @@ async function stagedLogs(folder: string): Promise<string[]> {
 }
 
 /** W2. A start calls this with the checkpoint's base, before it looks at the public files. */
-export async function placeLiveFiles(directory: string, base: BaseId | null | undefined): Promise<void> {
+export async function placeLiveFiles(directory: string, base: SnapshotId | null | undefined): Promise<void> {
   if (base == null) return
   const folder = stagingFolder(directory, base.cut)
   if (!existsSync(folder)) return

@@ -1,5 +1,12 @@
 /** Compares the public files in a data directory with their servers' checkpoints, for tools. It changes nothing. */
-import { ARCHIVE, archivedOf, filesOf, isArchiveName, manifestName, type Stated } from '../../compaction/manifest.ts'
+import {
+  ARCHIVE,
+  archivedOf,
+  type Checksummed,
+  filesOf,
+  isArchiveName,
+  manifestName,
+} from '../../compaction/manifest.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { publicPath } from '../files/files.ts'
@@ -109,7 +116,7 @@ function findStrays(folder: Folder): ChangedFile[] {
 }
 
 /** @param paths the file, and then its other copies */
-async function check(paths: readonly string[], size: number, stated: Stated, lastBytes: number): Promise<Result> {
+async function check(paths: readonly string[], size: number, stated: Checksummed, lastBytes: number): Promise<Result> {
   const sums = BlockSums.stated(stated).snapshot()
   const from = size < sums.length ? 0 : Math.max(0, sums.length - lastBytes)
   let isChanged = false

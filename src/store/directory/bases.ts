@@ -1,7 +1,7 @@
 /**
  * The keeper's tasks on a server's directory, with either engine. Run one at a time.
  *
- * - `build`: `planBuild(cut)`, then `withShelf` in a thread (archive/shelf.ts); `discard()` if the thread was ended.
+ * - `build`: `planBuild(cut)`, then `withFileAccess` in a thread (archive/shelf.ts); `discard()` if the thread was ended.
  * - `fetch`: `fetch(base, supply)`.
  * - `switch`: `prepare(base)`, then a checkpoint that calls `enter()` in its first tick, and commits through that.
  * - `purge`: `purge()`, after the engine has removed the erased lines from its own files and from memory.
@@ -10,7 +10,7 @@
  * rebase, and `purge` at the end of a checkpoint that `purges`. Another engine opens its directory like this:
  *
  *     await placeLiveFiles(directory, saved.base)                  // before the public files are checked
- *     const archive = await Archive.open(directory, saved.base)    // `repairBase` (mend.ts) after a DamageError
+ *     const archive = await Archive.open(directory, saved.base)    // `repairSnapshot` (mend.ts) after a DamageError
  *     const start = await readBase(app, archive)                   // the same
  *     const files = new PublicFiles(options, archive)
  *     const window = await windowAt(files.readable(), position, start)
@@ -21,9 +21,9 @@
 import { existsSync, rmSync } from 'node:fs'
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Local } from '../../compaction/keeper.ts'
-import { ARCHIVE, archivedOf, snapshotName } from '../../compaction/manifest.ts'
-import { readBaseSnapshot, type Snapshot } from '../../compaction/snapshot.ts'
+import type { LocalSnapshot } from '../../compaction/keeper.ts'
+import { ARCHIVE, archivedOf, stateFileName } from '../../compaction/manifest.ts'
+import { readStateFile, type SnapshotState } from '../../compaction/snapshot.ts'
 import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { syncPath } from '../../platform/disk/atomic.ts'
@@ -32,25 +32,25 @@ import { privateFolder } from '../../platform/disk/private-folder.ts'
 import { readSpace } from '../../platform/disk/space.ts'
 import type { Application } from '../../protocol/service.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
-import type { Archive, BaseId } from '../archive/archive.ts'
-import type { Supply } from '../archive/assemble.ts'
-import { fetchBase } from '../archive/fetch.ts'
+import type { Archive, SnapshotId } from '../archive/archive.ts'
+import type { BlockSupply } from '../archive/assemble.ts'
+import { fetchSnapshot } from '../archive/fetch.ts'
 import { archivePath, clearStaging, uncleanPath } from '../archive/places.ts'
-import type { ShelfPlan } from '../archive/shelf.ts'
+import type { FileAccessPlan } from '../archive/shelf.ts'
 import { Switch, tidyArchive } from '../archive/switch.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { openingFolder } from '../files/foreign-writes.ts'
 import type { Readable } from '../files/lines.ts'
 import { isAside } from './aside.ts'
 import { readState } from './fold.ts'
-import type { Snapshotter } from './snapshots.ts'
+import type { StateCache } from './snapshots.ts'
 
-export type BasesOptions = { app: Application; onFull(): void }
+export type SnapshotStoreOptions = { app: Application; onFull(): void }
 
 /** A switch that the files have entered. The engine must commit it, or end the process. */
-export type Entered = {
+export type EnteredSwitch = {
   /** What the checkpoint must have as `base`, as must all later ones. */
-  base: BaseId
+  base: SnapshotId
   /** @param write writes the checkpoint durably. Its `files` are those of a `mark()` after `enter()`, and fsynced. */
   commit(write: () => Promise<void>): Promise<void>
 }
@@ -61,45 +61,45 @@ export type Entered = {
  * @throws {DamageError} if it is damaged
  * @throws {StartError} if a newer version wrote it
  */
-export async function readBase(app: Application, archive: Archive): Promise<Snapshot | null> {
+export async function readSnapshotState(app: Application, archive: Archive): Promise<SnapshotState | null> {
   const bytes = await archive.snapshot()
   try {
-    return bytes && readBaseSnapshot(app, bytes, WINDOW_POSITIONS)
+    return bytes && readStateFile(app, bytes, WINDOW_POSITIONS)
   } catch (error) {
-    const path = archivePath(archive.directory, snapshotName(archive.base!.cut))
+    const path = archivePath(archive.directory, stateFileName(archive.base!.cut))
     throw new StartError(`${path}: ${(error as Error).message}`)
   }
 }
 
-export class Bases {
+export class SnapshotStore {
   readonly archive: Archive
-  readonly #options: BasesOptions
+  readonly #options: SnapshotStoreOptions
   readonly #files: PublicFiles
-  readonly #snapshots: Snapshotter
+  readonly #stateCache: StateCache
   #prepared: Switch | null = null
   #isUnclean: boolean
 
-  private constructor(options: BasesOptions, archive: Archive, files: PublicFiles, snapshots: Snapshotter) {
+  private constructor(options: SnapshotStoreOptions, archive: Archive, files: PublicFiles, stateCache: StateCache) {
     this.archive = archive
     this.#options = options
     this.#files = files
-    this.#snapshots = snapshots
+    this.#stateCache = stateCache
     this.#isUnclean = existsSync(uncleanPath(archive.directory))
   }
 
   /** Deletes what an interrupted task has left. The directory must have been found whole. */
   static async start(
-    options: BasesOptions,
+    options: SnapshotStoreOptions,
     archive: Archive,
     files: PublicFiles,
-    snapshots: Snapshotter,
-  ): Promise<Bases> {
+    stateCache: StateCache,
+  ): Promise<SnapshotStore> {
     await tidyArchive(archive)
-    return new Bases(options, archive, files, snapshots)
+    return new SnapshotStore(options, archive, files, stateCache)
   }
 
-  /** For the keeper's `Sight`: the base, whether a purge is due, and what the live files have after the base. */
-  get sight(): { base: Local | null; isUnclean: boolean; grown: number } {
+  /** For the keeper's `SchedulerInputs`: the base, whether a purge is due, and what the live files have after the base. */
+  get schedulerInputs(): { base: LocalSnapshot | null; isUnclean: boolean; grown: number } {
     const { manifest, base } = this.archive
     const grownIn = (log: string): number => this.#files.file(log).end - archivedOf(manifest, log).head.bytes
     const grown = this.#files.logs.reduce((sum, log) => sum + (log === CUTS_LOG ? 0 : grownIn(log)), 0)
@@ -117,10 +117,10 @@ export class Bases {
   }
 
   /**
-   * For a survey: the files as they are now. A switch meanwhile makes the survey fail with a `ShelfDamage`.
+   * For a survey: the files as they are now. A switch meanwhile makes the survey fail with a `DamagedFile`.
    * @throws while a switch is under way, or lines are waiting for room
    */
-  planSurvey(): ShelfPlan {
+  planSurvey(): FileAccessPlan {
     const files = this.#files
     if (this.archive.isSwitching) throw new Error('the files are being switched to a new base')
     if (files.logs.some((log) => files.isBehind(log))) throw new Error('lines are waiting for room on the disk')
@@ -128,12 +128,12 @@ export class Bases {
   }
 
   /** Empties the staging folder for a build. The files must have the line of the cut. @throws as `planSurvey` */
-  async planBuild(cut: number): Promise<ShelfPlan> {
+  async planBuild(cut: number): Promise<FileAccessPlan> {
     await this.discard()
     return { ...this.planSurvey(), cut }
   }
 
-  /** Has a file checked, and repaired if it is damaged. @param path that of a `ShelfDamage` */
+  /** Has a file checked, and repaired if it is damaged. @param path that of a `DamagedFile` */
   suspect(path: string): void {
     const log = path.replace(/\.jsonl$/, '')
     if (path.startsWith(`${ARCHIVE}/`)) this.archive.suspects.add(path.slice(ARCHIVE.length + 1))
@@ -151,11 +151,11 @@ export class Bases {
    * @returns null if nobody has some of the bytes now: ask again which base is the newest
    * @throws if the disk is full. Then nothing stays staged.
    */
-  async fetch(base: BaseId, supply: Supply): Promise<Local | null> {
+  async fetch(base: SnapshotId, supply: BlockSupply): Promise<LocalSnapshot | null> {
     this.#abandon()
     this.#requireNewer(base)
     try {
-      const manifest = await fetchBase(this.archive, (log) => this.#files.find(log), base, supply)
+      const manifest = await fetchSnapshot(this.archive, (log) => this.#files.find(log), base, supply)
       return manifest && { manifest, sha256: base.sha256 }
     } catch (error) {
       if (isFull(error as Error)) await this.discard()
@@ -167,7 +167,7 @@ export class Bases {
    * Does the slow part of a switch to an agreed base that is staged. The server may go on appending meanwhile.
    * @throws if the disk is full, a live file is damaged, or the signal is aborted. The old base stays.
    */
-  async prepare(base: BaseId, signal?: AbortSignal): Promise<void> {
+  async prepare(base: SnapshotId, signal?: AbortSignal): Promise<void> {
     this.#abandon()
     this.#requireNewer(base)
     try {
@@ -188,13 +188,13 @@ export class Bases {
    * checkpoint may be under way until the commit has ended, and this one must not begin a private snapshot. If the
    * server has not reached the base's position, it must append nothing until it has gone on from `load()`.
    */
-  enter(): Entered {
+  enter(): EnteredSwitch {
     const prepared = this.#prepared
     if (prepared === null) throw new Error('no switch is prepared')
     this.#prepared = null
-    const dropped = this.#snapshots.drop()
+    const dropped = this.#stateCache.drop()
     prepared.enter()
-    this.#snapshots.countFrom(prepared.listing.manifest)
+    this.#stateCache.countFrom(prepared.listing.manifest)
     return {
       base: this.archive.base!,
       commit: async (write) => {
@@ -206,9 +206,9 @@ export class Bases {
   }
 
   /** For a rebase: checkpoint, id window and state at the base, with that of the plug-ins. Call it after `enter`. */
-  async load(): Promise<Snapshot> {
+  async load(): Promise<SnapshotState> {
     const { app } = this.#options
-    const start = (await readBase(app, this.archive))!
+    const start = (await readSnapshotState(app, this.archive))!
     await readState(app, this.#files.readable(), { state: start.state, position: this.archive.position })
     return start
   }
@@ -217,7 +217,7 @@ export class Bases {
   async purge(): Promise<void> {
     const { directory } = this.archive
     const inside = privateFolder(directory)
-    await this.#snapshots.drop()
+    await this.#stateCache.drop()
     // A repair that is under way is that of a file without such lines.
     const isInUse = (name: string): boolean => this.#files.isMending(name) || this.archive.readable(name) !== null
     const isStale = (name: string): boolean => name.endsWith('.mended') && !isInUse(name.slice(0, -'.mended'.length))
@@ -242,7 +242,7 @@ export class Bases {
   }
 
   /** The staging folder of the server's own base would count at the next start. */
-  #requireNewer({ cut }: BaseId): void {
+  #requireNewer({ cut }: SnapshotId): void {
     const own = this.archive.base?.cut ?? 0
     if (cut <= own) throw new Error(`cut ${cut} is not after this server's base, cut ${own}`)
   }

@@ -10,7 +10,7 @@ import { readChecked } from '../../platform/disk/checked-json.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, NO_CLUSTER } from '../../protocol/replica.ts'
-import type { BaseId } from '../archive/archive.ts'
+import type { SnapshotId } from '../archive/archive.ts'
 import { type FileState, hasAllSums } from '../files/sums.ts'
 import type { Claim } from '../journal/segments.ts'
 
@@ -28,7 +28,7 @@ export type Saved = {
   rank: number
   checkpoint: Checkpoint
   /** The cut whose manifest says what is in `archive/`, and where the live files begin. */
-  base?: BaseId
+  base?: SnapshotId
   /** The state of each public file at the checkpoint. */
   files: Record<string, FileState>
   /** The segments that existed when this was written, oldest first. Older segments are not needed. */
@@ -39,7 +39,7 @@ export type Saved = {
 
 const count = z.number().int().min(0)
 const sha256 = z.string().regex(/^[0-9a-f]{64}$/)
-export const BASE: z.ZodType<BaseId> = z.strictObject({ cut: z.int().min(1), sha256 })
+export const SNAPSHOT_ID: z.ZodType<SnapshotId> = z.strictObject({ cut: z.int().min(1), sha256 })
 const SAVED = z.strictObject({
   format: z.int().min(1).max(FORMAT),
   rank: count,
@@ -50,7 +50,7 @@ const SAVED = z.strictObject({
     digest: z.string().regex(/^[0-9a-f]{16}$/),
     clock: count,
   }),
-  base: BASE.optional(),
+  base: SNAPSHOT_ID.optional(),
   files: z.record(
     z.string().refine(isLogName, 'not the name of a public file'),
     z.union([

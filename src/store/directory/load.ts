@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { moveWindow, type Snapshot } from '../../compaction/snapshot.ts'
+import { moveWindow, type SnapshotState } from '../../compaction/snapshot.ts'
 import { type Recovery, recover } from '../../core/restart/recovery.ts'
 import { rememberLines } from '../../core/restart/remember.ts'
 import { createWindow, WINDOW_POSITIONS, type Window } from '../../core/writes/window.ts'
@@ -14,9 +14,9 @@ import { archiveFolder } from '../archive/places.ts'
 import { placeLiveFiles } from '../archive/switch.ts'
 import { type CheckedFile, checkFiles, closeFiles, type DamagedFile } from '../files/check.ts'
 import { NEWLINE, offsetAfter, type Readable, readRange } from '../files/lines.ts'
-import { type JournalFound, type Places, PRIVATE_PLACES, readJournal } from '../journal/load.ts'
+import { type JournalFound, type JournalLayout, PRIVATE_LAYOUT, readJournal } from '../journal/load.ts'
 import { findSegments } from '../journal/segments.ts'
-import { readBase } from './bases.ts'
+import { readSnapshotState } from './bases.ts'
 import { firstSaved, readSaved, SAVED_FILE, type Saved } from './format.ts'
 import { type Folded, loadState } from './snapshots.ts'
 import { loadWindow } from './window.ts'
@@ -58,7 +58,7 @@ export async function loadDirectory(
   rank: number,
   app: Application,
   atOnce = Number.POSITIVE_INFINITY,
-  places = PRIVATE_PLACES,
+  places = PRIVATE_LAYOUT,
 ): Promise<Loaded> {
   const saved = await loadSaved(directory, rank, places)
   if ('text' in saved) return nothing(directory, rank, saved.text)
@@ -71,7 +71,7 @@ export async function loadDirectory(
   let of: 'base' | 'all' = 'base'
   try {
     loaded.archive = await Archive.open(directory, saved.base)
-    const base = await readBase(app, loaded.archive)
+    const base = await readSnapshotState(app, loaded.archive)
     of = 'all'
     if (damages.length === 0) Object.assign(loaded, await recoverFrom(directory, loaded, app, base))
   } catch (error) {
@@ -83,7 +83,7 @@ export async function loadDirectory(
 
 /** Gives the live files their names if a switch to a new base was interrupted after its commit. */
 export async function finishSwitch(directory: string, rank: number): Promise<void> {
-  const saved = await loadSaved(directory, rank, PRIVATE_PLACES)
+  const saved = await loadSaved(directory, rank, PRIVATE_LAYOUT)
   if (!('text' in saved)) await placeLiveFiles(directory, saved.base)
 }
 
@@ -95,7 +95,7 @@ function nothing(directory: string, rank: number, text: string): Loaded {
 }
 
 /** Reads `server.json`; returns a description if it is damaged. For an empty directory, returns the first `Saved`. */
-async function loadSaved(directory: string, rank: number, places: Places): Promise<Saved | { text: string }> {
+async function loadSaved(directory: string, rank: number, places: JournalLayout): Promise<Saved | { text: string }> {
   const name = join(places.folder, SAVED_FILE)
   const path = join(directory, name)
   try {
@@ -110,7 +110,7 @@ async function loadSaved(directory: string, rank: number, places: Places): Promi
   }
 }
 
-async function isEmpty(directory: string, { folder, ending }: Places): Promise<boolean> {
+async function isEmpty(directory: string, { folder, ending }: JournalLayout): Promise<boolean> {
   const { used } = await findSegments(join(directory, folder), ending)
   const { whole } = await checkFiles(directory, {}, 0)
   await closeFiles(whole)
@@ -121,7 +121,7 @@ async function recoverFrom(
   directory: string,
   { saved, journal, files }: Loaded,
   app: Application,
-  base: Snapshot | null,
+  base: SnapshotState | null,
 ): Promise<Recovered> {
   const { checkpoint } = saved
   const kept = saved.window === undefined ? null : await loadWindow(directory, saved.window, WINDOW_POSITIONS)
@@ -141,7 +141,11 @@ async function recoverFrom(
 }
 
 /** The id window at a position: that of the base, which is changed, with the ids of the live files' later lines. */
-export async function windowAt(files: readonly Readable[], position: number, base: Snapshot | null): Promise<Window> {
+export async function windowAt(
+  files: readonly Readable[],
+  position: number,
+  base: SnapshotState | null,
+): Promise<Window> {
   const window = base?.window ?? createWindow(WINDOW_POSITIONS)
   if (base !== null) moveWindow(window, base.checkpoint.position, position)
   for (const file of files) await remember(file, window, position, base?.checkpoint.position)

@@ -15,14 +15,14 @@ import { constants, existsSync } from 'node:fs'
 import { type FileHandle, mkdir, open, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { manifestName, snapshotName } from '../../compaction/manifest.ts'
+import { manifestName, stateFileName } from '../../compaction/manifest.ts'
 import { replaceFile, retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { showChecked } from '../../platform/disk/checked-json.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { ifMissing } from '../../platform/disk/missing.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
-import { Archive, type BaseId, shownName } from '../archive/archive.ts'
+import { Archive, type SnapshotId, shownName } from '../archive/archive.ts'
 import { assemble, fetchListing } from '../archive/assemble.ts'
 import { archiveFolder, archivePath } from '../archive/places.ts'
 import type { DamagedFile } from '../files/check.ts'
@@ -76,7 +76,11 @@ export async function setAllAside({ directory, logger, changes }: MendOptions, a
 }
 
 /** Whether a server should stop waiting for bytes of its base: all that answer have left that base behind. */
-export async function isOutdated(source: RepairSource, base: BaseId | undefined, attempts: number): Promise<boolean> {
+export async function isOutdated(
+  source: RepairSource,
+  base: SnapshotId | undefined,
+  attempts: number,
+): Promise<boolean> {
   if (attempts < FAIR_ATTEMPTS) return false
   const cuts = (await source.cuts?.()) ?? []
   const own = base?.cut ?? 0
@@ -88,17 +92,21 @@ export async function isOutdated(source: RepairSource, base: BaseId | undefined,
  * @param text what is damaged
  * @returns false if the other servers have a newer base. Then only `setAllAside` helps.
  */
-export async function repairBase(
+export async function repairSnapshot(
   options: MendOptions,
-  base: BaseId,
+  base: SnapshotId,
   text: string,
   source: RepairSource,
 ): Promise<boolean> {
   const { directory, logger, changes } = options
-  const shown = shownName(text.includes(manifestName(base.cut)) ? manifestName(base.cut) : snapshotName(base.cut))
+  const shown = shownName(text.includes(manifestName(base.cut)) ? manifestName(base.cut) : stateFileName(base.cut))
   changes.found(shown, text)
   logger.error(`${directory} is damaged: ${text}. Repairing it with bytes from the other servers`)
-  for (let attempts = 1; !(await retryWhenFull(() => mendBase(options, base, source), options.onFull)); attempts++) {
+  for (
+    let attempts = 1;
+    !(await retryWhenFull(() => mendSnapshot(options, base, source), options.onFull));
+    attempts++
+  ) {
     if (await isOutdated(source, base, attempts)) return false
     changes.stuck(shown)
     await sleep(AGAIN_MS)
@@ -107,7 +115,11 @@ export async function repairBase(
   return true
 }
 
-async function mendBase({ directory, logger }: MendOptions, base: BaseId, source: RepairSource): Promise<boolean> {
+async function mendSnapshot(
+  { directory, logger }: MendOptions,
+  base: SnapshotId,
+  source: RepairSource,
+): Promise<boolean> {
   const unlessDamaged = (error: Error): null => {
     if (error instanceof DamageError) return null
     throw error
@@ -128,7 +140,7 @@ async function mendBase({ directory, logger }: MendOptions, base: BaseId, source
   }
   const archive = await Archive.open(directory, base)
   if ((await archive.snapshot().catch(unlessDamaged)) !== null) return true
-  const name = snapshotName(base.cut)
+  const name = stateFileName(base.cut)
   const wanted = { name, stated: archive.manifest!.snapshot, nearby: [archivePath(directory, name)] }
   if (!(await assemble(mendedPath(directory, name), wanted, { source }))) return false
   await replace(name)
@@ -145,7 +157,7 @@ export async function repairFiles(
   options: MendOptions,
   loaded: Pick<Loaded, 'damages'>,
   source: RepairSource,
-  base?: BaseId,
+  base?: SnapshotId,
 ): Promise<boolean> {
   const { directory, logger, changes } = options
   const files = loaded.damages.filter((damage) => damage.of === 'file')

@@ -10,16 +10,16 @@ import type { ViewId } from '../../protocol/replica.ts'
 import { closeFiles, describeDamage, openDamaged } from '../files/check.ts'
 import { PublicFiles, publicPath } from '../files/files.ts'
 import { Journal } from '../journal/journal.ts'
-import { FLAT_PLACES } from '../journal/load.ts'
+import { FLAT_LAYOUT } from '../journal/load.ts'
 import { segmentPath } from '../journal/segments.ts'
-import { Bases } from './bases.ts'
+import { SnapshotStore } from './bases.ts'
 import { wayOut } from './changes.ts'
 import { SAVED_FILE, type Saved, savedPath, suspectPath } from './format.ts'
 import { arrange, isFlat } from './layout.ts'
 import { type Damage, finishSwitch, type Loaded, loadDirectory, type Recovered } from './load.ts'
-import { type RepairSource, repairBase, repairFiles, resumeRepair, setAllAside, setAside } from './mend.ts'
-import { startSnapshots } from './snapshots.ts'
-import { type Standing, Store, type StoreOptions } from './store.ts'
+import { type RepairSource, repairFiles, repairSnapshot, resumeRepair, setAllAside, setAside } from './mend.ts'
+import { startStateCache } from './snapshots.ts'
+import { type StartupState, Store, type StoreOptions } from './store.ts'
 
 /**
  * How many bytes at the end of each public file are checked before a server starts. Older parts are checked while it
@@ -51,7 +51,7 @@ const ASK_MS = 1000
 /** A flat directory that cannot be repaired is refused before anything in it moves. */
 async function checkFlat({ directory, rank, app, others }: StoreOptions): Promise<void> {
   if (!(await isFlat(directory, SAVED_FILE)) || (await others.areThere())) return
-  const { files, damages } = await loadDirectory(directory, rank, app, Number.POSITIVE_INFINITY, FLAT_PLACES)
+  const { files, damages } = await loadDirectory(directory, rank, app, Number.POSITIVE_INFINITY, FLAT_LAYOUT)
   await closeFiles(files)
   if (damages.length > 0) throw await refusal(directory, damages)
 }
@@ -68,13 +68,16 @@ async function loadWhole(options: StoreOptions): Promise<Loaded & Recovered> {
       continue
     }
     const { base } = loaded.saved
-    const ofBase = damages.find(({ of }) => of === 'base')
+    const ofSnapshot = damages.find(({ of }) => of === 'base')
     const repairing = async (source: RepairSource): Promise<void> => {
-      const repair = ofBase
-        ? repairBase(options, base!, ofBase.text, source)
+      const repair = ofSnapshot
+        ? repairSnapshot(options, base!, ofSnapshot.text, source)
         : repairFiles(options, loaded, source, base)
       if (!(await repair))
-        await setAllAside(options, `${(ofBase ?? damages[0]!).text}, and the other servers have removed those bytes`)
+        await setAllAside(
+          options,
+          `${(ofSnapshot ?? damages[0]!).text}, and the other servers have removed those bytes`,
+        )
     }
     try {
       if (await resumeRepair(options, loaded)) continue
@@ -97,7 +100,7 @@ async function refusal(directory: string, damages: readonly Damage[]): Promise<S
   return new StartError(`${directory} is damaged: ${texts.join('; ')}: ${why}. To go on, ${wayOut()}`)
 }
 
-function standingOf({ saved, journal, archive, files }: Loaded): Standing {
+function standingOf({ saved, journal, archive, files }: Loaded): StartupState {
   const { cluster, position, digest } = saved.checkpoint
   let known: ViewId | null = null
   let recorded = 0
@@ -145,9 +148,9 @@ async function open(options: StoreOptions, loaded: Loaded & Recovered): Promise<
   for (const [log, lines] of recovery.append) files.append(log, lines)
   await rm(suspectPath(options.directory), { force: true })
   const { restored } = recovery
-  const snapshots = await startSnapshots(options, files, loaded.folded)
-  const bases = await Bases.start(options, archive, files, snapshots)
-  const store = new Store(options, { files, journal, saved: opened, window: restored.window, snapshots, bases })
+  const stateCache = await startStateCache(options, files, loaded.folded)
+  const snapshots = await SnapshotStore.start(options, archive, files, stateCache)
+  const store = new Store(options, { files, journal, saved: opened, window: restored.window, stateCache, snapshots })
   store.readRest([...loaded.files].map(([log, { unread }]) => [log, unread]))
   return { store, restored }
 }

@@ -13,8 +13,8 @@ import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { Application } from '../../protocol/service.ts'
 import { NEWLINE, offsetAfter, type Readable } from '../files/lines.ts'
 
-export const snapshotPath = (directory: string): string => join(privateFolder(directory), 'snapshot')
-const newPath = (directory: string): string => `${snapshotPath(directory)}.new`
+export const stateCachePath = (directory: string): string => join(privateFolder(directory), 'snapshot')
+const newPath = (directory: string): string => `${stateCachePath(directory)}.new`
 
 const SUM_BYTES = 4
 
@@ -23,16 +23,16 @@ type Sources = Record<string, [bytes: number, checksum: number]>
 export type Head = { format: number; rules: readonly string[]; position: number; files: Sources }
 
 /** The public files whose effects are in a snapshot. */
-export const snapshotLogs = (app: Application): string[] =>
+export const cachedLogs = (app: Application): string[] =>
   foldedLogs(app)
     .filter((log) => !app.pluginLogs?.includes(log))
     .sort()
 
 /** @param files must have all lines up to `position` */
 export async function headOf(app: Application, files: readonly Readable[], position: number): Promise<Head> {
-  const { format, rules } = app.snapshots
+  const { format, rules } = app.stateCodec
   const sources: Sources = {}
-  for (const log of snapshotLogs(app)) {
+  for (const log of cachedLogs(app)) {
     const file = files.find((one) => one.log === log)
     const bytes = file === undefined ? 0 : await offsetAfter(file, position)
     if (bytes > 0) sources[log] = [bytes, await file!.checksum!(bytes)]
@@ -44,7 +44,7 @@ export async function headOf(app: Application, files: readonly Readable[], posit
  * Replaces the snapshot, durably. The event loop turns after each piece. A crash or an error leaves the old one.
  * @returns its size in bytes
  */
-export async function writeSnapshot(
+export async function writeStateCache(
   directory: string,
   head: Head,
   pieces: Iterable<Uint8Array>,
@@ -70,7 +70,7 @@ export async function writeSnapshot(
     } finally {
       await file.close()
     }
-    await rename(path, snapshotPath(directory))
+    await rename(path, stateCachePath(directory))
   } catch (error) {
     await discard(path)
     throw error
@@ -80,7 +80,7 @@ export async function writeSnapshot(
 }
 
 /** Splits the bytes of the file. @throws if they are damaged */
-export function splitSnapshot(bytes: Buffer): { head: Head; body: Buffer } {
+export function splitStateCache(bytes: Buffer): { head: Head; body: Buffer } {
   const end = bytes.length - SUM_BYTES
   if (end <= 0 || crc32(bytes.subarray(0, end)) !== bytes.readUInt32LE(end)) throw new Error('its checksum is wrong')
   const start = bytes.indexOf(NEWLINE) + 1
@@ -93,17 +93,17 @@ export function splitSnapshot(bytes: Buffer): { head: Head; body: Buffer } {
  * @returns null if there is none
  * @throws an error that says why it cannot be used
  */
-export async function readSnapshot(
+export async function readStateCache(
   directory: string,
   app: Application,
   files: readonly Readable[],
   upTo: number,
 ): Promise<{ head: Head; body: Buffer } | null> {
-  const bytes = await readFile(snapshotPath(directory)).catch(ifMissing(null))
+  const bytes = await readFile(stateCachePath(directory)).catch(ifMissing(null))
   if (bytes === null) return null
-  const { head, body } = splitSnapshot(bytes)
+  const { head, body } = splitStateCache(bytes)
   const { format, position } = head
-  const { snapshots } = app
+  const { stateCodec: snapshots } = app
   if (!(format <= snapshots.format)) throw new Error(`it has format ${format}, not ${snapshots.format}`)
   if (!isDeepStrictEqual(head.rules, snapshots.rules)) throw new Error('it was made with other rules or services')
   if (!(position <= upTo)) throw new Error(`its position ${position} is ahead of the checkpoint at ${upTo}`)
@@ -116,9 +116,9 @@ export async function readSnapshot(
 }
 
 /** Removes what a crash has left of a new snapshot, and if `all`, the snapshot too. */
-export async function tidySnapshots(directory: string, all: boolean): Promise<void> {
+export async function tidyStateCache(directory: string, all: boolean): Promise<void> {
   await discard(newPath(directory))
-  if (all) await discard(snapshotPath(directory))
+  if (all) await discard(stateCachePath(directory))
 }
 
 /** A file that cannot be removed does no harm. */

@@ -10,7 +10,7 @@
  *   bytes for each, so a step is long if hundreds of thousands are delayed or dead.
  */
 import { archivedOf, type Manifest } from '../../compaction/manifest.ts'
-import type { Snapshot } from '../../compaction/snapshot.ts'
+import type { SnapshotState } from '../../compaction/snapshot.ts'
 import type { FoldFrom } from '../../core/restart/fold.ts'
 import type { Checkpoint } from '../../core/types.ts'
 import { isWatched } from '../../core/writes/applying.ts'
@@ -21,10 +21,10 @@ import type { Capture } from '../../protocol/snapshot.ts'
 import type { PublicFiles } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
 import { readState } from './fold.ts'
-import { type Head, headOf, readSnapshot, snapshotLogs, tidySnapshots, writeSnapshot } from './snapshot-file.ts'
+import { cachedLogs, type Head, headOf, readStateCache, tidyStateCache, writeStateCache } from './snapshot-file.ts'
 
 /** Fewer bytes of lines are not worth a snapshot: a start folds them in about a third of a second. */
-const SNAPSHOT_BYTES = 16 << 20
+const CACHE_AFTER_BYTES = 16 << 20
 /** The lines since a snapshot must also be this many times its size, so that a large state is written rarely. */
 const GROWTH = 3
 /** How long a stop waits for a snapshot. The whole process has 5 s. */
@@ -55,7 +55,7 @@ export async function loadState(
   app: Application,
   files: readonly Readable[],
   { cluster, position }: Pick<Checkpoint, 'cluster' | 'position'>,
-  base: Snapshot | null = null,
+  base: SnapshotState | null = null,
 ): Promise<Folded> {
   const lengths = new Map(files.map(({ log, length }) => [log, length]))
   const folded: Folded = { state: null, snapshot: null, ignored: null, read: 0, lengths }
@@ -65,11 +65,11 @@ export async function loadState(
   }
   let covered: Head['files'] = {}
   try {
-    const found = await readSnapshot(directory, app, files, position)
+    const found = await readStateCache(directory, app, files, position)
     if (found !== null && found.head.position >= from.position) {
       const { head, body } = found
       const state = app.create()
-      app.snapshots.restore(body, state)
+      app.stateCodec.restore(body, state)
       from = { state, position: head.position }
       covered = head.files
       folded.snapshot = { position: head.position, bytes: body.length }
@@ -81,7 +81,7 @@ export async function loadState(
   folded.state = await readState(app, counted, from)
   // The search for a position reads bytes too, which are not folded.
   for (const { log, length, count } of counted)
-    if (snapshotLogs(app).includes(log)) folded.read += Math.min(count.bytes, length - (covered[log]?.[0] ?? 0))
+    if (cachedLogs(app).includes(log)) folded.read += Math.min(count.bytes, length - (covered[log]?.[0] ?? 0))
   return folded
 }
 
@@ -95,15 +95,15 @@ function counting(file: Readable): Readable & { count: { bytes: number } } {
   return { ...file, read, count }
 }
 
-export type SnapshotOptions = {
+export type StateCacheOptions = {
   directory: string
   app: Application
   logger: Logger
-  /** `SNAPSHOT_BYTES` by default. */
-  snapshotBytes?: number
+  /** `CACHE_AFTER_BYTES` by default. */
+  cacheAfterBytes?: number
 }
 
-export type Snapshotter = {
+export type StateCache = {
   /**
    * Captures the state if a snapshot is due. Call this as a checkpoint begins.
    * @param position the checkpoint's; the state must be there
@@ -120,18 +120,18 @@ export type Snapshotter = {
 }
 
 /** Says what the start has found, and goes on from there. */
-export async function startSnapshots(
-  options: SnapshotOptions,
+export async function startStateCache(
+  options: StateCacheOptions,
   files: PublicFiles,
   { state, snapshot, ignored, read, lengths }: Folded,
-): Promise<Snapshotter> {
-  const { directory, app, logger, snapshotBytes = SNAPSHOT_BYTES } = options
-  const isBased = files.archive.manifest !== null
+): Promise<StateCache> {
+  const { directory, app, logger, cacheAfterBytes = CACHE_AFTER_BYTES } = options
+  const hasSnapshot = files.archive.manifest !== null
   if (snapshot !== null) logger.info(snapshot, 'the state is loaded from the snapshot and the lines after it')
   else if (ignored !== null)
-    logger.warn(`the snapshot is ignored, and all lines ${isBased ? 'after the base ' : ''}were folded: ${ignored}`)
-  else if (read >= snapshotBytes && !isBased) logger.info('there is no snapshot, so all lines were folded')
-  await tidySnapshots(directory, ignored !== null)
+    logger.warn(`the snapshot is ignored, and all lines ${hasSnapshot ? 'after the base ' : ''}were folded: ${ignored}`)
+  else if (read >= cacheAfterBytes && !hasSnapshot) logger.info('there is no snapshot, so all lines were folded')
+  await tidyStateCache(directory, ignored !== null)
 
   /** The bytes of lines that have been folded since the last snapshot, or the last attempt at one. */
   let since = read
@@ -149,23 +149,23 @@ export async function startSnapshots(
   }
   const write = async (position: number, { format, pieces }: Capture, signal: AbortSignal): Promise<void> => {
     const head = await headOf(app, files.readable(), position)
-    size = await writeSnapshot(directory, { ...head, format }, pieces, signal)
+    size = await writeStateCache(directory, { ...head, format }, pieces, signal)
     logger.info({ position, bytes: size }, 'wrote a snapshot')
   }
   return {
     begin(position, now) {
-      for (const log of snapshotLogs(app)) {
+      for (const log of cachedLogs(app)) {
         const bytes = now[log]?.bytes ?? 0
         const grown = bytes - (lengths.get(log) ?? 0)
         if (grown > 0 && (app.folds.has(log) || isWatched({ app, state }, log))) since += grown
         lengths.set(log, bytes)
       }
-      if (capture !== null || drops > 0 || since < Math.max(snapshotBytes, GROWTH * size)) return () => {}
+      if (capture !== null || drops > 0 || since < Math.max(cacheAfterBytes, GROWTH * size)) return () => {}
       // A snapshot has no place for them, and a start from it would show their lines again.
-      if (app.forgetting?.storage(state).lingering.length) return () => {}
+      if (app.compactable?.storage(state).lingering.length) return () => {}
       since = 0
       try {
-        capture = app.snapshots.capture(state)
+        capture = app.stateCodec.capture(state)
       } catch (error) {
         complain(error)
         return () => {}
@@ -183,13 +183,13 @@ export async function startSnapshots(
       drops++
       writing = writing
         .then(release)
-        .then(() => tidySnapshots(directory, true))
+        .then(() => tidyStateCache(directory, true))
         .finally(() => drops--)
       return writing
     },
     countFrom(manifest) {
       since = 0
-      for (const log of snapshotLogs(app)) lengths.set(log, archivedOf(manifest, log).head.bytes)
+      for (const log of cachedLogs(app)) lengths.set(log, archivedOf(manifest, log).head.bytes)
     },
     async close() {
       const timer = setTimeout(() => closing.abort(new Error('the server stops')), STOP_MS)

@@ -2,7 +2,7 @@
  * A server's directory: journal, public files and checkpoints. The methods carry out effects of the core; core/types.ts
  * has their contract. The keeper's tasks begin at `bases`; `checkpoint` and `rebase` end a switch or a purge.
  */
-import type { Snapshot } from '../../compaction/snapshot.ts'
+import type { SnapshotState } from '../../compaction/snapshot.ts'
 import type { Checkpoint } from '../../core/types.ts'
 import { CHECKPOINT_STEPS, type CheckpointEffect, type CheckpointStep } from '../../core/writes/checkpoint.ts'
 import type { Window } from '../../core/writes/window.ts'
@@ -13,21 +13,21 @@ import { isFull } from '../../platform/disk/full.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import type { Cluster, Position, ViewId } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
-import type { Archive, BaseId } from '../archive/archive.ts'
+import type { Archive, SnapshotId } from '../archive/archive.ts'
 import { readRest } from '../files/check.ts'
-import { type CopiedLines, copyLines, type Hint } from '../files/copy.ts'
+import { type CopiedLines, type CopyOffsets, copyLines } from '../files/copy.ts'
 import type { PublicFiles } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
 import { MovedError, readAgainIfMoved } from '../files/moved.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { WriterOptions } from '../journal/writer.ts'
-import type { Bases, Entered } from './bases.ts'
+import type { EnteredSwitch, SnapshotStore } from './bases.ts'
 import type { Changes } from './changes.ts'
 import { FORMAT, PLAIN_FORMAT, SAVED_FILE, type Saved, savedPath } from './format.ts'
 import type { Guard } from './guard.ts'
 import { putMarker } from './marker.ts'
 import type { RepairSource } from './mend.ts'
-import type { Snapshotter } from './snapshots.ts'
+import type { StateCache } from './snapshots.ts'
 import { keepWindow } from './window.ts'
 
 /** How many places in the files are remembered, so that several servers can go on copying without a search. */
@@ -39,21 +39,21 @@ type Opened = {
   journal: Journal
   saved: Saved
   window: Window
-  snapshots: Snapshotter
-  bases: Bases
+  stateCache: StateCache
+  snapshots: SnapshotStore
 }
 
 export class Store {
-  readonly bases: Bases
+  readonly snapshots: SnapshotStore
   readonly #options: StoreOptions
   readonly #files: PublicFiles
   readonly #guard: Guard | undefined
   readonly #journal: Journal
   readonly #window: Window
-  readonly #snapshots: Snapshotter
+  readonly #stateCache: StateCache
   /** The content of `server.json`. */
   #saved: Saved
-  #hints: Hint[] = []
+  #hints: CopyOffsets[] = []
   #checkpoint: Promise<void> = Promise.resolve()
   readonly #closing = new AbortController()
   #reading: Promise<void> = Promise.resolve()
@@ -61,15 +61,15 @@ export class Store {
   #savesRoom = false
   #isPurging = false
 
-  constructor(options: StoreOptions, { files, journal, saved, window, snapshots, bases }: Opened) {
-    this.bases = bases
+  constructor(options: StoreOptions, { files, journal, saved, window, stateCache, snapshots }: Opened) {
+    this.snapshots = snapshots
     this.#saved = saved
     this.#options = options
     this.#files = files
-    this.#guard = options.guard?.(files, bases.archive)
+    this.#guard = options.guard?.(files, snapshots.archive)
     this.#journal = journal
     this.#window = window
-    this.#snapshots = snapshots
+    this.#stateCache = stateCache
   }
 
   /**
@@ -101,8 +101,8 @@ export class Store {
     const { directory, onFailure } = this.#options
     const entered = switches ? this.#enter() : null
     const { files, sync } = this.#files.mark()
-    const maySnapshot = position === checkpoint.position && !switches && !purges
-    const writeSnapshot = maySnapshot ? this.#snapshots.begin(position, files) : null
+    const mayCacheState = position === checkpoint.position && !switches && !purges
+    const writeStateCache = mayCacheState ? this.#stateCache.begin(position, files) : null
     // A free file still has the records of the segment that it once was.
     if (purges) {
       this.#isPurging = true
@@ -125,9 +125,9 @@ export class Store {
       this.#journal.mayBlock = false
       for (const step of CHECKPOINT_STEPS) await steps[step]()
       this.#journal.mayBlock = true
-      writeSnapshot?.()
+      writeStateCache?.()
       if (!purges) return
-      await this.bases.purge()
+      await this.snapshots.purge()
       this.#isPurging = false
       this.#journal.keepFree(!this.#savesRoom)
     }
@@ -138,12 +138,12 @@ export class Store {
    * Replaces the checkpoint and the public files by the prepared base, and keeps the journal.
    * @param done gets what the input `rebased` needs, when the base is durable
    */
-  rebase(cluster: Cluster, done: (base: Snapshot) => void): void {
+  rebase(cluster: Cluster, done: (base: SnapshotState) => void): void {
     const { directory, onFailure } = this.#options
     const entered = this.#enter()
     const { files, sync } = this.#files.mark()
-    const run = async (): Promise<Snapshot> => {
-      const base = await this.bases.load()
+    const run = async (): Promise<SnapshotState> => {
+      const base = await this.snapshots.load()
       const { checkpoint: old, journal } = this.#saved
       // The clock must not go back, and events that were ordered here may have had a later one than the cut.
       const checkpoint = { ...base.checkpoint, cluster, clock: Math.max(old.clock, base.checkpoint.clock) }
@@ -174,12 +174,12 @@ export class Store {
   }
 
   async #copy(from: number, upTo: number, maxBytes: number): Promise<CopiedLines & { base?: Position }> {
-    const { position } = this.bases.archive
+    const { position } = this.snapshots.archive
     if (from < position) return { to: from, files: [], base: position }
     const hint = this.#hints.find((one) => one.position === from) ?? null
     const copied = await copyLines(this.#files.readable(), from, upTo, maxBytes, hint)
     // If no line was found, these files may end before `from`, so there is no place to continue from.
-    if (copied.to > from && position === this.bases.archive.position)
+    if (copied.to > from && position === this.snapshots.archive.position)
       this.#hints = [copied.hint, ...this.#hints.filter((one) => one !== hint)].slice(0, MAX_HINTS)
     return { to: copied.to, files: copied.files }
   }
@@ -191,7 +191,7 @@ export class Store {
 
   /** A live file by its log, or a file of `archive/` by its name. */
   readable(log: string): Readable | null {
-    return this.bases.readable(log)
+    return this.snapshots.readable(log)
   }
 
   /**
@@ -222,19 +222,19 @@ export class Store {
     await this.#journal.close()
     await this.#files.mark().sync()
     await this.#claim(last !== null)
-    await this.#snapshots.close()
-    this.bases.close()
+    await this.#stateCache.close()
+    this.snapshots.close()
     this.#files.close()
   }
 
-  #enter(): Entered {
+  #enter(): EnteredSwitch {
     // They are offsets in files that may be replaced.
     this.#hints = []
-    return this.bases.enter()
+    return this.snapshots.enter()
   }
 
   #savedOf(checkpoint: Checkpoint, files: Saved['files'], journal: Saved['journal']): Saved {
-    const { base } = this.bases.archive
+    const { base } = this.snapshots.archive
     const format = base === null ? PLAIN_FORMAT : FORMAT
     return { format, rank: this.#options.rank, checkpoint, ...(base && { base }), files, journal }
   }
@@ -269,7 +269,7 @@ export type StoreOptions = WriterOptions & {
   rank: number
   app: Application
   logger: Logger
-  others: Others
+  others: RepairPeers
   changes: Changes
   /** Starts to guard the public files once they are open. */
   guard?(files: PublicFiles, archive?: Archive): Guard
@@ -277,23 +277,23 @@ export type StoreOptions = WriterOptions & {
   segmentBytes?: number
   /** `CHECKED_AT_ONCE` by default. */
   checkedAtOnce?: number
-  /** See `SnapshotOptions`. */
-  snapshotBytes?: number
+  /** See `StateCacheOptions`. */
+  cacheAfterBytes?: number
 }
 
 /** The other servers, as needed to repair a damaged directory. */
-export type Others = {
+export type RepairPeers = {
   /** Whether there is any other server that may have the lost data. False if that is unknown after `limitMs`. */
   areThere(limitMs?: number): Promise<boolean>
   /**
    * Runs `work`, which can ask the other servers for public files. In the meantime, the others can read this server's
    * undamaged blocks.
    */
-  lend(standing: Standing, work: (source: RepairSource) => Promise<void>): Promise<void>
+  lend(standing: StartupState, work: (source: RepairSource) => Promise<void>): Promise<void>
 }
 
 /** The state of a server that cannot start yet. */
-export type Standing = {
+export type StartupState = {
   position: Position
   digest: string
   /** What its disk says about the cluster and its views, as in a report to ref. */
@@ -302,6 +302,6 @@ export type Standing = {
   recorded: number
   quorum: number
   fresh: boolean
-  base?: BaseId | null
+  base?: SnapshotId | null
   readable(log: string): Readable | null
 }

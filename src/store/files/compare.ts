@@ -7,7 +7,7 @@ import { createHash, type Hash } from 'node:crypto'
 import { type FileHandle, open } from 'node:fs/promises'
 import { ARCHIVE, archivedOf, filesOf } from '../../compaction/manifest.ts'
 import { ifMissing } from '../../platform/disk/missing.ts'
-import { archiveNames, type Folder, type Found, steadily } from './folder.ts'
+import { archiveNames, type Folder, type FoundFile, steadily } from './folder.ts'
 import { fillFrom } from './lines.ts'
 
 export { serversIn } from './folder.ts'
@@ -93,7 +93,7 @@ const mustBeWhole = (report: FileReport): FileReport =>
     : report
 
 /** Bytes beyond `most` are ignored. */
-type Copy = { server: string; file: Found | undefined; most?: number }
+type Copy = { server: string; file: FoundFile | undefined; most?: number }
 
 type Reading = {
   server: string

@@ -3,7 +3,7 @@ import { NEWLINE, offsetAfter, positionAt, type Readable } from './lines.ts'
 
 export type CopiedLines = { to: number; files: [log: string, lines: Uint8Array][] }
 /** The offset in each file after a position, so that the next piece of a copy need not search for its beginning. */
-export type Hint = { position: number; offsets: Map<string, number> }
+export type CopyOffsets = { position: number; offsets: Map<string, number> }
 
 /** The longest line: 64 KiB of text, every character escaped. */
 const LONGEST_LINE = 512 * 1024
@@ -18,21 +18,21 @@ export async function copyLines(
   from: number,
   upTo: number,
   maxBytes: number,
-  hint: Hint | null,
-): Promise<CopiedLines & { hint: Hint }> {
-  const pieces = await Promise.all(files.map((file) => readPiece(file, from, maxBytes, hint)))
-  const to = advance(pieces, from, upTo, maxBytes)
-  const taken = pieces.filter((piece) => piece.taken > 0)
+  hint: CopyOffsets | null,
+): Promise<CopiedLines & { hint: CopyOffsets }> {
+  const segments = await Promise.all(files.map((file) => readPiece(file, from, maxBytes, hint)))
+  const to = advance(segments, from, upTo, maxBytes)
+  const taken = segments.filter((segment) => segment.taken > 0)
   return {
     to,
-    files: taken.map((piece) => [piece.log, piece.bytes.subarray(0, piece.taken)]),
-    hint: { position: to, offsets: new Map(pieces.map((piece) => [piece.log, piece.offset + piece.taken])) },
+    files: taken.map((segment) => [segment.log, segment.bytes.subarray(0, segment.taken)]),
+    hint: { position: to, offsets: new Map(segments.map((segment) => [segment.log, segment.offset + segment.taken])) },
   }
 }
 
 type Piece = { log: string; offset: number; bytes: Buffer; taken: number }
 
-async function readPiece(file: Readable, from: number, maxBytes: number, hint: Hint | null): Promise<Piece> {
+async function readPiece(file: Readable, from: number, maxBytes: number, hint: CopyOffsets | null): Promise<Piece> {
   const { log } = file
   const hinted = hint?.position === from ? hint.offsets.get(log) : undefined
   const offset = hinted ?? (await offsetAfter(file, from))
@@ -41,18 +41,18 @@ async function readPiece(file: Readable, from: number, maxBytes: number, hint: H
 }
 
 /** Takes lines in order of position; returns the last position taken. */
-function advance(pieces: readonly Piece[], from: number, upTo: number, maxBytes: number): number {
+function advance(segments: readonly Piece[], from: number, upTo: number, maxBytes: number): number {
   let to = from
   let bytes = 0
   while (to < upTo) {
-    const piece = pieces.find((one) => one.taken < one.bytes.length && nextPosition(one) === to + 1)
-    if (piece === undefined) break
-    const end = piece.bytes.indexOf(NEWLINE, piece.taken) + 1
+    const segment = segments.find((one) => one.taken < one.bytes.length && nextPosition(one) === to + 1)
+    if (segment === undefined) break
+    const end = segment.bytes.indexOf(NEWLINE, segment.taken) + 1
     // The line is incomplete; it will begin the next piece.
     if (end === 0) break
-    bytes += end - piece.taken
+    bytes += end - segment.taken
     if (bytes > maxBytes && to > from) break
-    piece.taken = end
+    segment.taken = end
     to++
   }
   return to

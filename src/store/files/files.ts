@@ -6,7 +6,7 @@
 import { closeSync, fdatasync, fstatSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { archivedOf, type Manifest, type Piece } from '../../compaction/manifest.ts'
+import { archivedOf, type Manifest, type Segment } from '../../compaction/manifest.ts'
 import { isFull } from '../../platform/disk/full.ts'
 import { quote } from '../../protocol/errors.ts'
 import { isLogName } from '../../protocol/names.ts'
@@ -17,16 +17,16 @@ import type { Readable } from './lines.ts'
 import { MovedError, readAgainIfMoved } from './moved.ts'
 import { type Page, queryLines } from './query.ts'
 import { BlockSums, type FileState, type Sums } from './sums.ts'
-import { joinFiles, type Whole } from './whole.ts'
+import { joinFiles, type WholeLog } from './whole.ts'
 
 /** The lines that were written after the part which `after` covers. `room` is how many more bytes are kept. */
 export type Recent = { after: Sums; lines: Uint8Array[]; room: number }
 
 /** A piece of the archive. Its `log` is that of its lines. */
-export type ReadablePiece = Readable & { piece: Piece }
+export type ReadableSegment = Readable & { segment: Segment }
 
 /** The lines before those of the live files: what readers need of archive/archive.ts. */
-export type Older = { readonly manifest: Manifest | null; pieces(log: string): readonly ReadablePiece[] }
+export type ArchivedSegments = { readonly manifest: Manifest | null; segments(log: string): readonly ReadableSegment[] }
 
 type PublicFile = {
   descriptor: number
@@ -69,7 +69,7 @@ const RETIRED_MS = 60_000
 export type PublicFilesOptions = WriterOptions & IndexOptions
 
 export class PublicFiles {
-  readonly archive: Older
+  readonly archive: ArchivedSegments
   readonly #options: PublicFilesOptions
   readonly #files = new Map<string, PublicFile>()
   /** The descriptors of files that a repair has replaced. */
@@ -80,7 +80,7 @@ export class PublicFiles {
   #retry: NodeJS.Timeout | null = null
   #whenWritten: (() => void)[] = []
 
-  constructor(options: PublicFilesOptions, archive: Older = { manifest: null, pieces: () => [] }) {
+  constructor(options: PublicFilesOptions, archive: ArchivedSegments = { manifest: null, segments: () => [] }) {
     this.archive = archive
     this.#options = options
   }
@@ -253,11 +253,11 @@ export class PublicFiles {
   }
 
   /** A log's pieces and its live file; null if it has never had a line. Its reads may throw a `MovedError`. */
-  whole(log: string): Whole | null {
+  whole(log: string): WholeLog | null {
     const { manifest } = this.archive
     const live = this.find(log)
     if (manifest === null || !Object.hasOwn(manifest.files, log)) return live
-    return joinFiles(log, archivedOf(manifest, log), this.archive.pieces(log), live)
+    return joinFiles(log, archivedOf(manifest, log), this.archive.segments(log), live)
   }
 
   /** A live file at its current length; null if it does not exist. Its reads may throw a `MovedError`. */

@@ -1,5 +1,5 @@
 /** Which lines of a log have expired. They may stay in the files for a while, but no reader gets them. */
-import type { Archived } from '../../compaction/manifest.ts'
+import type { ArchivedLog } from '../../compaction/manifest.ts'
 import type { Query } from '../../protocol/service.ts'
 
 export type Floors = {
@@ -11,15 +11,15 @@ export type Floors = {
 
 export const NO_FLOORS: Floors = { of: () => 0, forQuery: () => ({ lowest: 0, highest: 0 }) }
 
-const known = new WeakMap<Archived, Floors>()
+const known = new WeakMap<ArchivedLog, Floors>()
 
-export function floorsOf(archived: Archived | undefined): Floors {
+export function floorsOf(archived: ArchivedLog | undefined): Floors {
   if (archived === undefined || archived.floors.length === 0) return NO_FLOORS
   if (!known.has(archived)) known.set(archived, createFloors(archived.floors))
   return known.get(archived)!
 }
 
-function createFloors(floors: Archived['floors']): Floors {
+function createFloors(floors: ArchivedLog['floors']): Floors {
   const byName = new Map<unknown, number>(floors)
   const ofAll = byName.get('') ?? 0
   const top = floors.reduce((most, [, n]) => Math.max(most, n), 0)

@@ -16,7 +16,7 @@ import { readAt } from './lines.ts'
 import { type FileState, type Sums, takeBlocks, wrongBlocks } from './sums.ts'
 
 /** A file, with its length when it was found. */
-export type Found = { path: string; bytes: number; inode: number }
+export type FoundFile = { path: string; bytes: number; inode: number }
 
 export type Folder = {
   /** Such as `server-1`. */
@@ -28,9 +28,9 @@ export type Folder = {
   /** From any server that has a good copy. Null if none has, or if there is no base. */
   manifest: Manifest | null
   /** By the name of the log. */
-  live: Map<string, Found>
+  live: Map<string, FoundFile>
   /** All that is in `archive/`, by name. */
-  archive: Map<string, Found>
+  archive: Map<string, FoundFile>
   /** While a cut is staged, the archive may have files of two bases, and pieces that are yet to be truncated. */
   isStaging: boolean
 }
@@ -84,11 +84,11 @@ async function readSaved(path: string): Promise<Pick<Folder, 'stated' | 'base'>>
         base: isMap(saved.base) ? (saved.base as Folder['base']) : null,
       }
   }
-  return { stated: {}, base: await guessBase(path) }
+  return { stated: {}, base: await guessSnapshot(path) }
 }
 
 /** For a folder without a checkpoint, such as a copy of the public files alone. */
-async function guessBase(path: string): Promise<Folder['base']> {
+async function guessSnapshot(path: string): Promise<Folder['base']> {
   const cuts = (await namesIn(join(path, ARCHIVE))).map((name) => Number(/^manifest-(\d+)\.json$/.exec(name)?.[1] ?? 0))
   const cut = Math.max(0, ...cuts)
   return cut === 0 ? null : { cut, sha256: sha256Of(await manifestBytes(path, cut)) }
@@ -107,13 +107,16 @@ async function manifestIn(path: string, { cut, sha256 }: NonNullable<Folder['bas
   }
 }
 
-async function logsIn(folder: string, ending: string): Promise<[log: string, file: Found][]> {
+async function logsIn(folder: string, ending: string): Promise<[log: string, file: FoundFile][]> {
   const isLive = (name: string): boolean => name.endsWith(ending) && !name.startsWith('journal-')
   return (await filesIn(folder, isLive)).map(([name, file]) => [name.slice(0, -ending.length), file])
 }
 
-async function filesIn(folder: string, isWanted: (name: string) => boolean): Promise<[name: string, file: Found][]> {
-  const find = async (name: string): Promise<[string, Found][]> => {
+async function filesIn(
+  folder: string,
+  isWanted: (name: string) => boolean,
+): Promise<[name: string, file: FoundFile][]> {
+  const find = async (name: string): Promise<[string, FoundFile][]> => {
     const path = join(folder, name)
     const found = await stat(path).catch(ifMissing<Stats | null>(null))
     return found === null ? [] : [[name, { path, bytes: found.size, inode: found.ino }]]

@@ -1,7 +1,7 @@
 /** Turns a public line into an item as clients see it. */
 import type { Data } from '../../protocol/envelope.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
-import { PAYLOAD, type Place, RESULTS } from '../../protocol/payload/places.ts'
+import { PAYLOAD, type PayloadField, RESULTS } from '../../protocol/payload/places.ts'
 import { restorePayloads } from '../../protocol/payload/text.ts'
 
 /** Only a key can look like this, because quotes in texts are escaped. Nothing before a payload is nested. */
@@ -28,7 +28,7 @@ export const weightOf = (item: Data, lineBytes: number): number =>
 
 /** Makes the payloads of a parsed line exact, and changes nothing else. */
 export function keepPayloads(parsed: Data, line: string, log: string): void {
-  const place: Place | null =
+  const place: PayloadField | null =
     log === 'publications' ? PAYLOAD : log === 'queues' && parsed.op === 'finish' ? RESULTS : null
   if (place !== null) restorePayloads(parsed, line, 0, [place], (text) => new Payload(text))
 }

@@ -3,7 +3,7 @@ import { spans } from '../../core/records/lines.ts'
 import { floorsOf, NO_FLOORS } from './floors.ts'
 import { readItem } from './item.ts'
 import { chunkAfter, NEWLINE, offsetAfter, positionAt } from './lines.ts'
-import type { Whole } from './whole.ts'
+import type { WholeLog } from './whole.ts'
 
 const CHUNK_BYTES = 256 * 1024
 
@@ -16,7 +16,7 @@ export type KeptLines = {
 }
 
 /** @throws {DamageError} if the bytes read are damaged */
-export async function keptLines(file: Whole | null, after: number, to: number): Promise<KeptLines> {
+export async function keptLines(file: WholeLog | null, after: number, to: number): Promise<KeptLines> {
   const archived = Math.min(to, file?.archived?.from ?? 0)
   const nothing = { bytes: Buffer.alloc(0), next: null, reached: archived }
   if (file === null) return nothing
@@ -30,7 +30,7 @@ export async function keptLines(file: Whole | null, after: number, to: number): 
     : { bytes, next: null, reached: Math.max(last, archived) }
 }
 
-function withoutRemoved({ log, archived, isErased }: Whole, chunk: Buffer): Buffer {
+function withoutRemoved({ log, archived, isErased }: WholeLog, chunk: Buffer): Buffer {
   const floors = floorsOf(archived)
   if (floors === NO_FLOORS && isErased === undefined) return chunk
   const kept: Buffer[] = []

@@ -13,7 +13,7 @@ import type { Query } from '../../protocol/service.ts'
 import { floorsOf, NO_FLOORS } from './floors.ts'
 import { readItem, weightOf } from './item.ts'
 import { chunkAfter, NEWLINE, offsetAfter, positionAt, type Range, type Readable } from './lines.ts'
-import type { Whole } from './whole.ts'
+import type { WholeLog } from './whole.ts'
 
 /**
  * Most queries are for a few recent lines, so the first chunk is small. Each further chunk is twice as large, up to
@@ -39,7 +39,7 @@ export type Page = {
  * @param upTo the last position that the answer may contain
  * @throws {DamageError} if the bytes read are damaged
  */
-export async function queryLines(file: Whole | null, query: Query | JobQuery, upTo: number): Promise<Page> {
+export async function queryLines(file: WholeLog | null, query: Query | JobQuery, upTo: number): Promise<Page> {
   if (file === null) return { items: [], next: null }
   const last = Math.min(upTo, query.before === null ? upTo : query.before - 1)
   const end = await offsetAfter(file, last)

@@ -1,32 +1,37 @@
 /** Reads a log's pieces and its live file as one file. */
-import type { Archived, Piece } from '../../compaction/manifest.ts'
+import type { ArchivedLog, Segment } from '../../compaction/manifest.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { Query } from '../../protocol/service.ts'
 import type { Index, Range, Readable } from './lines.ts'
 
 /** All lines that a server has of a log, as of one moment. Its offsets mean nothing to another `Whole`. */
-export type Whole = Readable & {
+export type WholeLog = Readable & {
   /** What the base says of the log; missing without a base. */
-  archived?: Archived
+  archived?: ArchivedLog
   /** Whether an erasure names a line; missing if none can. */
   isErased?: ((n: number, fields: Data) => boolean) | undefined
 }
 
 /** A file at its place in the whole. `piece` is null for the live file. */
-type Placed = Range & { file: Readable; piece: Piece | null }
+type Placed = Range & { file: Readable; segment: Segment | null }
 
 /**
  * @param pieces the files of `archived.pieces`, in that order
  * @param live must belong to the same manifest; null if there is no live file
  */
-export function joinFiles(log: string, archived: Archived, pieces: readonly Readable[], live: Readable | null): Whole {
+export function joinFiles(
+  log: string,
+  archived: ArchivedLog,
+  pieces: readonly Readable[],
+  live: Readable | null,
+): WholeLog {
   const parts: Placed[] = []
   let length = 0
-  const place = (file: Readable, piece: Piece | null): void => {
-    parts.push({ start: length, end: length + file.length, file, piece })
+  const place = (file: Readable, segment: Segment | null): void => {
+    parts.push({ start: length, end: length + file.length, file, segment })
     length += file.length
   }
-  for (const [index, piece] of archived.pieces.entries()) place(pieces[index]!, piece)
+  for (const [index, segment] of archived.pieces.entries()) place(pieces[index]!, segment)
   if (live !== null) place(live, null)
 
   const read: Readable['read'] = async (start, end, room) => {
@@ -46,16 +51,16 @@ export function joinFiles(log: string, archived: Archived, pieces: readonly Read
 function indexOf(parts: readonly Placed[], length: number): Index {
   return {
     async around(n) {
-      const part = parts.find(({ piece }) => piece === null || piece.last > n)
+      const part = parts.find(({ segment }) => segment === null || segment.last > n)
       if (part === undefined) return { start: length, end: length }
-      if (part.piece !== null && n < part.piece.first) return { start: part.start, end: part.start }
+      if (part.segment !== null && n < part.segment.first) return { start: part.start, end: part.start }
       const inner = await part.file.index?.around(n)
       return inner === undefined ? { start: part.start, end: part.end } : moved(inner, part)
     },
     async narrow(query, range, isBackwards) {
       for (const part of isBackwards ? parts.toReversed() : parts) {
         const inner = within(part, range)
-        if (inner.start >= inner.end || (part.piece !== null && !mayMatch(part.piece, query))) continue
+        if (inner.start >= inner.end || (part.segment !== null && !mayMatch(part.segment, query))) continue
         const { index } = part.file
         const found = index === undefined ? inner : await index.narrow(query, inner, isBackwards)
         if (found !== null) return moved(found, part)
@@ -73,12 +78,12 @@ const within = (part: Placed, { start, end }: Range): Range => ({
 
 const moved = ({ start, end }: Range, part: Placed): Range => ({ start: start + part.start, end: end + part.start })
 
-const ownersOf = new WeakMap<Piece, ReadonlySet<unknown>>()
+const ownersOf = new WeakMap<Segment, ReadonlySet<unknown>>()
 
 /** K12: `owners` lacks only channels whose lines here have all expired, and queries leave those out anyway. */
-function mayMatch(piece: Piece, { log, anyOf }: Query): boolean {
+function mayMatch(segment: Segment, { log, anyOf }: Query): boolean {
   if (log !== 'publications') return true
-  const owners = ownersOf.get(piece) ?? new Set(piece.owners.map(([name]) => name))
-  ownersOf.set(piece, owners)
+  const owners = ownersOf.get(segment) ?? new Set(segment.owners.map(([name]) => name))
+  ownersOf.set(segment, owners)
   return owners.has('') || anyOf.some(({ channel }) => typeof channel !== 'string' || owners.has(channel))
 }

@@ -13,7 +13,7 @@ import { closeSync, fdatasyncSync, writeSync } from 'node:fs'
 import { bytesOf, groupPieces, idleNote, makeGroup, nextNote, type Pieces } from '../../core/records/journal.ts'
 import { isFull } from '../../platform/disk/full.ts'
 import type { Claim } from './segments.ts'
-import { deleteFree, makeFree, makeSegment, releaseSegment, SEGMENT_BYTES, type Segment } from './segments.ts'
+import { deleteFree, type JournalSegment, makeFree, makeSegment, releaseSegment, SEGMENT_BYTES } from './segments.ts'
 import { createWriter, type Writer, type WriterOptions } from './writer.ts'
 
 /** The maximum number of free files, made from old segments or prepared in advance. */
@@ -50,10 +50,10 @@ export type JournalOptions = WriterOptions & {
 export class Journal {
   readonly #options: JournalOptions
   readonly #segmentBytes: number
-  #current: Segment
+  #current: JournalSegment
   /** `#older` has the numbers of all older segments, `#open` those of them that this run wrote. */
   #older: number[]
-  readonly #open = new Map<number, Segment>()
+  readonly #open = new Map<number, JournalSegment>()
   /** Oldest first, and used in this order. */
   #free: number[]
   #lastFree: number

@@ -14,10 +14,10 @@ import type { Claim } from './segments.ts'
 import { findSegments, SEGMENT_ENDING, segmentPath } from './segments.ts'
 
 /** The folder of a server's directory that holds its private files, and the ending of the segments' names. */
-export type Places = { folder: string; ending: string }
-export const PRIVATE_PLACES: Places = { folder: PRIVATE, ending: SEGMENT_ENDING }
+export type JournalLayout = { folder: string; ending: string }
+export const PRIVATE_LAYOUT: JournalLayout = { folder: PRIVATE, ending: SEGMENT_ENDING }
 /** The places in formats 1 to 3. */
-export const FLAT_PLACES: Places = { folder: '', ending: '.jsonl' }
+export const FLAT_LAYOUT: JournalLayout = { folder: '', ending: '.jsonl' }
 
 export type JournalFound = {
   records: JournalRecord[]
@@ -39,7 +39,7 @@ export type JournalFound = {
 export async function readJournal(
   directory: string,
   claims: readonly Claim[],
-  { folder, ending } = PRIVATE_PLACES,
+  { folder, ending } = PRIVATE_LAYOUT,
 ): Promise<JournalFound> {
   const { used, free } = await findSegments(join(directory, folder), ending)
   const next = Math.max(claims.at(-1)!.segment, ...used.map((number) => number + 1))

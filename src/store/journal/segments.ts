@@ -21,7 +21,7 @@ export const SEGMENT_ENDING = '.wal'
 const FILLING = Buffer.alloc(64 << 10, '\n')
 const NAME = /^journal-(\d+)(\.\w+)$/
 
-export type Segment = {
+export type JournalSegment = {
   number: number
   descriptor: number
   end: number
@@ -58,7 +58,7 @@ export async function findSegments(
 }
 
 /** Makes a segment, from a free file if there is one. The segment's name is durable when this returns. */
-export function makeSegment(directory: string, number: number, free: number | undefined): Segment {
+export function makeSegment(directory: string, number: number, free: number | undefined): JournalSegment {
   const path = segmentPath(directory, number)
   if (free !== undefined) renameSync(freePath(directory, free), path)
   const descriptor = openSync(path, free === undefined ? 'w' : 'r+')

@@ -4,7 +4,7 @@ import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect } from '../../../src/client/client.ts'
-import { snapshotPath } from '../../../src/store/directory/snapshot-file.ts'
+import { stateCachePath } from '../../../src/store/directory/snapshot-file.ts'
 import { startCluster, waitFor } from '../../support/cluster.ts'
 import { ENGINES } from '../../support/engines.ts'
 import { leftToSoak } from '../../support/soak.ts'
@@ -30,7 +30,7 @@ for (const engine of ENGINES.filter(({ name }) => name !== 'rabbitmq'))
     })
     await cluster.ready
     const { dataDir, portOffset } = cluster
-    const path = snapshotPath(join(dataDir, 'server-1'))
+    const path = stateCachePath(join(dataDir, 'server-1'))
     const queue = 'emails'
     await client.call('login', { user: 'ana', password: 'a long secret' }, PATIENT)
     await client.call('queue.set', { queue, lease_ms: 3_600_000 }, PATIENT)

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { type Client, connect } from '../../../src/client/client.ts'
 import { ClusterKey } from '../../../src/platform/keys/cluster-key.ts'
-import { type Asked, ask } from '../../../src/platform/net/ask.ts'
+import { type AskTarget, ask } from '../../../src/platform/net/ask.ts'
 import { askPreview, askStorage } from '../../../src/platform/net/ask-storage.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { EraseRequest, KeepRequest, StorageReport } from '../../../src/protocol/storage-tools.ts'
@@ -25,7 +25,7 @@ let call: Ask
 const diary: string[] = []
 let readings = 0
 
-const first = (): Promise<Asked> => peerOf(cluster, 'server-1')
+const first = (): Promise<AskTarget> => peerOf(cluster, 'server-1')
 const breakServers = (kind: string, servers: number[]) => useLab(cluster, '/faults', { kind, servers, seconds: 60 })
 const told = (server: string, msg: string): number =>
   cluster.records().filter((record) => record.process === server && record.msg === msg).length

@@ -2,9 +2,9 @@
 import { isMainThread } from 'node:worker_threads'
 
 if (!isMainThread) {
-  const { Sieve } = await import('../../../src/compaction/sift.ts')
-  const { verdictOf } = Sieve.prototype
-  Sieve.prototype.verdictOf = function (...args) {
+  const { LineFilter } = await import('../../../src/compaction/sift.ts')
+  const { verdictOf } = LineFilter.prototype
+  LineFilter.prototype.verdictOf = function (...args) {
     const verdict = verdictOf.apply(this, args)
     const isErased = typeof verdict === 'object'
     return isErased ? 'stays' : verdict

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { storageFindings } from '../../../src/cli/commands/doctor/storage.ts'
-import { readAge, readSize, showBytes, showRule } from '../../../src/cli/commands/storage/amounts.ts'
+import { readAge, readSize, showBytes, showPolicy } from '../../../src/cli/commands/storage/amounts.ts'
 import { readKeep } from '../../../src/cli/commands/storage/keep.ts'
 import { describeReceipt } from '../../../src/cli/commands/storage/receipt.ts'
 import { complete } from '../../../src/cli/complete.ts'
@@ -34,7 +34,7 @@ test('ages and sizes are read with their units', () => {
     125e3,
   ])
   assert.deepEqual([0, 999, 999_600, 1_234_567].map(showBytes), ['0 B', '999 B', '1 MB', '1.23 MB'])
-  assert.equal(showRule({ ms: 30 * DAY, bytes: 2e9 }), '30 days, at most 2 GB')
+  assert.equal(showPolicy({ ms: 30 * DAY, bytes: 2e9 }), '30 days, at most 2 GB')
 })
 
 test('an age or a size that could mean two things is refused with the reason', () => {

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createRandom } from '../../../sim/random.ts'
 import { ownLogs } from '../../../src/compaction/build.ts'
-import { createKeeper, nextTask } from '../../../src/compaction/keeper.ts'
+import { createScheduler, nextTask } from '../../../src/compaction/keeper.ts'
 import { survey } from '../../../src/compaction/survey.ts'
-import type { Rules } from '../../../src/protocol/storage.ts'
+import type { RetentionPolicies } from '../../../src/protocol/storage.ts'
 import { History, HOUR } from './history.ts'
 
 function begin(...channels: string[]): History {
@@ -20,12 +20,12 @@ function newest(history: History, positions: number[], bytes: number): number[] 
   return positions.filter((_, at) => sizeFrom(at) <= bytes)
 }
 
-function surveyOf(history: History, rules: Rules) {
-  const holds = history.app.forgetting!.holds(history.state)
+function surveyOf(history: History, policies: RetentionPolicies) {
+  const holds = history.app.compactable!.holds(history.state)
   const asked = { previous: null, position: history.all.length, own: ownLogs(history.app), erasures: [] }
-  return survey(history.shelf(), {
+  return survey(history.access(), {
     ...asked,
-    rules,
+    policies,
     calendar: [],
     holds,
     now: history.time,
@@ -117,7 +117,7 @@ test('an open job stays below the floor, and goes once it is closed', () => {
   queue('drop', { jobs: done })
   history.time += 2 * HOUR
   history.event('keep', { channel: 'emails', ms: HOUR })
-  assert.equal(surveyOf(history, history.state.storage.rules).held, 1)
+  assert.equal(surveyOf(history, history.state.storage.policies).held, 1)
   history.cut()
   assert.deepEqual([history.stored('publications'), history.stored('queues')], [[open], []])
   queue('drop', { jobs: [open] })
@@ -199,7 +199,7 @@ test('a survey says what a rule would remove', () => {
   const history = begin('chat')
   const lines = history.publish('chat', 20)
   const { storage } = history.state
-  const rules = { ...storage.rules, default: { ms: 0, bytes: 1000 } }
+  const rules = { ...storage.policies, default: { ms: 0, bytes: 1000 } }
   const { stays, goes } = surveyOf(history, rules).files.publications!
   const kept = newest(history, lines, 1000)
   assert.deepEqual([stays[0]![2], stays[0]![3], goes[0]![2]], [kept.length, kept[0], 20 - kept.length])
@@ -280,7 +280,8 @@ test('a cut that a wrong clock has dated in the future makes no further cut due 
   history.publish('news', 1)
   history.event('keep', { default: true, ms: HOUR })
   history.cut()
-  const keeper = createKeeper()
-  const taskAt = (now: number) => nextTask(keeper, history.sight(now, { time: history.time - 9 * HOUR + now }))?.type
+  const scheduler = createScheduler()
+  const taskAt = (now: number) =>
+    nextTask(scheduler, history.schedulerInputs(now, { time: history.time - 9 * HOUR + now }))?.type
   assert.deepEqual([0, HOUR / 2, HOUR].map(taskAt), [undefined, undefined, 'event'])
 })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findJump } from '../../../src/compaction/jumps.ts'
-import { createKeeper, endTask, nextTask } from '../../../src/compaction/keeper.ts'
+import { createScheduler, endTask, nextTask } from '../../../src/compaction/keeper.ts'
 import { createStopwatch, followCalendar, readStopwatch } from '../../../src/compaction/stopwatch.ts'
 import { LEVELS, RULES_LOG } from '../../../src/protocol/levels.ts'
 import { History, HOUR } from './history.ts'
@@ -109,11 +109,11 @@ test('a jump removes nothing if the level has risen between the first rule and t
 
 test('a server that runs for less than an hour records most of that time', () => {
   const { history } = begin()
-  const keeper = createKeeper()
+  const scheduler = createScheduler()
   for (let now = 0; now < HOUR - 1000; now += 1000, history.time += 1000) {
-    const task = nextTask(keeper, history.sight(now))
+    const task = nextTask(scheduler, history.schedulerInputs(now))
     if (task?.type !== 'event') continue
-    endTask(keeper, now, true)
+    endTask(scheduler, now, true)
     history.cut({ elapsed: task.body.elapsed })
   }
   const [, , age = 0] = history.state.storage.calendar[0]!

@@ -1,9 +1,9 @@
 /** One server's files in memory, with the real services, for the tests of builds. */
 import assert from 'node:assert/strict'
 import { build, ownLogs } from '../../../src/compaction/build.ts'
-import type { Sight } from '../../../src/compaction/keeper.ts'
+import type { SchedulerInputs } from '../../../src/compaction/keeper.ts'
 import { archivedOf, filesOf, type Manifest, manifestName } from '../../../src/compaction/manifest.ts'
-import { type Shelf, Summer } from '../../../src/compaction/shelf.ts'
+import { type FileAccess, Summer } from '../../../src/compaction/shelf.ts'
 import { readHead } from '../../../src/core/records/head.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { inCluster, LEVELS, makeCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
@@ -48,7 +48,7 @@ export class History {
 
   event = (op: string, fields: Data): number => this.add('cuts', { op, now: this.time, ...fields })
 
-  shelf(staged = new Map<string, Buffer>()): Shelf {
+  access(staged = new Map<string, Buffer>()): FileAccess {
     return {
       logs: [...this.files.keys()].filter((path) => !path.includes('/')).map((path) => path.replace('.jsonl', '')),
       read: (path, from, to) => this.files.get(path)!.subarray(from, to),
@@ -61,7 +61,7 @@ export class History {
   }
 
   /** What the keeper of a lone server sees. */
-  sight(now: number, more: Partial<Sight> = {}): Sight {
+  schedulerInputs(now: number, more: Partial<SchedulerInputs> = {}): SchedulerInputs {
     const alone = { rank: 1, ranks: [1], live: [1], instances: [], isJoining: false, track: () => () => true }
     const well = { canWrite: true, isBehind: false, isUnclean: false, isFull: false, grown: 0, free: 1 << 30 }
     const base = this.base && { manifest: this.base, sha256: 'same' }
@@ -91,11 +91,11 @@ export class History {
       windowPositions: WINDOW,
     }
     const [staged, again] = [new Map<string, Buffer>(), new Map<string, Buffer>()]
-    build(this.app, this.shelf(again), options)
+    build(this.app, this.access(again), options)
     // Later lines make no difference.
     this.add('logins', { user: 'late' })
     this.written = 0
-    const manifest = build(this.app, this.shelf(staged), options)
+    const manifest = build(this.app, this.access(staged), options)
     assert.deepEqual(staged, again)
     this.event('built', {
       cut,

@@ -1,21 +1,21 @@
 /** Cuts wait for a server that joins. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createKeeper, endTask, nextTask, type Sight } from '../../../src/compaction/keeper.ts'
+import { createScheduler, endTask, nextTask, type SchedulerInputs } from '../../../src/compaction/keeper.ts'
 import { History } from './history.ts'
 
 /** The seconds between cuts while a channel with a limit by size is always too large. */
-function pauses(count: number, sight: Partial<Sight>, beforeEach = (_: History) => {}): number[] {
+function pauses(count: number, inputs: Partial<SchedulerInputs>, beforeEach = (_: History) => {}): number[] {
   const history = new History()
   history.event('keep', { default: true, bytes: 1000 })
   history.cut()
-  const keeper = createKeeper()
+  const scheduler = createScheduler()
   let now = 0
   return Array.from({ length: count }, () => {
     const from = now
     beforeEach(history)
-    while (nextTask(keeper, history.sight(now, { grown: 8 << 20, ...sight })) === null) now += 1000
-    endTask(keeper, now, true)
+    while (nextTask(scheduler, history.schedulerInputs(now, { grown: 8 << 20, ...inputs })) === null) now += 1000
+    endTask(scheduler, now, true)
     history.event('clean', { cut: history.cut().cut, ranks: [1] })
     return (now - from) / 1000
   })

@@ -1,7 +1,7 @@
 /** K13: without the cluster's key, nobody removes the lines of others, shortens their time, or delays an erasure. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createKeeper, nextTask } from '../../../src/compaction/keeper.ts'
+import { createScheduler, nextTask } from '../../../src/compaction/keeper.ts'
 import { STORAGE_LIMITS } from '../../../src/protocol/storage.ts'
 import { ownLinesOf } from '../../../src/services/claims.ts'
 import { createBench } from '../queues/harness.ts'
@@ -167,8 +167,8 @@ test("a user's erasure does not join an operator's that needs several cuts", () 
   assert.ok(!history.cut({ room: 600 }).isErased)
   claim(add, 'nobody')
   const erasure = eraseOwn('nobody')
-  const keeper = createKeeper()
-  const [, task] = [0, 1000].map((now) => nextTask(keeper, history.sight(now)))
+  const scheduler = createScheduler()
+  const [, task] = [0, 1000].map((now) => nextTask(scheduler, history.schedulerInputs(now)))
   assert.ok(task?.type === 'event' && task.body.op === 'cut' && Number(task.body.known) < erasure)
 })
 

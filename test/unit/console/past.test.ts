@@ -7,7 +7,7 @@ import type { ReadLines } from '../../../src/console/past/source.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { keptLines } from '../../../src/store/files/kept-lines.ts'
 import type { Readable } from '../../../src/store/files/lines.ts'
-import type { Whole } from '../../../src/store/files/whole.ts'
+import type { WholeLog } from '../../../src/store/files/whole.ts'
 
 const ROUNDS = 4000
 const round = (i: number): Record<string, object> => ({
@@ -35,7 +35,7 @@ function fileOf(log: string, index: number): [string, Readable] {
 const files = new Map(LOGS.map(fileOf))
 /** The files as a server gives them, with what has expired and is erased. */
 const served =
-  (removed: (log: string) => Partial<Whole> = () => ({})): ReadLines =>
+  (removed: (log: string) => Partial<WholeLog> = () => ({})): ReadLines =>
   async (log, after, to) => {
     const file = files.get(log)
     return { ...(await keptLines(file === undefined ? null : { ...file, ...removed(log) }, after, to)), erased: 0 }

@@ -8,7 +8,7 @@ import { after, before, test } from 'node:test'
 import { connect as connectClient } from '../../../src/client/client.ts'
 import { addOperatorRoutes } from '../../../src/console/operate/routes.ts'
 import { findProcesses } from '../../../src/console/watch/processes.ts'
-import { createKept } from '../../../src/gateway/events/kept.ts'
+import { createRecentItems } from '../../../src/gateway/events/kept.ts'
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.ts'
 import { HttpError } from '../../../src/gateway/http-error.ts'
 import { HTTP_LIMITS } from '../../../src/gateway/limits.ts'
@@ -120,7 +120,7 @@ test('the limit on the results of a batch counts bytes', async () => {
 })
 
 test('the limit on the newest events of a feed counts bytes', () => {
-  const kept = createKept(0)
+  const kept = createRecentItems(0)
   for (let n = 1; n <= 10; n++) kept.add({ n, text: '字'.repeat(20_000) })
   assert.equal(kept.base, 6)
 })

@@ -135,7 +135,7 @@ test('K13: a queue that comes during a cut does not cancel it, and its retry suc
     [answers, linesIn(first.files).find(({ id }) => id === 'same')?.skipped],
     [['unavailable'], 'unavailable'],
   )
-  assert.equal(APP.forgetting!.storage(first.follower.state).bases.length, 1)
+  assert.equal(APP.compactable!.storage(first.follower.state).bases.length, 1)
   world.run(6000)
   third.restart()
   world.run(2000)

@@ -1,11 +1,11 @@
 /** The gateway accepts requests from local programs and from its own pages, but not from other sites. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Asked, refusalOf } from '../../../src/platform/process/http-guard.ts'
+import { type HttpRequestHead, refusalOf } from '../../../src/platform/process/http-guard.ts'
 
-const nothing: Asked = { host: 'localhost:8080', origin: undefined, site: undefined, mode: undefined }
+const nothing: HttpRequestHead = { host: 'localhost:8080', origin: undefined, site: undefined, mode: undefined }
 const options = { corsOrigin: 'https://app.example.org', ownNames: ['music.example.org'] }
-const ask = (more: Partial<Asked>) => refusalOf({ ...nothing, ...more }, options)
+const ask = (more: Partial<HttpRequestHead>) => refusalOf({ ...nothing, ...more }, options)
 
 test('IP addresses, local names and the own name are accepted as hosts; domains, which can be rebound, are not', () => {
   for (const host of [

@@ -1,7 +1,7 @@
 /** Queues beside rules and erasures, in the state. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isKeeping } from '../../../src/compaction/keeper.ts'
+import { mayCompact } from '../../../src/compaction/keeper.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { prepareWrite } from '../../../src/protocol/own-service.ts'
@@ -127,12 +127,12 @@ test('a new queue cannot begin at a position that has expired, but an existing o
 
 test('keep_ms gives a rule only to the channel that it creates, and can be repeated after an operator has changed it', () => {
   const { call, apply, state, now } = setUp()
-  const rules = state.storage.rules.channels
+  const rules = state.storage.policies.channels
   const request = { queue: 'a', channel: 'sensors', keep_ms: 2 * HOUR }
   assert.match(call('queue.set', { ...request, keep_ms: HOUR - 1 }).description, /^keep_ms/)
   assert.equal(call('queue.set', request).status, 'OK')
   assert.deepEqual([...rules], [['sensors', { ms: 2 * HOUR, bytes: 0, asked: true, yields: true }]])
-  assert.ok(isKeeping(state.storage))
+  assert.ok(mayCompact(state.storage))
   assert.equal(call('queue.set', request).status, 'OK')
   assert.match(call('queue.set', { ...request, keep_ms: 3 * HOUR }).description, /^keep_ms.*compasso keep$/)
   call('(keep)', { channel: 'sensors', ms: 9 * HOUR })
@@ -142,7 +142,7 @@ test('keep_ms gives a rule only to the channel that it creates, and can be repea
   // Its server did not know the channel yet.
   assert.equal(apply('queues', { op: 'set', now, ...request, queue: 'c', channel: 'q' }), 'bad_request')
   assert.deepEqual([[...rules], state.queues.byName.has('c')], [[['sensors', { ms: 9 * HOUR, bytes: 0 }]], false])
-  while (rules.size < STORAGE_LIMITS.askedRules) rules.set(`c${rules.size}`, { ms: HOUR, bytes: 0 })
+  while (rules.size < STORAGE_LIMITS.askedPolicies) rules.set(`c${rules.size}`, { ms: HOUR, bytes: 0 })
   assert.equal(call('queue.set', { queue: 'd', keep_ms: HOUR }).code, 'too_large')
   assert.equal(call('queue.set', request).status, 'OK')
 })

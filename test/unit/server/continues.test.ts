@@ -17,7 +17,7 @@ const GONE = { code: 'not_found' }
 function compare(t: TestContext, last: number, answer: Data | null, cutNow = 1): Promise<boolean> {
   const archive = new Archive(temporaryFolder(t))
   writeFileSync(publicPath(archive.directory, 'plays'), line(1) + line(last))
-  const own = { files: { readable: () => [{ log: 'plays', length: line(1).length }] }, bases: { archive } }
+  const own = { files: { readable: () => [{ log: 'plays', length: line(1).length }] }, snapshots: { archive } }
   const ask = async (service: string, { n }: Data): Promise<Data | null> =>
     service === 'base' ? { cut: cutNow } : n === last ? answer : assert.fail(`${service} ${n}`)
   const manifest: Partial<Manifest> = { position: 10, files: { plays: { ...emptyArchived(), from: 10 } } }

@@ -4,7 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { decode } from '../../../src/protocol/msgpack/codec.ts'
 import type { Query } from '../../../src/protocol/service.ts'
-import { createLookups, type Found } from '../../../src/server/clients/lookups.ts'
+import { createLookups, type EncodedAnswer } from '../../../src/server/clients/lookups.ts'
 
 const QUERY: Query = { log: 'publications', anyOf: [], limit: 1, before: null, after: null }
 
@@ -15,7 +15,7 @@ function setUp() {
     () => new Promise((resolve) => looking.push(resolve)),
     () => at.now,
   )
-  const results: (Found | null)[] = []
+  const results: (EncodedAnswer | null)[] = []
   const ask = (count: number): void => {
     for (let i = 0; i < count; i++) void lookups.ask(QUERY, 9).then((found) => results.push(found))
   }

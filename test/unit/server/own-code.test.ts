@@ -8,17 +8,17 @@ import { pathToFileURL } from 'node:url'
 import { Worker } from 'node:worker_threads'
 import { createStorage } from '../../../src/protocol/storage.ts'
 import { FOLDERS, OTHER_CODE } from '../../../src/server/storage/own-code.ts'
-import type { SurveyJob } from '../../../src/server/storage/threads.ts'
+import type { SurveyTask } from '../../../src/server/storage/threads.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { holdsOf } from '../../../src/services/queues/holds.ts'
-import type { Bases } from '../../../src/store/directory/bases.ts'
+import type { SnapshotStore } from '../../../src/store/directory/bases.ts'
 import { DIST, importsOf, ROOT } from '../../runner/files.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 const SOURCE = join(DIST, 'src')
 const WORKER = join('server', 'storage', 'worker.js')
 
-const surveyOf = (directory: string): SurveyJob => ({
+const surveyOf = (directory: string): SurveyTask => ({
   type: 'survey',
   plan: { directory, cut: null, previous: null, live: {} },
   named: new Set(),
@@ -30,7 +30,7 @@ const surveyOf = (directory: string): SurveyJob => ({
     calendar: [],
     now: 0,
     undatedNow: 0,
-    rules: createStorage().rules,
+    policies: createStorage().policies,
     holds: holdsOf(createApplication().create()),
   },
 })
@@ -45,7 +45,7 @@ async function startCopy(t: TestContext) {
   const threads: typeof import('../../../src/server/storage/threads.ts') = await import(
     pathToFileURL(join(source, 'server', 'storage', 'threads.js')).href
   )
-  return { source, survey: () => threads.runInThread({} as Bases, surveyOf(root), () => 0, t.signal) }
+  return { source, survey: () => threads.runInThread({} as SnapshotStore, surveyOf(root), () => 0, t.signal) }
 }
 
 test('a server refuses to run changed code in its thread, and runs it again when it is restored', async (t) => {

@@ -7,7 +7,7 @@ const MIB = 1 << 20
 
 test('a build rests unless the disk is full, somebody waits for it, or builds fall behind the writes', () => {
   const storage = { ...createStorage(), ruledAt: 10, pending: { built: [] } }
-  storage.rules.default = { ms: 0, bytes: MIB }
+  storage.policies.default = { ms: 0, bytes: MIB }
   const rests = (position: number, before: number, now: number, isFull = false, more = {}): boolean => {
     const base = { manifest: { position }, sha256: '' } as never
     return restOfBuild({ ...storage, ...more } as never, { base, grown: before * MIB }, now * MIB, isFull) > 0

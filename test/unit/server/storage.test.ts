@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Owner } from '../../../src/compaction/manifest.ts'
+import type { ChannelSummary } from '../../../src/compaction/manifest.ts'
 import { Story } from '../../../src/platform/logger/story.ts'
 import type { ReplicaMessage } from '../../../src/protocol/replica.ts'
-import { createStorage, type Rule } from '../../../src/protocol/storage.ts'
+import { createStorage, type RetentionPolicy } from '../../../src/protocol/storage.ts'
 import { REPORT_CHANNELS } from '../../../src/protocol/storage-tools.ts'
 import { isPublic } from '../../../src/server/accounts/privacy.ts'
 import { findHeld } from '../../../src/server/storage/held.ts'
@@ -86,7 +86,7 @@ test('work for which nobody asks any more is given up, and only so much is under
 test('the summary of many channels has the largest and the named ones, and counts all lines', () => {
   const stays = Array.from(
     { length: 5000 },
-    (_, index): Owner => [`c${index}`, 100 + index, 2, index + 7, 1000 + index],
+    (_, index): ChannelSummary => [`c${index}`, 100 + index, 2, index + 7, 1000 + index],
   )
   const publications = { bytes: 0, stays, goes: [], floors: [] }
   const survey = { files: { publications }, erasures: [], freed: 0, room: 0, held: 0 }
@@ -106,9 +106,9 @@ test('a queue holds back its channel if the rule would remove a message that it 
     { name: 'far', loaded: 10 },
   ]
   const queues = { channels: new Map([['emails', { name: 'emails', queues: readers }]]) } as unknown as Queues
-  const kept = new Map<string, Owner>([['emails', ['emails', 1000, 10, 50, 5000]]])
-  const heldWith = (rule: Rule | null): string[] =>
-    findHeld(queues, { ...createStorage().rules, default: rule }, kept, 9000).map(({ queue }) => queue)
+  const kept = new Map<string, ChannelSummary>([['emails', ['emails', 1000, 10, 50, 5000]]])
+  const heldWith = (rule: RetentionPolicy | null): string[] =>
+    findHeld(queues, { ...createStorage().policies, default: rule }, kept, 9000).map(({ queue }) => queue)
   for (const rule of [
     { ms: 0, bytes: 999 },
     { ms: 4000, bytes: 0 },

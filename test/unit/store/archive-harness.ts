@@ -9,9 +9,9 @@ import { WINDOW_POSITIONS } from '../../../src/core/writes/window.ts'
 import { sha256Of } from '../../../src/platform/disk/checked-json.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { State } from '../../../src/services/index.ts'
-import type { BaseId } from '../../../src/store/archive/archive.ts'
-import { withShelf } from '../../../src/store/archive/shelf.ts'
-import type { Others } from '../../../src/store/directory/store.ts'
+import type { SnapshotId } from '../../../src/store/archive/archive.ts'
+import { withFileAccess } from '../../../src/store/archive/shelf.ts'
+import type { RepairPeers } from '../../../src/store/directory/store.ts'
 import type { RepairSource } from '../../../src/store/files/source.ts'
 import { newDirectory, request, type Server } from './store-harness.ts'
 
@@ -37,12 +37,12 @@ export async function begin(server: Server): Promise<void> {
   await call(server, '(keep)', { channel: 'short', bytes: 30_000 })
 }
 
-export type Built = BaseId & { manifest: Manifest }
+export type Built = SnapshotId & { manifest: Manifest }
 
 /** Builds the cut after the server's base, which may be agreed already. */
 export async function buildCut(server: Server, cut: number, position: number): Promise<Built> {
   const { app } = server.replica
-  const plan = await server.store.bases.planBuild(cut)
+  const plan = await server.store.snapshots.planBuild(cut)
   const options = {
     cluster: '',
     previous: plan.previous,
@@ -51,7 +51,7 @@ export async function buildCut(server: Server, cut: number, position: number): P
     own: ownLogs(app),
     windowPositions: WINDOW_POSITIONS,
   }
-  const manifest = withShelf(plan, (shelf) => build(app, shelf, options))
+  const manifest = withFileAccess(plan, (access) => build(app, access, options))
   return { cut, sha256: sha256Of(showManifest(manifest)), manifest }
 }
 
@@ -69,9 +69,9 @@ export async function agree(server: Server, terms: Data = {}): Promise<Built> {
 
 /** A switch, or a rebase if the server is behind. */
 export async function switchTo(server: Server, built: Built): Promise<void> {
-  await server.store.bases.prepare(built)
+  await server.store.snapshots.prepare(built)
   await server.feed({ type: 'switch', position: built.manifest.position })
-  assert.equal(server.store.bases.archive.base?.cut, built.cut)
+  assert.equal(server.store.snapshots.archive.base?.cut, built.cut)
 }
 
 export async function cut(server: Server, terms: Data = {}): Promise<Built> {
@@ -88,7 +88,7 @@ export function sourceOf(giver: () => Server | null): RepairSource & { close(): 
     asked,
     next() {},
     close() {},
-    cuts: async () => [giver()?.store.bases.archive.base?.cut ?? 0],
+    cuts: async () => [giver()?.store.snapshots.archive.base?.cut ?? 0],
     async give(log, from, to) {
       asked.push(log)
       const file = giver()?.store.readable(log)
@@ -98,7 +98,7 @@ export function sourceOf(giver: () => Server | null): RepairSource & { close(): 
   }
 }
 
-export const othersOf = (giver: Server): Others => ({
+export const othersOf = (giver: Server): RepairPeers => ({
   areThere: async () => true,
   lend: (_, work) => work(sourceOf(() => giver)),
 })
@@ -129,7 +129,7 @@ export const tracesOf = (directory: string, text: string): string[] =>
 
 /** `archive/` has exactly the files of the server's manifest, with their lengths, and nothing is staged. */
 export function assertTidy(directory: string, { store }: Server): void {
-  const { manifest } = store.bases.archive
+  const { manifest } = store.snapshots.archive
   const stated = manifest === null ? [] : [...filesOf(manifest)]
   const names = manifest === null ? [] : [manifestName(manifest.cut), ...stated.map(([name]) => name)]
   assert.deepEqual(namesIn(directory, 'archive'), names.sort())
@@ -142,7 +142,7 @@ export function assertTidy(directory: string, { store }: Server): void {
 
 /** State, id window, digest and position, in a form that can be compared. */
 export function essenceOf({ replica: { app, state, window, digest, position } }: Server): unknown {
-  const capture = app.snapshots.capture(state)
+  const capture = app.stateCodec.capture(state)
   const captured = sha256Of(Buffer.concat([...capture.pieces]))
   capture.release()
   const ids = [window.hi, window.lo, window.outcome].map((part) => [...part.subarray(0, position + 1)])

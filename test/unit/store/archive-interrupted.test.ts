@@ -32,9 +32,9 @@ type Outcome = { files: Record<string, string>; essence: unknown; isUnclean: boo
 async function outcomeOf(directory: string): Promise<Outcome & { cut: number }> {
   const server = await open(directory, QUIET)
   try {
-    const { archive, sight } = server.store.bases
+    const { archive, schedulerInputs: inputs } = server.store.snapshots
     assertTidy(directory, server)
-    const { isUnclean } = sight
+    const { isUnclean } = inputs
     const { known } = server.replica
     return { cut: archive.base?.cut ?? 0, files: publicFiles(directory), essence: essenceOf(server), isUnclean, known }
   } finally {
@@ -140,7 +140,7 @@ test('an interrupted rebase leaves the old files or the new base, and the journa
     template,
     async (one) => {
       await one.copyFrom(giver)
-      assert.ok(await one.store.bases.fetch(built, { source: sourceOf(() => giver) }))
+      assert.ok(await one.store.snapshots.fetch(built, { source: sourceOf(() => giver) }))
     },
     (one) => switchTo(one, built),
   )

@@ -17,7 +17,7 @@ import { join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import { StartError } from '../../../src/platform/base/start-error.ts'
 import { DamageError } from '../../../src/platform/disk/damage.ts'
-import { ShelfDamage } from '../../../src/store/archive/shelf.ts'
+import { DamagedFile } from '../../../src/store/archive/shelf.ts'
 import { type Guard, guardFiles } from '../../../src/store/directory/guard.ts'
 import { MovedError } from '../../../src/store/files/moved.ts'
 import { waitFor } from '../../support/cluster.ts'
@@ -123,7 +123,7 @@ test('lines that are written while a switch is prepared are in the new live file
   const first = server.replica.position + 1
   await publish(server, 'kept', 1500)
   await Promise.all([
-    server.store.bases.prepare(built),
+    server.store.snapshots.prepare(built),
     publish(server, 'kept', 10).then(() => publish(server, 'kept', 10)),
   ])
   // These do not all wait in memory.
@@ -159,8 +159,8 @@ test('a read that a switch overtakes is refused, and no deleted file stays open'
   const [directory, server] = await filled()
   await cut(server)
   await publish(server, 'short', 100)
-  const { archive } = server.store.bases
-  const old = [archive.pieces('publications').at(-1)!, server.store.readable('publications')!]
+  const { archive } = server.store.snapshots
+  const old = [archive.segments('publications').at(-1)!, server.store.readable('publications')!]
   const { position } = server.replica
   const copied = await server.store.copy(position - 10, position, 1 << 20)
   const { manifest } = await cut(server)
@@ -190,7 +190,7 @@ test('a build leaves nothing on a full disk, and refuses damaged lines', async (
   await assert.rejects(buildCut(server, number, manifest.position).finally(restore), /ENOSPC/)
   assertTidy(directory, server)
   flip(directory, 'publications.jsonl')
-  await assert.rejects(buildCut(server, number, manifest.position), ShelfDamage)
+  await assert.rejects(buildCut(server, number, manifest.position), DamagedFile)
   assertTidy(directory, server)
   await server.close()
 })
@@ -202,13 +202,13 @@ test('a new server fetches a base, also in several attempts, and copies on from 
   const server = await open(own)
   await server.copyFrom(giver)
   const source = sourceOf(() => giver)
-  assert.equal(await server.store.bases.fetch(first, { source: sourceOf(() => null) }), null)
-  assert.ok(await server.store.bases.fetch(first, { source }))
+  assert.equal(await server.store.snapshots.fetch(first, { source: sourceOf(() => null) }), null)
+  assert.ok(await server.store.snapshots.fetch(first, { source }))
   await publish(giver, 'short', 50)
   const second = await cut(giver)
   await publish(giver, 'kept', 5)
   source.asked.length = 0
-  assert.ok(await server.store.bases.fetch(second, { source }))
+  assert.ok(await server.store.snapshots.fetch(second, { source }))
   assert.ok(piecesIn(directory).some((path) => path.includes('.c1.')))
   assert.deepEqual(
     source.asked.filter((name) => name.includes('.c1.')),
@@ -233,8 +233,8 @@ test('a server that catches up between a fetch and the switch has each line once
   await publish(giver, 'kept', 5)
   const slow = await open(frozen(directory))
   await switchTo(giver, built)
-  assert.ok(await server.store.bases.fetch(built, { source: sourceOf(() => giver) }))
-  await server.store.bases.prepare(built)
+  assert.ok(await server.store.snapshots.fetch(built, { source: sourceOf(() => giver) }))
+  await server.store.snapshots.prepare(built)
   await server.copyFrom(slow)
   await server.feed({ type: 'switch', position: built.manifest.position })
   assert.deepEqual(publicFiles(own), publicFiles(directory))
@@ -254,10 +254,10 @@ test('after a purge no file has an erased text', async () => {
   const built = await agree(server)
   assert.equal(storageOf(server).lingering.length, 1)
   await switchTo(server, built)
-  assert.ok(server.store.bases.sight.isUnclean)
+  assert.ok(server.store.snapshots.schedulerInputs.isUnclean)
   assert.ok(tracesOf(directory, 'secret').some((path) => path.includes('journal')))
   await server.feed({ type: 'purge' })
-  assert.ok(!server.store.bases.sight.isUnclean && !existsSync(join(directory, 'private/unclean')))
+  assert.ok(!server.store.snapshots.schedulerInputs.isUnclean && !existsSync(join(directory, 'private/unclean')))
   await publish(server, 'kept', 30)
   await server.close()
   assert.deepEqual(tracesOf(directory, 'secret'), [])
@@ -328,7 +328,7 @@ test('damaged files of the archive are refused to readers, and repaired while th
   let isThere = false
   const options = guarded(() => (isThere ? giver : null))
   const server = await open(own, options)
-  for (const piece of server.store.bases.archive.pieces('publications').slice(0, 2))
+  for (const piece of server.store.snapshots.archive.segments('publications').slice(0, 2))
     await assert.rejects(piece.read(0, piece.length), DamageError)
   truncateSync(join(own, short), 10)
   appendFileSync(join(own, long), 'more\n')
@@ -356,8 +356,8 @@ test('a running server whose damaged bytes nobody has any more takes the next ba
     () => options.look().then(() => existsSync(join(own, 'private/publications.mended'))),
     'the repair to begin',
   )
-  await assert.rejects(buildCut(server, built.cut, built.manifest.position), ShelfDamage)
-  assert.ok(await server.store.bases.fetch(built, { source: sourceOf(() => giver) }))
+  await assert.rejects(buildCut(server, built.cut, built.manifest.position), DamagedFile)
+  assert.ok(await server.store.snapshots.fetch(built, { source: sourceOf(() => giver) }))
   await switchTo(server, built)
   await waitFor(
     () => options.look().then(() => !namesIn(own, 'private').some((name) => name.endsWith('.mended'))),

@@ -8,7 +8,7 @@ import { crc32 } from 'node:zlib'
 import { replaceFile, replaceFileSync } from '../../../src/platform/disk/atomic.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Query } from '../../../src/protocol/service.ts'
-import { copyLines, type Hint } from '../../../src/store/files/copy.ts'
+import { type CopyOffsets, copyLines } from '../../../src/store/files/copy.ts'
 import { PublicFiles, publicPath } from '../../../src/store/files/files.ts'
 import { offsetAfter, type Readable } from '../../../src/store/files/lines.ts'
 import { queryLines } from '../../../src/store/files/query.ts'
@@ -61,7 +61,7 @@ test('copied pieces hold exactly the next positions, however they are spread ove
   const files = logs.map((log) => write(`copy-${log}`, dealt.get(log)!))
   const byPosition = new Map([...dealt].flatMap(([log, lines]) => lines.map((line) => [line.n, { log, ...line }])))
   for (const maxBytes of [1, 5000, 200_000, 10 << 20]) {
-    let hint: Hint | null = null
+    let hint: CopyOffsets | null = null
     let from = maxBytes === 1 ? 2900 : 0
     while (from < 2990) {
       const copied = await copyLines(files, from, 2990, maxBytes, randomInt(3) === 0 ? null : hint)

@@ -8,7 +8,7 @@ import { StartError } from '../../../src/platform/base/start-error.ts'
 import { showChecked } from '../../../src/platform/disk/checked-json.ts'
 import type { State } from '../../../src/services/index.ts'
 import { firstSaved } from '../../../src/store/directory/format.ts'
-import type { Others, Standing } from '../../../src/store/directory/store.ts'
+import type { RepairPeers, StartupState } from '../../../src/store/directory/store.ts'
 import { contentsIn } from '../../support/files.ts'
 import { waitFor } from '../../support/wait.ts'
 import {
@@ -202,14 +202,14 @@ for (const distance of [64 << 10, 1 << 20])
     const copies = [copyOf(directory), copyOf(directory)] as const
     for (const [index, copy] of copies.entries()) flip(copy, 'publications.jsonl', 10 + index * distance)
     // Each gives what it has while it is repaired, and when it runs.
-    const givers: Pick<Standing, 'readable'>[] = []
+    const givers: Pick<StartupState, 'readable'>[] = []
     const openWith = async (index: 0 | 1): Promise<Server> => {
       const give = async (log: string, from: number, to: number): Promise<Uint8Array | null> =>
         (await givers[1 - index]
           ?.readable(log)
           ?.read(from, to)
           .catch(() => null)) ?? null
-      const others: Others = {
+      const others: RepairPeers = {
         areThere: () => Promise.resolve(true),
         async lend(standing, work) {
           givers[index] = standing

@@ -18,7 +18,7 @@ import { createChanges } from '../../../src/store/directory/changes.ts'
 import type { Guard } from '../../../src/store/directory/guard.ts'
 import type { MendOptions } from '../../../src/store/directory/mend.ts'
 import { openStore } from '../../../src/store/directory/open.ts'
-import type { Others, Standing, Store } from '../../../src/store/directory/store.ts'
+import type { RepairPeers, StartupState, Store } from '../../../src/store/directory/store.ts'
 import type { PublicFiles } from '../../../src/store/files/files.ts'
 
 const directories: string[] = []
@@ -58,16 +58,16 @@ export const logger = createLogger({ logLevel: 'info', logFormat: 'json' }, 'tes
 const RANK = 1 as Rank
 
 /** A server that is its only member. */
-export const ALONE: Others = { areThere: () => Promise.resolve(false), lend: () => assert.fail('nobody is there') }
+export const ALONE: RepairPeers = { areThere: () => Promise.resolve(false), lend: () => assert.fail('nobody is there') }
 
 /** The path of what a server asks another for. */
 export const pathOf = (log: string): string => (isArchiveName(log) ? `archive/${log}` : `${log}.jsonl`)
 
 /** Others whose public files are those of some directories, asked in turn. */
-export function othersWith(...donors: string[]): Others & { standing: Standing | null } {
+export function othersWith(...donors: string[]): RepairPeers & { standing: StartupState | null } {
   const turns = new Map<string, number>()
   let name = ''
-  const others: Others & { standing: Standing | null } = {
+  const others: RepairPeers & { standing: StartupState | null } = {
     standing: null,
     areThere: () => Promise.resolve(true),
     async lend(standing, work) {
@@ -105,7 +105,7 @@ export type Server = {
 export type ServerOptions = {
   app?: Application
   checkpointBytes?: number
-  others?: Others
+  others?: RepairPeers
   segmentBytes?: number
   checkedAtOnce?: number
   snapshotBytes?: number

@@ -13,7 +13,7 @@ import { openJobs } from '../../../src/services/queues/feed.ts'
 import { createQueues } from '../../../src/services/queues/snapshot.ts'
 import { restoreState, SNAPSHOT_FIELDS, SNAPSHOT_FORMAT, stateBytes } from '../../../src/services/snapshot.ts'
 import { loadDirectory } from '../../../src/store/directory/load.ts'
-import { snapshotPath, splitSnapshot, writeSnapshot } from '../../../src/store/directory/snapshot-file.ts'
+import { splitStateCache, stateCachePath, writeStateCache } from '../../../src/store/directory/snapshot-file.ts'
 import type { Folded } from '../../../src/store/directory/snapshots.ts'
 import { closeFiles } from '../../../src/store/files/check.ts'
 import { waitFor } from '../../support/wait.ts'
@@ -65,7 +65,7 @@ async function load(directory: string, of = app): Promise<Folded & { text: strin
 
 function withoutSnapshot(directory: string): string {
   const copy = copyOf(directory)
-  rmSync(snapshotPath(copy), { force: true })
+  rmSync(stateCachePath(copy), { force: true })
   return copy
 }
 
@@ -105,7 +105,7 @@ test('a capture is of one moment, however the state changes while its pieces are
   for (let round = 0; round < 5; round++) {
     await write(server, random, 100)
     const expected = stateBytes(state)
-    const capture = APP.snapshots.capture(state)
+    const capture = APP.stateCodec.capture(state)
     await write(server, random, 30)
     const pieces: Uint8Array[] = []
     for (const piece of capture.pieces) {
@@ -137,9 +137,9 @@ async function readFixture(format: number, kind: string, emptyFields: string[]):
     const server = await start(directory, OFTEN)
     await write(server, createRandom(1), 1000)
     await server.stop()
-    copyFileSync(snapshotPath(directory), path)
+    copyFileSync(stateCachePath(directory), path)
   }
-  const { head, body } = splitSnapshot(readFileSync(path))
+  const { head, body } = splitStateCache(readFileSync(path))
   assert.equal(head.format, format)
   const [state, empty] = [APP.create(), APP.create()]
   restoreState(body, state)
@@ -157,7 +157,7 @@ test('a large state comes in small pieces, and its names are found again', () =>
     state.passwords.set(user, `hash of ${user}`)
     state.profiles.set(user, { about: user, city: null, genre: null, updated: 1 })
   }
-  const pieces = [...APP.snapshots.capture(state).pieces]
+  const pieces = [...APP.stateCodec.capture(state).pieces]
   assert.ok(pieces.every(({ length }) => length < 100_000))
   const again = APP.create()
   restoreState(Buffer.concat(pieces), again)
@@ -177,7 +177,7 @@ test('neither a small server nor one that only publishes writes a snapshot', asy
   await fill(second, 200)
   await second.stop()
   await (await start(publishing, OFTEN)).stop()
-  assert.deepEqual([small, publishing].map(snapshotPath).filter(existsSync), [])
+  assert.deepEqual([small, publishing].map(stateCachePath).filter(existsSync), [])
   assert.doesNotMatch(saidSince(said), /snapshot/)
 })
 
@@ -207,14 +207,15 @@ before(async () => {
 })
 
 const changeBytes = (directory: string, change: (bytes: Buffer) => Buffer): void =>
-  writeFileSync(snapshotPath(directory), change(readFileSync(snapshotPath(directory))))
+  writeFileSync(stateCachePath(directory), change(readFileSync(stateCachePath(directory))))
 
 async function rewrite(directory: string, fields: object, cutBytes = 0): Promise<void> {
-  const { head, body } = splitSnapshot(readFileSync(snapshotPath(directory)))
-  await writeSnapshot(directory, { ...head, ...fields }, [body.subarray(0, body.length - cutBytes)])
+  const { head, body } = splitStateCache(readFileSync(stateCachePath(directory)))
+  await writeStateCache(directory, { ...head, ...fields }, [body.subarray(0, body.length - cutBytes)])
 }
 
-const takeFrom = (other: string, directory: string): void => copyFileSync(snapshotPath(other), snapshotPath(directory))
+const takeFrom = (other: string, directory: string): void =>
+  copyFileSync(stateCachePath(other), stateCachePath(directory))
 
 const UNFIT: [what: string, spoil: (directory: string) => unknown, said: RegExp][] = [
   ['is empty', (at) => changeBytes(at, () => Buffer.alloc(0)), /its checksum is wrong/],
@@ -245,26 +246,26 @@ for (const [what, spoil, said] of UNFIT)
     await server.close()
     assert.equal(showState(server.replica.state), (await load(base)).text)
     assert.match(saidSince(count), said)
-    assert.ok(!existsSync(snapshotPath(directory)))
+    assert.ok(!existsSync(stateCachePath(directory)))
   })
 
 test('a start without a snapshot says so, and the next checkpoint writes the same bytes again', async () => {
   const directory = withoutSnapshot(base)
   const count = logged.length
   const server = await start(directory, OFTEN)
-  await waitFor(() => existsSync(snapshotPath(directory)), 'a snapshot')
+  await waitFor(() => existsSync(stateCachePath(directory)), 'a snapshot')
   await server.close()
   assert.match(saidSince(count), /there is no snapshot, so all lines were folded/)
-  assert.deepEqual(readFileSync(snapshotPath(directory)), readFileSync(snapshotPath(base)))
+  assert.deepEqual(readFileSync(stateCachePath(directory)), readFileSync(stateCachePath(base)))
 })
 
 test('what a crash has left of a new snapshot is removed, and the last one is used', async () => {
   const directory = copyOf(base)
-  writeFileSync(`${snapshotPath(directory)}.new`, 'half')
+  writeFileSync(`${stateCachePath(directory)}.new`, 'half')
   assert.equal((await load(directory)).snapshot?.position, 50)
   await (await open(directory)).close()
   assert.deepEqual(
-    ['', '.new'].map((end) => existsSync(snapshotPath(directory) + end)),
+    ['', '.new'].map((end) => existsSync(stateCachePath(directory) + end)),
     [true, false],
   )
 })
@@ -278,7 +279,7 @@ for (const [what, block, said, skip] of FAILURES)
   test(`${what} costs only the new snapshot`, { skip }, async () => {
     const directory = copyOf(base)
     const server = await start(directory, { app, checkpointBytes: 1 << 20, snapshotBytes: 2000 })
-    block(`${snapshotPath(directory)}.new`)
+    block(`${stateCachePath(directory)}.new`)
     const count = logged.length
     await logIn(server, 'later', 50)
     await server.install()

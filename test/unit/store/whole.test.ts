@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { createRandom, type Random } from '../../../sim/random.ts'
-import { type Archived, emptyArchived, emptyPart, type Piece } from '../../../src/compaction/manifest.ts'
+import { type ArchivedLog, emptyArchived, emptyPart, type Segment } from '../../../src/compaction/manifest.ts'
 import type { Query } from '../../../src/protocol/service.ts'
 import { checkFloor, Expired } from '../../../src/server/clients/expired.ts'
 import { createLineReader } from '../../../src/server/queues/lines.ts'
 import { keptLines } from '../../../src/store/files/kept-lines.ts'
 import type { Readable } from '../../../src/store/files/lines.ts'
 import { queryLines } from '../../../src/store/files/query.ts'
-import { joinFiles, type Whole } from '../../../src/store/files/whole.ts'
+import { joinFiles, type WholeLog } from '../../../src/store/files/whole.ts'
 import { counting, lineOf, newDirectory, open, removeDirectories } from './index-harness.ts'
 
 after(removeDirectories)
@@ -28,17 +28,17 @@ function fileOf(lines: readonly Line[]): Readable {
   return { log: LOG, length: bytes.length, read: async (start, end) => bytes.subarray(start, end) }
 }
 
-function archive(groups: readonly Line[][], floors: ReadonlyMap<string, number>): Archived {
-  const pieces = groups.map((lines): Piece => {
+function archive(groups: readonly Line[][], floors: ReadonlyMap<string, number>): ArchivedLog {
+  const pieces = groups.map((lines): Segment => {
     const kept = new Set(lines.filter(({ n, channel }) => n > (floors.get(channel) ?? 0)).map(({ channel }) => channel))
-    const owners = [...kept].map((name): Piece['owners'][number] => [name, 0, 0, 0, 0])
+    const owners = [...kept].map((name): Segment['owners'][number] => [name, 0, 0, 0, 0])
     return { ...emptyPart(), name: '', first: lines[0]!.n, last: lines.at(-1)!.n, owners }
   })
   return { ...emptyArchived(), pieces, from: pieces.at(-1)?.last ?? 0, floors: [...floors] }
 }
 
 /** Follows `next` to the end. @returns the positions, oldest first */
-async function allPages(file: Whole, query: Query, upTo: number): Promise<unknown[]> {
+async function allPages(file: WholeLog, query: Query, upTo: number): Promise<unknown[]> {
   const { items, next } = await queryLines(file, query, upTo)
   assert.ok(items.length <= query.limit)
   const positions = items.map(({ n }) => n)
@@ -71,7 +71,7 @@ test('a query over pieces has the items of a plain filter, with and without the 
     const opened = open(newDirectory(), LOG)
     opened.files.append(LOG, bytesOf(live))
     await opened.files.indexed()
-    const joined: Whole = {
+    const joined: WholeLog = {
       ...joinFiles(LOG, archive(groups, floors), groups.map(fileOf), opened.files.find(LOG)),
       isErased: (_, { user }) => user === erased,
     }

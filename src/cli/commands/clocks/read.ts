@@ -70,7 +70,7 @@ export function summarise(processes: ProcessClocks[]): Clocks {
 const apart = (offsets: readonly number[]): number | null =>
   offsets.length < 2 ? null : Math.max(...offsets) - Math.min(...offsets)
 
-type Place = { name: string; role: ProcessPlan['role']; host: string; port: number }
+type ProcessAddress = { name: string; role: ProcessPlan['role']; host: string; port: number }
 
 /** Asks broker, proxy, HTTP gateway and bots. Bots that do not answer are left out: nobody knows how many there are. */
 async function readOthers(config: Config): Promise<ProcessClocks[]> {
@@ -82,7 +82,7 @@ async function readOthers(config: Config): Promise<ProcessClocks[]> {
 /** The command looks for up to this many bots more than the configuration has. */
 const MORE_BOTS = 8
 
-function localPlaces(config: Config): Place[] {
+function localPlaces(config: Config): ProcessAddress[] {
   const bots = Math.min(99, config.bots + MORE_BOTS)
   return planCluster({ ...config, bots }, {})
     .filter(({ role }) => role !== 'server' && role !== 'ref')
@@ -90,9 +90,14 @@ function localPlaces(config: Config): Place[] {
 }
 
 /** Uses the host names of docker-compose.yml. `client_auto` is resolved to the addresses of all its containers. */
-async function containerPlaces({ brokerUrls, proxyOutUrls, healthPort }: Config): Promise<Place[]> {
+async function containerPlaces({ brokerUrls, proxyOutUrls, healthPort }: Config): Promise<ProcessAddress[]> {
   const hostOf = (url: string): string => url.replace(/^tcp:\/\/|:\d+$/g, '')
-  const place = (name: string, role: Place['role'], host: string): Place => ({ name, role, host, port: healthPort })
+  const place = (name: string, role: ProcessAddress['role'], host: string): ProcessAddress => ({
+    name,
+    role,
+    host,
+    port: healthPort,
+  })
   const bots = await lookup('client_auto', { all: true, family: 4 }).catch(() => [])
   const addresses = bots.map(({ address }) => address).sort()
   return [
@@ -103,7 +108,7 @@ async function containerPlaces({ brokerUrls, proxyOutUrls, healthPort }: Config)
   ]
 }
 
-async function readHealth({ name, role, host, port }: Place): Promise<ProcessClocks> {
+async function readHealth({ name, role, host, port }: ProcessAddress): Promise<ProcessClocks> {
   try {
     const body = (await getJson(`http://${host}:${port}/healthz`)) as { role?: unknown; clock?: unknown }
     // Another program may use the port of a bot that does not run.

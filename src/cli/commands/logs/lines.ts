@@ -25,12 +25,12 @@ export const maySwitchCause = (error: unknown): boolean =>
  */
 export async function* linesIn(file: LogFile, onBytes: (bytes: number) => void): AsyncGenerator<Line[], number> {
   const { log, path, bytes } = file
-  for (const piece of file.pieces) yield* split(log, piece.paths[0]!, chunksOfPiece(piece), onBytes)
+  for (const piece of file.pieces) yield* split(log, piece.paths[0]!, chunksOfSegment(piece), onBytes)
   return bytes - (yield* split(log, path, chunksOfLive(file), onBytes))
 }
 
 /** Removed lines leave gaps in a piece, so only its checksums can show that a line is lost. */
-async function* chunksOfPiece(piece: LogFile['pieces'][number]): AsyncGenerator<Buffer> {
+async function* chunksOfSegment(piece: LogFile['pieces'][number]): AsyncGenerator<Buffer> {
   const sums = BlockSums.stated(piece).snapshot()
   for (let at = 0; at < piece.bytes; at += CHUNK_BYTES) {
     const read = await readRight(piece.paths, sums, at, Math.min(at + CHUNK_BYTES, piece.bytes))

@@ -1,6 +1,6 @@
 /** Chooses the files that have all lines of a cluster: the pieces of the newest base, and the longest live files. */
 import { join } from 'node:path'
-import { ARCHIVE, archivedOf, type Manifest, manifestName, type Piece } from '../../../compaction/manifest.ts'
+import { ARCHIVE, archivedOf, type Manifest, manifestName, type Segment } from '../../../compaction/manifest.ts'
 import { commandName } from '../../../platform/base/installation.ts'
 import { type Folder, readFolders, serversIn, stampOf } from '../../../store/files/folder.ts'
 import { offsetAfter, readAt } from '../../../store/files/lines.ts'
@@ -10,7 +10,7 @@ import { Failure } from '../../failure.ts'
 export type LogFile = {
   log: string
   /** Each with the paths of its copies. */
-  pieces: (Piece & { paths: string[] })[]
+  pieces: (Segment & { paths: string[] })[]
   /** The live file has the lines after position `from`, in its bytes from `start` to `bytes`. Later ones are ignored. */
   from: number
   path: string
@@ -50,8 +50,8 @@ export async function longestFiles(dataDir: string): Promise<Longest> {
 }
 
 async function longestOf(folders: readonly Folder[], manifest: Manifest | null, log: string): Promise<LogFile> {
-  const { pieces, from } = archivedOf(manifest, log)
-  const copies = pieces.map((piece) => ({ ...piece, paths: copiesOf(folders, piece.name) }))
+  const { pieces: segments, from } = archivedOf(manifest, log)
+  const copies = segments.map((segment) => ({ ...segment, paths: copiesOf(folders, segment.name) }))
   let longest: LogFile = { log, pieces: copies, from, path: '', start: 0, bytes: 0, inode: null }
   for (const folder of folders) {
     const found = folder.live.get(log)

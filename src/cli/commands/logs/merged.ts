@@ -76,13 +76,16 @@ async function mergeAfter(
       source.lines = after === 0 ? group.value : group.value.filter(({ n }) => n > after)
     }
   }
-  const afterBase = (manifest?.position ?? 0) + 1
+  const afterSnapshot = (manifest?.position ?? 0) + 1
   try {
     for (const source of sources) await refill(source)
     let position = after + 1
     for (; ; position++) {
-      if (position < afterBase)
-        position = Math.max(position, Math.min(afterBase, ...sources.map(({ lines, at }) => lines[at]?.n ?? afterBase)))
+      if (position < afterSnapshot)
+        position = Math.max(
+          position,
+          Math.min(afterSnapshot, ...sources.map(({ lines, at }) => lines[at]?.n ?? afterSnapshot)),
+        )
       const source = sources.find(({ lines, at }) => lines[at]?.n === position)
       if (source === undefined) break
       const taking = take(source.lines[source.at++]!)

@@ -5,11 +5,11 @@
 
 import { Authors } from '../../../compaction/authors.ts'
 import { ownLogs } from '../../../compaction/build.ts'
-import { Erasing, type Jobs } from '../../../compaction/erasing.ts'
+import { Erasing, type JobFacts } from '../../../compaction/erasing.ts'
 import { ALL, PUBLICATIONS } from '../../../compaction/expiry.ts'
-import { archivedOf, snapshotName } from '../../../compaction/manifest.ts'
+import { archivedOf, stateFileName } from '../../../compaction/manifest.ts'
 import { QUEUES, QueueSpans } from '../../../compaction/queue-spans.ts'
-import { readBaseSnapshot } from '../../../compaction/snapshot.ts'
+import { readStateFile } from '../../../compaction/snapshot.ts'
 import { WINDOW_POSITIONS } from '../../../core/writes/window.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Application } from '../../../protocol/service.ts'
@@ -30,7 +30,7 @@ export async function findRemoved(longest: Longest): Promise<IsRemoved> {
   const floors = new Map(ownLogs(app).map((log) => [log, new Map(archivedOf(manifest, log).floors)]))
   const authors = new Authors(manifest)
   // A later line may make a queue of any channel.
-  const jobs: Jobs = {
+  const jobs: JobFacts = {
     hasQueues: () => true,
     mayHaveWritten: (user, channel, n) => authors.mayHaveWritten(user, channel, n),
     shared: manifest?.shared ?? [],
@@ -78,8 +78,8 @@ async function openErasures(app: Application, longest: Longest): Promise<Erasure
 async function unfinished(app: Application, { manifest, folders }: Longest): Promise<Erasure[]> {
   if (manifest === null || manifest.isErased || manifest.erasures.length === 0) return []
   const { snapshot, cut } = manifest
-  const name = snapshotName(cut)
+  const name = stateFileName(cut)
   const read = await readRight(copiesOf(folders, name), BlockSums.stated(snapshot).snapshot(), 0, snapshot.bytes)
   if (read === null) throw new Damage(`archive/${name} is missing or damaged on every server`)
-  return app.forgetting!.storage(readBaseSnapshot(app, read.bytes, WINDOW_POSITIONS).state).open
+  return app.compactable!.storage(readStateFile(app, read.bytes, WINDOW_POSITIONS).state).open
 }

@@ -1,5 +1,5 @@
 /** Reads and shows ages and sizes. A rule destroys data, so whatever could mean two things is refused. */
-import { type Rule, STORAGE_LIMITS } from '../../../protocol/storage.ts'
+import { type RetentionPolicy, STORAGE_LIMITS } from '../../../protocol/storage.ts'
 import type { Amount } from '../../../protocol/storage-tools.ts'
 import { DAY, HOUR, MINUTE, type Refuse, readDuration, splitUnit, YEAR } from '../../cluster/units.ts'
 import { EXIT, Failure } from '../../failure.ts'
@@ -73,9 +73,9 @@ function showAge(ms: number): string {
   return ms % HOUR === 0 ? counted(ms / HOUR, 'hour') : counted(ms / MINUTE, 'minute')
 }
 
-export function showRule(rule: Rule | null): string {
-  if (rule === null || rule.ms + rule.bytes === 0) return 'everything'
-  const size = `at most ${showBytes(rule.bytes)}`
-  if (rule.ms === 0) return size
-  return rule.bytes === 0 ? showAge(rule.ms) : `${showAge(rule.ms)}, ${size}`
+export function showPolicy(policy: RetentionPolicy | null): string {
+  if (policy === null || policy.ms + policy.bytes === 0) return 'everything'
+  const size = `at most ${showBytes(policy.bytes)}`
+  if (policy.ms === 0) return size
+  return policy.bytes === 0 ? showAge(policy.ms) : `${showAge(policy.ms)}, ${size}`
 }

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { commandName } from '../../../platform/base/installation.ts'
 import type { Config } from '../../../platform/config/config.ts'
-import { AskError, type Asked } from '../../../platform/net/ask.ts'
+import { AskError, type AskTarget } from '../../../platform/net/ask.ts'
 import type { Asking } from '../../../platform/net/ask-storage.ts'
 import { closest } from '../../../protocol/closest.ts'
 import { type Row, readRoster, readStatus, stateOf } from '../../cluster/status.ts'
@@ -23,7 +23,7 @@ export type Servers = {
    * @param isChange whether the request may have an effect
    * @throws {Refused | Failure}
    */
-  ask<T>(question: (to: Asked, asking: Asking) => Promise<T>, isChange?: boolean): Promise<T>
+  ask<T>(question: (to: AskTarget, asking: Asking) => Promise<T>, isChange?: boolean): Promise<T>
 }
 
 /** A server's final answer is no. */

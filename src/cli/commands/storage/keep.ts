@@ -3,17 +3,17 @@ import { type Command, InvalidArgumentError, Option } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
-import { isLimit, RULED_FILES, type Rule, type RuledFile } from '../../../protocol/storage.ts'
+import { isLimit, POLICY_FILES, type PolicyFile, type RetentionPolicy } from '../../../protocol/storage.ts'
 import type { KeepPreview, KeepRequest, KeepTarget, Resumed } from '../../../protocol/storage-tools.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
-import { counted, readAge, readSize, showAmount, showRule } from './amounts.ts'
+import { counted, readAge, readSize, showAmount, showPolicy } from './amounts.ts'
 import { ifUnknown, reachServers } from './asking.ts'
 import { type Consent, describeRoom, fieldsOf, misuse, once, requireConsent, YES_OPTION } from './consent.ts'
 import { confirmTime } from './time.ts'
 
 export type KeepOptions = Consent & {
   default?: true
-  file?: RuledFile
+  file?: PolicyFile
   size?: number
   unset?: true
   confirmTime?: true
@@ -47,7 +47,7 @@ export function addKeep(program: Command): void {
     .argument('[age]', 'such as 12h, 7d or 1y; or forever')
     .option('--size <size>', 'keep only so much of the newest messages, such as 100MB', once(readSize))
     .option('--default', 'set the rule of all channels that have none of their own')
-    .addOption(new Option('--file <name>', 'set the rule of a file').choices(RULED_FILES).argParser(once(readFile)))
+    .addOption(new Option('--file <name>', 'set the rule of a file').choices(POLICY_FILES).argParser(once(readFile)))
     .option('--unset', 'remove the rule')
     .addOption(
       new Option('--confirm-time', "confirm that the servers' clocks are right, after a jump or a long stop").conflicts(
@@ -66,10 +66,10 @@ export function addKeep(program: Command): void {
     })
 }
 
-function readFile(text: string): RuledFile {
-  const file = RULED_FILES.find((one) => text === one || text === `${one}.jsonl`)
+function readFile(text: string): PolicyFile {
+  const file = POLICY_FILES.find((one) => text === one || text === `${one}.jsonl`)
   if (file !== undefined) return file
-  throw new InvalidArgumentError(`Allowed choices are ${RULED_FILES.join(', ')}. Channels have rules of their own.`)
+  throw new InvalidArgumentError(`Allowed choices are ${POLICY_FILES.join(', ')}. Channels have rules of their own.`)
 }
 
 /** @returns null if the rules are to be listed @throws {Failure} */
@@ -115,11 +115,11 @@ function nameOf(target: KeepTarget): string {
 }
 
 function describe(preview: KeepPreview): string[] {
-  const { target, rule, before, lines, openJobs, heldBy, resumed } = preview
-  const what = rule === null && 'channel' in target ? 'follow the default' : `keep ${showRule(rule)}`
-  const later = isLimit(rule) || resumed !== undefined ? ' yet; later, the oldest lines go for good' : ''
+  const { target, rule: policy, before, lines, openJobs, heldBy, resumed } = preview
+  const what = policy === null && 'channel' in target ? 'follow the default' : `keep ${showPolicy(policy)}`
+  const later = isLimit(policy) || resumed !== undefined ? ' yet; later, the oldest lines go for good' : ''
   return [
-    `${nameOf(target)} will ${what}${before === null ? '' : ` (until now: ${showRule(before)})`}.`,
+    `${nameOf(target)} will ${what}${before === null ? '' : ` (until now: ${showPolicy(before)})`}.`,
     ...(resumed === undefined ? [] : describeResumed(resumed)),
     lines === 0 ? `Nothing would go${later}.` : `${showAmount(preview)} would go now, for good.`,
     ...(openJobs > 0 ? [`${counted(openJobs, 'open job')} would leave the history, but stay for the workers.`] : []),
@@ -133,7 +133,7 @@ function describe(preview: KeepPreview): string[] {
 function describeResumed({ count, channels }: Resumed): string[] {
   const named = channels.map(
     ({ channel, ms }) =>
-      `Channel ${channel} will keep ${showRule({ ms, bytes: 0 })}, as a program has asked with keep_ms.`,
+      `Channel ${channel} will keep ${showPolicy({ ms, bytes: 0 })}, as a program has asked with keep_ms.`,
   )
   const more = count - channels.length
   return more === 0 ? named : [...named, `The keep_ms of ${counted(more, 'more channel')} will apply too.`]
@@ -142,12 +142,14 @@ function describeResumed({ count, channels }: Resumed): string[] {
 async function list({ json }: Consent): Promise<void> {
   const servers = await reachServers(loadConfig())
   const report = await servers.ask((to, asking) => askStorage(to, 'storage', { brief: true }, asking))
-  const rules: (KeepTarget & Rule)[] = [
+  const rules: (KeepTarget & RetentionPolicy)[] = [
     ...report.channels
-      .flatMap(({ channel, rule, isDefault }) => (rule === null || isDefault ? [] : { channel, ...rule }))
+      .flatMap(({ channel, rule: policy, isDefault }) => (policy === null || isDefault ? [] : { channel, ...policy }))
       .sort((a, b) => (a.channel < b.channel ? -1 : 1)),
     ...(report.defaultRule === null ? [] : [{ default: true as const, ...report.defaultRule }]),
-    ...report.files.flatMap(({ file, rule }) => (rule === null ? [] : { file: file as RuledFile, ...rule })),
+    ...report.files.flatMap(({ file, rule: policy }) =>
+      policy === null ? [] : { file: file as PolicyFile, ...policy },
+    ),
   ]
   if (json === true) return printJson({ rules, more: report.moreChannels })
   if (rules.length === 0) return print(`There are no rules, so everything is kept; see ${commandName()} keep --help.`)
@@ -155,7 +157,7 @@ async function list({ json }: Consent): Promise<void> {
     'channel' in rule ? `channel ${rule.channel}` : 'file' in rule ? `file ${rule.file}` : 'other channels'
   printTable(
     ['rule for', 'keeps'],
-    rules.map((rule) => [label(rule), showRule(rule)]),
+    rules.map((rule) => [label(rule), showPolicy(rule)]),
   )
   if (report.moreChannels > 0) print(`and ${counted(report.moreChannels, 'more channel')}`)
 }

@@ -6,7 +6,7 @@ import { askStorage } from '../../../platform/net/ask-storage.ts'
 import type { ChannelReport, FileReport, Oldest, StorageReport } from '../../../protocol/storage-tools.ts'
 import { print, printJson, tableOf } from '../../terminal/output.ts'
 import { timeOf } from '../../terminal/reply.ts'
-import { counted, showBytes, showRule } from './amounts.ts'
+import { counted, showBytes, showPolicy } from './amounts.ts'
 import { reachServers } from './asking.ts'
 import { fieldsOf } from './consent.ts'
 import { showProgress } from './receipt.ts'
@@ -61,32 +61,40 @@ function summary({ rank, files, freeBytes, diskFull, base, agreed, cut }: Storag
 const showOldest = (oldest: Oldest | null): string => (oldest === null ? '' : timeOf(oldest.time).slice(0, 16))
 
 function files(report: StorageReport): string[] {
-  const row = ({ file, bytes, lines, pieces, oldest, rule }: FileReport): (string | number)[] => [
+  const row = ({ file, bytes, lines, pieces, oldest, rule: policy }: FileReport): (string | number)[] => [
     file,
     showBytes(bytes),
     lines ?? '',
     pieces,
     showOldest(oldest),
-    KEEPS.get(file) ?? showRule(rule),
+    KEEPS.get(file) ?? showPolicy(policy),
   ]
-  const rows = report.files.filter(({ bytes, rule }) => bytes > 0 || rule !== null).map(row)
+  const rows = report.files.filter(({ bytes, rule: policy }) => bytes > 0 || policy !== null).map(row)
   return rows.length === 0 ? [] : tableOf(['file', 'size', 'lines', 'pieces', 'oldest', 'keeps'], rows)
 }
 
 function channels({ channels: all, moreChannels, defaultRule }: StorageReport, isAll: boolean): string[] {
-  const row = ({ channel, bytes, lines, oldest, rule, isDefault, heldBy }: ChannelReport): (string | number)[] => [
+  const row = ({
+    channel,
+    bytes,
+    lines,
+    oldest,
+    rule: policy,
+    isDefault,
+    heldBy,
+  }: ChannelReport): (string | number)[] => [
     channel,
     showBytes(bytes),
     lines,
     showOldest(oldest),
-    `${showRule(rule)}${isDefault && rule !== null ? ' (default)' : ''}${heldBy === null ? '' : `; queue ${heldBy} holds it back`}`,
+    `${showPolicy(policy)}${isDefault && policy !== null ? ' (default)' : ''}${heldBy === null ? '' : `; queue ${heldBy} holds it back`}`,
   ]
   const shown = all.filter(({ heldBy }, index) => isAll || index < SHOWN_CHANNELS || heldBy !== null)
   const more = all.length - shown.length + moreChannels
   return [
     ...(shown.length === 0 ? [] : tableOf(['channel', 'size', 'messages', 'oldest', 'keeps'], shown.map(row))),
     ...(more === 0 ? [] : [`and ${counted(more, 'more channel')}`]),
-    ...(defaultRule === null ? [] : [`the default is to keep ${showRule(defaultRule)}`]),
+    ...(defaultRule === null ? [] : [`the default is to keep ${showPolicy(defaultRule)}`]),
   ]
 }
 

@@ -5,7 +5,7 @@ import { lastChannel, user } from '../settings.ts'
 import { duration, t } from '../words.ts'
 
 /** Where messages are: in a channel, or between this page's user and another one. These are parameters of `history`. */
-export type Place = { channel: string } | { user: string; with: string }
+export type MessageTarget = { channel: string } | { user: string; with: string }
 
 export type Message = {
   n: number
@@ -20,7 +20,7 @@ export type Message = {
 export type MessagePage = { items: Message[]; next: number | null; stale?: boolean; floor?: number }
 
 /** The position of a message that was just sent; null if it cannot be read now. */
-export async function findPosition(place: Place, id: string): Promise<number | null> {
+export async function findPosition(place: MessageTarget, id: string): Promise<number | null> {
   const page = await call<MessagePage>('history', { ...place, limit: 100 }).catch(() => null)
   return page?.items.find((item) => item.id === id)?.n ?? null
 }
@@ -39,7 +39,7 @@ export async function prepare(service: 'login' | 'channel', name: string): Promi
 /** After these errors, nobody knows whether the message was stored. */
 const UNCERTAIN = ['unavailable', 'timeout', 'expelled', 'unreachable']
 
-export function Composer({ place, onSent }: { place: Place; onSent?(id: string): void }) {
+export function Composer({ place, onSent }: { place: MessageTarget; onSent?(id: string): void }) {
   const [message, setMessage] = useState('')
   const [outcome, setOutcome] = useState<'sending' | { ms: number } | ApiError | null>(null)
   /** A message that is sent again keeps its id, so it cannot appear twice. */

@@ -5,7 +5,7 @@ import { connection } from '../live.ts'
 import { usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
 import { locale, number, t } from '../words.ts'
-import { Composer, type Message, type MessagePage, type Place } from './composer.tsx'
+import { Composer, type Message, type MessagePage, type MessageTarget } from './composer.tsx'
 
 const PAGE = 50
 /** The newest page is polled. A stream would bring every message of a busy channel, and nobody can read that many. */
@@ -25,7 +25,7 @@ const plain = (text: string): string => text.normalize('NFD').replace(/\p{M}/gu,
 
 /** The newest messages before a position that contain a text, ignoring case and accents. */
 async function readPage(
-  place: Place,
+  place: MessageTarget,
   before: number | null,
   search: string,
   signal: AbortSignal,
@@ -49,7 +49,7 @@ async function readPage(
   return { items, next, stale }
 }
 
-export function Conversation({ place }: { place: Place }) {
+export function Conversation({ place }: { place: MessageTarget }) {
   const [typed, setTyped] = useState('')
   /** `befores` has the end of each older page that was opened. Without any, the newest page is shown. */
   const [query, setQuery] = useState({ search: '', befores: [] as number[] })

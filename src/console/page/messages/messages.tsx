@@ -5,7 +5,7 @@ import { usePoll } from '../poll.ts'
 import { linkTo, route } from '../route.ts'
 import { lastChannel, user } from '../settings.ts'
 import { number, t } from '../words.ts'
-import { type Place, prepare } from './composer.tsx'
+import { type MessageTarget, prepare } from './composer.tsx'
 import { Conversation } from './conversation.tsx'
 import { followNames, MAX_NAMES, type Names, type NamesPage } from './names.ts'
 
@@ -46,7 +46,7 @@ export function Messages() {
   }, [name])
 
   const channel = kind === 'channel' && name ? name : firstChannel
-  let place: Place | null = channel === undefined ? null : { channel }
+  let place: MessageTarget | null = channel === undefined ? null : { channel }
   if (kind === 'user' && name) place = { user: user.value, with: name }
   const wanted = filter.trim()
   const create = async (): Promise<void> => {

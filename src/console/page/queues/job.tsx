@@ -1,6 +1,6 @@
 /** A job's story. Its payload and result are shown as the JSON text of the files, so no digit is lost. */
 import { useLayoutEffect, useRef } from 'preact/hooks'
-import type { Happening, JobStory } from '../../../services/queues/story.ts'
+import type { JobEvent, JobStory } from '../../../services/queues/story.ts'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { call } from '../api.ts'
 import type { Message } from '../messages/composer.tsx'
@@ -96,7 +96,7 @@ function Text({ title, text }: { title: string; text: string }) {
   )
 }
 
-function Happened({ event, attempt, timestamp, worker, error }: Happening) {
+function Happened({ event, attempt, timestamp, worker, error }: JobEvent) {
   return (
     <li>
       {timestamp !== undefined && <time>{timeOf(timestamp)}</time>}{' '}

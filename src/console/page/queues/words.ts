@@ -1,11 +1,11 @@
 /** The words for jobs and their states. */
-import type { Happening, JobStory } from '../../../services/queues/story.ts'
+import type { JobEvent, JobStory } from '../../../services/queues/story.ts'
 import type { OpenState, QueueView } from '../../../services/queues/view.ts'
 import { locale, number, t } from '../words.ts'
 
 export const OPEN_STATES: readonly OpenState[] = ['waiting', 'leased', 'delayed', 'dead']
 
-type Named = JobStory['state'] | Happening['event']
+type Named = JobStory['state'] | JobEvent['event']
 
 export function stateNamed(state: Named): string {
   const names: Record<Named, string> = {

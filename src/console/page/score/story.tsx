@@ -55,11 +55,11 @@ export function newestFinished(): Choice | null {
   return best === undefined ? null : { log: best.log, position: best.n }
 }
 
-type Found = { line: PublicLine; journey: Journey | null; servers: string[] }
+type FoundJourney = { line: PublicLine; journey: Journey | null; servers: string[] }
 
 /** The previous story stays until the next one is there, so the page does not flicker. */
-function useStory(log: string, position: number): Found | Error | null {
-  const [found, setFound] = useState<Found | Error | null>(null)
+function useStory(log: string, position: number): FoundJourney | Error | null {
+  const [found, setFound] = useState<FoundJourney | Error | null>(null)
   useEffect(() => {
     let isWanted = true
     let line: PublicLine | undefined
@@ -99,7 +99,13 @@ export function Story(props: StoryProps) {
   return <Traced key={line.n} {...props} line={line} journey={journey} servers={servers} />
 }
 
-function Traced({ line, journey, servers, byClocks = false, ...props }: StoryProps & Found & { journey: Journey }) {
+function Traced({
+  line,
+  journey,
+  servers,
+  byClocks = false,
+  ...props
+}: StoryProps & FoundJourney & { journey: Journey }) {
   const played = useSignal(END)
   const { steps } = journey
   const outline = useMemo(() => (byClocks ? mainMessagesOf : outlineOf)(journey, line), [journey, byClocks])

@@ -6,7 +6,7 @@ import { linkTo } from '../route.ts'
 import { bytes, whole } from '../servers/words.ts'
 import { number, t } from '../words.ts'
 import { Table } from './table.tsx'
-import { ruleNamed } from './words.ts'
+import { policyNamed } from './words.ts'
 
 const MAX_ROWS = 50
 /** A shorter list needs no search. */
@@ -68,11 +68,11 @@ export function Channels({ report: { channels, moreChannels, surveyed } }: { rep
   )
 }
 
-function Keeps({ rule, isDefault, heldBy }: ChannelReport) {
+function Keeps({ rule: policy, isDefault, heldBy }: ChannelReport) {
   return (
     <>
-      {ruleNamed(rule)}
-      {rule !== null && isDefault && <small class="faint"> {t('by default', 'por padrão')}</small>}
+      {policyNamed(policy)}
+      {policy !== null && isDefault && <small class="faint"> {t('by default', 'por padrão')}</small>}
       {heldBy !== null && (
         <div class="warn">
           {t('and what is still unread in the queue', 'e o que ainda não foi lido na fila')}{' '}
@@ -86,10 +86,10 @@ function Keeps({ rule, isDefault, heldBy }: ChannelReport) {
 export function Files({ files }: { files: FileReport[] }) {
   const shown = files.filter((file) => file.bytes > 0 || file.rule !== null).sort((a, b) => b.bytes - a.bytes)
   if (shown.length === 0) return null
-  const keeps = ({ file, rule }: FileReport): string => {
+  const keeps = ({ file, rule: policy }: FileReport): string => {
     if (file === 'cuts') return t('its newest lines, once there are rules', 'as linhas mais novas, se houver regras')
     const hasChannels = ['publications', 'queues', 'skipped'].includes(file)
-    return rule === null && hasChannels ? t('as each channel does', 'como cada canal') : ruleNamed(rule)
+    return policy === null && hasChannels ? t('as each channel does', 'como cada canal') : policyNamed(policy)
   }
   return (
     <section class="storage-files">

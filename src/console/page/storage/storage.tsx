@@ -1,6 +1,6 @@
 /** The view Storage: what the cluster keeps, and what it is removing. It changes nothing. */
 import type { StorageOverview } from '../../../protocol/console/storage.ts'
-import type { CutReport, StorageReport } from '../../../protocol/storage-tools.ts'
+import type { CompactionReport, StorageReport } from '../../../protocol/storage-tools.ts'
 import { request } from '../api.ts'
 import { commandName } from '../installation.ts'
 import { type Answer, useReading, Warning } from '../queues/reading.tsx'
@@ -38,7 +38,7 @@ export function Storage() {
 const isUnused = ({ base, defaultRule, channels, files, erasures }: StorageReport): boolean =>
   base === null &&
   erasures.length === 0 &&
-  ![defaultRule, ...[...channels, ...files].map(({ rule }) => rule)].some(isLimit)
+  ![defaultRule, ...[...channels, ...files].map(({ rule: policy }) => policy)].some(isLimit)
 
 function headlineOf({ report, servers }: StorageOverview): string {
   if (servers.some(({ stored }) => stored?.diskFull)) return t('A disk is full', 'Um disco está cheio')
@@ -79,7 +79,7 @@ function Explanation() {
   )
 }
 
-function PendingCut({ cut: { cut, position, time, ranks, built } }: { cut: CutReport }) {
+function PendingCut({ cut: { cut, position, time, ranks, built } }: { cut: CompactionReport }) {
   const waiting = serversNamed(...ranks.filter((rank) => !built.includes(rank)))
   return (
     <p class="notice">
@@ -94,7 +94,7 @@ function PendingCut({ cut: { cut, position, time, ranks, built } }: { cut: CutRe
 
 function Disks({ servers }: Pick<StorageOverview, 'servers'>) {
   const newest = Math.max(...servers.map(({ stored }) => stored?.base?.cut ?? 0))
-  const baseOf = ({ stored }: (typeof servers)[number]) => {
+  const snapshotOf = ({ stored }: (typeof servers)[number]) => {
     if (stored === null) return <span class="warn">{t('does not answer', 'não responde')}</span>
     const { cut = 0, position = 0 } = stored.base ?? {}
     return (
@@ -125,7 +125,7 @@ function Disks({ servers }: Pick<StorageOverview, 'servers'>) {
             ),
           },
         ]}
-        texts={[{ title: t('last cut applied', 'último corte aplicado'), show: baseOf }]}
+        texts={[{ title: t('last cut applied', 'último corte aplicado'), show: snapshotOf }]}
       />
     </section>
   )

@@ -1,12 +1,13 @@
 /** The words for rules and erasures. */
-import type { Rule, Subject } from '../../../protocol/storage.ts'
+import type { RetentionPolicy, Subject } from '../../../protocol/storage.ts'
 import { bytes } from '../servers/words.ts'
 import { number, t } from '../words.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 
-export const isLimit = (rule: Rule | null): rule is Rule => rule !== null && rule.ms + rule.bytes > 0
+export const isLimit = (policy: RetentionPolicy | null): policy is RetentionPolicy =>
+  policy !== null && policy.ms + policy.bytes > 0
 
 function ageNamed(ms: number): string {
   if (ms === DAY_MS) return t('1 day', '1 dia')
@@ -14,11 +15,11 @@ function ageNamed(ms: number): string {
   return ms % HOUR_MS === 0 ? `${number(ms / HOUR_MS)} h` : `${number(ms / 60_000)} min`
 }
 
-export function ruleNamed(rule: Rule | null): string {
-  if (!isLimit(rule)) return t('everything', 'tudo')
-  const size = `${t('up to', 'até')} ${bytes(rule.bytes)}`
-  if (rule.ms === 0) return size
-  return rule.bytes === 0 ? ageNamed(rule.ms) : `${ageNamed(rule.ms)}, ${size}`
+export function policyNamed(policy: RetentionPolicy | null): string {
+  if (!isLimit(policy)) return t('everything', 'tudo')
+  const size = `${t('up to', 'até')} ${bytes(policy.bytes)}`
+  if (policy.ms === 0) return size
+  return policy.bytes === 0 ? ageNamed(policy.ms) : `${ageNamed(policy.ms)}, ${size}`
 }
 
 export const kindNamed = (kind: Subject['kind']): string =>

@@ -1,5 +1,5 @@
 /** Keeps a connection to one node of a log, and moves on to the next node whenever it fails. */
-import type { Entry, FollowerInput, Place } from '../../../core/log-engine/state.ts'
+import type { Entry, FollowerInput, LogLocation } from '../../../core/log-engine/state.ts'
 import { StartError } from '../../../platform/base/start-error.ts'
 import type { LogAddress } from '../../../platform/config/log-url.ts'
 import type { Logger } from '../../../platform/logger/logger.ts'
@@ -22,7 +22,7 @@ export type ConnectionOptions = {
   first: number
   logger: Logger
   /** The entry at which a new connection begins. */
-  from(): Place
+  from(): LogLocation
   post(input: FollowerInput): void
   fatal(message: string): void
 }

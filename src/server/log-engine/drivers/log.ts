@@ -1,5 +1,5 @@
 /** The contract of a log that another cluster replicates: read from a place, and append. */
-import type { Entry, Place } from '../../../core/log-engine/state.ts'
+import type { Entry, LogLocation } from '../../../core/log-engine/state.ts'
 import type { LogAddress, LogNode } from '../../../platform/config/log-url.ts'
 
 /** The key in etcd, and the stream in RabbitMQ. */
@@ -12,7 +12,7 @@ export type Reading = {
    * The first entry to read; offset 0 for the beginning. If the log does not have that entry, reading begins
    * with the nearest one that it has.
    */
-  from: Place
+  from: LogLocation
   onEntry(entry: Entry): void
   /** Reports that the connection is of no further use. A `StartError` means that trying again will not help. */
   onFailure(error: Error): void

@@ -1,6 +1,6 @@
 /** The log on RabbitMQ: a stream, over AMQP 0-9-1. An entry's cursor is RabbitMQ's offset, which counts from 0. */
 import { type ConsumeMessage, connect } from 'amqplib'
-import type { Place } from '../../../core/log-engine/state.ts'
+import type { LogLocation } from '../../../core/log-engine/state.ts'
 import { StartError } from '../../../platform/base/start-error.ts'
 import { explainOpening } from '../../../platform/net/tls-errors.ts'
 import { readTlsFiles } from '../../../platform/net/tls-files.ts'
@@ -77,7 +77,7 @@ async function open({ address, node, from, onEntry, onFailure, signal }: Reading
 }
 
 /** Numbers the entries that follow a known one. Of earlier entries, the follower only needs to know that they are earlier. */
-function countFrom(known: Place): (cursor: number) => number {
+function countFrom(known: LogLocation): (cursor: number) => number {
   let last = known.offset === 0 ? { offset: 0, cursor: -1 } : known
   return (cursor) => {
     const distance = cursor - last.cursor

@@ -8,7 +8,7 @@ import type { Query } from '../../../protocol/service.ts'
 import { NEWLINE } from '../lines.ts'
 
 /** For each alternative of a query, the keys that a matching line has. */
-export type Wanted = number[][]
+export type WantedKeys = number[][]
 type Note = (key: number) => void
 
 /** @property text how the field begins in a line  @property skips the table of Horspool's search for that text */
@@ -41,7 +41,7 @@ export const INDEXED: ReadonlyMap<string, Keys> = new Map([
 ])
 
 /** @returns null if the query can match lines with any keys */
-export function wantedBy({ fields, hasJobs }: Keys, query: Query | JobQuery): Wanted | null {
+export function wantedBy({ fields, hasJobs }: Keys, query: Query | JobQuery): WantedKeys | null {
   const ofJob = hasJobs && 'job' in query ? [keyOfJob(query.job)] : []
   const wanted = query.anyOf.map((alternative) => [
     ...ofJob,

@@ -1,12 +1,12 @@
 /** A leaf of an index while it is in memory. It takes lines until it is full, and can be searched meanwhile. */
 import { NEWLINE, positionAt } from '../lines.ts'
 import { type Keys, noteKeys } from './keys.ts'
-import { doubled, entryOf, type Node, type Part, type Shape } from './nodes.ts'
+import { doubled, entryOf, type IndexedRange, type Node, type Shape } from './nodes.ts'
 
 const RECENT_ENTRIES = 256
 
-export class Leaf implements Node, Part {
-  readonly children: Part[] = []
+export class Leaf implements Node, IndexedRange {
+  readonly children: IndexedRange[] = []
   readonly start: number
   end: number
   /** The position of its last line. */

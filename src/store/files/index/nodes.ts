@@ -13,16 +13,16 @@ export type Shape = { stretchBytes: number; children: number; pageKeys: number }
 export const SHAPE: Shape = { stretchBytes: 64 * 1024, children: 32, pageKeys: 1024 }
 
 /** A part of a public file. `first` is the position of its first line. */
-export type Part = Range & { first: number }
+export type IndexedRange = Range & { first: number }
 /**
  * A part that has a stored node. `last` is the position of its last line, and a leaf has `level` 0. `sum` is the
  * checksum of the public file from its very beginning to `end`.
  */
-export type Branch = Part & { last: number; level: number; sum: number; node: Reference }
-export type Node = { children: readonly (Part | Branch)[]; maskOf(key: number): number | Promise<number> }
+export type Branch = IndexedRange & { last: number; level: number; sum: number; node: Reference }
+export type Node = { children: readonly (IndexedRange | Branch)[]; maskOf(key: number): number | Promise<number> }
 
 type Page = [lastKey: number, ...Reference]
-type Stored = { children: (Part | Branch)[]; pages: Page[] }
+type Stored = { children: (IndexedRange | Branch)[]; pages: Page[] }
 
 const PAIR_BYTES = 8
 const MASK_BITS = 32
@@ -30,7 +30,7 @@ const MASK_BITS = 32
 /** One number that says that a child has a key. Entries sort by key. */
 export const entryOf = (key: number, child: number): number => key * MASK_BITS + child
 
-export const isBranch = (part: Part): part is Branch => 'node' in part
+export const isBranch = (part: IndexedRange): part is Branch => 'node' in part
 
 const parse = (bytes: Buffer): Stored => JSON.parse(bytes.toString())
 const referenceOf = ([, ...reference]: Page): Reference => reference
@@ -63,7 +63,7 @@ function firstWhere(count: number, holds: (index: number) => boolean): number {
 export async function writeNode(
   records: Records,
   { pageKeys }: Shape,
-  children: readonly Part[],
+  children: readonly IndexedRange[],
   batches: Iterable<Float64Array> | AsyncIterable<Float64Array>,
 ): Promise<Reference> {
   const pages: Page[] = []

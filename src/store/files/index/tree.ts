@@ -3,9 +3,18 @@
  * 32 stored nodes have the same level, they get a parent. So few nodes are without one; those are the roots.
  */
 import type { Range, Readable } from '../lines.ts'
-import type { Keys, Wanted } from './keys.ts'
+import type { Keys, WantedKeys } from './keys.ts'
 import { Leaf } from './leaf.ts'
-import { type Branch, isBranch, type Node, type Part, readNode, type Shape, writeNode, writeParent } from './nodes.ts'
+import {
+  type Branch,
+  type IndexedRange,
+  isBranch,
+  type Node,
+  readNode,
+  type Shape,
+  writeNode,
+  writeParent,
+} from './nodes.ts'
 import { Records } from './records.ts'
 
 /** When this many leaves wait for the disk, the tree takes no more lines. */
@@ -39,7 +48,7 @@ export class Tree {
    */
   async load(file: Readable): Promise<void> {
     const roots: Branch[] = []
-    let branches: readonly Part[] = JSON.parse((await this.records.open()).toString())
+    let branches: readonly IndexedRange[] = JSON.parse((await this.records.open()).toString())
     for (;;) {
       // A checksum also covers all earlier bytes.
       const stored = branches.filter(isBranch)
@@ -87,7 +96,7 @@ export class Tree {
   /** See `Index`. @throws {IndexDamage} */
   async around(n: number): Promise<Range> {
     if (n >= (this.#newest()?.last ?? 0)) return { start: this.end, end: Number.POSITIVE_INFINITY }
-    const holdsIt = ({ first }: Part): boolean => first <= n
+    const holdsIt = ({ first }: IndexedRange): boolean => first <= n
     const top = [...this.#roots, ...this.#leaves].findLast(holdsIt)
     if (top === undefined) return { start: 0, end: 0 }
     for (let node = await this.#open(top); ; ) {
@@ -98,7 +107,7 @@ export class Tree {
   }
 
   /** See `Index`. @throws {IndexDamage} */
-  async narrow(wanted: Wanted, range: Range, isBackwards: boolean): Promise<Range | null> {
+  async narrow(wanted: WantedKeys, range: Range, isBackwards: boolean): Promise<Range | null> {
     const unindexed = overlap(range, { start: this.end, end: range.end })
     if (isBackwards && unindexed !== null) return unindexed
     const search = async (parts: readonly (Branch | Leaf)[]): Promise<Range | null> => {
@@ -131,7 +140,7 @@ const fits = async ({ end, sum }: Branch, file: Readable): Promise<boolean> =>
   end <= file.length && (await file.checksum!(end)) === sum
 
 /** The children that have all keys of some alternative. */
-async function maskFor(node: Node, wanted: Wanted): Promise<number> {
+async function maskFor(node: Node, wanted: WantedKeys): Promise<number> {
   let any = 0
   for (const keys of wanted) {
     let all = -1
