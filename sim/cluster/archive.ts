@@ -1,6 +1,6 @@
 /** The archive and the staging folder of a simulated disk, as store/archive has them on a real one. */
 import { createHash } from 'node:crypto'
-import type { LocalSnapshot } from '../../src/compaction/keeper.ts'
+import type { FileAccess } from '../../src/compaction/file-access.ts'
 import {
   ARCHIVE,
   filesOf,
@@ -9,8 +9,8 @@ import {
   readManifest,
   stateFileName,
 } from '../../src/compaction/manifest.ts'
-import type { FileAccess } from '../../src/compaction/shelf.ts'
-import { readStateFile, type SnapshotState } from '../../src/compaction/snapshot.ts'
+import type { LocalSnapshot } from '../../src/compaction/scheduler.ts'
+import { readStateFile, type SnapshotState } from '../../src/compaction/state-file.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { type Disk, liveFiles, type Staging } from './disk.ts'
 import { contents, fileOf, type SimFile, sync, truncate } from './file.ts'

@@ -4,7 +4,7 @@
  * - damaged journal: it is discarded, and the server is fresh;
  * - damaged public file, or file of the archive: it is repaired from another server before anything else.
  */
-import { moveWindow } from '../../src/compaction/snapshot.ts'
+import { moveWindow } from '../../src/compaction/state-file.ts'
 import { type JournalRecord, readSegment } from '../../src/core/records/journal.ts'
 import { spans, textOf } from '../../src/core/records/lines.ts'
 import { type FoldFrom, foldedLogs, foldFiles } from '../../src/core/restart/fold.ts'

@@ -3,8 +3,8 @@
  * sends bytes that match. If that server has a newer base, nobody may have them any more, and everything is set aside.
  */
 import { crc32 } from 'node:zlib'
+import { Summer } from '../../src/compaction/file-access.ts'
 import { ARCHIVE, filesOf, manifestName } from '../../src/compaction/manifest.ts'
-import { Summer } from '../../src/compaction/shelf.ts'
 import { carry } from '../weather/network.ts'
 import { fileAt, readBase, sha256Of } from './archive.ts'
 import { type Disk, setAside } from './disk.ts'

@@ -1,5 +1,5 @@
 /** The parts of a simulated cluster and their interfaces. */
-import type { LocalSnapshot } from '../../src/compaction/keeper.ts'
+import type { LocalSnapshot } from '../../src/compaction/scheduler.ts'
 import type { RawBatch } from '../../src/core/raw/batch.ts'
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import type { Deputy } from '../../src/core/ref/deputy.ts'

@@ -1,6 +1,7 @@
 /** Fetches another server's base into the staging folder, in two requests: for its manifest, and for what is missing here. */
-import type { LocalSnapshot } from '../../src/compaction/keeper.ts'
+
 import { ARCHIVE, filesOf, manifestName } from '../../src/compaction/manifest.ts'
+import type { LocalSnapshot } from '../../src/compaction/scheduler.ts'
 import { emptyStaging, fileAt } from '../cluster/archive.ts'
 import { liveFiles } from '../cluster/disk.ts'
 import { contents, fileOf, type SimFile } from '../cluster/file.ts'

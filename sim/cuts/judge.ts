@@ -1,6 +1,7 @@
 /** Checks what the servers build, load and delete against the full history. K12 is not about anything that runs here. */
-import type { LocalSnapshot } from '../../src/compaction/keeper.ts'
+
 import { archivedOf, filesOf, type Manifest, manifestName } from '../../src/compaction/manifest.ts'
+import type { LocalSnapshot } from '../../src/compaction/scheduler.ts'
 import { hiddenBy } from '../../src/protocol/erasure.ts'
 import { readDigest } from '../../src/protocol/hash.ts'
 import { inCluster } from '../../src/protocol/levels.ts'

@@ -1,6 +1,7 @@
 /** The steps of a switch, a rebase and a purge on a simulated disk. The process may die between any two of them. */
-import type { LocalSnapshot } from '../../src/compaction/keeper.ts'
+
 import { archivedOf } from '../../src/compaction/manifest.ts'
+import type { LocalSnapshot } from '../../src/compaction/scheduler.ts'
 import type { Restored } from '../../src/core/state.ts'
 import type { CheckpointEffect } from '../../src/core/writes/checkpoint.ts'
 import { moveIntoArchive, renameLiveFiles, snapshotOf, tidyArchive } from '../cluster/archive.ts'

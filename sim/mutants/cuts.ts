@@ -20,7 +20,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K5: snapshot without the id window',
-    file: 'compaction/snapshot.js',
+    file: 'compaction/state-file.js',
     find: 'const window = showWindow(r.window);',
     replace: 'const window = [];',
     profile: 'calm, cuts',
@@ -28,7 +28,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K3: deleting before agreement',
-    file: 'compaction/keeper.js',
+    file: 'compaction/scheduler.js',
     find: 'const { isErased, erasures, kept } =',
     replace: "return { type: 'switch', to: staged }; const { isErased, erasures, kept } =",
     profile: 'calm, cuts',
@@ -44,16 +44,16 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K8: cut before the barrier',
-    file: 'compaction/keeper.js',
-    find: ' || !k.barrier.isPassed()',
+    file: 'compaction/scheduler.js',
+    find: ' || !s.barrier.isPassed()',
     replace: '',
     profile: 'slow disks, cuts',
     seeds: 100,
   },
   {
     name: 'K8: clean with a recycled journal file',
-    file: 'compaction/keeper.js',
-    find: 'if (sight.isUnclean)',
+    file: 'compaction/scheduler.js',
+    find: 'if (inputs.isUnclean)',
     replace: 'if (false)',
     profile: 'calm, cuts',
     seeds: 5,
@@ -68,7 +68,7 @@ export const CUT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'K10: vote for a time that has not come',
-    file: 'compaction/keeper.js',
+    file: 'compaction/scheduler.js',
     find: 'time < now && ',
     replace: 'false && ',
     profile: 'calm, cuts, mixed',

@@ -15,13 +15,13 @@ import {
   type RetentionPolicy,
 } from '../protocol/storage.ts'
 import { bytesByOwner, PUBLICATIONS, policyFor, type RetentionLimits, TOLERANCE } from './expiry.ts'
+import type { FileAccess } from './file-access.ts'
+import { LineFilter } from './filter.ts'
 import { type ArchivedLog, type Manifest, manifestFormatAt, manifestName, showManifest } from './manifest.ts'
 import { planRewrites } from './plan.ts'
 import { QUEUES } from './queue-spans.ts'
 import { type Rewriting, rewriteFile } from './rewrite.ts'
-import type { FileAccess } from './shelf.ts'
-import { LineFilter } from './sift.ts'
-import { type FoldOptions, foldUpTo, writeStateFile } from './snapshot.ts'
+import { type FoldOptions, foldUpTo, writeStateFile } from './state-file.ts'
 
 /** `position` is that of the cut's event. */
 export type BuildOptions = FoldOptions & { cut: number }

@@ -5,9 +5,9 @@ import { createMatcher, type Matcher, reaches } from '../protocol/erasure.ts'
 import { hashOf } from '../protocol/hash.ts'
 import { JOB_LISTS } from '../protocol/job-query.ts'
 import { CUTS_LOG, type Erasure } from '../protocol/storage.ts'
+import type { Line } from './file-access.ts'
 import type { Shared } from './manifest.ts'
 import { QUEUES } from './queue-spans.ts'
-import type { Line } from './shelf.ts'
 
 /** Lines of these files may go because of a line in another file. So they are sifted last, and are removed first. */
 export const DEPENDENT_LOGS: readonly string[] = [QUEUES, SKIPPED]

@@ -3,9 +3,9 @@ import { withholds } from '../protocol/erasure.ts'
 import { MESSAGES_LOG } from '../protocol/names.ts'
 import type { Erasure } from '../protocol/storage.ts'
 import { type Erasing, userOf } from './erasing.ts'
+import type { Line } from './file-access.ts'
 import type { Manifest, Shared } from './manifest.ts'
 import { QUEUES } from './queue-spans.ts'
-import type { Line } from './shelf.ts'
 
 /** A cut with erasures reads all lines, so it makes these lists anew, without the lines that have gone meanwhile. */
 export class Leftovers {

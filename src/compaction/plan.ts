@@ -2,7 +2,7 @@
 import { isLimit, type Proposal } from '../protocol/storage.ts'
 import { DEPENDENT_LOGS } from './erasing.ts'
 import { ALL, policyFor, type RetentionLimits } from './expiry.ts'
-import type { FilteredLog, FilteredPart } from './sift.ts'
+import type { FilteredLog, FilteredPart } from './filter.ts'
 
 /** An expired line stays in its piece for at most this long, unless half of the piece goes sooner. */
 const DAY_MS = 86_400_000

@@ -1,7 +1,7 @@
 /** A line of `queues.jsonl` names only its queue. Its channel follows from the lines that made and deleted queues. */
 import type { Erasure } from '../protocol/storage.ts'
+import type { Line } from './file-access.ts'
 import { archivedOf, type Manifest, type QueueSpan } from './manifest.ts'
-import type { Line } from './shelf.ts'
 
 export const QUEUES = 'queues'
 

@@ -1,13 +1,5 @@
 /** Writes the pieces of one file, without the lines that go. */
-import {
-  type ArchivedLog,
-  type ChannelSummary,
-  emptyPart,
-  type LogPart,
-  type Segment,
-  segmentName,
-} from './manifest.ts'
-import { keptBytes, type RewritePlan } from './plan.ts'
+
 import {
   asBuffer,
   CHUNK_BYTES,
@@ -18,8 +10,17 @@ import {
   NEWLINE,
   Summer,
   statedUpTo,
-} from './shelf.ts'
-import { type FilteredLog, type FilteredPart, type LineFilter, Tally, type Verdict } from './sift.ts'
+} from './file-access.ts'
+import { type FilteredLog, type FilteredPart, type LineFilter, Tally, type Verdict } from './filter.ts'
+import {
+  type ArchivedLog,
+  type ChannelSummary,
+  emptyPart,
+  type LogPart,
+  type Segment,
+  segmentName,
+} from './manifest.ts'
+import { keptBytes, type RewritePlan } from './plan.ts'
 
 export type Rewriting = {
   access: FileAccess

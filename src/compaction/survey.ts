@@ -1,9 +1,9 @@
 /** Says what the files hold, and what a cut would remove. It folds nothing and writes nothing. */
 import { PUBLICATIONS } from './expiry.ts'
+import type { FileAccess } from './file-access.ts'
+import { type FilterOptions, LineFilter, Tally } from './filter.ts'
 import type { ChannelSummary } from './manifest.ts'
 import { keptBytes } from './plan.ts'
-import type { FileAccess } from './shelf.ts'
-import { type FilterOptions, LineFilter, Tally } from './sift.ts'
 
 /** The erasures and rules may be ones that nobody has asked for yet. Without any, it says what is there. */
 export type SurveyOptions = Omit<FilterOptions, 'ownLogPolicy' | 'eager'>

@@ -16,7 +16,7 @@ import { FOLLOWER_FILE, followerPath, planPath, SAVED_FILE } from '../store/dire
 import { pledgeOf, putMarker } from '../store/directory/marker.ts'
 import { checkFiles, closeFiles } from '../store/files/check.ts'
 import { publicPath } from '../store/files/files.ts'
-import { giveSnapshot, openArchive } from './give-base.ts'
+import { giveSnapshot, openArchive } from './give-snapshot.ts'
 import { type Plan, savePlan } from './plan.ts'
 import { PART_BYTES, readPart } from './read-part.ts'
 

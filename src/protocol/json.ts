@@ -10,7 +10,7 @@ import { decode, encode, MalformedError } from './msgpack/codec.ts'
 import { hasPayloads, makeExact } from './msgpack/json-input.ts'
 import { asExact } from './msgpack/payload-values.ts'
 import { decodeAround } from './msgpack/split-payloads.ts'
-import { REPLIES } from './payload/places.ts'
+import { REPLIES } from './payload/fields.ts'
 import { elementsAt, memberAt, nextToken, stringify, valueAt } from './payload/text.ts'
 
 const BLANKS = Buffer.from(' \t\r\n')

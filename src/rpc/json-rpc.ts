@@ -7,7 +7,7 @@ import { decodeBody, describeNotUtf8, isWellFormed } from '../protocol/body-text
 import { parseJson } from '../protocol/envelope.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { hasLongNumber } from '../protocol/msgpack/json-input.ts'
-import { IN_REQUESTS, placesOf } from '../protocol/payload/places.ts'
+import { IN_REQUESTS, placesOf } from '../protocol/payload/fields.ts'
 import { elementsAt, memberAt, nextToken, valueAt } from '../protocol/payload/text.ts'
 import { RPC_ERRORS } from '../protocol/rpc-errors.ts'
 import { firstOf, scanJson } from './json-scan.ts'

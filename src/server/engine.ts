@@ -13,7 +13,7 @@ import type { Peers } from './peers/peers.ts'
 import type { Receivers } from './peers/receive.ts'
 import type { Tools } from './peers/tools.ts'
 import type { PeerLink } from './ref/asking.ts'
-import type { OpenDirectory } from './storage/storing.ts'
+import type { OpenDirectory } from './storage/open-directory.ts'
 
 /** The parts that every server has before its engine starts. */
 export type ServerParts = Pick<RoleContext, 'config' | 'setHealth' | 'fatal'> & {

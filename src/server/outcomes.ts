@@ -18,9 +18,9 @@ import { createLookups, type Lookups } from './clients/lookups.ts'
 import type { Publisher } from './clients/publisher.ts'
 import { answer, answerFound, hasRoom, type ReplyTo } from './clients/replies.ts'
 import type { ServerContext } from './context.ts'
-import type { VisibleFiles } from './kept.ts'
 import { complainOfDamage } from './peers/file-service.ts'
-import type { QueueReplies } from './queues/desk.ts'
+import type { QueueReplies } from './queues/replies.ts'
+import type { VisibleFiles } from './visible-files.ts'
 
 export type Outcomes = {
   /** @param position the last position that the answer to a query may contain */

@@ -9,7 +9,7 @@ import { askStorage } from '../../src/platform/net/ask-storage.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import type { Whereabouts } from '../../src/protocol/status.ts'
 import type { StorageReport } from '../../src/protocol/storage-tools.ts'
-import { stagingFolder } from '../../src/store/archive/places.ts'
+import { stagingFolder } from '../../src/store/archive/paths.ts'
 import { type Cluster, waitFor } from './cluster.ts'
 import { TEST_KEY } from './keys.ts'
 

@@ -8,7 +8,7 @@ import { DUPLICATE, type ParsedLine, REFUSALS } from '../records/lines.ts'
 
 /**
  * Must be raised when the output of `showWindow` changes: how ids are hashed, how outcomes are numbered, or how many
- * slots there are. The snapshot of a base (compaction/snapshot.ts) then needs a reader for the old format.
+ * slots there are. The snapshot of a base (compaction/state-file.ts) then needs a reader for the old format.
  */
 export const WINDOW_FORMAT = 1
 

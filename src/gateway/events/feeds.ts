@@ -6,7 +6,7 @@
 import { CallError, type Data, type Subscription } from '../../client/client.ts'
 import { pause } from '../../platform/base/waiting.ts'
 import { toJson } from '../../rpc/to-json.ts'
-import { createRecentItems, type Item } from './kept.ts'
+import { createRecentItems, type Item } from './recent-items.ts'
 
 /** Subscribes to everything after a position. */
 export type Open = (from: number) => Subscription

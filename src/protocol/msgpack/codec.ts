@@ -4,7 +4,7 @@
  * milliseconds.
  */
 import { Unpackr } from 'msgpackr'
-import { type Layout, REQUESTS } from '../payload/places.ts'
+import { type Layout, REQUESTS } from '../payload/fields.ts'
 import { withoutMeaningless } from './extensions.ts'
 import { isAboutExtension, scan } from './scan.ts'
 import { decodeAround } from './split-payloads.ts'

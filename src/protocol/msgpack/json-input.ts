@@ -1,8 +1,8 @@
 /** Reads the payloads in JSON that people and programs send. */
 import { type Data, isMap } from '../envelope.ts'
 import { quote, type Refusal, refuse } from '../errors.ts'
+import { IN_REQUESTS, placesOf } from '../payload/fields.ts'
 import { Payload } from '../payload/payload.ts'
-import { IN_REQUESTS, placesOf } from '../payload/places.ts'
 import { membersAt, nextToken, restorePayloads, valueAt } from '../payload/text.ts'
 import { PayloadError, packJson } from './from-json.ts'
 import { toPayload } from './to-json.ts'

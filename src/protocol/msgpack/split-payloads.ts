@@ -1,6 +1,6 @@
 /** Decodes a message without its payloads, and then puts them back in the form that the caller wants. */
 import { LIMITS } from '../limits.ts'
-import type { Layout, PayloadField } from '../payload/places.ts'
+import type { Layout, PayloadField } from '../payload/fields.ts'
 import {
   asBuffer,
   contentAt,

@@ -1,7 +1,7 @@
 /** Reads and writes JSON that has payloads in it, and keeps their texts. All JSON that is read here must be valid. */
 import { escapeJson } from '../escape.ts'
+import type { PayloadField } from './fields.ts'
 import { Payload } from './payload.ts'
-import type { PayloadField } from './places.ts'
 
 const QUOTE = 0x22
 const BACKSLASH = 0x5c

@@ -4,7 +4,7 @@ import { MESSAGES_LOG, PASSWORDS_LOG } from '../../protocol/names.ts'
 import type { ReplicaMessage } from '../../protocol/replica.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
 import type { ChatState } from '../../services/chat/state.ts'
-import type { VisibleFiles } from '../kept.ts'
+import type { VisibleFiles } from '../visible-files.ts'
 
 /** Clients that know nothing of passwords show this in place of the text. */
 const WITHHELD = '(private: to read it, give your name a password and log in)'

@@ -11,11 +11,11 @@ import { isPublic } from '../accounts/privacy.ts'
 import type { Intake } from '../clients/intake.ts'
 import type { Publisher } from '../clients/publisher.ts'
 import type { ServerContext } from '../context.ts'
-import { createVisibleFiles } from '../kept.ts'
 import { createOutcomes } from '../outcomes.ts'
 import type { Peers } from '../peers/peers.ts'
-import { createQueueReplies } from '../queues/desk.ts'
+import { createQueueReplies } from '../queues/replies.ts'
 import type { Effects } from '../steps.ts'
+import { createVisibleFiles } from '../visible-files.ts'
 import { createCopySender } from './copies.ts'
 
 export type EffectsOptions = {

@@ -1,7 +1,7 @@
 /** L5 when the log cannot be asked: whether the files of a server that is further continue this server's own. */
 import { open } from 'node:fs/promises'
+import { lastPosition, NEWLINE } from '../../compaction/file-access.ts'
 import { archivedOf, type Manifest } from '../../compaction/manifest.ts'
-import { lastPosition, NEWLINE } from '../../compaction/shelf.ts'
 import { describeForgotten } from '../../core/log-engine/state.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { publicPath } from '../../store/files/files.ts'

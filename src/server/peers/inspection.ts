@@ -6,7 +6,7 @@ import { isCount } from '../../protocol/replica.ts'
 import { keptLines } from '../../store/files/kept-lines.ts'
 import type { Readable } from '../../store/files/lines.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
-import type { VisibleFiles } from '../kept.ts'
+import type { VisibleFiles } from '../visible-files.ts'
 import { type FileService, LOADING } from './tools.ts'
 
 /** The maximum number of reads at the same time. `file` has its own limit, so the console cannot hold up a repair. */

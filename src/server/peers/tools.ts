@@ -11,8 +11,8 @@ import type { RefStatus, ServerStatus } from '../../protocol/status.ts'
 import type { SnapshotReport } from '../../protocol/storage-tools.ts'
 import type { Readable } from '../../store/files/lines.ts'
 import type { ServerContext } from '../context.ts'
-import type { VisibleFiles } from '../kept.ts'
 import type { ClusterTime } from '../time.ts'
+import type { VisibleFiles } from '../visible-files.ts'
 
 /** The part of a server that answers: the engine, or a stand-in while the server is still loading. */
 export type Tools = {

@@ -13,8 +13,8 @@ import type { State } from '../../services/index.ts'
 import { keep } from '../../services/storage/keep.ts'
 import { Refused } from '../own-request.ts'
 import { findHeld } from './held.ts'
+import { catchUp, request, type StorageHost } from './host.ts'
 import { readKeep, type ToolCall } from './requests.ts'
-import { catchUp, request, type StorageHost } from './site.ts'
 import { requireOpen, surveyFiles } from './surveys.ts'
 
 const MAX_HELD = 100

@@ -3,7 +3,7 @@
  * priority would not do that: Linux shares the CPU among sessions and containers first, and each server has its own.
  */
 import { cpus } from 'node:os'
-import type { SchedulerInputs } from '../../compaction/keeper.ts'
+import type { SchedulerInputs } from '../../compaction/scheduler.ts'
 import { PACES } from '../../compaction/timing.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import { hasLimits, type Storage } from '../../protocol/storage.ts'

@@ -24,10 +24,10 @@ import {
   type StorageReport,
 } from '../../protocol/storage-tools.ts'
 import { stateOfErasure } from '../../services/storage/erase.ts'
-import type { SnapshotStore } from '../../store/directory/bases.ts'
+import type { SnapshotStore } from '../../store/directory/snapshot-store.ts'
 import { findHeld, type HeldChannel, keptAtSnapshot } from './held.ts'
-import type { StorageHost } from './site.ts'
-import type { OpenDirectory } from './storing.ts'
+import type { StorageHost } from './host.ts'
+import type { OpenDirectory } from './open-directory.ts'
 import type { SurveySummary } from './summary.ts'
 import { jumpOf } from './time.ts'
 

@@ -1,9 +1,9 @@
 /** Starts all that a server does about storage, once its engine runs. */
 import { measure } from '../../platform/metrics/measure.ts'
 import type { StorageTools } from '../peers/tools.ts'
-import { type Compactor, startCompactor } from './keeping.ts'
+import { type Compactor, startCompactor } from './compactor.ts'
+import type { StorageHost } from './host.ts'
 import { createReadings, snapshotOf } from './report.ts'
-import type { StorageHost } from './site.ts'
 import { createTools } from './tools.ts'
 import { createTurns } from './turns.ts'
 

@@ -5,8 +5,8 @@ import { createStorage, type Erasure, type RetentionPolicies, type Storage } fro
 import { holdsOf } from '../../services/queues/holds.ts'
 import { Refused } from '../own-request.ts'
 import { LOADING } from '../peers/tools.ts'
-import type { StorageHost } from './site.ts'
-import type { OpenDirectory } from './storing.ts'
+import type { StorageHost } from './host.ts'
+import type { OpenDirectory } from './open-directory.ts'
 import type { SurveySummary } from './summary.ts'
 import { runInThread } from './threads.ts'
 

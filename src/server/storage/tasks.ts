@@ -1,14 +1,14 @@
-/** Carries out the tasks of the keeper (compaction/keeper.ts). */
+/** Carries out the tasks of the keeper (compaction/scheduler.ts). */
 import { ownLogs } from '../../compaction/build.ts'
-import type { CompactionTask, LocalSnapshot } from '../../compaction/keeper.ts'
+import type { CompactionTask, LocalSnapshot } from '../../compaction/scheduler.ts'
 import { recentLog } from '../../platform/logger/recent-log.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
-import { compact } from '../../services/storage/cuts.ts'
+import { compact } from '../../services/storage/compactions.ts'
 import { unlessAborted } from '../../store/files/source.ts'
 import { createRepairSource } from '../ref/mending.ts'
+import { request, type StorageHost } from './host.ts'
+import type { OpenDirectory } from './open-directory.ts'
 import { restOfBuild } from './pacing.ts'
-import { request, type StorageHost } from './site.ts'
-import type { OpenDirectory } from './storing.ts'
 import { runInThread } from './threads.ts'
 
 type Of<Type> = Extract<CompactionTask, { type: Type }>

@@ -10,9 +10,9 @@ import { describeJump, type Jump, type TimePreview, type TimeReply } from '../..
 import { untilLevel } from '../../services/levels.ts'
 import { confirmTime } from '../../services/storage/time.ts'
 import { Refused } from '../own-request.ts'
+import { catchUp, request, type StorageHost } from './host.ts'
+import type { OpenDirectory } from './open-directory.ts'
 import { checkFields, type ToolCall, wrong } from './requests.ts'
-import { catchUp, request, type StorageHost } from './site.ts'
-import type { OpenDirectory } from './storing.ts'
 import { requireOpen, surveyFiles } from './surveys.ts'
 
 /** How far a confirmed time may be from this server's, ms. It is older while the operator thinks. */

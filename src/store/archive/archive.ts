@@ -3,7 +3,7 @@
  *
  * - Readers take `files.archive.pieces(log)` and `files.find(log)` in the same tick. Together they have each line
  *   once. A read that a switch overtakes throws a `MovedError`; `readAgainIfMoved` repeats it.
- * - directory/bases.ts has what changes the archive: building, fetching, switching and purging.
+ * - directory/snapshot-store.ts has what changes the archive: building, fetching, switching and purging.
  *
  * Opening reads only the manifest. Every read of another file is compared with the manifest's checksums, and opens
  * the file for itself. So no descriptor outlives a read, and deleting a piece frees its room at once.
@@ -26,7 +26,7 @@ import type { ArchivedSegments, ReadableSegment } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
 import { MovedError } from '../files/moved.ts'
 import { BlockSums } from '../files/sums.ts'
-import { archivePath } from './places.ts'
+import { archivePath } from './paths.ts'
 
 /** Names a base: its cut, and the SHA-256 of its manifest. A checkpoint has this as `base`. */
 export type SnapshotId = { cut: number; sha256: string }

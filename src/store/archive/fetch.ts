@@ -9,7 +9,7 @@ import type { Readable } from '../files/lines.ts'
 import { type Archive, type SnapshotId, type StoredManifest, storedManifestOf } from './archive.ts'
 import { assemble, type BlockSupply, fetchListing } from './assemble.ts'
 import { isWhole } from './live-copy.ts'
-import { archivePath, clearStaging, LIVE_ENDING, stagedLivePath, stagingFolder, stagingFolders } from './places.ts'
+import { archivePath, clearStaging, LIVE_ENDING, stagedLivePath, stagingFolder, stagingFolders } from './paths.ts'
 
 /** Gives a live file at its current length; null if there is none. */
 export type LiveFiles = (log: string) => Pick<Readable, 'length'> | null

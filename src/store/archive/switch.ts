@@ -27,7 +27,7 @@ import {
   stagedLivePath,
   stagingFolder,
   uncleanPath,
-} from './places.ts'
+} from './paths.ts'
 
 export class Switch {
   readonly listing: StoredManifest

@@ -3,7 +3,7 @@ import { existsSync, renameSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { StartError } from '../../platform/base/start-error.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
-import { archiveFolder } from '../archive/places.ts'
+import { archiveFolder } from '../archive/paths.ts'
 
 const ABSENT = '.no-such-file'
 

@@ -2,7 +2,7 @@
  * A server's directory: journal, public files and checkpoints. The methods carry out effects of the core; core/types.ts
  * has their contract. The keeper's tasks begin at `bases`; `checkpoint` and `rebase` end a switch or a purge.
  */
-import type { SnapshotState } from '../../compaction/snapshot.ts'
+import type { SnapshotState } from '../../compaction/state-file.ts'
 import type { Checkpoint } from '../../core/types.ts'
 import { CHECKPOINT_STEPS, type CheckpointEffect, type CheckpointStep } from '../../core/writes/checkpoint.ts'
 import type { Window } from '../../core/writes/window.ts'
@@ -21,13 +21,13 @@ import type { Readable } from '../files/lines.ts'
 import { MovedError, readAgainIfMoved } from '../files/moved.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { WriterOptions } from '../journal/writer.ts'
-import type { EnteredSwitch, SnapshotStore } from './bases.ts'
 import type { Changes } from './changes.ts'
 import { FORMAT, PLAIN_FORMAT, SAVED_FILE, type Saved, savedPath } from './format.ts'
 import type { Guard } from './guard.ts'
 import { putMarker } from './marker.ts'
 import type { RepairSource } from './mend.ts'
-import type { StateCache } from './snapshots.ts'
+import type { EnteredSwitch, SnapshotStore } from './snapshot-store.ts'
+import type { StateCache } from './state-cache.ts'
 import { keepWindow } from './window.ts'
 
 /** How many places in the files are remembered, so that several servers can go on copying without a search. */

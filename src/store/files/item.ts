@@ -1,7 +1,7 @@
 /** Turns a public line into an item as clients see it. */
 import type { Data } from '../../protocol/envelope.ts'
+import { PAYLOAD, type PayloadField, RESULTS } from '../../protocol/payload/fields.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
-import { PAYLOAD, type PayloadField, RESULTS } from '../../protocol/payload/places.ts'
 import { restorePayloads } from '../../protocol/payload/text.ts'
 
 /** Only a key can look like this, because quotes in texts are escaped. Nothing before a payload is nested. */

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { findJump } from '../../../src/compaction/jumps.ts'
-import { createScheduler, endTask, nextTask } from '../../../src/compaction/keeper.ts'
+import { createScheduler, endTask, nextTask } from '../../../src/compaction/scheduler.ts'
 import { createStopwatch, followCalendar, readStopwatch } from '../../../src/compaction/stopwatch.ts'
 import { LEVELS, RULES_LOG } from '../../../src/protocol/levels.ts'
 import { History, HOUR } from './history.ts'

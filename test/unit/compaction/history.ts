@@ -1,9 +1,9 @@
 /** One server's files in memory, with the real services, for the tests of builds. */
 import assert from 'node:assert/strict'
 import { build, ownLogs } from '../../../src/compaction/build.ts'
-import type { SchedulerInputs } from '../../../src/compaction/keeper.ts'
+import { type FileAccess, Summer } from '../../../src/compaction/file-access.ts'
 import { archivedOf, filesOf, type Manifest, manifestName } from '../../../src/compaction/manifest.ts'
-import { type FileAccess, Summer } from '../../../src/compaction/shelf.ts'
+import type { SchedulerInputs } from '../../../src/compaction/scheduler.ts'
 import { readHead } from '../../../src/core/records/head.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { inCluster, LEVELS, makeCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'

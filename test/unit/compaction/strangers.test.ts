@@ -1,7 +1,7 @@
 /** K13: without the cluster's key, nobody removes the lines of others, shortens their time, or delays an erasure. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createScheduler, nextTask } from '../../../src/compaction/keeper.ts'
+import { createScheduler, nextTask } from '../../../src/compaction/scheduler.ts'
 import { STORAGE_LIMITS } from '../../../src/protocol/storage.ts'
 import { ownLinesOf } from '../../../src/services/claims.ts'
 import { createBench } from '../queues/harness.ts'

@@ -1,7 +1,7 @@
 /** Queues beside rules and erasures, in the state. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { mayCompact } from '../../../src/compaction/keeper.ts'
+import { mayCompact } from '../../../src/compaction/scheduler.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
 import { prepareWrite } from '../../../src/protocol/own-service.ts'

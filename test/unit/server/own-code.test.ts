@@ -11,7 +11,7 @@ import { FOLDERS, OTHER_CODE } from '../../../src/server/storage/own-code.ts'
 import type { SurveyTask } from '../../../src/server/storage/threads.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { holdsOf } from '../../../src/services/queues/holds.ts'
-import type { SnapshotStore } from '../../../src/store/directory/bases.ts'
+import type { SnapshotStore } from '../../../src/store/directory/snapshot-store.ts'
 import { DIST, importsOf, ROOT } from '../../runner/files.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
@@ -50,7 +50,7 @@ async function startCopy(t: TestContext) {
 
 test('a server refuses to run changed code in its thread, and runs it again when it is restored', async (t) => {
   const { source, survey } = await startCopy(t)
-  const changed = join('core', 'archive', 'sift.js')
+  const changed = join('compaction', 'filter.js')
   appendFileSync(join(source, changed), '// another version\n')
   await assert.rejects(survey(), { message: OTHER_CODE })
   cpSync(join(SOURCE, changed), join(source, changed))

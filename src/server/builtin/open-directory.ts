@@ -5,7 +5,7 @@ import { lacksSnapshot } from '../../core/restart/switch.ts'
 import type { Input } from '../../core/types.ts'
 import type { State } from '../../services/index.ts'
 import type { Store } from '../../store/directory/store.ts'
-import type { OpenDirectory } from '../storage/storing.ts'
+import type { OpenDirectory } from '../storage/open-directory.ts'
 
 /** `onDone` is for the end of a rebase, and of a checkpoint that switches or purges. */
 export function createOpenDirectory(

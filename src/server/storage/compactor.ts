@@ -9,13 +9,13 @@ import {
   nextTask,
   type Scheduler,
   type SchedulerInputs,
-} from '../../compaction/keeper.ts'
+} from '../../compaction/scheduler.ts'
 import { isRetriable } from '../../protocol/errors.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { hasLimits } from '../../protocol/storage.ts'
 import { Refused } from '../own-request.ts'
-import type { StorageHost } from './site.ts'
-import type { OpenDirectory } from './storing.ts'
+import type { StorageHost } from './host.ts'
+import type { OpenDirectory } from './open-directory.ts'
 import { runTask } from './tasks.ts'
 import { watchJumps } from './time.ts'
 

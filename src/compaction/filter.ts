@@ -5,10 +5,19 @@ import { CUTS_LOG, type Erasure, isPinned } from '../protocol/storage.ts'
 import { Authors } from './authors.ts'
 import { DEPENDENT_LOGS, Erasing, PERHAPS } from './erasing.ts'
 import { ALL, Expiry, PUBLICATIONS, type RetentionLimits } from './expiry.ts'
+import {
+  chunksOf,
+  chunksUpTo,
+  type FileAccess,
+  type Line,
+  lastPosition,
+  linesIn,
+  positionAt,
+  Summer,
+} from './file-access.ts'
 import { Leftovers } from './leftovers.ts'
 import { ARCHIVE, archivedOf, type ChannelSummary, type LogPart, type Manifest } from './manifest.ts'
 import { QUEUES, QueueSpans } from './queue-spans.ts'
-import { chunksOf, chunksUpTo, type FileAccess, type Line, lastPosition, linesIn, positionAt, Summer } from './shelf.ts'
 
 /** A piece, or the head of a live file, which has no name. `erased` counts lines, whose bytes are among the dead. */
 export type FilteredPart = { path: string; name: string | null; part: LogPart; erased: number }

@@ -1,4 +1,4 @@
-/** What a simulated server does for queues beside its core, as server/queues/desk.ts and completion.ts do. */
+/** What a simulated server does for queues beside its core, as server/queues/replies.ts and completion.ts do. */
 
 import { storyFloorOf } from '../../src/compaction/queue-spans.ts'
 import type { ClientRequest, Outcome } from '../../src/core/types.ts'

@@ -1,5 +1,6 @@
 /** Carries out the tasks of the real keeper on a simulated server, as server/storage does on a real one. */
 import { build, ownLogs } from '../../src/compaction/build.ts'
+import { archivedOf, manifestName } from '../../src/compaction/manifest.ts'
 import {
   type CompactionTask,
   createScheduler,
@@ -9,14 +10,13 @@ import {
   mayCompact,
   nextTask,
   type SchedulerInputs,
-} from '../../src/compaction/keeper.ts'
-import { archivedOf, manifestName } from '../../src/compaction/manifest.ts'
+} from '../../src/compaction/scheduler.ts'
 import { lacksSnapshot, trackReplication } from '../../src/core/restart/switch.ts'
 import type { Input } from '../../src/core/types.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import type { State } from '../../src/services/index.ts'
 import { lastUserErasure } from '../../src/services/queues/erased.ts'
-import { compact } from '../../src/services/storage/cuts.ts'
+import { compact } from '../../src/services/storage/compactions.ts'
 import { createFileAccess, emptyStaging, readBase, sha256Of } from '../cluster/archive.ts'
 import { liveFiles } from '../cluster/disk.ts'
 import type { Answer } from '../cluster/effects.ts'

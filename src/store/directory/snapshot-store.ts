@@ -1,7 +1,7 @@
 /**
  * The keeper's tasks on a server's directory, with either engine. Run one at a time.
  *
- * - `build`: `planBuild(cut)`, then `withFileAccess` in a thread (archive/shelf.ts); `discard()` if the thread was ended.
+ * - `build`: `planBuild(cut)`, then `withFileAccess` in a thread (archive/file-access.ts); `discard()` if the thread was ended.
  * - `fetch`: `fetch(base, supply)`.
  * - `switch`: `prepare(base)`, then a checkpoint that calls `enter()` in its first tick, and commits through that.
  * - `purge`: `purge()`, after the engine has removed the erased lines from its own files and from memory.
@@ -21,9 +21,9 @@
 import { existsSync, rmSync } from 'node:fs'
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { LocalSnapshot } from '../../compaction/keeper.ts'
 import { ARCHIVE, archivedOf, stateFileName } from '../../compaction/manifest.ts'
-import { readStateFile, type SnapshotState } from '../../compaction/snapshot.ts'
+import type { LocalSnapshot } from '../../compaction/scheduler.ts'
+import { readStateFile, type SnapshotState } from '../../compaction/state-file.ts'
 import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { syncPath } from '../../platform/disk/atomic.ts'
@@ -35,15 +35,15 @@ import { CUTS_LOG } from '../../protocol/storage.ts'
 import type { Archive, SnapshotId } from '../archive/archive.ts'
 import type { BlockSupply } from '../archive/assemble.ts'
 import { fetchSnapshot } from '../archive/fetch.ts'
-import { archivePath, clearStaging, uncleanPath } from '../archive/places.ts'
-import type { FileAccessPlan } from '../archive/shelf.ts'
+import type { FileAccessPlan } from '../archive/file-access.ts'
+import { archivePath, clearStaging, uncleanPath } from '../archive/paths.ts'
 import { Switch, tidyArchive } from '../archive/switch.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { openingFolder } from '../files/foreign-writes.ts'
 import type { Readable } from '../files/lines.ts'
 import { isAside } from './aside.ts'
 import { readState } from './fold.ts'
-import type { StateCache } from './snapshots.ts'
+import type { StateCache } from './state-cache.ts'
 
 export type SnapshotStoreOptions = { app: Application; onFull(): void }
 

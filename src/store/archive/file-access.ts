@@ -6,14 +6,14 @@
  */
 import { closeSync, fdatasyncSync, linkSync, mkdirSync, openSync, readSync, rmSync, statSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
+import type { FileAccess } from '../../compaction/file-access.ts'
 import { type Checksummed, filesOf, isArchiveName, type Manifest } from '../../compaction/manifest.ts'
-import type { FileAccess } from '../../compaction/shelf.ts'
 import { syncPathSync } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import { BLOCK_BYTES, BlockSums, type Sums, wrongBlocks } from '../files/sums.ts'
 import { shownName } from './archive.ts'
-import { stagingFolder } from './places.ts'
+import { stagingFolder } from './paths.ts'
 
 const COPY_BYTES = 1 << 20
 /** Written bytes are fsynced in portions of this size, because the journal's fsyncs may have to wait for them. */

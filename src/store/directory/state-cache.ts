@@ -10,7 +10,7 @@
  *   bytes for each, so a step is long if hundreds of thousands are delayed or dead.
  */
 import { archivedOf, type Manifest } from '../../compaction/manifest.ts'
-import type { SnapshotState } from '../../compaction/snapshot.ts'
+import type { SnapshotState } from '../../compaction/state-file.ts'
 import type { FoldFrom } from '../../core/restart/fold.ts'
 import type { Checkpoint } from '../../core/types.ts'
 import { isWatched } from '../../core/writes/applying.ts'
@@ -21,7 +21,7 @@ import type { Capture } from '../../protocol/snapshot.ts'
 import type { PublicFiles } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
 import { readState } from './fold.ts'
-import { cachedLogs, type Head, headOf, readStateCache, tidyStateCache, writeStateCache } from './snapshot-file.ts'
+import { cachedLogs, type Head, headOf, readStateCache, tidyStateCache, writeStateCache } from './state-cache-file.ts'
 
 /** Fewer bytes of lines are not worth a snapshot: a start folds them in about a third of a second. */
 const CACHE_AFTER_BYTES = 16 << 20

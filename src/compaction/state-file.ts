@@ -21,8 +21,8 @@ import { readDigest, showDigest } from '../protocol/hash.ts'
 import { inCluster } from '../protocol/levels.ts'
 import { type Cluster, NO_CLUSTER, type Origin, type Seqs } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
+import { asBuffer, chunksUpTo, endOf, type FileAccess, lastPosition, NEWLINE, Summer } from './file-access.ts'
 import { ARCHIVE, archivedOf, type Checksummed, type Manifest, stateFileName } from './manifest.ts'
-import { asBuffer, chunksUpTo, endOf, type FileAccess, lastPosition, NEWLINE, Summer } from './shelf.ts'
 
 type Head = {
   formats: { state: number; window: number }
