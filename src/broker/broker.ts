@@ -75,7 +75,7 @@ export async function startBroker(context: RoleContext, onWorkers: (workers: num
     if (unanswered + parking.size === 0) sweepEvery(0)
     else sweepEvery(unanswered === 0 && parking.nextAt > now + PARKED_SWEEP_MS ? PARKED_SWEEP_MS : SWEEP_MS)
   }
-  /** Runs only while there are workers by name. */
+  /** Runs only while there are RPC workers. */
   let servedSweeper: NodeJS.Timeout | null = null
   const sweepServed = (): void => {
     traffic.served.sweep(performance.now())

@@ -262,7 +262,7 @@ export class Traffic {
     this.#answer(request, withLastClock(body, 'clock', this.#clock), now)
   }
 
-  /** Makes a reply that the broker writes for workers by name. */
+  /** Makes a reply that the broker writes for RPC workers. */
   #stamp(write: (clock: number) => Buffer): Buffer {
     this.counts.replies++
     this.#clock = tick(this.#clock)

@@ -141,7 +141,7 @@ export type Client = {
   ): Promise<ReplyOf<Name>>
   /**
    * With `from`: all messages in a channel or to a user after a position, old and new, in order, each once, without
-   * gaps. The loop throws a `CallError` with the code `expired` if a rule has removed messages before they were read.
+   * gaps. The loop throws a `CallError` with the code `expired` if a policy has removed messages before they were read.
    */
   subscribe(channel: string, options: OrderedOptions): Subscription<Positioned<Publication>>
   subscribe(of: OfUser, options: OrderedOptions): Subscription<Positioned<DirectMessage>>

@@ -19,7 +19,7 @@ export class Authors {
     this.#known = new Map(previous?.authors?.map(([name, after, hex]) => [name, { after, filter: BigInt(`0x${hex}`) }]))
   }
 
-  /** Takes a message after the previous base. */
+  /** Takes a message after the previous snapshot. */
   note(channel: string, user: unknown): void {
     if (typeof user !== 'string' || (this.#last?.user === user && this.#last.channel === channel)) return
     this.#last = { channel, user }

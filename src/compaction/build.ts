@@ -1,6 +1,6 @@
 /**
- * Builds the base of a cut. The result depends only on the last base and the lines up to the cut, so all servers get
- * the same bytes (K1), whenever they build and however often.
+ * Builds the snapshot of a compaction. The result depends only on the last snapshot and the lines up to the compaction,
+ * so all servers get the same bytes (K1), whenever they build and however often.
  */
 
 import { agesAt } from '../protocol/calendar.ts'
@@ -23,23 +23,23 @@ import { QUEUES } from './queue-spans.ts'
 import { type Rewriting, rewriteFile } from './rewrite.ts'
 import { type FoldOptions, foldUpTo, writeStateFile } from './state-file.ts'
 
-/** `position` is that of the cut's event. */
+/** `position` is that of the compaction's event. */
 export type BuildOptions = FoldOptions & { cut: number }
 
-/** With rules, `cuts.jsonl` keeps this share of a piece. */
+/** With policies, `cuts.jsonl` keeps this share of a segment. */
 const OWN_LOG_SHARE = 1 / 32
 
 export const ownLogPolicyOf = (policies: RetentionPolicies, piece: number): RetentionPolicy | null =>
   hasLimits(policies) ? { ms: 0, bytes: Math.ceil(piece * OWN_LOG_SHARE) } : null
 
-/** The logs that a cut may change: all but those of plug-ins. */
+/** The logs that a compaction may change: all but those of plug-ins. */
 export const ownLogs = ({ logs, pluginLogs = [] }: Application): string[] => [
   ...logs.filter((log) => !pluginLogs.includes(log)),
   'skipped',
 ]
 
 /**
- * Writes snapshot, new pieces and manifest to the shelf.
+ * Writes the state file, the new segments and the manifest to the staging folder.
  * @param app it need not have the server's plug-ins
  * @throws if the files are damaged or incomplete, or cannot be written
  */
@@ -118,7 +118,7 @@ function spansWithLines(
     [...(skipped?.pieces ?? []), ...(skipped ? [skipped.head] : [])].some(
       ({ last, dead, owners }) => last > since && (dead > 0 || owners.some(([name]) => name === channel)),
     )
-  // More such requests may come until a cut has taken up the erasure of their channel.
+  // More such requests may come until a compaction has taken up the erasure of their channel.
   return filter.spans.all.flatMap(([queue, channel, since, until]): Manifest['queues'] =>
     since <= (gone.get(channel) ?? 0) ||
     (until !== 0 && until < first && !isSkipped(channel, since) && !erased.has(channel))
@@ -129,7 +129,7 @@ function spansWithLines(
 
 const hasAge = (policy: RetentionPolicy | null): boolean => isLimit(policy) && policy.ms + (policy.leastMs ?? 0) > 0
 
-/** Whether a later cut may remove a line even if nothing is written until then. */
+/** Whether a later compaction may remove a line even if nothing is written until then. */
 function isAging(limits: RetentionLimits, files: readonly [string, ArchivedLog][]): boolean {
   return files.some(([log, { pieces: segments, head }]) =>
     [...segments, head].some(

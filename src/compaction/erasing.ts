@@ -1,4 +1,4 @@
-/** Which lines the erasures of a cut remove: those that name a subject, their repeats, and what tells of their jobs. */
+/** Which lines erasures remove: those that name a subject, their repeats, and what tells of their jobs. */
 
 import { parseLine, SKIPPED, textOf } from '../core/records/lines.ts'
 import { createMatcher, type Matcher, reaches } from '../protocol/erasure.ts'
@@ -9,7 +9,7 @@ import type { Line } from './file-access.ts'
 import type { Shared } from './manifest.ts'
 import { QUEUES } from './queue-spans.ts'
 
-/** Lines of these files may go because of a line in another file. So they are sifted last, and are removed first. */
+/** Lines of these files may go because of a line in another file. So they are filtered last, and are removed first. */
 export const DEPENDENT_LOGS: readonly string[] = [QUEUES, SKIPPED]
 
 const idOf = (file: string, { blob, start, end }: Line): string => parseLine(textOf(blob, start, end), file)!.id

@@ -1,6 +1,6 @@
 /**
- * Raises the floors of one file by the rules. It is asked about the lines that have not expired yet, oldest first. The
- * floor of a channel stops at its first line that stays.
+ * Raises the low-water marks of one file by the policies. It is asked about the lines that have not expired yet, oldest
+ * first. The low-water mark of a channel stops at its first line that stays.
  */
 
 import type { Ages } from '../protocol/calendar.ts'
@@ -18,7 +18,7 @@ import type { ChannelSummary, LogPart } from './manifest.ts'
 
 export const PUBLICATIONS = 'publications'
 
-/** The owner of lines without a channel, and the name of the floor for all lines of a file. */
+/** The owner of lines without a channel, and the name of the low-water mark for all lines of a file. */
 export const ALL = ''
 
 export type RetentionLimits = Ages & {
@@ -45,7 +45,7 @@ type Cursor = {
   most: number
 }
 
-/** The rule for an owner's lines in a file. A channel's size counts only its publications. */
+/** The policy for an owner's lines in a file. A channel's size counts only its publications. */
 export function policyFor(
   { policies, ownLogPolicy }: Pick<RetentionLimits, 'policies' | 'ownLogPolicy'>,
   log: string,
@@ -72,7 +72,7 @@ export class Expiry {
 
   /**
    * @param floors those of this file, which are raised
-   * @param published the floors of the publications. A channel's lines in other files expire with them.
+   * @param published the low-water marks of the publications. A channel's lines in other files expire with them.
    */
   constructor(
     limits: RetentionLimits,
@@ -107,7 +107,7 @@ export class Expiry {
    * @returns the owners whose lines expire; null if the part must be read, and then nothing has changed
    */
   takeUnread({ owners }: LogPart): ChannelSummary[] | null {
-    // A rule for the whole file knows no owners.
+    // A policy for the whole file knows no owners.
     if (owners.length > 1 && owners.some((owner) => this.#begins(ALL, owner))) return null
     const gone = owners.filter((owner) => this.#begins(owner[0], owner) || this.#begins(ALL, owner))
     if (!gone.every((owner) => this.#covers(owner))) return null

@@ -1,4 +1,4 @@
-/** Finds out, for each piece and live file, which of its lines stay. It reads only those that may have changed. */
+/** Finds out, for each segment and live file, which of its lines stay. It reads only those that may have changed. */
 
 import { LEVELS } from '../protocol/levels.ts'
 import { CUTS_LOG, type Erasure, isPinned } from '../protocol/storage.ts'
@@ -19,13 +19,13 @@ import { Leftovers } from './leftovers.ts'
 import { ARCHIVE, archivedOf, type ChannelSummary, type LogPart, type Manifest } from './manifest.ts'
 import { QUEUES, QueueSpans } from './queue-spans.ts'
 
-/** A piece, or the head of a live file, which has no name. `erased` counts lines, whose bytes are among the dead. */
+/** A segment, or the head of a live file, which has no name. `erased` counts lines, whose bytes are among the dead. */
 export type FilteredPart = { path: string; name: string | null; part: LogPart; erased: number }
 
 export type FilteredLog = {
   log: string
   from: number
-  /** The pieces, then the head. */
+  /** The segments, then the head. */
   parts: FilteredPart[]
   floors: Map<string, number>
 }
@@ -37,7 +37,7 @@ export type FilterOptions = RetentionLimits & {
   position: number
   own: readonly string[]
   erasures: readonly Erasure[]
-  /** With those that no cut has taken up yet. By default these are `erasures`. */
+  /** With those that no compaction has taken up yet. By default these are `erasures`. */
   open?: readonly Erasure[]
 }
 
@@ -89,7 +89,7 @@ export class LineFilter {
   /** Null without erasures. */
   leftovers: Leftovers | null = null
   readonly authors: Authors
-  /** For each file and owner, the bytes and lines that have expired in this sifting. */
+  /** For each file and owner, the bytes and lines that have expired in this pass. */
   readonly expired = new Map<string, Tally>()
   readonly #access: FileAccess
   readonly #options: FilterOptions
@@ -124,7 +124,7 @@ export class LineFilter {
     return isPinned(this.#options.holds, log, line.n) ? 'held' : 'expired'
   }
 
-  /** Adds the lines since the last base to the head of a live file. */
+  /** Adds the lines since the last snapshot to the head of a live file. */
   #extend(log: string): void {
     const { previous, position, own } = this.#options
     const { pieces: segments, from, head, floors } = archivedOf(previous, log)

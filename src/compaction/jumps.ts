@@ -1,10 +1,10 @@
-/** Finds the jumps in time that an operator should know of (K14). No cut depends on this. */
+/** Finds the jumps in time that an operator should know of (K14). No compaction depends on this. */
 import { hasLimits, type Storage } from '../protocol/storage.ts'
 import type { Jump } from '../protocol/storage-tools.ts'
 import { ALL, policyFor } from './expiry.ts'
 import type { Manifest } from './manifest.ts'
 
-/** A restart of the servers costs up to an hour. A delay of that much, or of this share of a rule's age, is usual. */
+/** A restart of the servers costs up to an hour. A delay of that much, or of this share of a policy's age, is usual. */
 const USUAL_MS = 3_600_000
 const USUAL_SHARE = 1 / 20
 

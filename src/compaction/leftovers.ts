@@ -7,7 +7,7 @@ import type { Line } from './file-access.ts'
 import type { Manifest, Shared } from './manifest.ts'
 import { QUEUES } from './queue-spans.ts'
 
-/** A cut with erasures reads all lines, so it makes these lists anew, without the lines that have gone meanwhile. */
+/** A compaction with erasures reads all lines, so it makes these lists anew, without the lines that are gone. */
 export class Leftovers {
   readonly #erasing: Erasing
   readonly #byUsers: readonly Erasure[]
@@ -38,7 +38,7 @@ export class Leftovers {
       this.#withheld.push(n)
   }
 
-  /** @param isErased whether the cut had the room to remove all erased lines */
+  /** @param isErased whether the compaction had the room to remove all erased lines */
   show(isErased: boolean): Pick<Manifest, 'kept' | 'shared' | 'withheld'> {
     const { going } = this.#shared
     const named = new Set(this.#shared.staying.map(([, , user]) => user))

@@ -1,6 +1,6 @@
 /**
- * The manifest of a base: what a server's directory holds of the positions up to a cut. All servers make the same
- * bytes, and agree on their SHA-256.
+ * The manifest of a snapshot: what a server's directory holds of the positions up to a compaction. All servers make the
+ * same bytes, and agree on their SHA-256.
  */
 import type { Data } from '../protocol/envelope.ts'
 import { LEVELS } from '../protocol/levels.ts'
@@ -21,12 +21,12 @@ export type Checksummed = { bytes: number; sums: string }
  */
 export type ChannelSummary = [name: string, bytes: number, lines: number, first: number, time: number, last?: number]
 
-/** A piece, or the beginning of a live file. `first` and `last` are the positions of its first and last line. */
+/** A segment, or the beginning of a live file. `first` and `last` are the positions of its first and last line. */
 export type LogPart = Checksummed & {
   first: number
   last: number
   owners: ChannelSummary[]
-  /** The bytes of lines that may be deleted, and the time of the cut that found the first of them. */
+  /** The bytes of lines that may be deleted, and the time of the compaction that found the first of them. */
   dead: number
   deadAt: number
   /** How many lines have expired, but are needed by open jobs. */
@@ -41,7 +41,7 @@ export type ArchivedLog = {
   pieces: Segment[]
   /** The live file has all lines of this log with higher positions, and no others. */
   from: number
-  /** Its lines up to the cut. */
+  /** Its lines up to the compaction. */
   head: LogPart
   /** For a channel, the position of its newest line that has expired. The empty name stands for all lines. */
   floors: [name: string, n: number][]
@@ -66,10 +66,10 @@ export type Manifest = {
   snapshot: Checksummed
   files: Record<string, ArchivedLog>
   queues: QueueSpan[]
-  /** The number of lines of each erasure that this cut has worked on, and whether all of them are gone. */
+  /** The number of lines of each erasure that this compaction has worked on, and whether all of them are gone. */
   erasures: [n: number, lines: number][]
   isErased: boolean
-  /** The last cut that has removed the last line of an erasure; 0 if none has. */
+  /** The last compaction that has removed the last line of an erasure; 0 if none has. */
   erasedAt: number
   /** `more`: the room did not suffice. `stuck`: it sufficed for nothing. `aging`: time alone will remove lines. */
   next: 'more' | 'stuck' | 'aging' | 'settled'
@@ -97,7 +97,7 @@ export const emptyPart = (): LogPart => ({
 
 export const emptyArchived = (): ArchivedLog => ({ pieces: [], from: 0, head: emptyPart(), floors: [] })
 
-/** The entry of a log; an empty one if the base has no line of it, or if there is no base. */
+/** The entry of a log; an empty one if the snapshot has no line of it, or if there is no snapshot. */
 export const archivedOf = (manifest: Manifest | null, log: string): ArchivedLog =>
   manifest !== null && Object.hasOwn(manifest.files, log) ? manifest.files[log]! : emptyArchived()
 

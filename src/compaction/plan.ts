@@ -1,10 +1,10 @@
-/** Chooses the parts that a cut rewrites, within its room. */
+/** Chooses the parts that a compaction rewrites, within its room. */
 import { isLimit, type Proposal } from '../protocol/storage.ts'
 import { DEPENDENT_LOGS } from './erasing.ts'
 import { ALL, policyFor, type RetentionLimits } from './expiry.ts'
 import type { FilteredLog, FilteredPart } from './filter.ts'
 
-/** An expired line stays in its piece for at most this long, unless half of the piece goes sooner. */
+/** An expired line stays in its segment for at most this long, unless half of the segment goes sooner. */
 const DAY_MS = 86_400_000
 
 export type PlanOptions = RetentionLimits & Pick<Proposal, 'room' | 'piece'>
@@ -22,7 +22,7 @@ export type RewritePlan = {
 
 export const keptBytes = ({ part }: FilteredPart): number => part.bytes - part.dead
 
-/** Whether a rule applies to some lines of a part. */
+/** Whether a policy applies to some lines of a part. */
 const hasPolicy = (options: PlanOptions, log: string, { part }: FilteredPart): boolean =>
   [ALL, ...part.owners.map(([name]) => name)].some(
     (owner) =>
@@ -45,7 +45,7 @@ export function planRewrites(options: PlanOptions, files: readonly FilteredLog[]
       if (filtered.erased > 0 && DEPENDENT_LOGS.includes(log)) first.push(filtered)
       else if (isDue(options, filtered)) due.push(filtered)
       else if (filtered.name === null && bytes >= options.piece && hasPolicy(options, log, filtered)) {
-        // Without plenty of room, a long file becomes one piece. It is split when lines leave it.
+        // Without plenty of room, a long file becomes one segment. It is split when lines leave it.
         const isSplit = bytes > 2 * options.piece && 2 * bytes <= options.room
         if (isSplit) due.push(filtered)
         else plan.shares.set(filtered, 'link')
@@ -58,7 +58,7 @@ export function planRewrites(options: PlanOptions, files: readonly FilteredLog[]
     plan.room -= share
   }
   for (const filtered of first) grant(filtered)
-  // The lines that they depend on must be found again by the next cut.
+  // The lines that they depend on must be found again by the next compaction.
   const isBlocked = (filtered: FilteredPart): boolean => filtered.erased > 0 && areLeft
   const areLeft = !plan.isWhole
   const worth = (filtered: FilteredPart): number =>

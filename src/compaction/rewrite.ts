@@ -1,4 +1,4 @@
-/** Writes the pieces of one file, without the lines that go. */
+/** Writes the segments of one file, without the lines that go. */
 
 import {
   asBuffer,
@@ -28,7 +28,7 @@ export type Rewriting = {
   plan: RewritePlan
   cut: number
   position: number
-  /** The size at which a piece ends. */
+  /** The size at which a segment ends. */
   piece: number
   /** Results: whether a part has shrunk or was split, and whether an erased line is left. */
   hasChanged: boolean
@@ -73,7 +73,7 @@ export function rewriteFile(w: Rewriting, file: FilteredLog): ArchivedLog {
 
 /**
  * Groups the parts that are written together. A part that is rewritten takes small ones before it along, so that the
- * pieces stay few. Those are at most twice as large, so no line is copied often.
+ * segments stay few. Those are at most twice as large, so no line is copied often.
  */
 function runsOf({ plan, piece }: Rewriting, { parts }: FilteredLog): FilteredPart[][] {
   const runs: FilteredPart[][] = []
@@ -109,7 +109,7 @@ function splitOf({ access, filter }: Rewriting, file: FilteredLog, { path, part 
   return 0
 }
 
-/** Makes a piece of the beginning of a part. Only the rest is read, because the beginning may be very long. */
+/** Makes a segment of the beginning of a part. Only the rest is read, because the beginning may be very long. */
 function shareBeginning(
   { access, filter, cut }: Rewriting,
   file: FilteredLog,
@@ -146,7 +146,7 @@ function shareBeginning(
   return { path, name, part: beginning, erased: filtered.erased - rest.erased }
 }
 
-/** A piece's name has its last position, so its lines wait in memory until it is full. */
+/** A segment's name has its last position, so its lines wait in memory until it is full. */
 class SegmentWriter {
   readonly #w: Rewriting
   readonly #log: string

@@ -1,6 +1,6 @@
 /**
- * The keeper decides what a server does next about cuts. It remembers nothing that a restart would need. The caller
- * asks `nextTask` several times a second and after each task, carries the task out, and calls `endTask`.
+ * The scheduler decides what a server does next about compactions. It remembers nothing that a restart would need. The
+ * caller asks `nextTask` several times a second and after each task, carries the task out, and calls `endTask`.
  */
 import type { Data } from '../protocol/envelope.ts'
 import { LEVELS } from '../protocol/levels.ts'
@@ -16,13 +16,13 @@ import type { Manifest } from './manifest.ts'
 import { createStopwatch, followCalendar, readStopwatch, type Stopwatch } from './stopwatch.ts'
 import { causeOfCompaction, PACES, type Paces, type Timing, type TimingInputs } from './timing.ts'
 
-/** A base in `archive/` or in the staging folder, with the SHA-256 of its manifest. */
+/** A snapshot in `archive/` or in the staging folder, with the SHA-256 of its manifest. */
 export type LocalSnapshot = { manifest: Manifest; sha256: string }
 
 export type CompactionTask =
-  /** From this server's base into an empty staging folder. Its result is a `LocalSnapshot`. */
+  /** From this server's snapshot into an empty staging folder. Its result is a `LocalSnapshot`. */
   | { type: 'build'; cut: number; position: number }
-  /** A later base than this server's, from another server. Its result is a `LocalSnapshot`. `differs`: log DIVERGED. */
+  /** A later snapshot, from another server. Its result is a `LocalSnapshot`. `differs`: log DIVERGED. */
   | { type: 'fetch'; differs?: { cut: number; own: string; agreed: string } }
   | { type: 'switch'; to: LocalSnapshot }
   | { type: 'purge' }
@@ -57,15 +57,15 @@ export type Scheduler = Timing & {
   readonly stopwatch: Stopwatch
   task: CompactionTask | null
   taskAt: number
-  /** What the staging folder has. A base that was fetched is agreed. */
+  /** What the staging folder has. A snapshot that was fetched is agreed. */
   staged: (LocalSnapshot & { isFetched: boolean }) | null
-  /** The cut that could not be built here. */
+  /** The compaction that could not be built here. */
   unbuilt: number
   failures: number
   restsUntil: number
   /** Waits until `known` can move on to a later position. */
   barrier: { position: number; isPassed(): boolean } | null
-  /** Since when the next cut has been due. */
+  /** Since when the next compaction has been due. */
   dueAt: number | null
 }
 
@@ -105,7 +105,7 @@ export function nextTask(s: Scheduler, inputs: SchedulerInputs): CompactionTask 
   if (s.task !== null || now < s.restsUntil) return null
   const agreed = storage.bases.at(-1)?.cut ?? 0
   const isCatchingUp = s.staged?.isFetched === true || inputs.isBehind || agreed > own
-  // A base that was fetched may be ahead of the state.
+  // A snapshot that was fetched may be ahead of the state.
   s.task = isCatchingUp ? catchUp(s, inputs, own) : agreed === own ? keepUp(s, inputs) : null
   s.taskAt = now
   if (s.task?.type === 'build' || s.task?.type === 'fetch') s.staged = null
@@ -132,7 +132,7 @@ export function endTask(s: Scheduler, now: number, result: LocalSnapshot | boole
 const restOf = ({ paces }: Scheduler, { type }: CompactionTask): number =>
   type === 'build' ? paces.patience / 4 : paces.pause
 
-/** Whether the build that is running is of a cut that was given up. The caller may then end it as failed. */
+/** Whether the build that is running is of a compaction that was given up. The caller may then end it as failed. */
 export function isObsolete({ task }: Scheduler, { pending, bases }: Storage): boolean {
   return task?.type === 'build' && pending?.cut !== task.cut && !bases.some(({ cut }) => cut === task.cut)
 }
@@ -161,7 +161,7 @@ function keepUp(s: Scheduler, inputs: SchedulerInputs): CompactionTask | null {
   const proposal = proposalOf(s, inputs)
   const isReported = pending?.built.some((one) => one.rank === rank)
   const vote = pending === null || isReported ? null : voteOn(s, pending, inputs)
-  // A build that fails again and again must not keep this server from replacing its cut.
+  // A build that fails again and again must not keep this server from replacing its compaction.
   if (vote !== null && (proposal === null || s.unbuilt !== pending?.cut)) return vote
   return proposal && { type: 'event', body: { op: 'cut', ...proposal } }
 }
@@ -172,9 +172,10 @@ function voteOn(
   { storage, time, level }: SchedulerInputs,
 ): CompactionTask | null {
   if (staged?.manifest.cut !== cut) return { type: 'build', cut, position: n }
-  // K10: ages count from a time that a majority has seen. An erasure may have taken away a rule that the cut follows.
+  // K10: ages count from a time that a majority has seen. An erasure may have taken away a policy that the compaction
+  // follows.
   const hasLostPolicy = storage.open.some((erasure) => erasure.kind === 'channel' && erasure.n > n)
-  // The first cut after the first level takes the calendar's ages from its time, also for later rules.
+  // The first compaction after the first level takes the calendar's ages from its time, also for later policies.
   const makesAges = level >= LEVELS.safeDeletion && storage.agedAt === undefined && hasLimits(storage.policies)
   if (time < now && (hasLostPolicy || makesAges || limitsOf(storage.policies).some(({ ms }) => ms > 0))) return null
   const { isErased, erasures, kept } = staged.manifest
@@ -184,7 +185,7 @@ function voteOn(
   }
 }
 
-/** Any server may propose. The lowest rank goes first, and after a cut that was not agreed, the next one. */
+/** Any server may propose. The lowest rank goes first, and after a compaction that was not agreed, the next one. */
 function proposalOf(s: Scheduler, inputs: SchedulerInputs): Proposal | null {
   const { storage, now, rank, ranks, live, base, isFull } = inputs
   passBarrier(s, inputs)
@@ -198,7 +199,7 @@ function proposalOf(s: Scheduler, inputs: SchedulerInputs): Proposal | null {
   const order = [...new Set([...live, rank])].sort((a, b) => a - b)
   const place = (order.indexOf(rank) + order.length - (misses % order.length)) % order.length
   const elapsed = readStopwatch(s.stopwatch, now)
-  // A server that has started since the last cut has measured less time than the others, so they go first.
+  // A server that has started since the last compaction has measured less time than the others, so they go first.
   const isLast = cause === 'age' && elapsed.seen < s.paces.calendar - s.paces.turn
   if (now - s.dueAt < (place + (isLast ? order.length : 0)) * s.paces.turn) return null
   s.stopwatch.proposed = { cut: storage.cuts + 1, time: inputs.time, at: now }
@@ -216,9 +217,9 @@ function proposalOf(s: Scheduler, inputs: SchedulerInputs): Proposal | null {
   }
 }
 
-/** K8: a server that does not know of an erasure may still accept its subject's writes. They must precede the cut. */
+/** K8: a server that is unaware of an erasure may accept its subject's writes. They must precede the compaction. */
 function passBarrier(s: Scheduler, { storage, position, track }: SchedulerInputs): void {
-  // K13: the erasures of a cut end together. So those of users do not join others that need several cuts.
+  // K13: the erasures of a compaction end together. So those of users do not join others that need several compactions.
   const isUnderWay = storage.open.some(({ upTo }) => upTo > 0)
   const isNext = ({ n, upTo, byUser }: Erasure): boolean => upTo === 0 && n > s.known && !(byUser && isUnderWay)
   if (s.barrier === null && storage.open.some(isNext)) s.barrier = { position, isPassed: track() }

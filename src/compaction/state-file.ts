@@ -1,6 +1,6 @@
 /**
- * The snapshot of a base: all that a fold needs to go on after the cut (K5). It is a line of JSON, the id window, and
- * the state without that of plug-ins. The lines before it may be gone, so every later version must read it.
+ * The state file of a snapshot: all that a fold needs to go on after the compaction (K5). It is a line of JSON, the id
+ * window, and the state without that of plug-ins. The lines before it may be gone, so every later version must read it.
  */
 
 import { readCopied } from '../core/records/copied.ts'
@@ -47,7 +47,7 @@ export function readStateFile(app: Application, shown: Uint8Array, windowPositio
   return { checkpoint: { cluster: NO_CLUSTER, ...checkpoint }, state, window }
 }
 
-/** Makes room in a base's window for the positions up to `to`, whose lines may then be remembered in any order. */
+/** Makes room in a snapshot's window for the positions up to `to`, whose lines may then be remembered in any order. */
 export function moveWindow(window: Window, from: number, to: number): void {
   for (let n = from + 1; n <= Math.min(to, from + window.capacity); n++) advance(window, n, NO_OUTCOME)
 }
@@ -61,7 +61,7 @@ export type FoldOptions = {
   windowPositions: number
 }
 
-/** Folds the lines from the last base up to a position. @throws if one is missing (K4) */
+/** Folds the lines from the last snapshot up to a position. @throws if one is missing (K4) */
 export function foldUpTo(whole: Application, access: FileAccess, options: FoldOptions): Ordering {
   const { previous, position, own, windowPositions } = options
   const app = { ...whole, folds: new Map([...whole.folds].filter(([log]) => own.includes(log))) }

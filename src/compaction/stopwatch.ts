@@ -1,4 +1,4 @@
-/** Measures the time between two cuts on a server's monotonic clock. It never measures more than has passed (K14). */
+/** Measures the time between two compactions on a monotonic clock. It never measures more than has passed (K14). */
 import type { Elapsed, Storage } from '../protocol/storage.ts'
 
 export type Stopwatch = {
@@ -12,7 +12,7 @@ export type Stopwatch = {
 
 export const createStopwatch = (): Stopwatch => ({ since: 0, seenAt: 0, ranFrom: 0, proposed: null })
 
-/** Begins again at each new entry. After an own cut it counts from the proposal, so frequent cuts lose no time. */
+/** Begins again at each new entry. A proposer counts from its proposal, so frequent compactions lose no time. */
 export function followCalendar(watch: Stopwatch, { calendar, bases, agedAt }: Storage, now: number): void {
   const since = calendar.at(-1)?.[0] ?? 0
   if (since === watch.since) return

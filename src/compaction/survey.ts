@@ -1,15 +1,15 @@
-/** Says what the files hold, and what a cut would remove. It folds nothing and writes nothing. */
+/** Says what the files hold, and what a compaction would remove. It folds nothing and writes nothing. */
 import { PUBLICATIONS } from './expiry.ts'
 import type { FileAccess } from './file-access.ts'
 import { type FilterOptions, LineFilter, Tally } from './filter.ts'
 import type { ChannelSummary } from './manifest.ts'
 import { keptBytes } from './plan.ts'
 
-/** The erasures and rules may be ones that nobody has asked for yet. Without any, it says what is there. */
+/** The erasures and policies may be ones that nobody has asked for yet. Without any, it says what is there. */
 export type SurveyOptions = Omit<FilterOptions, 'ownLogPolicy' | 'eager'>
 
 export type SurveyedLog = {
-  /** The size of pieces and live file. */
+  /** The size of segments and live file. */
   bytes: number
   /** For each channel, what would stay, and what would expire that has not yet. Other lines have an empty name. */
   stays: ChannelSummary[]

@@ -1,27 +1,27 @@
-/** When the next cut is due. */
+/** When the next compaction is due. */
 import { hasLimits, type Storage } from '../protocol/storage.ts'
 import type { Manifest } from './manifest.ts'
 
 /** Sizes in bytes and times in ms. The simulator uses small ones. */
 export const PACES = {
   piece: 32 << 20,
-  /** The least time between two cuts, and that after fewer than `much` bytes, or after a cut that had no room. */
+  /** The least time between two compactions, and that after fewer than `much` bytes, or after one that had no room. */
   pause: 1000,
   quietPause: 10_000,
   much: 4 << 20,
   stuckPause: 60_000,
-  /** The time between two cuts for the sake of ages. */
+  /** The time between two compactions for the sake of ages. */
   calendar: 3_600_000,
-  /** A cut that is not agreed after this time is replaced. It doubles each time. */
+  /** A compaction that is not agreed after this time is replaced. It doubles each time. */
   patience: 30_000,
-  /** How long each server leaves a cut that is due to the one before it. */
+  /** How long each server leaves a compaction that is due to the one before it. */
   turn: 3000,
   /** The pause after a task has failed. It doubles up to `stuckPause`. */
   retry: 250,
 }
 export type Paces = typeof PACES
 
-/** The first pause between cuts for the sake of ages, as a share of the usual one. */
+/** The first pause between compactions for the sake of ages, as a share of the usual one. */
 const FIRST_SHARE = 1 / 12
 
 export type Timing = {
@@ -31,9 +31,9 @@ export type Timing = {
   startedAt: number | null
   /** Every server that can write has ordered this position. */
   known: number
-  /** The last cut and base that were seen, and since when. */
+  /** The last compaction and snapshot that were seen, and since when. */
   seen: { text: string; at: number }
-  /** While a server joins: since when, and the number of the last cut at that time. */
+  /** While a server joins: since when, and the number of the last compaction at that time. */
   joining: { at: number; cuts: number } | null
 }
 
@@ -43,16 +43,16 @@ export type TimingInputs = {
   time: number
   storage: Storage
   base: { manifest: Manifest } | null
-  /** The bytes that the live files have after the base, without `cuts.jsonl`. */
+  /** The bytes that the live files have after the snapshot, without `cuts.jsonl`. */
   grown: number
   free: number
   isFull: boolean
 }
 
-/** `urgent`: an operator waits, or a cut must be replaced. `user`: a user's erasure. The others come from rules. */
+/** `urgent`: an operator waits, or a compaction must be replaced. `user`: a user's erasure. Others: a policy. */
 export type CompactionCause = 'urgent' | 'user' | 'size' | 'age'
 
-/** @returns why a cut is due now, or null */
+/** @returns why a compaction is due now, or null */
 export function causeOfCompaction(timing: Timing, inputs: TimingInputs): CompactionCause | null {
   const cause = causeOf(timing, inputs)
   return cause === null || waitsForJoin(timing, inputs, cause) ? null : cause
@@ -77,22 +77,22 @@ function causeOf({ paces, seen, known, buildMs, startedAt }: Timing, inputs: Tim
   if (grown > 0 && grown >= slack) return after(grown >= paces.much ? 0 : paces.quietPause, 'size')
   if (next === 'settled' && grown === 0) return null
   if (isFull && since >= paces.stuckPause) return 'size'
-  // A stop loses the time since the last cut (K14). So after a start, the pauses begin short and double.
+  // A stop loses the time since the last compaction (K14). So after a start, the pauses begin short and double.
   const ran = seen.at - (startedAt ?? now)
   if (ran > 0 && since >= Math.max(paces.calendar * FIRST_SHARE, ran)) return 'age'
-  // The time of the base may come from a clock that is ahead.
+  // The time of the snapshot may come from a clock that is ahead.
   return Math.max(since, time - (storage.bases.at(-1)?.time ?? 0)) >= paces.calendar ? 'age' : null
 }
 
 /**
- * Each cut makes a server that copies begin again with the new base. So cuts wait for it, twice as long each time,
- * until one pause is long enough. The pauses have limits, because that server may never succeed.
+ * Each compaction makes a server that copies begin again with the new snapshot. So compactions wait for it, twice as
+ * long each time, until one pause is long enough. The pauses have limits, because that server may never succeed.
  */
 function waitsForJoin({ paces, seen, joining }: Timing, inputs: TimingInputs, cause: CompactionCause): boolean {
   const { storage, now, grown, free, isFull } = inputs
   if (joining === null || cause === 'urgent' || isFull || grown > free / 4) return false
   const factor = 2 ** (storage.cuts - joining.cuts)
-  // A user's name is closed until its cut, so those pauses begin short.
+  // A user's name is closed until its compaction, so those pauses begin short.
   if (cause === 'user') return now - seen.at < Math.min(paces.pause * factor, 2 * paces.stuckPause)
   return now - Math.max(seen.at, joining.at) < Math.min(paces.patience * factor, paces.calendar)
 }

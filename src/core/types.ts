@@ -7,8 +7,8 @@
  *   time.
  * - `checkpoint` makes everything written so far durable, then discards the journal before it, and answers
  *   `checkpointed`. The new journal begins with `carry`. There is one at a time.
- * - `rebase` durably replaces the checkpoint and the public files by the staged base, keeps the journal, and answers
- *   `rebased`. Until then there is no `write` and no `checkpoint`.
+ * - `rebase` durably replaces the checkpoint and the public files by the staged snapshot, keeps the journal, and
+ *   answers `rebased`. Until then there is no `write` and no `checkpoint`.
  * - `pledge` closes the directory to versions that do not know a level of rules. That is durable before the next
  *   effect.
  * - `stop` ends this server with a line that says why: going on would break a promise.
@@ -42,11 +42,11 @@ export type Input =
   | { type: 'view'; view: View }
   | { type: 'reach'; server: Instance; isReached: boolean }
   | { type: 'disk'; full: boolean }
-  /** The staging folder has an agreed base at this position. A `checkpoint` that `switches`, or a `rebase`, follows. */
+  /** An agreed snapshot at this position is staged. A `checkpoint` that `switches`, or a `rebase`, follows. */
   | { type: 'switch'; position: Position }
   /** A `checkpoint` that `purges` follows. */
   | { type: 'purge' }
-  /** `base` is null if the rebase has failed and changed nothing. */
+  /** `base` is null if the installation has failed and changed nothing. */
   | { type: 'rebased'; base: { checkpoint: Checkpoint; state: unknown; window: Window } | null }
   | { type: 'drain' }
   /** `time` is for the events that the replica makes without a request. */
@@ -70,7 +70,7 @@ export type Notice = {
 /** The events of a raw batch. `seq` and `clock` are those of the first, and `bodies` has one for each of its heads. */
 export type RawNotice = { raw: RawBatch; bodies: Data[]; origin: Origin; seq: number; clock: number; time: number }
 
-/** Why a checkpoint is made, if the keeper has asked for it. */
+/** Why a checkpoint is made, if the scheduler has asked for it. */
 export type Occasion = { switches?: true; purges?: true }
 
 export type Effect =

@@ -1,4 +1,4 @@
-/** Carries out a plan. Every step can be repeated, and none takes out a line that no cut has removed (M2, M5). */
+/** Carries out a plan. Every step can be repeated, and none drops a line that no compaction has removed (M2, M5). */
 import { constants } from 'node:fs'
 import { mkdir, open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'

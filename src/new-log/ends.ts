@@ -21,7 +21,7 @@ const GATHER = `see "A new log" in Compasso's docs/engines.md`
 const largest = <T>(all: readonly T[], size: (one: T) => number): T =>
   all.reduce((best, one) => (size(one) > size(best) ? one : best))
 
-/** Of those with the highest position, one with the newest base. */
+/** Of those with the highest position, one with the newest snapshot. */
 function furthestOf<One extends Disk>(disks: readonly One[]): One {
   return largest(
     disks.toSorted((a, b) => cutOf(b) - cutOf(a)),

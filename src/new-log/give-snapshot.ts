@@ -1,4 +1,4 @@
-/** Gives the donor's archive to a directory that has not applied the last cut (M7). It can be repeated. */
+/** Gives the donor's archive to a directory that has not applied the last compaction (M7). It can be repeated. */
 import { mkdir, open, rm, writeFile } from 'node:fs/promises'
 import { manifestName } from '../compaction/manifest.ts'
 import { StartError } from '../platform/base/start-error.ts'
@@ -26,7 +26,7 @@ export const openArchive = (directory: string, base: SnapshotId | undefined): Pr
   Archive.open(directory, base).catch(ifChanged(directory))
 
 /**
- * The server deletes the files of its old base when it starts.
+ * The server deletes the files of its old snapshot when it starts.
  * @param moved the logs whose live files go, because the donor's begin elsewhere
  * @throws {StartError} if a file of the donor was changed since the plan was made
  */

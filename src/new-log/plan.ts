@@ -28,13 +28,13 @@ const PLAN = z.object({
   }),
   /** The rank whose directory has all bytes of each public file before `lines`. */
   donor: rank,
-  /** The donor's base, which all directories get. */
+  /** The donor's snapshot, which all directories get. */
   base: SNAPSHOT_ID.optional(),
   /** The live files as they will be, and their last lines in base64. */
   files: z.record(log, z.object({ bytes: count, sums: z.string(), lines: z.string() }).refine(hasAllSums)),
   /**
-   * The directories, and how many bytes of each file they had. One with an older base has `moved`: the logs whose live
-   * files begin elsewhere than the donor's.
+   * The directories, and how many bytes of each file they had. One with an older snapshot has `moved`: the logs whose
+   * live files begin elsewhere than the donor's.
    */
   servers: z.array(z.object({ rank, has: z.record(log, count), moved: z.array(log).optional() })),
   ref: z.object({ ranks: z.array(rank).min(1), names: z.record(z.string(), rank), withDisks: z.array(rank) }),

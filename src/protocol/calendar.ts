@@ -24,7 +24,7 @@ type Moment = Pick<Proposal, 'now' | 'elapsed'>
 /** Lines are as old as their entry's time is before `now`. Those before the first entry have only their own time. */
 export type Ages = { calendar: readonly Dated[]; now: number; undatedNow: number }
 
-/** Call this before the event at position `n` sets a rule. After a time without rules, no cuts have dated the lines. */
+/** Call this before the event at position `n` sets a policy. Lines from a time without policies have no dates. */
 export function beginPolicy({ storage, level }: StorageState, n: number, now: number): void {
   if (hasLimits(storage.policies)) return
   if (level < LEVELS.safeDeletion) storage.calendar = []
@@ -40,7 +40,7 @@ function agedBy({ calendar, agedAt }: Storage, { now, elapsed }: Moment): Aged[]
   return calendar.map(([n, time, age = Math.max(0, before - time)]) => [n, time, age + passed(n)])
 }
 
-/** The ages by which a cut removes lines. */
+/** The ages by which a compaction removes lines. */
 export function agesAt(level: number, storage: Storage, moment: Moment): Ages {
   const { now } = moment
   if (level < LEVELS.safeDeletion) return { calendar: storage.calendar, now, undatedNow: now }
@@ -49,14 +49,14 @@ export function agesAt(level: number, storage: Storage, moment: Moment): Ages {
   return { calendar: aged.map(([n, , its]) => [n, now - its]), now, undatedNow: Math.min(now, time + age) }
 }
 
-/** The highest ages that the next cut can have, for a preview. */
+/** The highest ages that the next compaction can have, for a preview. */
 export function agesAtMost(level: number, storage: Storage, now: number): Ages {
   const since = storage.calendar.at(-1)?.[0]
   if (since === undefined || !hasLimits(storage.policies)) return { calendar: [], now, undatedNow: now }
   return agesAt(level, storage, { now, elapsed: { since, seen: now, ran: now } })
 }
 
-/** Enters a cut. @param times those of the majority that has agreed on it */
+/** Enters a compaction. @param times those of the majority that has agreed on it */
 export function dateCompaction(
   { storage, level }: StorageState,
   cut: PendingCompaction,
@@ -65,16 +65,16 @@ export function dateCompaction(
   const [earliest, latest] = [Math.min(...times), Math.max(...times)]
   if (!hasLimits(storage.policies)) return
   if (level < LEVELS.safeDeletion) {
-    // K10: the latest time dates the cut. An earlier cut with a later date had a clock that was ahead.
+    // K10: the latest time dates the compaction. An earlier compaction with a later date had a clock that was ahead.
     const all = storage.calendar.map(([n, time]): Dated => [n, Math.min(time, latest)])
     storage.calendar = thinned([...all, [cut.n, latest]], ([, time]) => earliest - time)
     return
   }
   const aged = agedBy(storage, cut)
-  // The first rule is of the first level, and has no date. So no line may go by its own time.
+  // The first policy is of the first level, and has no date. So no line may go by its own time.
   if (aged.length === 0) aged.push([0, earliest, 0])
   const [last, time, age] = aged.at(-1)!
-  // The first rule has come after the proposal.
+  // The first policy has come after the proposal.
   if (last > cut.n) return
   // Dates never go back, so a clock that was behind leaves no time to confirm.
   storage.calendar = thinned([...aged, [cut.n, Math.max(earliest, time + age), 0]], ([, , its]) => its!)

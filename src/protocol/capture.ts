@@ -20,7 +20,7 @@ export const capture = (value: unknown, name = ''): unknown => captureAs(value, 
  */
 export const capturePlain = (value: unknown, name = ''): unknown => captureAs(value, name, 'plain')
 
-/** As `capturePlain`, for the reply of a worker by name, whose callers read all digits of an integer. */
+/** As `capturePlain`, for the reply of an RPC worker, whose callers read all digits of an integer. */
 export const captureReply = (value: unknown): unknown => captureAs(value, 'reply', 'reply')
 
 /** As `capturePlain`, for what a plug-in returns. Its events are JSON, which keeps half of a surrogate pair too. */

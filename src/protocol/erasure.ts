@@ -66,7 +66,7 @@ export function hiddenBy({ open, lingering }: Storage): Matcher | null {
   return open.length + lingering.length === 0 ? null : createMatcher([...open, ...lingering])
 }
 
-/** Whether an event with this body would be erased at once, because no cut has taken its subject's erasure up yet. */
+/** Whether an event with this body would be erased at once, because its subject's erasure awaits a compaction. */
 export function isClosed({ open }: Storage, body: Data): boolean {
   return open.some(({ subject, upTo }) => {
     if (subject === null || upTo !== 0 || subject.kind === 'message') return false

@@ -16,7 +16,7 @@ type View = { view: number; members: Rank[]; quorum: number }
 type Change = Record<'left_out' | 'stopped' | 'joined', Rank[]> & { back: Numbers<'rank' | 'away_ms' | 'copied'>[] }
 /** The server that writes the record, and another one. */
 type Pair = { rank: Rank; other: Rank }
-/** `bytes` are those that the files keep of the lines up to the cut. */
+/** `bytes` are those that the files keep of the lines up to the compaction. */
 type Switched = Numbers<'rank' | 'cut' | 'position' | 'bytes' | 'ms'>
 export type Chat = { user: unknown; channel?: unknown; to?: unknown; text?: unknown }
 export type BrokerCounts = Numbers<'requests' | 'replies' | 'redispatched' | 'refused'>

@@ -101,7 +101,7 @@ export type CopiedMessage = From & {
   position: Position
   view: number
   files: [log: string, lines: Uint8Array][]
-  /** Only if `from` is before the sender's base: the position of that base. There are no lines then. */
+  /** Only if `from` is before the sender's snapshot: the position of that snapshot. There are no lines then. */
   base?: Position
 } & Fit
 /**

@@ -1,5 +1,5 @@
 /**
- * Workers by name: a program becomes a service by sending `serve` to the clients' port. The broker hands out the calls
+ * RPC workers: a program becomes a service by sending `serve` to the clients' port. The broker hands out the calls
  * (broker/served). The servers only record the name (services/served).
  */
 

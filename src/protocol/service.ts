@@ -296,7 +296,7 @@ export type Application<State = unknown> = {
   /** How many plug-ins are loaded. */
   plugins?: number
   stateCodec: StateCodec<State>
-  /** @internal Missing if rules and erasures are switched off. */
+  /** @internal Missing if policies and erasures are switched off. */
   compactable?: Compactable<State> | undefined
   /** The state before the first event. A start rebuilds the state from a snapshot and the public files. */
   create(): State

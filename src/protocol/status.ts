@@ -55,7 +55,7 @@ export type ServerStatus = Partial<Outlook> & {
   diskFull?: boolean
   /** The servers with which it exchanges messages through the proxy. Only the built-in engine has this. */
   throughProxy?: Rank[]
-  /** The last cut to which it has switched its files. A server without one lacks the field. */
+  /** The last compaction to which it has switched its files. A server without one lacks the field. */
   base?: SnapshotReport
   /** Only a member has this, and none of a version that knows only the first level. */
   rules?: RulesStatus | undefined

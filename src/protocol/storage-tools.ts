@@ -10,7 +10,7 @@ export type EngineName = 'builtin' | 'etcd' | 'rabbitmq'
 /** The server is still reading its files. Send the same request again, with the same `id`. */
 export type Pending = { pending: true }
 
-/** A report names so many channels: those that a queue holds back or that have a rule, and then the largest. */
+/** A report names so many channels: those that a queue holds back or that have a policy, and then the largest. */
 export const REPORT_CHANNELS = 1000
 
 export type Amount = { lines: number; bytes: number }
@@ -21,14 +21,14 @@ export type Oldest = { n: number; time: number }
 export type FileReport = {
   /** Without `.jsonl`. */
   file: string
-  /** What the live file and its pieces take on the disk, also with lines that have expired. */
+  /** What the live file and its segments take on the disk, also with lines that have expired. */
   bytes: number
   pieces: number
   /** How many lines have not expired. Null in a brief report, and for the file of a plug-in. */
   lines: number | null
   oldest: Oldest | null
   rule: RetentionPolicy | null
-  /** The position of the newest line that has expired by the file's rule; 0 if none has. */
+  /** The position of the newest line that has expired by the file's policy; 0 if none has. */
   floor: number
 }
 
@@ -36,19 +36,19 @@ export type FileReport = {
 export type ChannelReport = Amount & {
   channel: string
   oldest: Oldest | null
-  /** Its own rule, or else the default. 0 in both fields keeps everything. */
+  /** Its own policy, or else the default. 0 in both fields keeps everything. */
   rule: RetentionPolicy | null
   isDefault: boolean
   /** The position of its newest message that has expired; 0 if none has. */
   floor: number
-  /** The queue that has not loaded messages which the rule would remove. */
+  /** The queue that has not loaded messages which the policy would remove. */
   heldBy: string | null
 }
 
-/** The last cut to which a server has switched its files. `sha256` is that of the manifest. */
+/** The last compaction to which a server has switched its files. `sha256` is that of the manifest. */
 export type SnapshotReport = { cut: number; position: number; sha256: string }
 
-/** A cut that is not agreed yet. A majority of `ranks` must build it, and `built` have. */
+/** A compaction that is not agreed yet. A majority of `ranks` must build it, and `built` have. */
 export type CompactionReport = { cut: number; position: number; time: number; ranks: Rank[]; built: Rank[] }
 
 /** Where an erasure stands. It never names the subject. */
@@ -57,12 +57,12 @@ export type ErasureReport = {
   erasure: number
   kind: Subject['kind']
   time: number
-  /** `hidden`: no read returns the lines. `cleaning`: a cut has removed them, and `waiting` may still have traces. */
+  /** `hidden`: no read returns the lines. `cleaning`: a compaction has removed them, but `waiting` may have traces. */
   state: 'hidden' | 'cleaning' | 'complete'
   /** Both are null while it is `hidden`. */
   cut: number | null
   lines: number | null
-  /** Only after the cut of a user's own erasure: how many lines stay, and need an operator. */
+  /** Only after the compaction of a user's own erasure: how many lines stay, and need an operator. */
   kept?: number
   clean: { rank: Rank; time: number }[]
   waiting: Rank[]
@@ -73,7 +73,7 @@ export type ErasureReport = {
 /**
  * Without `fresh`, lines and channels may be those of an earlier reading of the files, which is repeated in the
  * background now and then. With `brief`, no file is read, the reply is never `Pending`, and the only channels are those
- * with a rule of their own or that a queue holds back, with 0 as their lines and bytes. All other fields are current.
+ * with a policy of their own or that a queue holds back, with 0 as their lines and bytes. All other fields are current.
  */
 export type StorageRequest = { fresh?: boolean; brief?: boolean }
 
@@ -90,13 +90,13 @@ export type StorageReport = {
   files: FileReport[]
   /** The largest first. */
   channels: ChannelReport[]
-  /** How many more channels have messages or a rule. */
+  /** How many more channels have messages or a policy. */
   moreChannels: number
   defaultRule: RetentionPolicy | null
   /** Older versions leave it out. */
   jump?: Jump | null
   base: SnapshotReport | null
-  /** The last cut that is agreed, or 0. It is above that of `base` until this server has switched to it. */
+  /** The last compaction that is agreed, or 0. It is above that of `base` until this server has switched to it. */
   agreed: number
   cut: CompactionReport | null
   /** All that are not complete and the newest that are, newest first. */
@@ -105,7 +105,7 @@ export type StorageReport = {
 
 /**
  * `ahead`: the clocks show so much more time than the servers have measured, and lines wait because of that. `back`:
- * the last cut has a date so far in the future.
+ * the last compaction has a date so far in the future.
  */
 export type Jump = { direction: 'ahead' | 'back'; ms: number }
 
@@ -122,24 +122,24 @@ export type TimeRequest = { time?: number; preview?: boolean }
 export type TimeReply = { time: number }
 export type TimePreview = TimeReply & Preview & { jump: Jump | null }
 
-/** What a rule is for. */
+/** What a policy is for. */
 export type KeepTarget = { channel: string } | { default: true } | { file: PolicyFile }
 
 /**
- * `ms` and `bytes` are 0 for no limit, and one of them may be left out. With `unset`, the rule is removed, and a
+ * `ms` and `bytes` are 0 for no limit, and one of them may be left out. With `unset`, the policy is removed, and a
  * channel follows the default again. With `preview`, nothing changes. An unknown channel is refused with `not_found`.
  */
 export type KeepRequest = KeepTarget & (Partial<RetentionPolicy> | { unset: true }) & { preview?: boolean }
 
-/** The lines that would go. Rewriting the files around them takes `roomBytes` for a while, or else several cuts. */
+/** The lines that would go. Rewriting their files takes `roomBytes` for a while, or else several compactions. */
 export type Preview = Amount & { roomBytes: number; freeBytes: number }
 
-/** The channel is spelt as in the files. `rule` is null after `unset`, and `before` is the rule that it replaces. */
+/** The channel is spelt as in the files. `rule` is null after `unset`, and `before` is the policy that it replaces. */
 type Keeping = { target: KeepTarget; rule: RetentionPolicy | null; before: RetentionPolicy | null }
 
 /**
  * `openJobs` messages would leave `history`, but stay for the workers. `heldBy` has some of the queues that keep further
- * messages which the rule would remove. `resumed` counts the channels whose `keep_ms` would apply in place of the
+ * messages which the policy would remove. `resumed` counts the channels whose `keep_ms` would apply in place of the
  * default, and names those with the shortest ages.
  */
 export type KeepPreview = Keeping &
@@ -169,7 +169,7 @@ export type ErasureRequest = { erasure: number }
 
 export type ErasureReply = ErasureReport & Coverage
 
-/** Refused with `not_found` if the server has no base. `file` gives a file of `archive/` if `log` is its name. */
+/** Refused with `not_found` if the server has no snapshot. `file` gives a file of `archive/` if `log` is its name. */
 export type SnapshotReply = SnapshotReport & { cluster: Cluster }
 
 /** Requests and replies by service. With `preview`, the replies are those of `StoragePreviews`. */

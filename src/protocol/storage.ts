@@ -1,4 +1,4 @@
-/** What the servers agree on about forgetting: rules, erasures and cuts. docs/storage.md explains them. */
+/** What the servers agree on about retention: policies, erasures and compactions. docs/storage.md explains them. */
 
 /** The public file of these events. */
 export const CUTS_LOG = 'cuts'
@@ -10,20 +10,20 @@ export const CUTS_LOG = 'cuts'
  */
 export type RetentionPolicy = { ms: number; bytes: number; asked?: true; yields?: true; leastMs?: number }
 
-/** The files that can have a rule of their own. */
+/** The files that can have a policy of their own. */
 export const POLICY_FILES = ['messages', 'plays', 'skipped'] as const
 export type PolicyFile = (typeof POLICY_FILES)[number]
 
 export type RetentionPolicies = {
   channels: Map<string, RetentionPolicy>
-  /** For channels without a rule of their own. */
+  /** For channels without a policy of their own. */
   default: RetentionPolicy | null
   files: Partial<Record<PolicyFile, RetentionPolicy>>
 }
 
 export const STORAGE_LIMITS = {
   policies: 10_000,
-  /** With this many rules, programs can add none, so that an operator still can. */
+  /** With this many policies, programs can add none, so that an operator still can. */
   askedPolicies: 9000,
   /** These two count for operators and for users apart. */
   openErasures: 1000,
@@ -53,15 +53,15 @@ export type Erasure = {
   n: number
   time: number
   kind: Subject['kind']
-  /** Null in the snapshot of the cut that has removed the last line. */
+  /** Null in the snapshot of the compaction that has removed the last line. */
   subject: Subject | null
-  /** Lines up to this position go. It is 0 until a cut has taken the erasure up, and so long the subject is closed. */
+  /** Lines up to this position go. It is 0 until a compaction takes the erasure up; until then the subject is closed. */
   upTo: number
   /** The user has asked for it, and not an operator. */
   byUser?: true
 }
 
-/** An erasure whose lines an agreed cut has removed. It names no subject. */
+/** An erasure whose lines an agreed compaction has removed. It names no subject. */
 export type Receipt = Pick<Erasure, 'n' | 'time' | 'kind' | 'byUser'> & {
   cut: number
   lines: number
@@ -78,7 +78,7 @@ export type Receipt = Pick<Erasure, 'n' | 'time' | 'kind' | 'byUser'> & {
 /** The fields of the event `cut`. With the files and the state at that event, they decide what a build makes. */
 export type Proposal = {
   cut: number
-  /** The cut of the base from which it is built; 0 for none. */
+  /** The compaction of the snapshot from which it is built; 0 for none. */
   after: number
   /** Ages count from this time. */
   now: number
@@ -86,41 +86,41 @@ export type Proposal = {
   ranks: number[]
   /** Every server that can write knows of the erasures up to this position. */
   known: number
-  /** How many bytes of pieces may be written, and how large a piece is. */
+  /** How many bytes of segments may be written, and how large a segment is. */
   room: number
   piece: number
-  /** Whether sizes are met exactly, and a piece is rewritten for a single expired line. */
+  /** Whether sizes are met exactly, and a segment is rewritten for a single expired line. */
   eager: boolean
   elapsed?: Elapsed
 }
 
 /**
  * K14: what the proposer's monotonic clock has measured, ms. `seen` counts from when it saw the calendar's entry at the
- * position `since`. `ran` counts from when it proposed that entry's cut, if it did, and is `seen` otherwise.
+ * position `since`. `ran` counts from when it proposed that entry's compaction, if it did, and is `seen` otherwise.
  */
 export type Elapsed = { since: number; seen: number; ran: number }
 
 /** The lines up to position `n` were written by `time`. `age` says how old they are at least (calendar.ts). */
 export type Dated = [n: number, time: number, age?: number]
 
-/** A cut at position `n` that is not agreed yet. */
+/** A compaction at position `n` that is not agreed yet. */
 export type PendingCompaction = Proposal & { n: number; built: { rank: number; sha256: string; time: number }[] }
 
-/** An agreed cut, with the SHA-256 of its manifest. */
+/** An agreed compaction, with the SHA-256 of its manifest. */
 export type AgreedSnapshot = { cut: number; after: number; n: number; sha256: string; time: number }
 
 export type Storage = {
   policies: RetentionPolicies
-  /** The position of the last event that may have made a rule stricter. */
+  /** The position of the last event that may have made a policy stricter. */
   ruledAt: number
-  /** The number of the last cut, agreed or not. */
+  /** The number of the last compaction, agreed or not. */
   cuts: number
   pending: PendingCompaction | null
-  /** How many cuts in a row were replaced because they were not agreed in time. */
+  /** How many compactions in a row were replaced because they were not agreed in time. */
   misses: number
-  /** The last agreed cuts, oldest first. */
+  /** The last agreed compactions, oldest first. */
   bases: AgreedSnapshot[]
-  /** Positions and times of agreed cuts since there are rules. A line is as old as the first of them after it. */
+  /** Positions and times of the agreed compactions with policies. A line is as old as the first of them after it. */
   calendar: Dated[]
   /** The time at which the calendar's ages held. The first level of rules has no ages. */
   agedAt?: number
@@ -189,7 +189,7 @@ export function policyOf({ channels, default: other }: RetentionPolicies, channe
 export const followsDefault = (policies: RetentionPolicies, channel: string): boolean =>
   policies.default !== null && policyOf(policies, channel) !== policies.channels.get(channel)
 
-/** All rules that remove anything. */
+/** All policies that remove anything. */
 export const limitsOf = ({ channels, default: other, files }: RetentionPolicies): RetentionPolicy[] =>
   [...channels.values(), other, ...Object.values(files)].filter(isLimit)
 
@@ -198,7 +198,7 @@ export function hasLimits({ channels, default: other, files }: RetentionPolicies
   return isLimit(other) || Object.values(files).some(isLimit)
 }
 
-/** Whether the cut that is under way may remove messages of a channel after a position. It knows no later queue. */
+/** Whether the pending compaction may remove messages of a channel after a position. It knows no later queue. */
 export const mayExpire = ({ pending, policies }: Storage, channel: string, after: number): boolean =>
   pending !== null && after < pending.n && isLimit(policyOf(policies, channel))
 
@@ -225,5 +225,5 @@ export type ClaimState = {
   claims: Map<string, Claim>
 }
 
-/** The rule that applies to a queue's channel, and who has set it. 0 is no limit. */
+/** The policy that applies to a queue's channel, and who has set it. 0 is no limit. */
 export type Keeps = { ms: number; bytes: number; by: 'request' | 'operator' | 'default' }

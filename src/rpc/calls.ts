@@ -16,7 +16,7 @@ const DISCOVER = 'rpc.discover'
 export type CallsOptions = {
   client: Pick<Client, 'call'>
   methods: Methods
-  /** Gives the methods with those of workers by name. */
+  /** Gives the methods with those of RPC workers. */
   allMethods?(): Promise<Methods>
   /** Makes the answer to `rpc.discover`, or a promise of it. */
   discover(): unknown

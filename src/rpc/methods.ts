@@ -20,7 +20,7 @@ export type Method = {
   /** Whether subscribers get its events. */
   publishes: boolean
   isOfPlugin: boolean
-  /** For a service of workers by name: how many there are. */
+  /** For a service of RPC workers: how many there are. */
   workers?: number
 }
 /** By name. */

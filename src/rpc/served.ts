@@ -1,4 +1,4 @@
-/** The methods of workers by name. They come and go while a gateway runs, so it asks the cluster for them. */
+/** The methods of RPC workers. They come and go while a gateway runs, so it asks the cluster for them. */
 import type { Client } from '../client/client.ts'
 import { isMap } from '../protocol/envelope.ts'
 import { LIST_SERVED, type ServedEntry } from '../protocol/served.ts'

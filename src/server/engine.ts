@@ -29,7 +29,7 @@ export type ServerParts = Pick<RoleContext, 'config' | 'setHealth' | 'fatal'> & 
   intake: Intake
   /** Moves the Lamport clock into an engine's state, so that the process and its core count together. */
   keepClockIn(holder: { clock: number }): void
-  /** Call this after each step of the core. It lets storage/ look whether a cut needs anything. */
+  /** Call this after each step of the core. It lets storage/ look whether a compaction needs anything. */
   wakeStorage(): void
   /** Gives up the task of storage/ that is running. No other begins while `storing` is null. */
   endStorageTask(): Promise<void>

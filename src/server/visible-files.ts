@@ -7,7 +7,7 @@ import type { PublicFiles } from '../store/files/files.ts'
 import type { WholeLog } from '../store/files/whole.ts'
 
 export type VisibleFiles = {
-  /** That of this server's own base. */
+  /** That of this server's own snapshot. */
   manifest(): Manifest | null
   /** Its reads may throw a `MovedError`. */
   readable(log: string): WholeLog | null

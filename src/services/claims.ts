@@ -17,7 +17,7 @@ const newClaim = (login: number, isNew: boolean): Claim => ({
 
 /** A name without a password logs in at position `n`. Only the last login before the hash can be its owner's. */
 export function noteLogin({ claims }: ClaimState, user: string, n: number, isMarked: boolean, isNew: boolean): void {
-  // The claim of an erased account is needed until its cut.
+  // The claim of an erased account is needed until its compaction.
   if (claims.get(user)?.hash) return
   if (isMarked) claims.set(user, newClaim(n, isNew))
   else claims.delete(user)

@@ -1,4 +1,4 @@
-/** Until a cut has taken an erasure up, it would remove whatever else names its subject. So such writes must wait. */
+/** Until a compaction has taken an erasure up, it would remove whatever else names its subject. Such writes wait. */
 import type { Data } from '../protocol/envelope.ts'
 import { isClosed } from '../protocol/erasure.ts'
 import { refuse } from '../protocol/errors.ts'

@@ -1,4 +1,4 @@
-/** Removes the subject of an erasure from the state. The files are the business of a cut (compaction). */
+/** Removes the subject of an erasure from the state. A compaction removes it from the files. */
 import { LIMITS } from '../protocol/limits.ts'
 import { BELONGINGS, type Belonging, type Subject } from '../protocol/storage.ts'
 import type { ChatState } from './chat/state.ts'
@@ -31,13 +31,13 @@ export function forget(state: ErasableState, subject: Subject, now: number): voi
   }
 }
 
-/** A cut has taken an erasure up. Servers that did not know of it yet may have brought its subject back. */
+/** A compaction has taken an erasure up. Servers that did not know of it yet may have brought its subject back. */
 export function forgetAgain(state: ErasableState, subject: Subject, now: number): void {
   forget(state, subject, now)
   if (subject.kind === 'user') state.claims.delete(subject.user)
 }
 
-/** K6: after this, no channel's tail has a message that the cut may remove, and that a later queue could get. */
+/** K6: after this, no channel's tail has a message that the compaction may remove, and that a later queue could get. */
 export function beginCompaction(state: ErasableState): void {
   for (const channel of state.queues.channels.values()) trimTail(state, channel)
 }

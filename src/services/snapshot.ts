@@ -17,7 +17,7 @@ import { readStorage, showStorage } from './storage/snapshot.ts'
 
 /**
  * U4: the format follows the level in force, so that servers of different releases make the same bytes. Each format has
- * the fields up to `last`. None is ever removed, because the snapshot of a base cannot be made again.
+ * the fields up to `last`. None is ever removed, because the state file of a snapshot cannot be made again.
  */
 const FORMATS: readonly { since: number; last: keyof OwnState }[] = [
   { since: LEVELS.first, last: 'storage' },

@@ -1,5 +1,5 @@
 /**
- * JSON to and from workers by name. It is translated like a payload, so that floats stay floats and integers keep their
+ * JSON to and from RPC workers. It is translated like a payload, so that floats stay floats and integers keep their
  * digits. What cannot be a payload, for example because it is nested too deeply, is translated like other JSON.
  */
 import { decodeBody } from '../../protocol/body-text.ts'

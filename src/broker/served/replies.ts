@@ -1,4 +1,4 @@
-/** The replies that the broker writes for workers by name. Their data has no clock until it is sent. */
+/** The replies that the broker writes for RPC workers. Their data has no clock until it is sent. */
 
 import type { Request } from '../../protocol/envelope.ts'
 import { errorData, isRetriable, type Refusal, readCode, refuse } from '../../protocol/errors.ts'

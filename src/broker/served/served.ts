@@ -1,5 +1,5 @@
 /**
- * Workers by name: what the broker does with `serve`, and with the calls for a name that has workers here. Pure: time
+ * RPC workers: what the broker does with `serve`, and with the calls for a name that has workers here. Pure: time
  * is an argument.
  *
  * The first `serve` of a connection goes to the servers, which record the name. Later ones are answered here. A batch
@@ -169,7 +169,7 @@ export class Served {
     this.#signs.send(now)
   }
 
-  /** @param sent the body as the servers would get it without workers by name */
+  /** @param sent the body as the servers would get it without RPC workers */
   #serve(from: Sender, request: Request, body: Buffer, sent: Buffer, now: number): void {
     const serve = readServe(request.data)
     const { connection } = from

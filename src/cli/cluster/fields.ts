@@ -31,7 +31,7 @@ export type KnownService = {
   fields: readonly Field[]
   /** Whether the service is known to ignore every field that is not listed. */
   hasNoOtherFields?: boolean
-  /** For a service of workers by name: how many there are. */
+  /** For a service of RPC workers: how many there are. */
   workers?: number
 }
 

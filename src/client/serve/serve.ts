@@ -1,5 +1,5 @@
 /**
- * `client.serve`: a worker by name. It asks every broker for as many calls as it can run. With several brokers it may
+ * `client.serve`: an RPC worker. It asks every broker for as many calls as it can run. With several brokers it may
  * so get more than that, and these wait here for their turn.
  */
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -52,7 +52,7 @@ async function follow(files: Files, server: number, name: string, prefix: string
   return async () => {
     const file = await files.open(server, name)
     if (file === null) return { server, lines: [...lines], isUnread: true }
-    // A cut moves the first lines into the archive.
+    // A compaction moves the first lines into the archive.
     const now = await headOf(file)
     if (now !== head) [head, offset, knownUpTo] = [now, 0, lines.at(-1)?.n ?? -1]
     let rest = Buffer.alloc(0)

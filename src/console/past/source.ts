@@ -1,4 +1,4 @@
-/** Reads a server's lines by position, so a cut between two reads changes nothing for the reader. */
+/** Reads a server's lines by position, so a compaction between two reads changes nothing for the reader. */
 import { z } from 'zod'
 import { ask } from '../../platform/net/ask.ts'
 import type { KeptLines } from '../../store/files/kept-lines.ts'

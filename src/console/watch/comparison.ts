@@ -1,7 +1,7 @@
 /**
  * Compares the servers' public files by their checksums. The files grow all the time, so each one is compared up to the
- * length that all servers have reached. A cut gives a live file another beginning, so only servers at the same base are
- * compared.
+ * length that all servers have reached. A compaction gives a live file another beginning, so only servers at the same
+ * snapshot are compared.
  */
 import { z } from 'zod'
 import { AskError, ask } from '../../platform/net/ask.ts'
@@ -18,9 +18,9 @@ type Lengths = Record<string, number>
 type Server = { rank: number; peer: string }
 
 /**
- * Compares the servers at the newest base.
+ * Compares the servers at the newest snapshot.
  * @param logs the names of all public files
- * @throws if a server does not answer, or changes its base meanwhile
+ * @throws if a server does not answer, or changes its snapshot meanwhile
  */
 export async function compareChecksums(all: readonly Server[], logs: readonly string[]): Promise<Comparison> {
   const cuts = await Promise.all(all.map(askCut))
@@ -32,7 +32,7 @@ export async function compareChecksums(all: readonly Server[], logs: readonly st
   return comparison
 }
 
-/** The cut of a server's base; 0 if it has none, or if its version knows no cuts. */
+/** The compaction of a server's snapshot; 0 if it has none, or if its version knows no compactions. */
 const askCut = ({ peer }: Server): Promise<number> =>
   ask(at(peer), 'base').then(
     ({ cut }) => Number(cut),

@@ -31,7 +31,7 @@ export type Ledger = {
   writes: readonly string[]
   /** Up to two places, `keptBytes` apart. The log is trimmed at the older of two. */
   milestones: (LogLocation & { bytes: number })[]
-  /** The first entry after the last cut that has completed an erasure. The log is trimmed there at once (L9). */
+  /** The first entry after the last compaction that has completed an erasure. The log is trimmed there at once (L9). */
   erased?: (LogLocation & { cut: number }) | undefined
 }
 

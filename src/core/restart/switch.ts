@@ -1,10 +1,11 @@
 /**
- * The replica's part in a switch to a new base. If it has ordered the cut, the switch is a checkpoint. If it lacks
- * lines that the others have removed, it is a *rebase*: the base takes the place of its files and state.
+ * The replica's part in a switch to a new snapshot. If it has ordered the compaction, the switch is a checkpoint. If it
+ * lacks lines that the others have removed, it is a *snapshot installation* (`rebase`): the snapshot takes the place of
+ * its files and state.
  *
- * A rebase keeps the journal (K9), because the events that this server has acknowledged may be on no other disk that is
- * left. It is durable before the replica learns of it. Otherwise the replica would acknowledge events after the base,
- * and a restart from the old checkpoint would drop them, because they follow a gap.
+ * A snapshot installation keeps the journal (K9), because the events that this server has acknowledged may be on no
+ * other disk that is left. It is durable before the replica learns of it. Otherwise the replica would acknowledge
+ * events after the snapshot, and a restart from the old checkpoint would drop them, because they follow a gap.
  */
 import { readDigest } from '../../protocol/hash.ts'
 import type { Origin } from '../../protocol/replica.ts'
@@ -16,7 +17,7 @@ import { mayCheckpoint, startCheckpoint } from '../writes/checkpoint.ts'
 import { skipTo } from '../writes/ordering.ts'
 import { findId, NO_OUTCOME } from '../writes/window.ts'
 
-/** Whether this server needs a base from another one. */
+/** Whether this server needs a snapshot from another one. */
 export const lacksSnapshot = (r: Replica): boolean => r.copying.base > r.position && wantedUpTo(r) !== undefined
 
 /** @returns a function that says whether every current server that can write has the state that this one has now */
@@ -25,7 +26,7 @@ export function trackReplication(r: Replica): () => boolean {
   return () => r.active && [...r.peers.values()].every(({ ordered }) => ordered >= position)
 }
 
-/** Begins the switch or purge that the keeper has asked for, as soon as that is possible. */
+/** Begins the switch or purge that the scheduler has asked for, as soon as that is possible. */
 export function switchIfDue(r: Replica): void {
   const { wanted } = r.journal
   if (wanted === null || !mayCheckpoint(r)) return
@@ -42,7 +43,7 @@ export function switchIfDue(r: Replica): void {
   r.effects.push({ type: 'rebase' })
 }
 
-/** Goes on from a base that is durable here, as if its lines had been copied. */
+/** Goes on from a snapshot that is durable here, as if its lines had been copied. */
 export function takeRebased(r: Replica, { base }: Extract<Input, { type: 'rebased' }>): void {
   r.journal.checkpoint = null
   r.journal.isRebasing = false
@@ -68,7 +69,7 @@ export function takeRebased(r: Replica, { base }: Extract<Input, { type: 'rebase
   settleSkipped(r)
 }
 
-/** Answers the clients whose events the base has ordered. */
+/** Answers the clients whose events the snapshot has ordered. */
 function settleSkipped(r: Replica): void {
   for (const [id, waiter] of [...r.requests.writes]) {
     const outcome = findId(r.window, id)

@@ -65,8 +65,9 @@ export function answerCopy(r: Replica, copy: CopyMessage): void {
 }
 
 /**
- * K15: a joining server may have been clean before it lost its disk. It gets no lines that an agreed cut has erased.
- * While an erasure is open, it also waits for the view without its earlier process, so that its receipt asks it again.
+ * K15: a joining server may have been clean before it lost its disk. It gets no lines that an agreed compaction has
+ * erased. While an erasure is open, it also waits for the view without its earlier process, so that its receipt asks it
+ * again.
  */
 function mustWait(r: Replica, { rank, instance, from }: CopyMessage): boolean {
   const { lingering = [], open = [] } = r.app.compactable?.storage(r.state) ?? {}
@@ -75,7 +76,7 @@ function mustWait(r: Replica, { rank, instance, from }: CopyMessage): boolean {
   return isSuccessor && open.length > 0 && r.active && hearsQuorum(r)
 }
 
-/** The message with the lines that a `copy` effect asked for; or, if `from` is before the base, with that and none. */
+/** The message with the lines for a `copy` effect; or, if `from` is before the snapshot, with its position only. */
 export function makeCopied(
   r: Replica,
   from: Position,

@@ -8,7 +8,7 @@ import { DUPLICATE, type ParsedLine, REFUSALS } from '../records/lines.ts'
 
 /**
  * Must be raised when the output of `showWindow` changes: how ids are hashed, how outcomes are numbered, or how many
- * slots there are. The snapshot of a base (compaction/state-file.ts) then needs a reader for the old format.
+ * slots there are. The state file of a snapshot (compaction/state-file.ts) then needs a reader for the old format.
  */
 export const WINDOW_FORMAT = 1
 
@@ -180,7 +180,7 @@ function remove(window: Window, slot: number): void {
  */
 export function outcomeOfFirst(log: string, code: ErrorCode | null): number {
   if (code === null) return SUCCESS
-  // Such an event came during a cut. Its id stays free for the client's retry.
+  // Such an event came during a compaction. Its id stays free for the client's retry.
   if (code === 'unavailable' && log === 'queues') return NO_OUTCOME
   return log === REFUSALS ? recorded(refusalOutcome(code)) : refusalOutcome(code)
 }

@@ -74,7 +74,7 @@ export class Story {
   #isUnanswered = false
   /** What the first server has said about a missing ref. The others would say the same. */
   #aboutRef: string | null = null
-  /** The last cut that was told. Each server switches to it. */
+  /** The last compaction that was told. Each server switches to it. */
   #cut = 0
   #rules = ''
   #events = 0

@@ -105,7 +105,7 @@ export function createAuthoriser(
       if (refusal === null && needsClaim(request)) await recordClaim(engine, request, request.data.user as string)
     } catch (error) {
       if (!(error instanceof Refused)) throw error
-      // Without workers by name, the state has no say in which services there are.
+      // Without RPC workers, the state has no say in which services there are.
       const isUnknown = !app.services.has(request.service) && (engine.state() as State | null)?.served.length === 0
       refusal = isUnknown ? unknownService(app, request.service) : error.refusal
     }

@@ -30,7 +30,7 @@ export type EffectsOptions = {
   stop(why: string): void
   /** Sends a heartbeat to ref soon. */
   report(): void
-  /** Called when a switch, a rebase or a purge is durable. */
+  /** Called when a switch, a snapshot installation or a purge is durable. */
   onSwitched(): void
   /** Called after each step, when the replica's state may have changed. */
   stepDone(): void

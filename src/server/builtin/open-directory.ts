@@ -1,4 +1,4 @@
-/** The built-in engine's part in cuts: the replica decides when a switch or a purge begins, and the store does it. */
+/** The built-in engine's part in compactions: the replica decides when a switch or a purge begins; the store acts. */
 
 import type { Replica } from '../../core/replica.ts'
 import { lacksSnapshot } from '../../core/restart/switch.ts'
@@ -7,7 +7,7 @@ import type { State } from '../../services/index.ts'
 import type { Store } from '../../store/directory/store.ts'
 import type { OpenDirectory } from '../storage/open-directory.ts'
 
-/** `onDone` is for the end of a rebase, and of a checkpoint that switches or purges. */
+/** `onDone` is for the end of a snapshot installation, and of a checkpoint that switches or purges. */
 export function createOpenDirectory(
   replica: Replica,
   store: Store,

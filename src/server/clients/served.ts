@@ -1,4 +1,4 @@
-/** What a server checks for workers by name, before its engine gets a request. */
+/** What a server checks for RPC workers, before its engine gets a request. */
 import type { Request } from '../../protocol/envelope.ts'
 import { noWorkerFor, quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { isOfPlugin } from '../../protocol/plugin.ts'

@@ -21,7 +21,8 @@ export type Lent = (name: string) => Readable | null
 /**
  * Takes however long it must.
  * @param lend receives the files meanwhile, because another damaged server may need their good blocks
- * @returns null if the other servers have gone on to a newer base. The directory is then empty, but for what is aside.
+ * @returns null if the other servers have gone on to a newer snapshot. The directory is then empty, but for what is
+ * aside.
  */
 export async function completeDirectory(
   disk: StoreOptions,
@@ -63,7 +64,7 @@ export async function completeDirectory(
   }
 }
 
-/** Appends what a file lacks, unless the other servers have left the base behind. */
+/** Appends what a file lacks, unless the other servers have left the snapshot behind. */
 async function extend(
   { directory, changes }: StoreOptions,
   source: RepairSource,

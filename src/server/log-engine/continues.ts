@@ -13,7 +13,7 @@ const ANSWER_MS = 2000
 /** The most that the service `file` gives at once. No line is longer. */
 const COMPARED_BYTES = 512 * 1024
 
-/** Another server, with its checkpoint and the manifest of that checkpoint's base. */
+/** Another server, with its checkpoint and the manifest of that checkpoint's snapshot. */
 export type Donor = { link: PeerLink; saved: Saved; manifest: Manifest | null }
 
 const forgotten = (log: string): StartError =>
@@ -52,7 +52,7 @@ async function hasLastBytes({ log, fd, size, folded }: OwnFile, donor: Donor): P
   return (await readRange(fd, from, to)).equals(piece.bytes) || differs(log, donor)
 }
 
-/** The other live file begins elsewhere, so the line is found by its position. Up to the cut, it may be gone. */
+/** The other live file begins elsewhere, so the line is found by its position. Up to the compaction, it may be gone. */
 async function hasLastLine({ log, fd, size }: OwnFile, donor: Donor): Promise<boolean> {
   if (size === 0) return true
   const end = await readRange(fd, Math.max(0, size - COMPARED_BYTES), size)
@@ -62,11 +62,11 @@ async function hasLastLine({ log, fd, size }: OwnFile, donor: Donor): Promise<bo
   const answer = await donor.link.ask('line', { log, n }, ANSWER_MS)
   if (typeof answer?.line === 'string')
     return answer.line === end.toString('utf8', end.lastIndexOf(NEWLINE, -2) + 1) || differs(log, donor)
-  // A later line may be hidden by an erasure. Then the next cut covers it.
+  // A later line may be hidden by an erasure. Then the next compaction covers it.
   return answer?.code === 'not_found' && n <= donor.manifest!.position
 }
 
-/** @returns false if the other server has switched to another base since its checkpoint  @throws otherwise */
+/** @returns false if the other server has switched to another snapshot since its checkpoint  @throws otherwise */
 async function differs(log: string, { link, saved }: Donor): Promise<false> {
   const base = await link.ask('base', {}, ANSWER_MS)
   if (base === null || base.cut !== saved.base?.cut) return false

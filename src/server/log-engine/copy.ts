@@ -1,7 +1,8 @@
 /**
  * Copying from the other servers, when the log no longer has the entries that this server needs, or has lines that a
- * cut has removed. The server fetches another server's base, saves that server's checkpoint as its own, and then makes
- * its live files match (complete.ts). So an interrupted copy goes on at the next start, and checksums verify every byte.
+ * compaction has removed. The server fetches another server's snapshot, saves that server's checkpoint as its own, and
+ * then makes its live files match (complete.ts). So an interrupted copy goes on at the next start, and checksums verify
+ * every byte.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { FollowerCheckpoint } from '../../core/log-engine/state.ts'
@@ -22,11 +23,11 @@ import { cutOf, type Directory, readSaved, type Saved } from './directory.ts'
 
 const AGAIN_MS = 1000
 const ANSWER_MS = 2000
-/** How often a new server asks for another one that may be starting, and tries to get a base that one has. */
+/** How often a new server asks for another one that may be starting, and tries to get a snapshot that one has. */
 const ROUNDS_FOR_ANSWER = 5
 const ROUNDS_FOR_SNAPSHOT = 30
 
-/** A server that does not fold meanwhile, and whose keeper has stopped. */
+/** A server that does not fold meanwhile, and whose compactor has stopped. */
 export type Copier = {
   context: ServerContext
   app: Application
@@ -38,7 +39,7 @@ export type Copier = {
 }
 
 /**
- * Waits until another server has a later checkpoint than this one, and prepares its base.
+ * Waits until another server has a later checkpoint than this one, and prepares its snapshot.
  * @returns what `adopt` takes; null if the server stops
  */
 export async function findCheckpoint(copier: Copier): Promise<Saved | null> {
@@ -54,7 +55,7 @@ export async function findCheckpoint(copier: Copier): Promise<Saved | null> {
 /**
  * The same for a server that has read nothing yet. If it read the log, it would write every line that was removed.
  * @param isExpected whether other servers have followed the log before
- * @returns null if no server gives a base
+ * @returns null if no server gives a snapshot
  */
 export async function findSnapshot(copier: Copier, isExpected: boolean): Promise<Saved | null> {
   for (let round = 1; !copier.signal.aborted; round++, await sleep(AGAIN_MS)) {
@@ -66,7 +67,7 @@ export async function findSnapshot(copier: Copier, isExpected: boolean): Promise
   return null
 }
 
-/** @param leastCut L10  @returns also the cuts of the checkpoints that it has seen */
+/** @param leastCut L10  @returns also the compactions of the checkpoints that it has seen */
 async function askAround(copier: Copier, leastCut: number): Promise<{ taken: Saved | null; cuts: number[] }> {
   const answers = await Promise.all(
     copier.others().map(async ({ endpoint }) => {
@@ -80,7 +81,7 @@ async function askAround(copier: Copier, leastCut: number): Promise<{ taken: Sav
   )
   const donors = answers.flat()
   const cuts = donors.map(({ saved }) => cutOf(saved))
-  // K15: an older base may have lines that the newest has erased.
+  // K15: an older snapshot may have lines that the newest has erased.
   const newest = Math.max(leastCut, ...cuts)
   for (const { connect, status, saved } of donors) {
     if (cutOf(saved) < newest || !isFurther(copier, saved, status && readServerStatus(status))) continue
@@ -134,7 +135,7 @@ async function stage(
   const fetched = await snapshots.fetch(base, supply)
   if (fetched === null) return false
   await snapshots.prepare(base, supply.signal)
-  // The next cut may replace these live files on the other servers, so they are complete before they count here.
+  // The next compaction may replace these live files on the other servers, so they are complete before they count here.
   for (const log of logsToMove(snapshots.archive, fetched.manifest, (name) => files.find(name))) {
     const stated = saved.files[log]
     const path = stagedLivePath(snapshots.archive.directory, base.cut, log)

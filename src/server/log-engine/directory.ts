@@ -68,7 +68,7 @@ const SAVED = z.object({
 /** The content of `log.json`. */
 export type Saved = {
   checkpoint: FollowerCheckpoint
-  /** The cut whose manifest says what is in `archive/`, and where the live files begin. */
+  /** The compaction whose manifest says what is in `archive/`, and where the live files begin. */
   base?: SnapshotId | undefined
   files: ReturnType<PublicFiles['mark']>['files']
   /** The server has stopped cleanly, so the files have every write that it has ever acknowledged. */
@@ -133,11 +133,12 @@ export type Directory = {
   /** Makes the lines that were written so far durable, and then the checkpoint. The state must be at it. */
   checkpoint(checkpoint: FollowerCheckpoint, stopped?: boolean): Promise<void>
   /**
-   * Goes over to the prepared base, as soon as no other checkpoint is under way.
-   * @param checkpoint gives the current one, which must have reached the base's position. If it throws, nothing changes.
+   * Goes over to the prepared snapshot, as soon as no other checkpoint is under way.
+   * @param checkpoint gives the current one, which must have reached the snapshot's position. If it throws, nothing
+   * changes.
    */
   switch(checkpoint: () => FollowerCheckpoint): Promise<void>
-  /** Saves another server's checkpoint. If its base is newer, that must be prepared. Only `close` may follow. */
+  /** Saves another server's checkpoint. If its snapshot is newer, that must be prepared. Only `close` may follow. */
   adopt(saved: Saved): Promise<void>
   /** A live file, a file of the archive, or `log.json` for a server that copies. */
   readable(log: string): Readable | null
@@ -145,7 +146,7 @@ export type Directory = {
   close(): Promise<void>
 }
 
-/** What a start has found to match the checkpoint. `start` is the snapshot of its base. */
+/** What a start has found to match the checkpoint. `start` is the state file of its snapshot. */
 export type CheckedDirectory = {
   checked: ReadonlyMap<string, CheckedFile>
   archive: Archive

@@ -138,8 +138,8 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   }, TICK_MS)
 
   /**
-   * A disk that counts as full has a reserve, with which the server reads on, so that a rule and its cut can make room.
-   * When the files take no more, it stops reading, because the lines would pile up in memory.
+   * A disk that counts as full has a reserve, with which the server reads on, so that a policy and its compaction can
+   * make room. When the files take no more, it stops reading, because the lines would pile up in memory.
    */
   const readIfRoom = (): void => {
     if (space.isFull && files.logs.some((log) => files.isBehind(log))) {
@@ -163,7 +163,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
     isBehind: () => false,
     ranks: options.ranks,
     async switchTo(position) {
-      // L10: a fetched base may be ahead of the fold, and a new live file would lack the lines that are held.
+      // L10: a fetched snapshot may be ahead of the fold, and a new live file would lack the lines that are held.
       while (!isOver() && (follower.position < position || follower.held.size > 0)) await sleep(LOOK_MS)
       await directory.switch(() => {
         if (isOver()) throw new Error('the server no longer follows the log')

@@ -43,7 +43,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
   let session: Session | null = null
   /** The blocks that other servers may read while this one completes its files. */
   let lent: Lent | null = null
-  /** The checkpoint that is being loaded, if it has a base. It tells a new server to wait for this one. */
+  /** The checkpoint that is being loaded, if it has a snapshot. It tells a new server to wait for this one. */
   let loading: Saved | null = before?.base === undefined ? null : before
   const stopping = new AbortController()
   const { signal } = stopping

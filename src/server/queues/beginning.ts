@@ -1,4 +1,4 @@
-/** K7 for a new queue. The floors are not in the state, so this is checked before the engine gets the request. */
+/** K7 for a new queue. The low-water marks are not in the state, so this is checked before the engine. */
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { findQueue } from '../../services/queues/fields.ts'

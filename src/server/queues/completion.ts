@@ -18,7 +18,7 @@ import { readAgainIfMoved } from '../../store/files/moved.ts'
 import { createLineReader } from './lines.ts'
 
 export type Files = {
-  /** That of this server's own base. */
+  /** That of this server's own snapshot. */
   manifest(): Manifest | null
   readable(log: string): Readable | null
   /** Leaves out what is erased or has expired. `stale` means that the file lacks lines, because the disk is full. */

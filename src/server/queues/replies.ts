@@ -1,6 +1,6 @@
 /**
  * What a server does for queues beside its core: it completes answers from its files, loads backlogs, parks long polls
- * in the brokers and wakes them, and watches for outages. The rules are in services/queues.
+ * in the brokers and wakes them, and watches for outages. The decisions are in services/queues.
  */
 
 import { storyFloorOf } from '../../compaction/queue-spans.ts'
@@ -209,7 +209,7 @@ export function createQueueReplies(
       return true
     },
     stepDone() {
-      // A rebase replaces the queues.
+      // A snapshot installation replaces the queues.
       state.queues.accepted = jobsInMemory
       keepHeapSmall(state.queues.entries > MANY_JOBS)
       if (state.queues.byName.size === 0) return

@@ -34,7 +34,7 @@ export function createSweeper({ state, position, canWrite, erasedAmong, ask, onE
   const noted = new Map<string, Set<number>>()
   const running = new Set<() => Promise<void>>()
   let failedAt = Number.NEGATIVE_INFINITY
-  /** The last sweep that has ended, and what the state was like when no sweep was due. A rebase replaces `all`. */
+  /** The last sweep that has ended, and the last state that needed none. A snapshot installation replaces `all`. */
   let swept: { all: Queues; mark: string } | null = null
   let quiet: { all: Queues; cuts: number; newest: unknown } | null = null
 

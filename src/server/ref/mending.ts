@@ -125,7 +125,7 @@ export const connectForFiles = (context: ServerContext, { peer }: Endpoint, purp
   connectLink(context, { url: peer, identity: `${context.instance}-${purpose}`, peer: 'server' })
 
 export type FileSource = Required<RepairSource> & {
-  /** The bases of the servers that answer now; null for each that has none. */
+  /** The snapshots of the servers that answer now; null for each that has none. */
   bases(): Promise<(SnapshotReply | null)[]>
   close(): void
 }

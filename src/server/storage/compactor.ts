@@ -1,4 +1,4 @@
-/** Shows the keeper what the server sees, and runs one of its tasks at a time. */
+/** Shows the scheduler what the server sees, and runs one of its tasks at a time. */
 import {
   type CompactionTask,
   createScheduler,
@@ -19,7 +19,7 @@ import type { OpenDirectory } from './open-directory.ts'
 import { runTask } from './tasks.ts'
 import { watchJumps } from './time.ts'
 
-/** The keeper looks this long after a step or a task. An idle core makes a step twice a second. */
+/** The scheduler looks this long after a step or a task. An idle core makes a step twice a second. */
 const LOOK_MS = 40
 
 const FAILED: Readonly<Record<CompactionTask['type'], string>> = {
@@ -39,7 +39,7 @@ export type Compactor = {
   stop(): Promise<void>
 }
 
-/** Whether a cut is under way, or the next one is known to remove lines. */
+/** Whether a compaction is under way, or the next one is known to remove lines. */
 function isRemoving({ state, snapshots }: OpenDirectory): boolean {
   const { pending, open, policies, ruledAt, bases: agreed } = state.storage
   const { cut = 0, position = 0, next = 'settled' } = snapshots.archive.manifest ?? {}
@@ -110,7 +110,8 @@ export function startCompactor(host: StorageHost): Compactor {
       if (running !== null) return
       kept = { opened, scheduler: createScheduler() }
     }
-    // The room that is saved may end the disk's being full. It must not be taken back before the cuts have used it.
+    // The room that is saved may end the disk's being full. It must not be taken back before the compactions have used
+    // it.
     savesRoom = (savesRoom || space.isFull) && isRemoving(opened)
     opened.saveRoom?.(savesRoom)
     lookForJump(opened)

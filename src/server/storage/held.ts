@@ -1,4 +1,4 @@
-/** Finds the queues that hold back their channel: its rule would remove a message that they have not loaded (K6). */
+/** Finds the queues that hold back their channel: its policy would remove a message that they have not loaded (K6). */
 import { PUBLICATIONS } from '../../compaction/expiry.ts'
 import { archivedOf, type ChannelSummary, type Manifest } from '../../compaction/manifest.ts'
 import { isLimit, policyOf, type RetentionPolicies } from '../../protocol/storage.ts'
@@ -7,7 +7,7 @@ import type { Queues } from '../../services/queues/types.ts'
 export type HeldChannel = { channel: string; queue: string }
 
 /**
- * @param kept what is left of each channel with queues when the rules have removed what they may
+ * @param kept what is left of each channel with queues when the policies have removed what they may
  * @returns for each channel, the queue that is furthest behind comes first
  */
 export function findHeld(
@@ -26,7 +26,7 @@ export function findHeld(
   })
 }
 
-/** What the last cut has left of the channels with queues. */
+/** What the last compaction has left of the channels with queues. */
 export function keptAtSnapshot(manifest: Manifest | null, { channels }: Queues): Map<string, ChannelSummary> {
   const kept = new Map<string, ChannelSummary>()
   if (channels.size === 0) return kept

@@ -1,4 +1,4 @@
-/** What the keeper's tasks and the tools have in common. */
+/** What the scheduler's tasks and the tools have in common. */
 import { isDoneWithin } from '../../platform/base/done-within.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { refuse } from '../../protocol/errors.ts'
@@ -17,7 +17,7 @@ export type StorageHost = Pick<ServerParts, 'config' | 'app' | 'rank' | 'space'>
   turns: Turns
 }
 
-/** An engine answers within its own time limit, unless a rebase has passed over the request. */
+/** An engine answers within its own time limit, unless a snapshot installation has passed over the request. */
 const MARGIN_MS = 2000
 
 const NOT_CURRENT = refuse('unavailable', 'this server is not certain that it is up to date; try again')

@@ -1,4 +1,4 @@
-/** The tool `keep`: sets a rule, or says what it would remove. */
+/** The tool `keep`: sets a policy, or says what it would remove. */
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
 import {
@@ -70,7 +70,7 @@ function respelt({ channels, storage }: State, target: KeepTarget): KeepTarget {
   return { channel }
 }
 
-/** Rules that remove only what this change does. */
+/** Policies that remove only what this change does. */
 function policyAlone(
   policies: RetentionPolicies,
   target: KeepTarget,

@@ -15,16 +15,16 @@ export type OpenDirectory = {
   position(): Position
   /** Whether the server is a member that makes and orders events. A full disk must not hinder that. */
   canWrite(): boolean
-  /** Whether it lacks lines that the others no longer give, so that it needs their base. */
+  /** Whether it lacks lines that the others no longer give, so that it needs their snapshot. */
   isBehind(): boolean
   /** Which servers count, and which run. */
   ranks(): Pick<SchedulerInputs, 'ranks' | 'live' | 'instances' | 'isJoining'>
   /**
-   * Goes over to the base that `bases` has prepared, and resolves when that is durable. If the base is ahead of the
-   * server, this is a rebase.
+   * Goes over to the snapshot that `snapshots` has prepared, and resolves when that is durable. If the snapshot is
+   * ahead of the server, this is a snapshot installation.
    */
   switchTo(position: Position): Promise<void>
-  /** Removes erased lines from the engine's own files, and ends with `bases.purge()`. */
+  /** Removes erased lines from the engine's own files, and ends with `snapshots.purge()`. */
   purge(): Promise<void>
   /** Is told whether the disk counts as full while there is something to remove. */
   saveRoom?(isOn: boolean): void

@@ -18,9 +18,9 @@ const BACKLOG_BYTES = 2 * PACES.piece
 
 /**
  * How long a build rests for each ms of work while CPU time is short. It does not rest if the disk is full, an erasure
- * is open, the last cut took too long, another server waits for this one, or builds fall behind the writes.
+ * is open, the last compaction took too long, another server waits for this one, or builds fall behind the writes.
  * @param begun what the server saw when the build began
- * @param grown the bytes that the live files have after the base now
+ * @param grown the bytes that the live files have after the snapshot now
  */
 export function restOfBuild(
   storage: Storage,
@@ -28,7 +28,7 @@ export function restOfBuild(
   grown: number,
   isFull: boolean,
 ): number {
-  // What was written without the present rules says nothing about the speed of builds.
+  // What was written without the present policies says nothing about the speed of builds.
   const isRoutine = hasLimits(storage.policies) && storage.ruledAt < (begun.base?.manifest.position ?? 0)
   const hasLagged = isRoutine && begun.grown > BACKLOG_BYTES
   const isLagging = grown - begun.grown > (isRoutine ? begun.grown / 4 : Math.max(BACKLOG_BYTES, begun.grown))

@@ -128,7 +128,7 @@ function reportChannels(host: StorageHost, opened: OpenDirectory, summary: Surve
   return { channels: channels.sort(bySize), moreChannels: all.length - channels.length + (summary?.more ?? 0) }
 }
 
-/** A survey without rules and erasures, and when it began. */
+/** A survey without policies and erasures, and when it began. */
 export type TimedSummary = { summary: SurveySummary; time: number }
 
 export function reportStorage(
@@ -168,7 +168,7 @@ export function reportStorage(
 
 /** @returns the function that reads the metrics */
 export function createReadings(host: StorageHost): (isScrape: boolean) => Readings {
-  /** A cut that is not agreed in time is replaced by another one. The age is that of the first. */
+  /** A compaction that is not agreed in time is replaced by another one. The age is that of the first. */
   let waiting: { after: number; since: number } | null = null
   return (isScrape) => {
     const opened = host.engine.opened()

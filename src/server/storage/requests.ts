@@ -31,7 +31,7 @@ function checked(schema: Parameters<typeof checkRequest>[0], data: Data): Data {
   return result.request
 }
 
-/** @returns a null rule for `unset`  @throws {Refused} */
+/** @returns a null policy for `unset`  @throws {Refused} */
 export function readKeep(data: Data): { target: KeepTarget; rule: RetentionPolicy | null } {
   checkFields('keep', data, ['channel', 'default', 'file', 'ms', 'bytes', 'unset'], ['preview'])
   const { channel, file, ms, bytes, unset } = checked(keep.schema, data)

@@ -1,4 +1,4 @@
-/** Reads the files for the tools, in a thread: what is there, or what a rule or an erasure would remove. */
+/** Reads the files for the tools, in a thread: what is there, or what a policy or an erasure would remove. */
 import { ownLogs } from '../../compaction/build.ts'
 import { agesAtMost } from '../../protocol/calendar.ts'
 import { createStorage, type Erasure, type RetentionPolicies, type Storage } from '../../protocol/storage.ts'

@@ -1,4 +1,4 @@
-/** Carries out the tasks of the keeper (compaction/scheduler.ts). */
+/** Carries out the tasks of the scheduler (compaction/scheduler.ts). */
 import { ownLogs } from '../../compaction/build.ts'
 import type { CompactionTask, LocalSnapshot } from '../../compaction/scheduler.ts'
 import { recentLog } from '../../platform/logger/recent-log.ts'
@@ -65,7 +65,7 @@ async function build(
   }
 }
 
-/** Stages the newest base that another server has. A server has only bases on which a majority has agreed (K3). */
+/** Stages the newest snapshot that another server has. A majority has agreed on every such snapshot (K3). */
 async function fetch(
   { context, engine, others }: StorageHost,
   { snapshots, state }: OpenDirectory,

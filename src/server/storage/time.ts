@@ -21,7 +21,7 @@ const [MOST_AHEAD_MS, MOST_BEHIND_MS] = [10_000, 600_000]
 export const jumpOf = ({ context }: StorageHost, { state, snapshots }: OpenDirectory): Jump | null =>
   findJump(state.storage, snapshots.archive.manifest, context.time.agreed())
 
-/** @returns a function that looks once at each base, and warns once of each jump */
+/** @returns a function that looks once at each snapshot, and warns once of each jump */
 export function watchJumps(host: StorageHost): (opened: OpenDirectory) => void {
   let cut: number | undefined
   let told: Jump['direction'] | undefined

@@ -10,7 +10,7 @@ import { mayExpire } from '../../protocol/storage.ts'
 import { PUBLICATIONS } from './feed.ts'
 import type { Queue, QueueState } from './types.ts'
 
-/** The cut to which a server has switched its files, and its position; both are 0 if there is none. */
+/** The compaction to which a server has switched its files, and its position; both are 0 if there is none. */
 export type OwnSnapshot = { cut: number; position: number }
 
 export const hasErased = ({ open, receipts }: Storage): boolean => open.length + receipts.length > 0
@@ -20,8 +20,8 @@ export type ErasureTest = (n: number, item: Data | null) => boolean
 
 /**
  * Call this before the files are read, and the result afterwards: a switch in between ends the hiding, and raises the
- * base. Up to its base, a server's files are complete, and no open job expires (K6). So a line that is missing there
- * was erased. After the base, a line may be missing because the disk is full.
+ * snapshot. Up to its snapshot, a server's files are complete, and no open job expires (K6). So a line that is missing
+ * there was erased. After the snapshot, a line may be missing because the disk is full.
  */
 export function judgeLines(state: QueueState, base: OwnSnapshot): () => ErasureTest {
   const before = hiddenBy(state.storage)
@@ -42,8 +42,8 @@ export function lastUserErasure({ open, receipts }: Storage): number {
 }
 
 /**
- * A sweep is due whenever `mark` changes: when a user is erased, and when a cut has taken that up, because messages
- * may have been under way. Jobs after `upTo` cannot be erased.
+ * A sweep is due whenever `mark` changes: when a user is erased, and when a compaction has taken that up, because
+ * messages may have been under way. Jobs after `upTo` cannot be erased.
  * @returns null if no user was ever erased
  */
 export function sweepOf(storage: Storage): { mark: string; erasure: number; upTo: number } | null {
@@ -65,7 +65,7 @@ export function awaitsSweep({ storage, queues }: QueueState, lease: number): boo
   return hasErased(storage) && lastUserErasure(storage) > Math.max(lease, queues.swept)
 }
 
-/** K6: a queue that was made after a cut must not get the messages that this cut removes. */
+/** K6: a queue that was made after a compaction must not get the messages that this compaction removes. */
 export function mayLoad(storage: Storage, { since, channel, loaded }: Queue, own: OwnSnapshot): boolean {
   const { bases, pending } = storage
   if (mayExpire(storage, channel.name, loaded) && since > pending!.n) return false

@@ -1,4 +1,4 @@
-/** Q8: the lines that no rule may remove. */
+/** Q8: the lines that no policy may remove. */
 import type { Holds } from '../../protocol/storage.ts'
 import { PUBLICATIONS } from './feed.ts'
 import { QUEUES_LOG } from './fields.ts'

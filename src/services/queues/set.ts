@@ -68,7 +68,7 @@ function check({ queues, channels }: QueueState, queue: Queue | undefined, chann
   return !channels.has(channel) && channels.hasTwin(channel) ? 'already_exists' : null
 }
 
-/** Why `keep_ms` is refused, or null. An operator's rule outweighs it, so a program can repeat its request. */
+/** Why `keep_ms` is refused, or null. An operator's policy outweighs it, so a program can repeat its request. */
 function checkKeep(
   { channels, queues, storage: { policies } }: QueueState,
   channel: string,
@@ -150,9 +150,9 @@ export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState):
   }
   const watched = state.queues.channels.get(channel) ?? { name: channel, queues: [], tail: [], skip: 0, tailAfter: n }
   const loaded = state.channels.has(channel) || watched.queues.length > 0 ? from : n
-  // K6: its server did not know of the cut yet. A queue from 0 waits for the cut instead (`mayLoad`).
+  // K6: its server did not know of the compaction yet. A queue from 0 waits for the compaction instead (`mayLoad`).
   if (loaded > 0 && mayExpire(storage, channel, loaded)) {
-    // K13: no client cancels a cut. The id stays unused, so the client's retry makes the queue.
+    // K13: no client cancels a compaction. The id stays unused, so the client's retry makes the queue.
     if (state.level >= LEVELS.safeDeletion) return 'unavailable'
     storage.pending = null
   }

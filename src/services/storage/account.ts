@@ -11,7 +11,7 @@ import { describeErase, eraseEvent, hasRoomFor } from './erase.ts'
 /** Unlike other errors, this one never quotes the value. */
 const token = z.string('must be text').nullish().describe("the user's token, from `login`")
 
-/** Only a cut reads all files, so the reply cannot say yet whether there are such lines. */
+/** Only a compaction reads all files, so the reply cannot say yet whether there are such lines. */
 const NOTE =
   'lines from before the password, and those that others have written, stay; the receipt counts them as kept, ' +
   'and they need an operator: compasso erase --user'

@@ -1,4 +1,4 @@
-/** The servers' agreement on a cut: one proposes it, and a majority builds the same base. */
+/** The servers' agreement on a compaction: one proposes it, and a majority builds the same snapshot. */
 import { z } from 'zod'
 import { dateCompaction } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
@@ -9,7 +9,7 @@ import { CUTS_LOG, type Storage, type StorageState } from '../../protocol/storag
 import { beginCompaction, type ErasableState, forgetAgain } from '../forget.ts'
 import { giveReceipts } from './receipts.ts'
 
-/** A server that is fewer bases behind builds them, and need not fetch. */
+/** A server that is fewer snapshots behind builds them, and need not fetch. */
 const KEPT_SNAPSHOTS = 16
 
 const count = z.int().min(0)

@@ -77,10 +77,10 @@ export type ErasureStatus = {
   kind: Subject['kind']
   /** Since when its lines are hidden. */
   time: number
-  /** `hidden` until a cut has removed the lines, and `cleaning` until all servers are clean. */
+  /** `hidden` until a compaction has removed the lines, and `cleaning` until all servers are clean. */
   state: 'hidden' | 'cleaning' | 'complete'
   lines: number | null
-  /** Only after the cut of a user's own erasure: how many lines stay, and need an operator. */
+  /** Only after the compaction of a user's own erasure: how many lines stay, and need an operator. */
   kept?: number
   clean: number[]
   /** When each server of `clean` became so. */

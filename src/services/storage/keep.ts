@@ -1,4 +1,4 @@
-/** Sets or removes the rule of a channel or a file, or the default. */
+/** Sets or removes the policy of a channel or a file, or the default. */
 import { z } from 'zod'
 import { beginPolicy } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
@@ -73,7 +73,7 @@ export function applyKeep(n: number, now: number, body: Data, state: State): Err
   else if (unset) delete policies.files[file]
   else policies.files[file] = { ms, bytes }
   storage.ruledAt = n
-  // The rule may have been taken back just in time.
+  // The policy may have been taken back just in time.
   storage.pending = null
   return null
 }

@@ -1,4 +1,4 @@
-/** The receipts of erasures: an agreed cut gives them, and they are complete when every server is clean. */
+/** The receipts of erasures: an agreed compaction gives them, and they are complete when every server is clean. */
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
@@ -13,7 +13,7 @@ const cleaned = z.object({
   instances: z.array(z.tuple([z.int(), z.string()])).optional(),
 })
 
-/** @param lines for each erasure that the cut has finished, how many lines it has removed */
+/** @param lines for each erasure that the compaction has finished, how many lines it has removed */
 export function giveReceipts(
   { storage }: StorageState,
   { cut, ranks }: PendingCompaction,

@@ -1,4 +1,4 @@
-/** The rules, erasures and cuts as bytes. */
+/** The policies, erasures and compactions as bytes. */
 import { createStorage, type Storage } from '../../protocol/storage.ts'
 
 /** A cluster that has never asked for deletion has no bytes. */

@@ -1,12 +1,13 @@
 /**
- * The folder `archive/`, for reading: the manifest, snapshot and pieces of the server's base. Both engines use it.
+ * The folder `archive/`, for reading: the manifest, state file and segments of the server's snapshot. Both engines use
+ * it.
  *
  * - Readers take `files.archive.pieces(log)` and `files.find(log)` in the same tick. Together they have each line
  *   once. A read that a switch overtakes throws a `MovedError`; `readAgainIfMoved` repeats it.
  * - directory/snapshot-store.ts has what changes the archive: building, fetching, switching and purging.
  *
  * Opening reads only the manifest. Every read of another file is compared with the manifest's checksums, and opens
- * the file for itself. So no descriptor outlives a read, and deleting a piece frees its room at once.
+ * the file for itself. So no descriptor outlives a read, and deleting a segment frees its room at once.
  */
 import { type FileHandle, open, readFile } from 'node:fs/promises'
 import {
@@ -28,13 +29,13 @@ import { MovedError } from '../files/moved.ts'
 import { BlockSums } from '../files/sums.ts'
 import { archivePath } from './paths.ts'
 
-/** Names a base: its cut, and the SHA-256 of its manifest. A checkpoint has this as `base`. */
+/** Names a snapshot: its compaction, and the SHA-256 of its manifest. A checkpoint has this as `base`. */
 export type SnapshotId = { cut: number; sha256: string }
 
 /** A manifest with the bytes that it was read from. */
 export type StoredManifest = SnapshotId & { manifest: Manifest; bytes: Buffer }
 
-/** @returns null if the bytes are not those of that base  @throws if a newer version wrote them */
+/** @returns null if the bytes are not those of that snapshot  @throws if a newer version wrote them */
 export function storedManifestOf({ cut, sha256 }: SnapshotId, bytes: Buffer): StoredManifest | null {
   return sha256Of(bytes) === sha256 ? { cut, sha256, manifest: readManifest(bytes), bytes } : null
 }
@@ -54,20 +55,20 @@ export class Archive implements ArchivedSegments {
   readonly directory: string
   /** The names of the files in which a read has found damage. The guard takes them out, and repairs them. */
   readonly suspects: Set<string> = new Set()
-  /** Whether a switch is under way. Meanwhile a piece may be longer than the manifest says. */
+  /** Whether a switch is under way. Meanwhile a segment may be longer than the manifest says. */
   isSwitching = false
   #listing: StoredManifest | null = null
   #stated = new Map<string, Checksummed>()
   #segments = new Map<string, ReadableSegment[]>()
   #sums = new Map<string, BlockSums>()
 
-  /** An archive without a base. It has no folder. */
+  /** An archive without a snapshot. It has no folder. */
   constructor(directory: string) {
     this.directory = directory
   }
 
   /**
-   * Opens the archive of a checkpoint's base. Changes nothing.
+   * Opens the archive of a checkpoint's snapshot. Changes nothing.
    * @throws {DamageError} if the manifest is missing or damaged
    * @throws {StartError} if a newer version wrote it
    */
@@ -89,7 +90,7 @@ export class Archive implements ArchivedSegments {
     return archive
   }
 
-  /** Null without a base. It changes in the same tick as the live files. */
+  /** Null without a snapshot. It changes in the same tick as the live files. */
   get manifest(): Manifest | null {
     return this.#listing?.manifest ?? null
   }
@@ -98,17 +99,17 @@ export class Archive implements ArchivedSegments {
     return this.#listing && { cut: this.#listing.cut, sha256: this.#listing.sha256 }
   }
 
-  /** The lines after this position are all in the live files. It is 0 without a base. */
+  /** The lines after this position are all in the live files. It is 0 without a snapshot. */
   get position(): number {
     return this.manifest?.position ?? 0
   }
 
-  /** Lengths and checksums of the snapshot and the pieces, by name. */
+  /** Lengths and checksums of the state file and the segments, by name. */
   get stated(): ReadonlyMap<string, Checksummed> {
     return this.#stated
   }
 
-  /** The pieces of a log, in the order of their positions. */
+  /** The segments of a log, in the order of their positions. */
   segments(log: string): readonly ReadableSegment[] {
     if (!this.#segments.has(log)) {
       const { pieces: segments } = archivedOf(this.manifest, log)
@@ -121,7 +122,7 @@ export class Archive implements ArchivedSegments {
     return this.#segments.get(log)!
   }
 
-  /** A piece, the snapshot or the manifest, by its name in the folder. Null for any other name. */
+  /** A segment, the state file or the manifest, by its name in the folder. Null for any other name. */
   readable(name: string): Readable | null {
     const stated = this.#stated.get(name)
     if (stated !== undefined) return this.#readable(name, stated)
@@ -130,13 +131,13 @@ export class Archive implements ArchivedSegments {
     return { log: shownName(name), length: bytes.length, read: async (start, end) => bytes.subarray(start, end) }
   }
 
-  /** The bytes of the base's snapshot; null without a base. @throws {DamageError} */
+  /** The bytes of the snapshot's state file; null without a snapshot. @throws {DamageError} */
   async snapshot(): Promise<Buffer | null> {
     const file = this.#listing && this.readable(stateFileName(this.#listing.cut))
     return file === null ? null : file.read(0, file.length)
   }
 
-  /** Goes over to a base whose files are in the folder. Only a switch calls this. */
+  /** Goes over to a snapshot whose files are in the folder. Only a switch calls this. */
   adopt(listing: StoredManifest): void {
     this.#listing = listing
     this.#stated = filesOf(listing.manifest)

@@ -13,7 +13,7 @@ const CHUNK_BYTES = 512 * 1024
 const LANES = 2
 /** After so many wrong answers in a row, nobody seems to have the bytes. The next attempt asks the next servers. */
 const WRONG_ANSWERS = 5
-/** A manifest has 6 bytes for each 16 KiB of the archive, and about 50 for each channel in each piece. */
+/** A manifest has 6 bytes for each 16 KiB of the archive, and about 50 for each channel in each segment. */
 const MANIFEST_BYTES = 256 << 20
 
 export type BlockSupply = {
@@ -110,7 +110,7 @@ async function ask(
   return given?.length ? given : null
 }
 
-/** @returns null if no server gives the manifest of this base now */
+/** @returns null if no server gives the manifest of this snapshot now */
 export async function fetchListing(base: SnapshotId, supply: BlockSupply): Promise<StoredManifest | null> {
   const name = manifestName(base.cut)
   for (let answers = 0; answers < WRONG_ANSWERS; answers++) {

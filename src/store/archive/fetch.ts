@@ -1,4 +1,4 @@
-/** Fetches an agreed base from the other servers into its staging folder. */
+/** Fetches an agreed snapshot from the other servers into its staging folder. */
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -21,7 +21,7 @@ export const logsToMove = (archive: Archive, next: Manifest, live: LiveFiles): s
     return from !== archivedOf(archive.manifest, log).from || (live(log)?.length ?? 0) < head.bytes
   })
 
-/** The manifest of a base that was built or fetched; null if it is not on this disk. */
+/** The manifest of a snapshot that was built or fetched; null if it is not on this disk. */
 export async function stagedListing(directory: string, base: SnapshotId): Promise<StoredManifest | null> {
   const name = manifestName(base.cut)
   // A switch that was prepared and given up has moved it already.
@@ -34,8 +34,8 @@ export async function stagedListing(directory: string, base: SnapshotId): Promis
 }
 
 /**
- * Stages the manifest, the snapshot, the pieces that the archive lacks, and the head of each live file that must move.
- * It uses whatever an earlier attempt or a build has left, also for another cut, and checks every byte.
+ * Stages the manifest, the state file, the segments that the archive lacks, and the head of each live file that must
+ * move. It uses whatever an earlier attempt or a build has left, also for another compaction, and checks every byte.
  * @returns null if nobody has some of the bytes now, or the signal is aborted
  */
 export async function fetchSnapshot(
@@ -60,7 +60,8 @@ export async function fetchSnapshot(
   }
   await clearStaging(directory, base.cut)
 
-  // The snapshot and the heads come first: the other servers replace them at their next cut, but most pieces stay.
+  // The state file and the heads come first: the other servers replace them at their next compaction, but most segments
+  // stay.
   const [snapshot, ...pieces] = wanted
   if (snapshot !== undefined && !(await stage(directory, folder, ...snapshot, supply))) return null
   for (const log of moving) {

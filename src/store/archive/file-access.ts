@@ -1,8 +1,8 @@
 /**
  * The files as a build or a survey sees them, with blocking I/O for a worker thread:
  *
- *     const plan = await bases.planBuild(cut)                      // on the main thread; it can be posted
- *     const manifest = withShelf(plan, (shelf) => build(app, shelf, { previous: plan.previous, … }))
+ *     const plan = await snapshots.planBuild(cut)                     // on the main thread; it can be posted
+ *     const manifest = withFileAccess(plan, (access) => build(app, access, { previous: plan.previous, … }))
  */
 import { closeSync, fdatasyncSync, linkSync, mkdirSync, openSync, readSync, rmSync, statSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
@@ -21,9 +21,9 @@ const UNSYNCED_BYTES = 4 << 20
 
 export type FileAccessPlan = {
   directory: string
-  /** The cut whose staging folder is written; null for a shelf that only reads. */
+  /** The compaction whose staging folder is written; null for a survey. */
   cut: number | null
-  /** The manifest of the server's base. */
+  /** The manifest of the server's snapshot. */
   previous: Manifest | null
   /** What each live file had when the plan was made, by log. Later lines are not read. */
   live: Record<string, Checksummed>
@@ -40,7 +40,7 @@ export class DamagedFile extends DamageError {
 }
 
 /**
- * Runs work on a shelf. What it has staged is durable when this returns. After an error, nothing of it is left.
+ * Runs work on the files. What it has staged is durable when this returns. After an error, nothing of it is left.
  * @throws {DamagedFile} also if a switch has replaced a file since the plan was made
  */
 export function withFileAccess<T>(plan: FileAccessPlan, work: (access: FileAccess) => T): T {

@@ -1,6 +1,6 @@
 /**
  * The next live file of a log, in the staging folder: the manifest's head, followed by this server's lines after the
- * cut. It is made while the server goes on appending, and then follows the old file in memory until the switch.
+ * compaction. It is made while the server goes on appending, and then follows the old file in memory until the switch.
  */
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
@@ -47,7 +47,7 @@ export class LiveCopy {
   #waitingBytes = 0
   #written = 0
 
-  /** @param position that of the cut */
+  /** @param position that of the compaction */
   constructor(files: PublicFiles, log: string, position: number) {
     this.log = log
     this.#files = files
@@ -100,7 +100,8 @@ export class LiveCopy {
   }
 
   async #copyRest(file: FileHandle, signal?: AbortSignal): Promise<void> {
-    // Until a line after the cut is found, the place is unknown: a server that is behind may still add earlier ones.
+    // Until a line after the compaction is found, the place is unknown: a server that is behind may still add earlier
+    // ones.
     let [at, isFound] = [0, false]
     for (let isLast = false; !isLast; ) {
       const old = this.#files.find(this.log)
@@ -152,7 +153,7 @@ export class LiveCopy {
   }
 }
 
-/** Like `offsetAfter`, but it reads no block before the line at the cut. Those may be damaged, and are not needed. */
+/** Like `offsetAfter`, but it reads no block before the compaction's line. Those are not needed, and may be bad. */
 async function offsetFromEnd(file: Readable, n: number): Promise<number> {
   let found = file.length
   for (let end = file.length, size = BLOCK_BYTES; end > 0; size = Math.min(2 * size, CHUNK_BYTES)) {

@@ -1,4 +1,4 @@
-/** Where the files of a base are: in `archive/` once it counts, and in a staging folder `private/cut-<k>/` before. */
+/** Where a snapshot's files are: in `archive/` once it counts, and in a staging folder `private/cut-<k>/` before. */
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ARCHIVE } from '../../compaction/manifest.ts'
@@ -24,7 +24,7 @@ export async function stagingFolders(directory: string): Promise<string[]> {
   return names.filter((name) => /^cut-\d+$/.test(name)).map((name) => join(inside, name))
 }
 
-/** Deletes all staging folders, except that of one cut. */
+/** Deletes all staging folders, except that of one compaction. */
 export async function clearStaging(directory: string, except = 0): Promise<void> {
   for (const folder of await stagingFolders(directory))
     if (folder !== stagingFolder(directory, except)) await rm(folder, { recursive: true, force: true })

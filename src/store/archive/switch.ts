@@ -1,11 +1,13 @@
 /**
- * Switches a running server to a base whose files are staged. The engine's checkpoint is the commit.
+ * Switches a running server to a snapshot whose files are staged. The engine's checkpoint is the commit.
  *
- * - W1: Before the commit, nothing that the old checkpoint names is changed or deleted, and the files of the new base
- *   are durable under names that a start finds.
- * - W2: After it, a live file in the base's staging folder counts, not the one at the top. A start renames it first.
- * - W3: Files are deleted or shortened only when those renames are durable: a piece may be a link to an old live file.
- * - W4: Pieces and live files change for readers in one tick, so no line is missing or doubled.
+ * - W1: Before the commit, nothing that the old checkpoint names is changed or deleted, and the files of the new
+ *   snapshot are durable under names that a start finds.
+ * - W2: After it, a live file in the snapshot's staging folder counts, not the one at the top. A start renames it
+ *   first.
+ * - W3: Files are deleted or shortened only when those renames are durable: a segment may be a link to an old live
+ *   file.
+ * - W4: Segments and live files change for readers in one tick, so no line is missing or doubled.
  * - W5: `private/unclean` is durable before a commit that completes an erasure.
  */
 import { existsSync } from 'node:fs'
@@ -45,7 +47,7 @@ export class Switch {
 
   /**
    * Makes the new live files, and moves the staged files into `archive/`. It may be repeated after any error.
-   * @throws if the base is not staged completely, a live file is damaged, or the disk is full
+   * @throws if the snapshot is not staged completely, a live file is damaged, or the disk is full
    */
   static async prepare(archive: Archive, files: PublicFiles, base: SnapshotId, signal?: AbortSignal): Promise<Switch> {
     const listing = await stagedListing(archive.directory, base)
@@ -61,14 +63,14 @@ export class Switch {
     return prepared
   }
 
-  /** W4. The server must have all lines up to the cut, or add none of them any more. */
+  /** W4. The server must have all lines up to the compaction, or add none of them any more. */
   enter(): void {
     for (const copy of this.#copies) copy.enter()
     this.#archive.adopt(this.listing)
     this.#archive.isSwitching = true
   }
 
-  /** @param write writes the checkpoint that names the base, durably. The live files must be durable up to it. */
+  /** @param write writes the checkpoint that names the snapshot, durably. The live files must be durable up to it. */
   async commit(write: () => Promise<void>, onFull: () => void): Promise<void> {
     const { directory } = this.#archive
     if (this.#erases) await retryWhenFull(() => markUnclean(directory), onFull)
@@ -128,7 +130,7 @@ async function stagedLogs(folder: string): Promise<string[]> {
   return names.filter((name) => name.endsWith(LIVE_ENDING)).map((name) => name.slice(0, -LIVE_ENDING.length))
 }
 
-/** W2. A start calls this with the checkpoint's base, before it looks at the public files. */
+/** W2. A start calls this with the checkpoint's snapshot, before it looks at the public files. */
 export async function placeLiveFiles(directory: string, base: SnapshotId | null | undefined): Promise<void> {
   if (base == null) return
   const folder = stagingFolder(directory, base.cut)
@@ -142,7 +144,7 @@ export async function placeLiveFiles(directory: string, base: SnapshotId | null 
 }
 
 /**
- * W3. Deletes the staging folders and the files of other bases, and shortens the pieces that are links to longer
+ * W3. Deletes the staging folders and the files of other snapshots, and shortens the segments that are links to longer
  * files. A start calls this when it has found the directory whole. Files with other names are left alone.
  */
 export async function tidyArchive(archive: Archive): Promise<void> {

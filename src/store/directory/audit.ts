@@ -36,14 +36,14 @@ type Result = 'whole' | 'changed' | 'lost'
 
 /**
  * @param servers the folders to check; all others are only searched for good copies
- * @param lastBytes how many bytes at the end of each log are checked. Of older pieces, only the length is.
+ * @param lastBytes how many bytes at the end of each log are checked. Of older segments, only the length is.
  */
 export async function findChangedFiles(
   dataDir: string,
   servers: readonly string[],
   lastBytes: number = Number.POSITIVE_INFINITY,
 ): Promise<ChangedFile[]> {
-  // A piece never changes, so one that was whole is not read again after a switch.
+  // A segment never changes, so one that was whole is not read again after a switch.
   const whole = new Set<string>()
   const examine = async (all: readonly Folder[]): Promise<ChangedFile[]> => {
     const changed: ChangedFile[] = []
@@ -57,7 +57,7 @@ export async function findChangedFiles(
   return steadily(dataDir, await serversIn(dataDir), examine, (changed) => changed.length === 0)
 }
 
-/** A server with a newer base makes up for what is lost: the others fetch that base. */
+/** A server with a newer snapshot makes up for what is lost: the others fetch that snapshot. */
 const isLostFor = ({ base }: Folder, others: readonly Folder[]): boolean =>
   !others.some((other) => other.manifest !== null && other.manifest.cut > (base?.cut ?? 0))
 

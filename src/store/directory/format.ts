@@ -20,14 +20,14 @@ import type { Claim } from '../journal/segments.ts'
  * Format 6 is that of a marker (marker.ts), so the next one is 7.
  */
 export const FORMAT = 5
-/** The format of a checkpoint without a base, and of a marker at the first level of rules. */
+/** The format of a checkpoint without a snapshot, and of a marker at the first level of rules. */
 export const PLAIN_FORMAT = 4
 
 export type Saved = {
   format: number
   rank: number
   checkpoint: Checkpoint
-  /** The cut whose manifest says what is in `archive/`, and where the live files begin. */
+  /** The compaction whose manifest says what is in `archive/`, and where the live files begin. */
   base?: SnapshotId
   /** The state of each public file at the checkpoint. */
   files: Record<string, FileState>

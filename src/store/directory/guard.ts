@@ -7,8 +7,8 @@
  * - G3: A repair loses no line and doubles none, and a crash during it leaves the old file or the whole new one.
  * - G4: The changed copy is kept aside. A change that leaves the bytes alone is not reported.
  * - G5: An append makes no further system call, and a large file is read again only after a sign of a change.
- * - G6: A switch to a new base ends the check or repair of a file that it replaces. The new file is looked at afresh
- *   once it has its name. archive-guard.ts looks after the pieces.
+ * - G6: A switch to a new snapshot ends the check or repair of a file that it replaces. The new file is looked at
+ *   afresh once it has its name. archive-guard.ts looks after the segments.
  */
 import { type BigIntStats, type FSWatcher, fstatSync, rmSync, statSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -23,7 +23,7 @@ import { loadWindow } from './window.ts'
 
 const CHUNK_BYTES = 4 << 20
 
-/** Damage, with file and place. It affects the whole directory, the journal, the base, or one live file. */
+/** Damage, with file and place. It affects the whole directory, the journal, the snapshot, or one live file. */
 export type Damage =
   | { of: 'all' | 'journal'; text: string }
   | { of: 'base'; text: string }
@@ -34,7 +34,7 @@ export type Recovered = { recovery: Recovery; folded: Folded }
 export type Loaded = {
   saved: Saved
   journal: JournalFound
-  /** Without a base if its manifest is damaged. The pieces are checked while the server runs. */
+  /** Without a snapshot if its manifest is damaged. The segments are checked while the server runs. */
   archive: Archive
   /** The public files that match the last checkpoint. */
   files: Map<string, CheckedFile>
@@ -81,7 +81,7 @@ export async function loadDirectory(
   return loaded
 }
 
-/** Gives the live files their names if a switch to a new base was interrupted after its commit. */
+/** Gives the live files their names if a switch to a new snapshot was interrupted after its commit. */
 export async function finishSwitch(directory: string, rank: number): Promise<void> {
   const saved = await loadSaved(directory, rank, PRIVATE_LAYOUT)
   if (!('text' in saved)) await placeLiveFiles(directory, saved.base)
@@ -140,7 +140,7 @@ async function recoverFrom(
   return { recovery, folded }
 }
 
-/** The id window at a position: that of the base, which is changed, with the ids of the live files' later lines. */
+/** The id window at a position: that of the snapshot, which is changed, with the ids of the live files' later lines. */
 export async function windowAt(
   files: readonly Readable[],
   position: number,

@@ -8,8 +8,9 @@
  *   view, this server counts for no quorum until it has copied the rest.
  * - A public file is damaged: it is rebuilt from its own undamaged blocks and other servers' bytes, and must then match
  *   the checkpoint. The journal stays, so what this server acknowledged still counts.
- * - The base's manifest or snapshot is damaged: it is fetched by name. Pieces are repaired while the server runs.
- * - Damaged bytes cannot be had, because the other servers have a newer base: as for `server.json`.
+ * - The snapshot's manifest or state file is damaged: it is fetched by name. Segments are repaired while the server
+ *   runs.
+ * - Damaged bytes cannot be had, because the other servers have a newer snapshot: as for `server.json`.
  */
 import { constants, existsSync } from 'node:fs'
 import { type FileHandle, mkdir, open, rename, writeFile } from 'node:fs/promises'
@@ -39,7 +40,7 @@ import type { Loaded } from './load.ts'
 /** The number of bytes per request to another server. */
 export const CHUNK_BYTES = 512 * 1024
 const AGAIN_MS = 500
-/** After so many attempts without progress, a server that has the same base would have answered. */
+/** After so many attempts without progress, a server that has the same snapshot would have answered. */
 const FAIR_ATTEMPTS = 4
 
 export type { RepairSource }
@@ -75,7 +76,7 @@ export async function setAllAside({ directory, logger, changes }: MendOptions, a
   )
 }
 
-/** Whether a server should stop waiting for bytes of its base: all that answer have left that base behind. */
+/** Whether a server should stop waiting for bytes of its snapshot: all that answer have left that snapshot behind. */
 export async function isOutdated(
   source: RepairSource,
   base: SnapshotId | undefined,
@@ -88,9 +89,9 @@ export async function isOutdated(
 }
 
 /**
- * Repairs the manifest and the snapshot of a checkpoint's base, as soon as another server can supply them.
+ * Repairs the manifest and the state file of a checkpoint's snapshot, as soon as another server can supply them.
  * @param text what is damaged
- * @returns false if the other servers have a newer base. Then only `setAllAside` helps.
+ * @returns false if the other servers have a newer snapshot. Then only `setAllAside` helps.
  */
 export async function repairSnapshot(
   options: MendOptions,
@@ -151,7 +152,7 @@ async function mendSnapshot(
  * Repairs at least one public file, as soon as another server can supply its bytes. Then the directory must be loaded
  * again.
  * @param base that of the checkpoint
- * @returns false if the other servers have a newer base. Then only `setAllAside` helps.
+ * @returns false if the other servers have a newer snapshot. Then only `setAllAside` helps.
  */
 export async function repairFiles(
   options: MendOptions,

@@ -1,4 +1,4 @@
-/** Checks that a server's directory is one file system, because cuts and repairs rename files between its folders. */
+/** Checks that a server's directory is one file system, because compactions and repairs rename files within it. */
 import { existsSync, renameSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { StartError } from '../../platform/base/start-error.ts'

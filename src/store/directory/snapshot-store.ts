@@ -1,13 +1,14 @@
 /**
- * The keeper's tasks on a server's directory, with either engine. Run one at a time.
+ * The scheduler's tasks on a server's directory, with either engine. Run one at a time.
  *
  * - `build`: `planBuild(cut)`, then `withFileAccess` in a thread (archive/file-access.ts); `discard()` if the thread was ended.
  * - `fetch`: `fetch(base, supply)`.
  * - `switch`: `prepare(base)`, then a checkpoint that calls `enter()` in its first tick, and commits through that.
  * - `purge`: `purge()`, after the engine has removed the erased lines from its own files and from memory.
  *
- * With the built-in engine, `Store` has this as `bases`. It calls `enter` for a checkpoint that `switches` and for a
- * rebase, and `purge` at the end of a checkpoint that `purges`. Another engine opens its directory like this:
+ * With the built-in engine, `Store` has this as `snapshots`. It calls `enter` for a checkpoint that `switches` and for
+ * a snapshot installation, and `purge` at the end of a checkpoint that `purges`. Another engine opens its directory
+ * like this:
  *
  *     await placeLiveFiles(directory, saved.base)                  // before the public files are checked
  *     const archive = await Archive.open(directory, saved.base)    // `repairSnapshot` (mend.ts) after a DamageError
@@ -15,8 +16,8 @@
  *     const files = new PublicFiles(options, archive)
  *     const window = await windowAt(files.readable(), position, start)
  *     const folded = await loadState(directory, app, files.readable(), checkpoint, start)
- *     const bases = await Bases.start(options, archive, files, await startSnapshots(options, files, folded))
- *     const guard = options.guard(files, archive)
+ *     const snapshots = await SnapshotStore.start(options, archive, files, await startStateCache(options, files,
+ *     folded)) const guard = options.guard(files, archive)
  */
 import { existsSync, rmSync } from 'node:fs'
 import { readdir, rm } from 'node:fs/promises'
@@ -56,8 +57,8 @@ export type EnteredSwitch = {
 }
 
 /**
- * Reads the base's snapshot.
- * @returns null without a base
+ * Reads the snapshot's state file.
+ * @returns null without a snapshot
  * @throws {DamageError} if it is damaged
  * @throws {StartError} if a newer version wrote it
  */
@@ -98,7 +99,7 @@ export class SnapshotStore {
     return new SnapshotStore(options, archive, files, stateCache)
   }
 
-  /** For the keeper's `SchedulerInputs`: the base, whether a purge is due, and what the live files have after the base. */
+  /** The snapshot, whether a purge is due, and how many bytes the live files have after the snapshot. */
   get schedulerInputs(): { base: LocalSnapshot | null; isUnclean: boolean; grown: number } {
     const { manifest, base } = this.archive
     const grownIn = (log: string): number => this.#files.file(log).end - archivedOf(manifest, log).head.bytes
@@ -127,7 +128,7 @@ export class SnapshotStore {
     return { directory: this.archive.directory, cut: null, previous: this.archive.manifest, live: files.stated() }
   }
 
-  /** Empties the staging folder for a build. The files must have the line of the cut. @throws as `planSurvey` */
+  /** Empties the staging folder for a build. The files must have the line of the compaction. @throws as `planSurvey` */
   async planBuild(cut: number): Promise<FileAccessPlan> {
     await this.discard()
     return { ...this.planSurvey(), cut }
@@ -147,8 +148,9 @@ export class SnapshotStore {
   }
 
   /**
-   * Stages an agreed base from the other servers. What it has got is kept for the next attempt, also for a later cut.
-   * @returns null if nobody has some of the bytes now: ask again which base is the newest
+   * Stages an agreed snapshot from the other servers. What it has got is kept for the next attempt, also for a later
+   * compaction.
+   * @returns null if nobody has some of the bytes now: ask again which snapshot is the newest
    * @throws if the disk is full. Then nothing stays staged.
    */
   async fetch(base: SnapshotId, supply: BlockSupply): Promise<LocalSnapshot | null> {
@@ -164,8 +166,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Does the slow part of a switch to an agreed base that is staged. The server may go on appending meanwhile.
-   * @throws if the disk is full, a live file is damaged, or the signal is aborted. The old base stays.
+   * Does the slow part of a switch to an agreed snapshot that is staged. The server may go on appending meanwhile.
+   * @throws if the disk is full, a live file is damaged, or the signal is aborted. The old snapshot stays.
    */
   async prepare(base: SnapshotId, signal?: AbortSignal): Promise<void> {
     this.#abandon()
@@ -178,15 +180,15 @@ export class SnapshotStore {
     }
   }
 
-  /** The position of the base that `enter` would go over to; null if none is prepared. */
+  /** The position of the snapshot that `enter` would go over to; null if none is prepared. */
   get preparedAt(): number | null {
     return this.#prepared?.listing.manifest.position ?? null
   }
 
   /**
-   * Goes over to the prepared base: readers see its pieces, and lines are appended to its live files. No other
+   * Goes over to the prepared snapshot: readers see its segments, and lines are appended to its live files. No other
    * checkpoint may be under way until the commit has ended, and this one must not begin a private snapshot. If the
-   * server has not reached the base's position, it must append nothing until it has gone on from `load()`.
+   * server has not reached the snapshot's position, it must append nothing until it has gone on from `load()`.
    */
   enter(): EnteredSwitch {
     const prepared = this.#prepared
@@ -205,7 +207,7 @@ export class SnapshotStore {
     }
   }
 
-  /** For a rebase: checkpoint, id window and state at the base, with that of the plug-ins. Call it after `enter`. */
+  /** For an installation, after `enter`: the snapshot's checkpoint, id window and state, with that of the plug-ins. */
   async load(): Promise<SnapshotState> {
     const { app } = this.#options
     const start = (await readSnapshotState(app, this.archive))!
@@ -241,7 +243,7 @@ export class SnapshotStore {
     this.#prepared = null
   }
 
-  /** The staging folder of the server's own base would count at the next start. */
+  /** The staging folder of the server's own snapshot would count at the next start. */
   #requireNewer({ cut }: SnapshotId): void {
     const own = this.archive.base?.cut ?? 0
     if (cut <= own) throw new Error(`cut ${cut} is not after this server's base, cut ${own}`)

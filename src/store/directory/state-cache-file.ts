@@ -22,7 +22,7 @@ const SUM_BYTES = 4
 type Sources = Record<string, [bytes: number, checksum: number]>
 export type Head = { format: number; rules: readonly string[]; position: number; files: Sources }
 
-/** The public files whose effects are in a snapshot. */
+/** The public files whose effects are in a state cache. */
 export const cachedLogs = (app: Application): string[] =>
   foldedLogs(app)
     .filter((log) => !app.pluginLogs?.includes(log))
@@ -41,7 +41,7 @@ export async function headOf(app: Application, files: readonly Readable[], posit
 }
 
 /**
- * Replaces the snapshot, durably. The event loop turns after each piece. A crash or an error leaves the old one.
+ * Replaces the state cache, durably. The event loop turns after each piece. A crash or an error leaves the old one.
  * @returns its size in bytes
  */
 export async function writeStateCache(
@@ -88,7 +88,7 @@ export function splitStateCache(bytes: Buffer): { head: Head; body: Buffer } {
 }
 
 /**
- * Reads the snapshot, if it was made from exactly the beginnings of these files.
+ * Reads the state cache, if it was made from exactly the beginnings of these files.
  * @param files the public files up to the checkpoint, which is at `upTo`
  * @returns null if there is none
  * @throws an error that says why it cannot be used
@@ -115,7 +115,7 @@ export async function readStateCache(
   return { head, body }
 }
 
-/** Removes what a crash has left of a new snapshot, and if `all`, the snapshot too. */
+/** Removes what a crash has left of a new state cache, and if `all`, the state cache too. */
 export async function tidyStateCache(directory: string, all: boolean): Promise<void> {
   await discard(newPath(directory))
   if (all) await discard(stateCachePath(directory))

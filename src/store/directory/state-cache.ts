@@ -1,11 +1,12 @@
 /**
- * Snapshots of the built-in services' state, so that a start folds only the lines after the last one. Both engines use
- * them. Each server writes its own, and needs none: the base's snapshot and the live files always have everything.
+ * Caches of the built-in services' state, so that a start folds only the lines after the last one. Both engines use
+ * them. Each server writes its own, and needs none: the snapshot's state file and the live files always have
+ * everything.
  *
- * - S1: A snapshot and the lines after it give the same state as a fold of all lines.
- * - S2: A snapshot counts only if it is whole, has this version's format and rules, is not ahead of the checkpoint, and
- *   was made from exactly the beginnings of these files. It replaces the last one only when a start would use it. No
- *   failure with a snapshot stops a server.
+ * - S1: A state cache and the lines after it give the same state as a fold of all lines.
+ * - S2: A state cache counts only if it is whole, has this version's format and rules, is not ahead of the checkpoint,
+ *   and was made from exactly the beginnings of these files. It replaces the last one only when a start would use it.
+ *   No failure with a state cache stops a server.
  * - S3: Making one causes no long step, and no second state in memory. Only the queues' jobs are copied at once, 80
  *   bytes for each, so a step is long if hundreds of thousands are delayed or dead.
  */
@@ -23,20 +24,20 @@ import type { Readable } from '../files/lines.ts'
 import { readState } from './fold.ts'
 import { cachedLogs, type Head, headOf, readStateCache, tidyStateCache, writeStateCache } from './state-cache-file.ts'
 
-/** Fewer bytes of lines are not worth a snapshot: a start folds them in about a third of a second. */
+/** Fewer bytes of lines are not worth a state cache: a start folds them in about a third of a second. */
 const CACHE_AFTER_BYTES = 16 << 20
-/** The lines since a snapshot must also be this many times its size, so that a large state is written rarely. */
+/** The lines since a state cache must also be this many times its size, so that a large state is written rarely. */
 const GROWTH = 3
-/** How long a stop waits for a snapshot. The whole process has 5 s. */
+/** How long a stop waits for a state cache. The whole process has 5 s. */
 const STOP_MS = 1000
 const DROPPED = new Error('the snapshot is no longer wanted')
 
 /** The state at a checkpoint, and how a start came by it. */
 export type Folded = {
   state: unknown
-  /** The snapshot that was used. */
+  /** The state cache that was used. */
   snapshot: { position: number; bytes: number } | null
-  /** Why the snapshot was not used, if there is one. */
+  /** Why the state cache was not used, if there is one. */
   ignored: string | null
   /** How many bytes of the built-in services' files were folded. */
   read: number
@@ -47,7 +48,7 @@ export type Folded = {
 /**
  * Finds the state at a checkpoint. Changes nothing in the directory.
  * @param files all live files, up to the checkpoint
- * @param base the snapshot of the base, if there is one. Its state is changed.
+ * @param base the state file of the snapshot, if there is one. Its state is changed.
  * @throws {DamageError} if a line cannot be read
  */
 export async function loadState(
@@ -105,17 +106,17 @@ export type StateCacheOptions = {
 
 export type StateCache = {
   /**
-   * Captures the state if a snapshot is due. Call this as a checkpoint begins.
+   * Captures the state if a state cache is due. Call this as a checkpoint begins.
    * @param position the checkpoint's; the state must be there
    * @param lengths those of the public files at the checkpoint
    * @returns what to call when the checkpoint is durable
    */
   begin(position: number, lengths: Readonly<Record<string, { bytes: number }>>): () => void
-  /** Deletes the snapshot, and gives up one that is being written. */
+  /** Deletes the state cache, and gives up one that is being written. */
   drop(): Promise<void>
-  /** Counts only the lines after a new base, which has a snapshot of its own. */
+  /** Counts only the lines after a new snapshot, which has a state file of its own. */
   countFrom(manifest: Manifest): void
-  /** Lets a snapshot that is being written end, or gives it up. The public files must still be open. */
+  /** Lets a state cache that is being written end, or gives it up. The public files must still be open. */
   close(): Promise<void>
 }
 
@@ -133,7 +134,7 @@ export async function startStateCache(
   else if (read >= cacheAfterBytes && !hasSnapshot) logger.info('there is no snapshot, so all lines were folded')
   await tidyStateCache(directory, ignored !== null)
 
-  /** The bytes of lines that have been folded since the last snapshot, or the last attempt at one. */
+  /** The bytes of lines that have been folded since the last state cache, or the last attempt at one. */
   let since = read
   let size = snapshot?.bytes ?? 0
   let capture: Capture | null = null
@@ -161,7 +162,7 @@ export async function startStateCache(
         lengths.set(log, bytes)
       }
       if (capture !== null || drops > 0 || since < Math.max(cacheAfterBytes, GROWTH * size)) return () => {}
-      // A snapshot has no place for them, and a start from it would show their lines again.
+      // A state cache has no place for them, and a start from it would show their lines again.
       if (app.compactable?.storage(state).lingering.length) return () => {}
       since = 0
       try {

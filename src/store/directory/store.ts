@@ -1,6 +1,6 @@
 /**
  * A server's directory: journal, public files and checkpoints. The methods carry out effects of the core; core/types.ts
- * has their contract. The keeper's tasks begin at `bases`; `checkpoint` and `rebase` end a switch or a purge.
+ * has their contract. The scheduler's tasks begin at `snapshots`; `checkpoint` and `rebase` end a switch or a purge.
  */
 import type { SnapshotState } from '../../compaction/state-file.ts'
 import type { Checkpoint } from '../../core/types.ts'
@@ -135,8 +135,8 @@ export class Store {
   }
 
   /**
-   * Replaces the checkpoint and the public files by the prepared base, and keeps the journal.
-   * @param done gets what the input `rebased` needs, when the base is durable
+   * Replaces the checkpoint and the public files by the prepared snapshot, and keeps the journal.
+   * @param done gets what the input `rebased` needs, when the snapshot is durable
    */
   rebase(cluster: Cluster, done: (base: SnapshotState) => void): void {
     const { directory, onFailure } = this.#options
@@ -145,7 +145,7 @@ export class Store {
     const run = async (): Promise<SnapshotState> => {
       const base = await this.snapshots.load()
       const { checkpoint: old, journal } = this.#saved
-      // The clock must not go back, and events that were ordered here may have had a later one than the cut.
+      // The clock must not go back, and events that were ordered here may have had a later one than the compaction.
       const checkpoint = { ...base.checkpoint, cluster, clock: Math.max(old.clock, base.checkpoint.clock) }
       await sync()
       await syncPath(directory)
@@ -156,8 +156,8 @@ export class Store {
   }
 
   /**
-   * While this is on, the journal keeps no free files, which gives a cut on a full disk up to 48 MiB. Writes are slower
-   * meanwhile. Switch it on only while the disk counts as full and there is something to remove.
+   * While this is on, the journal keeps no free files, which gives a compaction on a full disk up to 48 MiB. Writes are
+   * slower meanwhile. Switch it on only while the disk counts as full and there is something to remove.
    */
   saveRoom(isOn: boolean): void {
     this.#savesRoom = isOn
@@ -166,7 +166,7 @@ export class Store {
 
   /**
    * Reads consecutive public lines after position `from`. If there are none, the result's `to` equals `from`. If
-   * `from` is before the base, there are none, and the result has that position as `base`.
+   * `from` is before the snapshot, there are none, and the result has that position as `base`.
    * @throws {DamageError} if they are damaged
    */
   copy(from: number, upTo: number, maxBytes: number): Promise<CopiedLines & { base?: Position }> {

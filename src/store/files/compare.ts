@@ -19,7 +19,7 @@ export type FileReport = {
   lines: number
   /** As `sha256sum` prints it. */
   sha256: string
-  /** `behind`: the server is at an older base, so its live file begins earlier, or it lacks this file of the archive. */
+  /** `behind`: the server is at an older snapshot, so its live file begins earlier, or it lacks this archive file. */
   result: 'identical' | 'prefix' | 'behind' | 'differs'
   /** How many complete lines the longest copy has more. */
   linesBehind: number

@@ -22,7 +22,7 @@ import { joinFiles, type WholeLog } from './whole.ts'
 /** The lines that were written after the part which `after` covers. `room` is how many more bytes are kept. */
 export type Recent = { after: Sums; lines: Uint8Array[]; room: number }
 
-/** A piece of the archive. Its `log` is that of its lines. */
+/** A segment of the archive. Its `log` is that of its lines. */
 export type ReadableSegment = Readable & { segment: Segment }
 
 /** The lines before those of the live files: what readers need of archive/archive.ts. */
@@ -252,7 +252,7 @@ export class PublicFiles {
     return { ...page, position: stale ? null : upTo, stale }
   }
 
-  /** A log's pieces and its live file; null if it has never had a line. Its reads may throw a `MovedError`. */
+  /** A log's segments and its live file; null if it has never had a line. Its reads may throw a `MovedError`. */
   whole(log: string): WholeLog | null {
     const { manifest } = this.archive
     const live = this.find(log)
@@ -353,7 +353,7 @@ async function counted<T>(log: string, file: PublicFile, read: () => Promise<T>)
   try {
     return await read()
   } catch (error) {
-    // The old file may be a piece now, and shorter.
+    // The old file may be a segment now, and shorter.
     throw file.isGone ? new MovedError(`${log}.jsonl was replaced by a cut`) : error
   } finally {
     if (--file.reads === 0 && file.isGone) closeSync(file.descriptor)

@@ -1,6 +1,7 @@
 /**
- * What a server's folder holds, for tools that read it from outside: the base, its archive, and the live files. The
- * server may be running, and may switch to another base at any time. It may also have died in the middle of a switch.
+ * What a server's folder holds, for tools that read it from outside: the snapshot, its archive, and the live files. The
+ * server may be running, and may switch to another snapshot at any time. It may also have died in the middle of a
+ * switch.
  */
 import type { Stats } from 'node:fs'
 import { readdir, readFile, stat } from 'node:fs/promises'
@@ -25,13 +26,13 @@ export type Folder = {
   /** The states of the live files at the last checkpoint; none if no checkpoint can be read. */
   stated: Record<string, FileState>
   base: { cut: number; sha256: string } | null
-  /** From any server that has a good copy. Null if none has, or if there is no base. */
+  /** From any server that has a good copy. Null if none has, or if there is no snapshot. */
   manifest: Manifest | null
   /** By the name of the log. */
   live: Map<string, FoundFile>
   /** All that is in `archive/`, by name. */
   archive: Map<string, FoundFile>
-  /** While a cut is staged, the archive may have files of two bases, and pieces that are yet to be truncated. */
+  /** While a compaction is staged, the archive may have files of two snapshots, and segments yet to be truncated. */
   isStaging: boolean
 }
 

@@ -1,4 +1,4 @@
-/** A switch to a new base has replaced a file while somebody was reading it. Nothing is damaged; read again. */
+/** A switch to a new snapshot has replaced a file while somebody was reading it. Nothing is damaged; read again. */
 export class MovedError extends Error {}
 
 const ATTEMPTS = 3

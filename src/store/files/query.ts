@@ -43,7 +43,7 @@ export async function queryLines(file: WholeLog | null, query: Query | JobQuery,
   if (file === null) return { items: [], next: null }
   const last = Math.min(upTo, query.before === null ? upTo : query.before - 1)
   const end = await offsetAfter(file, last)
-  // The lines of an open job are kept below a floor.
+  // The lines of an open job are kept below a low-water mark.
   const floors = 'job' in query ? NO_FLOORS : floorsOf(file.archived)
   const { lowest, highest } = floors.forQuery(query)
   const after = Math.max(query.after ?? 0, lowest)

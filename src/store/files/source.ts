@@ -13,7 +13,7 @@ export type RepairSource = {
   readonly name: string
   /** Reports that the bytes received for a file were wrong, so another server must be asked for it. */
   next(log: string): void
-  /** The cuts of the bases of the other servers that answer now; 0 for a server without a base. */
+  /** For each other server that answers now, the number of its last compaction; 0 if it has no snapshot. */
   cuts?(): Promise<number[]>
 }
 

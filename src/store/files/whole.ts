@@ -1,4 +1,4 @@
-/** Reads a log's pieces and its live file as one file. */
+/** Reads a log's segments and its live file as one file. */
 import type { ArchivedLog, Segment } from '../../compaction/manifest.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import type { Query } from '../../protocol/service.ts'
@@ -6,7 +6,7 @@ import type { Index, Range, Readable } from './lines.ts'
 
 /** All lines that a server has of a log, as of one moment. Its offsets mean nothing to another `Whole`. */
 export type WholeLog = Readable & {
-  /** What the base says of the log; missing without a base. */
+  /** What the snapshot says of the log; missing without a snapshot. */
   archived?: ArchivedLog
   /** Whether an erasure names a line; missing if none can. */
   isErased?: ((n: number, fields: Data) => boolean) | undefined

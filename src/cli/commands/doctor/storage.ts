@@ -8,7 +8,7 @@ import { readRoster, readStatus } from '../../cluster/status.ts'
 import { showProgress } from '../storage/receipt.ts'
 import { type Finding, firstOf, MAKE_ROOM, warning, wrong } from './finding.ts'
 
-/** A cut that is younger is simply being built. */
+/** A compaction that is younger is simply being built. */
 const PATIENCE_MS = 60_000
 
 export async function checkStorage(config: Config, present: ReadonlySet<string>): Promise<Finding[]> {

@@ -1,4 +1,4 @@
-/** Reads the lines of a log with their positions: those of its pieces, and then those of its live file. */
+/** Reads the lines of a log with their positions: those of its segments, and then those of its live file. */
 import { open } from 'node:fs/promises'
 import { isMap, parseJson } from '../../../protocol/envelope.ts'
 import { readRight } from '../../../store/files/folder.ts'
@@ -21,7 +21,7 @@ export const maySwitchCause = (error: unknown): boolean =>
 /**
  * Yields the lines of a log in groups, none of them empty.
  * @returns the offset after the live file's last whole line. Only there may it end in a line that is half written
- * @throws {Damage} if a whole line has no position, or no server has a good copy of a piece
+ * @throws {Damage} if a whole line has no position, or no server has a good copy of a segment
  */
 export async function* linesIn(file: LogFile, onBytes: (bytes: number) => void): AsyncGenerator<Line[], number> {
   const { log, path, bytes } = file
@@ -29,7 +29,7 @@ export async function* linesIn(file: LogFile, onBytes: (bytes: number) => void):
   return bytes - (yield* split(log, path, chunksOfLive(file), onBytes))
 }
 
-/** Removed lines leave gaps in a piece, so only its checksums can show that a line is lost. */
+/** Removed lines leave gaps in a segment, so only its checksums can show that a line is lost. */
 async function* chunksOfSegment(piece: LogFile['pieces'][number]): AsyncGenerator<Buffer> {
   const sums = BlockSums.stated(piece).snapshot()
   for (let at = 0; at < piece.bytes; at += CHUNK_BYTES) {

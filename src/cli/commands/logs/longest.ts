@@ -1,4 +1,4 @@
-/** Chooses the files that have all lines of a cluster: the pieces of the newest base, and the longest live files. */
+/** Chooses the files that have all lines of a cluster: the newest snapshot's segments, and the longest live files. */
 import { join } from 'node:path'
 import { ARCHIVE, archivedOf, type Manifest, manifestName, type Segment } from '../../../compaction/manifest.ts'
 import { commandName } from '../../../platform/base/installation.ts'
@@ -35,7 +35,7 @@ export const copiesOf = (folders: readonly Folder[], name: string): string[] =>
 export const bytesOf = ({ pieces, start, bytes }: LogFile): number =>
   pieces.reduce((sum, piece) => sum + piece.bytes, bytes - start)
 
-/** @throws {Damage} if no server has the manifest of the newest base */
+/** @throws {Damage} if no server has the manifest of the newest snapshot */
 export async function longestFiles(dataDir: string): Promise<Longest> {
   const folders = await readFolders(dataDir, await serversIn(dataDir))
   const [newest] = folders.toSorted((a, b) => (b.base?.cut ?? 0) - (a.base?.cut ?? 0))
@@ -56,7 +56,8 @@ async function longestOf(folders: readonly Folder[], manifest: Manifest | null, 
   for (const folder of folders) {
     const found = folder.live.get(log)
     if (found === undefined) continue
-    // A server at an older base may be further. Its file begins earlier, with lines that may have been removed since.
+    // A server at an older snapshot may be further. Its file begins earlier, with lines that may have been removed
+    // since.
     const file = { log, length: found.bytes, read: (start: number, end: number) => readAt(found.path, start, end) }
     const isOlder = archivedOf(folder.manifest, log).from < from
     const start = isOlder ? await offsetAfter(file, from).catch(() => found.bytes) : 0

@@ -1,7 +1,7 @@
 /**
  * Merges all public files of a cluster into one stream, in the order of positions. All copies of a file are prefixes of the
- * longest one, so the longest copy is enough, whichever server has it. After the base, every position is in exactly one
- * file (K4). The stream ends before the first such position that is in none, and is complete up to there.
+ * longest one, so the longest copy is enough, whichever server has it. After the snapshot, every position is in exactly
+ * one file (K4). The stream ends before the first such position that is in none, and is complete up to there.
  */
 
 import { RULES_LOG } from '../../../protocol/levels.ts'
@@ -17,7 +17,7 @@ export type MergedEvent = { n: number; log: string } & Record<string, unknown>
 
 /** Where the stream has ended. */
 export type End = {
-  /** The first position after the base that is in no file. */
+  /** The first position after the snapshot that is in no file. */
   position: number
   /** How many lines were left over. If there are any, the position is a gap. */
   linesBeyond: number
@@ -28,7 +28,7 @@ export type End = {
 type Take = (line: Line) => Promise<void> | undefined
 type Source = { file: LogFile; groups: AsyncGenerator<Line[], number>; lines: Line[]; at: number }
 
-/** Reads the files. If that fails because a server has switched to another base, it reads the new ones. */
+/** Reads the files. If that fails because a server has switched to another snapshot, it reads the new ones. */
 async function throughSwitches<T>(first: Longest, read: (longest: Longest) => Promise<T>): Promise<T> {
   for (let longest = first; ; ) {
     try {

@@ -1,6 +1,6 @@
 /**
  * Finds the lines that are still in the files, but that no reader may get: they have expired, or an erasure names them.
- * A cut removes them later, which never happens while the cluster is stopped.
+ * A compaction removes them later, which never happens while the cluster is stopped.
  */
 
 import { Authors } from '../../../compaction/authors.ts'
@@ -50,7 +50,7 @@ export async function findRemoved(longest: Longest): Promise<IsRemoved> {
   }
 }
 
-/** The line of an erasure goes with the lines that it names. If that takes several cuts, it may go first. */
+/** The line of an erasure goes with the lines that it names. If that takes several compactions, it may go first. */
 async function openErasures(app: Application, longest: Longest): Promise<Erasure[]> {
   const open = new Map((await unfinished(app, longest)).map((erasure) => [erasure.n, erasure]))
   const file = longest.files.find(({ log }) => log === CUTS_LOG)
@@ -74,7 +74,7 @@ async function openErasures(app: Application, longest: Longest): Promise<Erasure
   return [...open.values()]
 }
 
-/** The erasures on which the base's cut has worked without finishing them. */
+/** The erasures on which the snapshot's compaction has worked without finishing them. */
 async function unfinished(app: Application, { manifest, folders }: Longest): Promise<Erasure[]> {
   if (manifest === null || manifest.isErased || manifest.erasures.length === 0) return []
   const { snapshot, cut } = manifest

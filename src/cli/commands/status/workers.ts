@@ -1,4 +1,4 @@
-/** The workers by name. The console knows them, and needs no key for that. */
+/** The RPC workers. The console knows them, and needs no key for that. */
 import { servicesOfGateway } from '../../cluster/services.ts'
 
 /** Name → the number of its workers at the console's broker; null if the console does not say. */

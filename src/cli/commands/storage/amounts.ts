@@ -1,4 +1,4 @@
-/** Reads and shows ages and sizes. A rule destroys data, so whatever could mean two things is refused. */
+/** Reads and shows ages and sizes. A policy destroys data, so whatever could mean two things is refused. */
 import { type RetentionPolicy, STORAGE_LIMITS } from '../../../protocol/storage.ts'
 import type { Amount } from '../../../protocol/storage-tools.ts'
 import { DAY, HOUR, MINUTE, type Refuse, readDuration, splitUnit, YEAR } from '../../cluster/units.ts'

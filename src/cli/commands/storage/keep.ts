@@ -72,7 +72,7 @@ function readFile(text: string): PolicyFile {
   throw new InvalidArgumentError(`Allowed choices are ${POLICY_FILES.join(', ')}. Channels have rules of their own.`)
 }
 
-/** @returns null if the rules are to be listed @throws {Failure} */
+/** @returns null if the policies are to be listed @throws {Failure} */
 export function readKeep(words: readonly string[], options: KeepOptions): KeepRequest | null {
   const { default: isDefault, file, size, unset, yes } = options
   if (words.length === 0 && [isDefault, file, size, unset, yes].every((one) => one === undefined)) return null

@@ -1,4 +1,4 @@
-/** `compasso storage`: what the files and channels hold, their rules, and the erasures. */
+/** `compasso storage`: what the files and channels hold, their policies, and the erasures. */
 import type { Command } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
@@ -14,7 +14,7 @@ import { showProgress } from './receipt.ts'
 const SHOWN_CHANNELS = 20
 const SHOWN_RECEIPTS = 5
 
-/** Files that lose lines without a rule of their own. */
+/** Files that lose lines without a policy of their own. */
 const KEEPS: ReadonlyMap<string, string> = new Map([
   ['publications', 'as its channels'],
   ['queues', 'as its channels'],

@@ -1,4 +1,4 @@
-/** What each channel and each file holds, and its rule. */
+/** What each channel and each file holds, and its policy. */
 import { useState } from 'preact/hooks'
 import type { ChannelReport, FileReport, Oldest, StorageReport } from '../../../protocol/storage-tools.ts'
 import { timeOf } from '../queues/words.ts'

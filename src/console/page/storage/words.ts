@@ -1,4 +1,4 @@
-/** The words for rules and erasures. */
+/** The words for policies and erasures. */
 import type { RetentionPolicy, Subject } from '../../../protocol/storage.ts'
 import { bytes } from '../servers/words.ts'
 import { number, t } from '../words.ts'
