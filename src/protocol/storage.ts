@@ -55,7 +55,7 @@ export type Erasure = {
   kind: Subject['kind']
   /** Null in the snapshot of the compaction that has removed the last line. */
   subject: Subject | null
-  /** Lines up to this position go. It is 0 until a compaction takes the erasure up; until then the subject is closed. */
+  /** Lines up to this position go. While it is 0, the subject is closed and awaits a compaction. */
   upTo: number
   /** The user has asked for it, and not an operator. */
   byUser?: true

@@ -9,7 +9,7 @@ export const PROGRAM = join(import.meta.dirname, '..', '..', '..', 'bin', 'compa
 /** It starts sooner. The runner has bundle-main.ts make it before a long run. */
 const BUNDLED = join(import.meta.dirname, '..', '..', 'bundles', 'cli', 'main.js')
 
-/** On a busy machine any command may say these lines, so `ThreadResult` leaves them out. `printed` sees them. */
+/** On a busy machine any command may say these lines, so `Ended` leaves them out. `printed` sees them. */
 const SLOW = /^compasso: (no answer yet|this answer is stale): .*\n/gm
 
 export type Ended = { code: number | null; out: string; errors: string }

@@ -1,7 +1,8 @@
 /**
  * The scheduler's tasks on a server's directory, with either engine. Run one at a time.
  *
- * - `build`: `planBuild(cut)`, then `withFileAccess` in a thread (archive/file-access.ts); `discard()` if the thread was ended.
+ * - `build`: `planBuild(cut)`, then `withFileAccess` in a thread (archive/file-access.ts); `discard()` if the thread
+ *   was ended.
  * - `fetch`: `fetch(base, supply)`.
  * - `switch`: `prepare(base)`, then a checkpoint that calls `enter()` in its first tick, and commits through that.
  * - `purge`: `purge()`, after the engine has removed the erased lines from its own files and from memory.
