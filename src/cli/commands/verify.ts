@@ -22,8 +22,8 @@ differs. In a running cluster a prefix is correct, because the servers do not wr
 The SHA-256 begins as sha256sum prints it; --json has all of it.
 The longest copies together must have every position up to the last one; a missing position is a gap.
 Each file must also match the checksums that its server has saved, which shows the same change on all servers.
-The files in archive/ are compared by name, and with the manifest. A server that has not switched to the last cut yet is
-"behind", which is correct too. Positions up to that cut may have been removed, and are no gap.
+The files in archive/ are compared by name, and with the manifest. A server that lacks the last compaction is
+"behind", which is correct too. Positions up to that compaction may have been removed, and are no gap.
 The exit code is 1 if a file differs, is damaged or does not belong into the archive, if there is a gap, or if there is
 nothing to compare.
 

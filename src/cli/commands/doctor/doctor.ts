@@ -13,7 +13,7 @@ const HELP = `
 Checks the version of Node, the environment variables, the data directory (permissions, free space), whether broker,
 proxy, ref and gateway answer, and the state, version and clock of every server. If no cluster is running, checks that
 its ports are free, and names the programs that use them. Names the public files that somebody has changed, the queues
-that hold back a channel, the dead jobs that hold back others, a cut that is not agreed, and incomplete erasures.
+that hold back a channel, the dead jobs that hold back others, a compaction that is not agreed, and open erasures.
 The exit code is 1 if something is wrong. Warnings do not count.
 
 Examples:

@@ -24,8 +24,8 @@ const HELP = `
 Merges the public files (logins, channels, publications, messages and all others) in the order of their positions. The
 field "log" names the file that an event comes from. Events without effect are left out, as are those that have expired
 or were erased, so positions may have gaps. If the cluster is running, the export ends before the first position that is
-not written yet. If a position after the last cut is in no file and stays missing, the export fails, and says how many
-lines lie beyond it. CSV has a column for every field that occurs.
+not written yet. If a position after the last compaction is in no file and stays missing, the export fails, and says
+how many lines lie beyond it. CSV has a column for every field that occurs.
 
 Examples:
   ./compasso logs export everything.csv

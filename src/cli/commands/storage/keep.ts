@@ -20,9 +20,9 @@ export type KeepOptions = Consent & {
 }
 
 const HELP = `
-Everything is kept until a rule says otherwise. The command says what a rule would remove, and asks. What is removed
-cannot be brought back. Jobs that a queue has not finished always stay. A new rule replaces the old one, with both its
-age and its size. Without arguments, the command lists the rules. It needs the cluster's key.
+Everything is kept until you set a retention policy. The command says what the policy would remove, and asks. What is
+removed cannot be brought back. Jobs that a queue has not finished always stay. A new policy replaces the old one, with
+both its age and its size. Without arguments, the command lists the policies. It needs the cluster's key.
 
 An age has the unit h, d, w or y, and is at least 1h. A size has the unit kB, MB, GB or TB, or KiB, MiB, GiB or TiB.
 Lines age only while servers run, so that a wrong clock removes nothing. After a long stop, --confirm-time counts it too.
@@ -31,7 +31,7 @@ Examples:
   ./compasso keep sensors 7d
   ./compasso keep emails 30d --size 2GB       whichever comes first
   ./compasso keep sensors --size 100MB
-  ./compasso keep --default 1y                channels without a rule
+  ./compasso keep --default 1y                channels without a policy
   ./compasso keep contracts forever           in spite of the default
   ./compasso keep contracts --unset           the default again
   ./compasso keep --file messages 90d         direct messages
@@ -46,9 +46,9 @@ export function addKeep(program: Command): void {
     .argument('[channel]', 'leave it out with --default or --file')
     .argument('[age]', 'such as 12h, 7d or 1y; or forever')
     .option('--size <size>', 'keep only so much of the newest messages, such as 100MB', once(readSize))
-    .option('--default', 'set the rule of all channels that have none of their own')
-    .addOption(new Option('--file <name>', 'set the rule of a file').choices(POLICY_FILES).argParser(once(readFile)))
-    .option('--unset', 'remove the rule')
+    .option('--default', 'set the policy of all channels that have none of their own')
+    .addOption(new Option('--file <name>', 'set the policy of a file').choices(POLICY_FILES).argParser(once(readFile)))
+    .option('--unset', 'remove the policy')
     .addOption(
       new Option('--confirm-time', "confirm that the servers' clocks are right, after a jump or a long stop").conflicts(
         ['size', 'default', 'file', 'unset'],

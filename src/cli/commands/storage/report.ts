@@ -22,8 +22,8 @@ const KEEPS: ReadonlyMap<string, string> = new Map([
 ])
 
 const HELP = `
-The size of a file is what it takes on one server's disk, with its pieces in the archive. The size of a channel is that
-of its messages which have not expired. The command needs the cluster's key.
+The size of a file is what it takes on one server's disk, with its segments in the archive. The size of a channel is
+that of its messages which have not expired. The command needs the cluster's key.
 
 Examples:
   ./compasso storage
@@ -34,7 +34,7 @@ Examples:
 export function addStorageReport(program: Command): void {
   program
     .command('storage')
-    .description('Show what the files and channels hold, their rules, and the erasures.')
+    .description('Show what the files and channels hold, their retention policies, and the erasures.')
     .option('--all', `show up to 1,000 channels instead of the ${SHOWN_CHANNELS} largest, and older erasures`)
     .option('--json', 'print JSON')
     .addHelpText('after', HELP)

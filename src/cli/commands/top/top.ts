@@ -23,7 +23,7 @@ Rates and times cover the last five seconds at most.
   p50, p99  half of the requests, and 99 of 100, took at most this long, ms
   fsync     the same as p99, for one write to the disk
   behind    events that the server lacks and another had a moment ago
-  queue     how full the fullest queue of the process is
+  queue     how full the fullest buffer of the process is
 
 Examples:
   ./compasso top
