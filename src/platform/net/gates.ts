@@ -1,11 +1,11 @@
 /**
  * Decides who may connect to which port. A port with a gate requires a key; the table is in docs/security.md.
  *
- * - K1: only the cluster's own pair opens a port between its processes.
- * - K2: the decision depends on the key alone, never on the address of the other side.
- * - K3: whatever fails while a key is checked, the gate stays closed.
- * - K4: a key that is removed loses its open connections too.
- * - K5: if both sides name a kind of port, a connection opens only if they name the same. The cluster's processes
+ * - P1: only the cluster's own pair opens a port between its processes.
+ * - P2: the decision depends on the key alone, never on the address of the other side.
+ * - P3: whatever fails while a key is checked, the gate stays closed.
+ * - P4: a key that is removed loses its open connections too.
+ * - P5: if both sides name a kind of port, a connection opens only if they name the same. The cluster's processes
  *   name it, so their connections cannot be relayed from one kind to another. See ports.ts.
  */
 import { everySecond } from '../base/every-second.ts'

@@ -1,6 +1,6 @@
 /**
  * The kinds of ports. All have the same key pair, so the key does not tell a connection where it has arrived. So both
- * sides name the kind inside CURVE's boxes, where nobody on the way can change or remove it (K5 in gates.ts).
+ * sides name the kind inside CURVE's boxes, where nobody on the way can change or remove it (P5 in gates.ts).
  */
 
 /** The keys are the values of the property `X-Port`; the values are for people. */

@@ -1,4 +1,4 @@
-/** A connection that is relayed to another kind of port does not open, although both ports have the same key (K5). */
+/** A connection that is relayed to another kind of port does not open, although both ports have the same key (P5). */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, connect as open, type Socket } from 'node:net'

@@ -6,9 +6,9 @@
  * is in doubt, and the server calls the other one through the proxy. If that answers, both use the proxy. So one server
  * that does not hear the other is enough, as after a cut in one direction.
  *
- * - C1: the proxy is used only for a server that has called or answered there. A paused one does neither.
- * - C2: a server that is merely slow answers its ping before it has answered several calls in turn.
- * - C3: a server is lost only if both routes have failed. A closed connection alone is not enough.
+ * - T1: the proxy is used only for a server that has called or answered there. A paused one does neither.
+ * - T2: a server that is merely slow answers its ping before it has answered several calls in turn.
+ * - T3: a server is lost only if both routes have failed. A closed connection alone is not enough.
  */
 import type { Instance, Rank } from '../../../protocol/replica.ts'
 
@@ -21,7 +21,7 @@ const QUIET_MS = 100
 /** The time for a ping's answer, and for a new connection to open. */
 const PING_MS = 150
 const OPENING_MS = 500
-/** Unless the connection has closed, so many calls must be answered, with a pause after each (C2). */
+/** Unless the connection has closed, so many calls must be answered, with a pause after each (T2). */
 const ANSWERS = 3
 const ANSWERS_PAUSE_MS = 50
 const CALL_EVERY_MS = 250

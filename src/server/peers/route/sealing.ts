@@ -1,9 +1,9 @@
 /**
  * Seals what servers send each other through the proxy, where anybody may listen.
  *
- * - S1: without the cluster's key, nobody can read a box, change it, or make one.
- * - S2: a box opens only for its receiver, as from its sender, and for its purpose. All three are part of its key.
- * - S3: a box opens once, and not after a later one. That also drops the copies that come through several proxies.
+ * - B1: without the cluster's key, nobody can read a box, change it, or make one.
+ * - B2: a box opens only for its receiver, as from its sender, and for its purpose. All three are part of its key.
+ * - B3: a box opens once, and not after a later one. That also drops the copies that come through several proxies.
  *
  * An instance is the name of one run of a process, so no key and number are used twice, even after a restart.
  */
@@ -24,7 +24,7 @@ export type Sealer = {
 export function createSealer(clusterKey: ClusterKey, own: Instance, purpose: 'call' | 'message'): Sealer {
   const keyOf = (from: Instance, to: Instance): Buffer =>
     clusterKey.secretFor(JSON.stringify(['route', purpose, from, to]))
-  /** The last number of each sender. Only a genuine box adds an entry, and S3 needs it for good. */
+  /** The last number of each sender. Only a genuine box adds an entry, and B3 needs it for good. */
   const opened = new Map<Instance, number>()
   let made = 0
   return {

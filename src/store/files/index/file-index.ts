@@ -1,11 +1,11 @@
 /**
  * The index of one public file. It tells a query which stretches of the file can match, and where a position is.
  *
- * - I1: A query has the same items with and without it. What is not indexed yet counts as a possible match.
- * - I2: A stored part is used only if the file's checksum up to its end is the one that it was made from. While a file
+ * - X1: A query has the same items with and without it. What is not indexed yet counts as a possible match.
+ * - X2: A stored part is used only if the file's checksum up to its end is the one that it was made from. While a file
  *   is open it only grows, and a repair restores the same bytes, so that is checked once.
- * - I3: No failure of the index reaches a caller. A damaged index is deleted and built again in the background.
- * - I4: Its memory and the length of its steps do not grow with the file.
+ * - X3: No failure of the index reaches a caller. A damaged index is deleted and built again in the background.
+ * - X4: Its memory and the length of its steps do not grow with the file.
  *
  * Lines are indexed as they are appended. Whenever the index has missed some, it reads them from the file.
  */
