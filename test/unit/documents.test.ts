@@ -94,6 +94,22 @@ test('every test that a document names exists', () => {
   )
 })
 
+test('the index in the glossary has every invariant that a comment in src cites', () => {
+  const series = [...read('docs/glossary.md').matchAll(/^\| ([A-Z])1–\1(\d+) \|/gm)]
+  const lastOf = new Map(series.map(([, letter, last]) => [letter, Number(last)]))
+  assert.equal(lastOf.size, series.length, 'two series have the same letter')
+
+  const commentsOf = (path: string): string => found(read(path), /(?:^ *\/?\*|(?:^| )\/\/ )(.*)/gm).join('\n')
+  const unknown = paths
+    .filter((path) => /^src\/.*\.tsx?$/.test(path))
+    .flatMap((path) =>
+      found(commentsOf(path), /(?<![\w%+-])([A-Z][1-9]\d?)\b/g)
+        .filter((name) => Number(name.slice(1)) > (lastOf.get(name[0]) ?? 0))
+        .map((name) => `${path}: ${name}`),
+    )
+  assert.deepEqual(unknown, [])
+})
+
 test('prose stays within 120 columns', () => {
   const isTableOrLink = /^\s*(\||(- )?!?\[[^\]]*\]\(\S+\)\W*$)/
   checkAll((text) =>
