@@ -7,6 +7,7 @@ import { readCopied } from '../../src/core/records/copied.ts'
 import { createEventReader, holdEvent, idOf } from '../../src/core/records/event.ts'
 import { makeGroup, readSegment } from '../../src/core/records/journal.ts'
 import { parseLine, SKIPPED } from '../../src/core/records/lines.ts'
+import { BlockSums } from '../../src/core/records/sums.ts'
 import { createRefState, readPersisted } from '../../src/core/ref/state.ts'
 import { createWindow, readWindow, rememberId, SUCCESS, showWindow } from '../../src/core/writes/window.ts'
 import { StartError } from '../../src/platform/base/start-error.ts'
@@ -17,7 +18,7 @@ import { isCount, type Origin } from '../../src/protocol/replica.ts'
 import { readSaved as readFollower } from '../../src/server/log-engine/directory.ts'
 import { entryOf, readRange, readToken, readWatched } from '../../src/server/log-engine/drivers/etcd-replies.ts'
 import { readSaved } from '../../src/store/directory/format.ts'
-import { BlockSums, type FileState } from '../../src/store/files/sums.ts'
+import type { FileState } from '../../src/store/files/sums.ts'
 import { BYTES, JSON_TEXT } from '../formats.ts'
 import { type Target, type Targets, unless } from '../target.ts'
 import { json, ORIGIN, SENDER, VIEW } from './samples.ts'
@@ -177,5 +178,5 @@ function checkedFile<T>(sample: object, parse: (text: string) => T, use: (value:
 }
 
 function takeSums({ files }: { files: Record<string, FileState> }): void {
-  for (const file of Object.values(files)) if ('sums' in file) BlockSums.stated(file)
+  for (const file of Object.values(files)) if ('sums' in file) BlockSums.from(file)
 }

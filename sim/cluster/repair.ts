@@ -3,8 +3,8 @@
  * sends bytes that match. If that server has a newer base, nobody may have them any more, and everything is set aside.
  */
 import { crc32 } from 'node:zlib'
-import { Summer } from '../../src/compaction/file-access.ts'
 import { ARCHIVE, filesOf, manifestName } from '../../src/compaction/manifest.ts'
+import { BlockSums } from '../../src/core/records/sums.ts'
 import { carry } from '../weather/network.ts'
 import { fileAt, readBase, sha256Of } from './archive.ts'
 import { type Disk, setAside } from './disk.ts'
@@ -48,9 +48,9 @@ export function findDamagedFile(disk: Disk): Wanted | null {
 }
 
 export function sumsOf(bytes: Uint8Array): string {
-  const summer = new Summer()
-  summer.add(bytes)
-  return summer.stated.sums
+  const sums = new BlockSums()
+  sums.update(bytes)
+  return sums.encode().sums
 }
 
 /** @param done takes what has happened, for counting */

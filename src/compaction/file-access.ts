@@ -1,9 +1,8 @@
 /** The files as a build sees them, and their lines. The caller brings the reading and writing. */
-import { crc32 } from 'node:zlib'
 import { readHead } from '../core/records/head.ts'
-import { parseLine, type Span, textOf } from '../core/records/lines.ts'
+import { lastPosition, NEWLINE, parseLine, positionAt, type Span, textOf } from '../core/records/lines.ts'
+import { BLOCK_BYTES, BlockSums, type Checksummed } from '../core/records/sums.ts'
 import type { Data } from '../protocol/envelope.ts'
-import type { Checksummed } from './manifest.ts'
 
 export type FileAccess = {
   /** The logs that have a live file. */
@@ -22,7 +21,6 @@ export type FileAccess = {
 
 /** No line is longer. */
 export const CHUNK_BYTES = 1 << 20
-export const NEWLINE = 10
 
 export const asBuffer = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 
@@ -55,14 +53,6 @@ export function endOf(chunk: Buffer, position: number): number {
   return at
 }
 
-export const lastPosition = (chunk: Buffer): number => positionAt(chunk, chunk.lastIndexOf(NEWLINE, -2) + 1)
-
-export function positionAt(bytes: Uint8Array, start: number): number {
-  let n = 0
-  for (let at = start + '{"n":'.length; bytes[at]! >= 0x30 && bytes[at]! <= 0x39; at++) n = n * 10 + bytes[at]! - 0x30
-  return n
-}
-
 /** `log` is the file that the event was meant for, which differs from its own only in `skipped.jsonl`. */
 export type Line = Span & { n: number; time: number; log: string; fields: Data }
 
@@ -85,42 +75,11 @@ export function* linesIn(file: string, blob: Buffer): Generator<Line> {
   }
 }
 
-/** As in a checkpoint, each block has a CRC-32. */
-export const BLOCK_BYTES = 16 * 1024
-
-/** The checksums of a file that grows. */
-export class Summer {
-  #bytes: number
-  readonly #sums: number[] = []
-
-  constructor({ bytes, sums }: Checksummed = { bytes: 0, sums: '' }) {
-    const stated = Buffer.from(sums, 'base64')
-    for (let at = 0; at < stated.length; at += 4) this.#sums.push(stated.readUInt32LE(at))
-    this.#bytes = bytes
-  }
-
-  add(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.length; ) {
-      const used = this.#bytes % BLOCK_BYTES
-      const part = bytes.subarray(at, at + BLOCK_BYTES - used)
-      this.#sums.push(crc32(part, used === 0 ? 0 : this.#sums.pop()))
-      this.#bytes += part.length
-      at += part.length
-    }
-  }
-
-  get stated(): Checksummed {
-    const sums = Buffer.alloc(4 * this.#sums.length)
-    for (const [block, sum] of this.#sums.entries()) sums.writeUInt32LE(sum, 4 * block)
-    return { bytes: this.#bytes, sums: sums.toString('base64') }
-  }
-}
-
 /** The checksums of a file's first bytes. */
 export function statedUpTo(access: FileAccess, path: string, whole: Checksummed, bytes: number): Checksummed {
   const blocks = Math.floor(bytes / BLOCK_BYTES)
   const sums = Buffer.from(whole.sums, 'base64').toString('base64', 0, 4 * blocks)
-  const summer = new Summer({ bytes: blocks * BLOCK_BYTES, sums })
-  summer.add(access.read(path, blocks * BLOCK_BYTES, bytes))
-  return summer.stated
+  const first = BlockSums.from({ bytes: blocks * BLOCK_BYTES, sums })
+  first.update(access.read(path, blocks * BLOCK_BYTES, bytes))
+  return first.encode()
 }

@@ -1,20 +1,13 @@
 /** Finds out, for each segment and live file, which of its lines stay. It reads only those that may have changed. */
 
+import { lastPosition, positionAt } from '../core/records/lines.ts'
+import { BlockSums } from '../core/records/sums.ts'
 import { LEVELS } from '../protocol/levels.ts'
 import { CUTS_LOG, type Erasure, isPinned } from '../protocol/storage.ts'
 import { Authors } from './authors.ts'
 import { DEPENDENT_LOGS, Erasing, PERHAPS } from './erasing.ts'
 import { ALL, Expiry, PUBLICATIONS, type RetentionLimits } from './expiry.ts'
-import {
-  chunksOf,
-  chunksUpTo,
-  type FileAccess,
-  type Line,
-  lastPosition,
-  linesIn,
-  positionAt,
-  Summer,
-} from './file-access.ts'
+import { chunksOf, chunksUpTo, type FileAccess, type Line, linesIn } from './file-access.ts'
 import { Leftovers } from './leftovers.ts'
 import { ARCHIVE, archivedOf, type ChannelSummary, type LogPart, type Manifest } from './manifest.ts'
 import { QUEUES, QueueSpans } from './queue-spans.ts'
@@ -128,10 +121,10 @@ export class LineFilter {
   #extend(log: string): void {
     const { previous, position, own } = this.#options
     const { pieces: segments, from, head, floors } = archivedOf(previous, log)
-    const [summer, tally] = [new Summer(head), new Tally(head)]
+    const [sums, tally] = [BlockSums.from(head), new Tally(head)]
     let { first, last } = head
     for (const chunk of this.#access.logs.includes(log) ? chunksUpTo(this.#access, log, head.bytes, position) : []) {
-      summer.add(chunk)
+      sums.update(chunk)
       first ||= positionAt(chunk, 0)
       last = lastPosition(chunk)
       for (const line of own.includes(log) ? linesIn(log, chunk) : []) {
@@ -143,7 +136,7 @@ export class LineFilter {
     }
     // Servers differ in which empty files they have.
     if (last === 0 && from === 0) return
-    const part = { ...head, ...summer.stated, first, last, owners: tally.owners }
+    const part = { ...head, ...sums.encode(), first, last, owners: tally.owners }
     const parts: FilteredPart[] = segments.map(({ name, ...part }) => ({
       path: `${ARCHIVE}/${name}`,
       name,

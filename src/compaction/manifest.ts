@@ -2,6 +2,8 @@
  * The manifest of a snapshot: what a server's directory holds of the positions up to a compaction. All servers make the
  * same bytes, and agree on their SHA-256.
  */
+
+import type { Checksummed } from '../core/records/sums.ts'
 import type { Data } from '../protocol/envelope.ts'
 import { LEVELS } from '../protocol/levels.ts'
 
@@ -11,9 +13,6 @@ export const MANIFEST_FORMAT = FORMATS_SINCE.length
 export const manifestFormatAt = (level: number): number => FORMATS_SINCE.findLastIndex((since) => since <= level) + 1
 
 export const ARCHIVE = 'archive'
-
-/** Some bytes, with their checksums as a checkpoint states them. */
-export type Checksummed = { bytes: number; sums: string }
 
 /**
  * The lines of a channel that have not expired: position and time of the first, and the position of the last if it is

@@ -1,16 +1,8 @@
 /** Writes the segments of one file, without the lines that go. */
 
-import {
-  asBuffer,
-  CHUNK_BYTES,
-  chunksOf,
-  type FileAccess,
-  type Line,
-  linesIn,
-  NEWLINE,
-  Summer,
-  statedUpTo,
-} from './file-access.ts'
+import { NEWLINE } from '../core/records/lines.ts'
+import { BlockSums } from '../core/records/sums.ts'
+import { asBuffer, CHUNK_BYTES, chunksOf, type FileAccess, type Line, linesIn, statedUpTo } from './file-access.ts'
 import { type FilteredLog, type FilteredPart, type LineFilter, Tally, type Verdict } from './filter.ts'
 import {
   type ArchivedLog,
@@ -181,13 +173,13 @@ class SegmentWriter {
     if (this.#part.bytes === 0) return
     this.#trim()
     const name = segmentName(this.#log, this.#part, this.#w.cut)
-    const summer = new Summer()
+    const sums = new BlockSums()
     for (const chunk of this.#chunks) {
       this.#w.access.write(name, chunk)
-      summer.add(chunk)
+      sums.update(chunk)
     }
     const { owners, held } = this.#tally
-    this.#segments.push({ name, ...this.#part, ...summer.stated, owners, held })
+    this.#segments.push({ name, ...this.#part, ...sums.encode(), owners, held })
     this.#chunks = []
     this.#tally = new Tally()
     this.#part = emptyPart()

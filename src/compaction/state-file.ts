@@ -4,6 +4,8 @@
  */
 
 import { readCopied } from '../core/records/copied.ts'
+import { lastPosition, NEWLINE } from '../core/records/lines.ts'
+import { BlockSums, type Checksummed } from '../core/records/sums.ts'
 import { EMPTY_CHECKPOINT } from '../core/restart/recovery.ts'
 import { orderedSeqs } from '../core/state.ts'
 import type { Checkpoint } from '../core/types.ts'
@@ -21,8 +23,8 @@ import { readDigest, showDigest } from '../protocol/hash.ts'
 import { inCluster } from '../protocol/levels.ts'
 import { type Cluster, NO_CLUSTER, type Origin, type Seqs } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
-import { asBuffer, chunksUpTo, endOf, type FileAccess, lastPosition, NEWLINE, Summer } from './file-access.ts'
-import { ARCHIVE, archivedOf, type Checksummed, type Manifest, stateFileName } from './manifest.ts'
+import { asBuffer, chunksUpTo, endOf, type FileAccess } from './file-access.ts'
+import { ARCHIVE, archivedOf, type Manifest, stateFileName } from './manifest.ts'
 
 type Head = {
   formats: { state: number; window: number }
@@ -111,12 +113,12 @@ export function writeStateFile(access: FileAccess, cut: number, r: Ordering): Ch
     checkpoint: { position: r.position, ordered: orderedSeqs(r), digest: showDigest(r.digest), clock: r.clock },
     windowBytes: window.reduce((sum, { length }) => sum + length, 0),
   }
-  const summer = new Summer()
+  const sums = new BlockSums()
   for (const pieces of [[Buffer.from(`${JSON.stringify(head)}\n`)], window, capture.pieces])
     for (const piece of pieces) {
       access.write(stateFileName(cut), piece)
-      summer.add(piece)
+      sums.update(piece)
     }
   capture.release()
-  return summer.stated
+  return sums.encode()
 }

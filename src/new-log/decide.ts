@@ -1,12 +1,12 @@
 /** Makes the plan from the directories of a stopped cluster, or refuses. Changes nothing. */
 import { join } from 'node:path'
+import { BlockSums } from '../core/records/sums.ts'
 import { createRefState, type Persisted, persistedOf } from '../core/ref/state.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { NO_CLUSTER, type Rank } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
 import { loadState, stateFile } from '../ref/state-file.ts'
 import { publicPath } from '../store/files/files.ts'
-import { BlockSums } from '../store/files/sums.ts'
 import { type End, endOfBuiltin, endOfLog, requireCleanStop } from './ends.ts'
 import type { Plan } from './plan.ts'
 import { PART_BYTES, readPart } from './read-part.ts'
@@ -61,7 +61,7 @@ export async function decidePlan({ dataDir, app, replicas, isLost }: DecideOptio
     for (const disk of disks)
       if (beginAlike(disk, donor, log)) await requirePrefix(disk, log, end, before.length, lines)
     const all = before.followedBy([lines])
-    files[log] = { bytes: all.length, sums: all.show(), lines: lines.toString('base64') }
+    files[log] = { ...all.encode(), lines: lines.toString('base64') }
   }
   const servers = disks.map((disk) => {
     const moved = [...disk.files.keys()].filter((log) => !beginAlike(disk, donor, log))

@@ -1,8 +1,9 @@
 /** Reads and checks the directories of a stopped cluster, with either engine. It only ends an interrupted switch. */
 import { join } from 'node:path'
-import { lastPosition } from '../compaction/file-access.ts'
 import { archivedOf } from '../compaction/manifest.ts'
 import { wholeLines } from '../core/log-engine/held.ts'
+import { lastPosition } from '../core/records/lines.ts'
+import type { BlockSums } from '../core/records/sums.ts'
 import type { Recovery } from '../core/restart/recovery.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { DamageError } from '../platform/disk/damage.ts'
@@ -20,7 +21,6 @@ import { hasMarker } from '../store/directory/marker.ts'
 import { type CheckedFile, checkFiles, closeFiles } from '../store/files/check.ts'
 import { serversIn } from '../store/files/compare.ts'
 import { readRange } from '../store/files/lines.ts'
-import type { BlockSums } from '../store/files/sums.ts'
 
 export type SurveyedFile = {
   /** The checksums of the part that belongs to the directory's position. */

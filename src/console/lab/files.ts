@@ -3,10 +3,11 @@ import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
+import { NEWLINE } from '../../core/records/lines.ts'
 import { ifMissing } from '../../platform/disk/missing.ts'
 import type { Copy, Line } from '../../protocol/console/lab.ts'
 import { compareServers } from '../../store/files/compare.ts'
-import { NEWLINE, type Readable } from '../../store/files/lines.ts'
+import type { Readable } from '../../store/files/lines.ts'
 
 const PIECE_BYTES = 512 * 1024
 /** Enough for the position of a file's first line. */

@@ -18,6 +18,10 @@ export const DUPLICATE = 'duplicate'
 /** The log of refusals (R10). A refusal never has an effect, so all of them are in `skipped.jsonl`. */
 export const REFUSALS = 'refusals'
 
+export const NEWLINE = 10
+/** The offset of the digits in `{"n":`. */
+const DIGITS_AT = 5
+
 /** The keys before the body. */
 export type LineHead = { clock: number; origin: Origin; seq: number; id: string; time: number }
 
@@ -38,6 +42,23 @@ export const startOf = ({ clock, origin, seq, id }: Omit<LineHead, 'time'>): str
 
 /** The bytes of a line are `blob[start, end)`. */
 export type Span = { blob: Uint8Array; start: number; end: number }
+
+/** The position of the line that begins at an offset of a buffer. @throws if no line begins there */
+export function positionAt(buffer: Uint8Array, start: number): number {
+  let n = 0
+  let at = start + DIGITS_AT
+  for (; at < buffer.length; at++) {
+    const digit = buffer[at]! - 0x30
+    if (digit < 0 || digit > 9) break
+    n = n * 10 + digit
+  }
+  if (at === start + DIGITS_AT || buffer[start + 2] !== 0x6e)
+    throw new Error('a public file has a line without its position')
+  return n
+}
+
+/** The position of the last of some whole lines. */
+export const lastPosition = (lines: Buffer): number => positionAt(lines, lines.lastIndexOf(NEWLINE, -2) + 1)
 
 export type ParsedLine = LineHead & { n: number; log: string; skipped: string | null; body: Data }
 

@@ -5,7 +5,7 @@
  * This does no I/O: it asks for one piece of a file after the other, so long files need no more memory.
  */
 import type { Application } from '../../protocol/service.ts'
-import { parseLine } from '../records/lines.ts'
+import { NEWLINE, parseLine } from '../records/lines.ts'
 import { foldWatched, isWatched } from '../writes/applying.ts'
 
 /**
@@ -23,8 +23,6 @@ export class UnreadableLine extends Error {}
 
 /** The logs whose events can change the state. */
 export const foldedLogs = ({ folds, watch }: Application): string[] => [...folds.keys(), ...(watch ? [watch.log] : [])]
-
-const NEWLINE = 10
 
 /**
  * @param logs those of `foldedLogs` that have a file

@@ -2,11 +2,10 @@
 
 import { after, plainUpTo, viewOf } from '../../protocol/bytes.ts'
 import { type Hash, hashAscii } from '../../protocol/hash.ts'
-import { parseLine, SKIPPED, textOf } from '../records/lines.ts'
+import { NEWLINE, parseLine, SKIPPED, textOf } from '../records/lines.ts'
 import { ID, POSITION } from '../records/plain.ts'
 import { findHash, outcomeOfLine, remember, rememberId, SUCCESS, type Window } from '../writes/window.ts'
 
-const NEWLINE = 10
 const QUOTE = 0x22
 const COMMA = 0x2c
 

@@ -11,6 +11,7 @@ import type { StoreOptions } from '../../store/directory/store.ts'
 import { checkFiles, closeFiles, type DamagedFile, openDamaged } from '../../store/files/check.ts'
 import { publicPath } from '../../store/files/files.ts'
 import type { Readable } from '../../store/files/lines.ts'
+import { checkedFile } from '../../store/files/sums.ts'
 import type { CheckedDirectory, Saved } from './directory.ts'
 
 const AGAIN_MS = 1000
@@ -48,7 +49,7 @@ export async function completeDirectory(
     const all = new Map([...whole, ...(await openDamaged(directory, damaged))])
     lend((name) => {
       const file = all.get(name)
-      return file?.sums.readable(name, file.handle.fd) ?? archive.readable(name)
+      return file === undefined ? archive.readable(name) : checkedFile(file.sums, name, file.handle.fd)
     })
     let canGoOn = true
     if (ofSnapshot !== null) canGoOn = await repairSnapshot(disk, base!, ofSnapshot, source)

@@ -1,8 +1,8 @@
 /** L5 when the log cannot be asked: whether the files of a server that is further continue this server's own. */
 import { open } from 'node:fs/promises'
-import { lastPosition, NEWLINE } from '../../compaction/file-access.ts'
 import { archivedOf, type Manifest } from '../../compaction/manifest.ts'
 import { describeForgotten } from '../../core/log-engine/state.ts'
+import { NEWLINE, parseLine } from '../../core/records/lines.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { publicPath } from '../../store/files/files.ts'
 import { readRange } from '../../store/files/lines.ts'
@@ -56,12 +56,14 @@ async function hasLastBytes({ log, fd, size, folded }: OwnFile, donor: Donor): P
 async function hasLastLine({ log, fd, size }: OwnFile, donor: Donor): Promise<boolean> {
   if (size === 0) return true
   const end = await readRange(fd, Math.max(0, size - COMPARED_BYTES), size)
-  const n = lastPosition(end)
+  const line = end.toString('utf8', end.lastIndexOf(NEWLINE, -2) + 1)
+  const n = parseLine(line, log)?.n
+  // Somebody has changed the file, and the guard has yet to repair it.
+  if (n === undefined) return false
   // The switch drops the held lines of this file, so the checkpoint must cover them.
   if (n > donor.saved.checkpoint.position) return false
   const answer = await donor.link.ask('line', { log, n }, ANSWER_MS)
-  if (typeof answer?.line === 'string')
-    return answer.line === end.toString('utf8', end.lastIndexOf(NEWLINE, -2) + 1) || differs(log, donor)
+  if (typeof answer?.line === 'string') return answer.line === line || differs(log, donor)
   // A later line may be hidden by an erasure. Then the next compaction covers it.
   return answer?.code === 'not_found' && n <= donor.manifest!.position
 }

@@ -1,5 +1,7 @@
 /** Reads the lines at given positions of a public file. Jobs are usually near its end, and near each other. */
-import { NEWLINE, offsetAfter, positionAt, type Readable } from '../../store/files/lines.ts'
+
+import { NEWLINE, positionAt } from '../../core/records/lines.ts'
+import { offsetAfter, type Readable } from '../../store/files/lines.ts'
 
 /** Up to this distance, reading on is faster than searching, bytes. */
 const NEAR_BYTES = 512 * 1024

@@ -13,20 +13,20 @@ import { type FileHandle, open, readFile } from 'node:fs/promises'
 import {
   ARCHIVE,
   archivedOf,
-  type Checksummed,
   filesOf,
   type Manifest,
   manifestName,
   readManifest,
   stateFileName,
 } from '../../compaction/manifest.ts'
+import { BlockSums, type Checksummed } from '../../core/records/sums.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import { DamageError, reading } from '../../platform/disk/damage.ts'
 import type { ArchivedSegments, ReadableSegment } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
 import { MovedError } from '../files/moved.ts'
-import { BlockSums } from '../files/sums.ts'
+import { checkedFile } from '../files/sums.ts'
 import { archivePath } from './paths.ts'
 
 /** Names a snapshot: its compaction, and the SHA-256 of its manifest. A checkpoint has this as `base`. */
@@ -149,10 +149,10 @@ export class Archive implements ArchivedSegments {
     const read: Readable['read'] = async (start, end, room) => {
       let handle: FileHandle | undefined
       try {
-        const sums = this.#sums.get(name) ?? BlockSums.stated(stated)
+        const sums = this.#sums.get(name) ?? BlockSums.from(stated)
         if (this.#stated.has(name)) this.#sums.set(name, sums)
         handle = await reading(shownName(name), () => open(archivePath(this.directory, name)))
-        return await sums.readable(shownName(name), handle.fd).read(start, end, room)
+        return await checkedFile(sums, shownName(name), handle.fd).read(start, end, room)
       } catch (thrown) {
         if (!this.#stated.has(name)) throw new MovedError(`${shownName(name)} was replaced by a cut`)
         const error = asDamage(name, thrown)

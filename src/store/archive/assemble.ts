@@ -1,10 +1,11 @@
 /** Puts a file together whose checksums are known, from blocks on this disk and from the other servers. */
 import { constants } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
-import { type Checksummed, manifestName } from '../../compaction/manifest.ts'
+import { manifestName } from '../../compaction/manifest.ts'
+import { NEWLINE } from '../../core/records/lines.ts'
+import { BLOCK_BYTES, BlockSums, type Checksummed, takeBlocks, wrongBlocks } from '../../core/records/sums.ts'
 import { readAt, readRange } from '../files/lines.ts'
 import { type RepairSource, unlessAborted, writeChunk } from '../files/source.ts'
-import { BLOCK_BYTES, BlockSums, takeBlocks, wrongBlocks } from '../files/sums.ts'
 import { type SnapshotId, type StoredManifest, storedManifestOf } from './archive.ts'
 
 /** The most that the service `file` gives at once. */
@@ -38,7 +39,7 @@ export type WantedFile = {
  */
 export async function assemble(path: string, wanted: WantedFile, supply: BlockSupply): Promise<boolean> {
   const { bytes } = wanted.stated
-  const sums = BlockSums.stated(wanted.stated).snapshot()
+  const sums = BlockSums.from(wanted.stated).snapshot()
   const file = await open(path, constants.O_RDWR | constants.O_CREAT)
   let next = 0
   let isStuck = false
@@ -116,12 +117,12 @@ export async function fetchListing(base: SnapshotId, supply: BlockSupply): Promi
   for (let answers = 0; answers < WRONG_ANSWERS; answers++) {
     const chunks: Uint8Array[] = []
     // A manifest is one line.
-    for (let at = 0; at < MANIFEST_BYTES && chunks.at(-1)?.at(-1) !== 0x0a; at += chunks.at(-1)!.length) {
+    for (let at = 0; at < MANIFEST_BYTES && chunks.at(-1)?.at(-1) !== NEWLINE; at += chunks.at(-1)!.length) {
       const given = await ask(supply, name, at, at + CHUNK_BYTES)
       if (given === null) return null
       chunks.push(given)
     }
-    if (chunks.at(-1)?.at(-1) !== 0x0a) throw new Error(`${name} has more than ${MANIFEST_BYTES} bytes`)
+    if (chunks.at(-1)?.at(-1) !== NEWLINE) throw new Error(`${name} has more than ${MANIFEST_BYTES} bytes`)
     const listing = storedManifestOf(base, Buffer.concat(chunks))
     if (listing !== null) return listing
     supply.source.next(name)

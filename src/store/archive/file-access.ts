@@ -7,11 +7,11 @@
 import { closeSync, fdatasyncSync, linkSync, mkdirSync, openSync, readSync, rmSync, statSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import type { FileAccess } from '../../compaction/file-access.ts'
-import { type Checksummed, filesOf, isArchiveName, type Manifest } from '../../compaction/manifest.ts'
+import { filesOf, isArchiveName, type Manifest } from '../../compaction/manifest.ts'
+import { BLOCK_BYTES, BlockSums, type Checksummed, type Sums, wrongBlocks } from '../../core/records/sums.ts'
 import { syncPathSync } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
-import { BLOCK_BYTES, BlockSums, type Sums, wrongBlocks } from '../files/sums.ts'
 import { shownName } from './archive.ts'
 import { stagingFolder } from './paths.ts'
 
@@ -153,7 +153,7 @@ class DiskAccess implements FileAccess {
     if (!this.#reading.has(path)) {
       for (const [other, { descriptor }] of this.#reading)
         if (path.includes('/') && other.includes('/') && this.#reading.delete(other)) closeSync(descriptor)
-      const sums = BlockSums.stated(this.#stated.get(path)!).snapshot()
+      const sums = BlockSums.from(this.#stated.get(path)!).snapshot()
       this.#reading.set(path, { descriptor: openSync(join(this.#plan.directory, path), 'r'), sums })
     }
     return this.#reading.get(path)!

@@ -4,12 +4,14 @@
  */
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
-import type { ArchivedLog, Checksummed } from '../../compaction/manifest.ts'
+import type { ArchivedLog } from '../../compaction/manifest.ts'
+import { NEWLINE, positionAt } from '../../core/records/lines.ts'
+import { BLOCK_BYTES, BlockSums, type Checksummed } from '../../core/records/sums.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import type { PublicFiles } from '../files/files.ts'
-import { NEWLINE, offsetAfter, positionAt, type Readable } from '../files/lines.ts'
+import { offsetAfter, type Readable } from '../files/lines.ts'
 import { writeChunk } from '../files/source.ts'
-import { BLOCK_BYTES, BlockSums } from '../files/sums.ts'
+import { checkedFile } from '../files/sums.ts'
 
 const CHUNK_BYTES = 1 << 20
 /** Each portion waits for a few turns of the event loop. On a busy server, small ones would not overtake the writes. */
@@ -22,7 +24,7 @@ export async function isWhole(path: string, stated: Checksummed, signal?: AbortS
   const handle = await open(path).catch(() => null)
   if (handle === null) return false
   try {
-    const file = BlockSums.stated(stated).readable('staged', handle.fd)
+    const file = checkedFile(BlockSums.from(stated), 'staged', handle.fd)
     const room = Buffer.allocUnsafeSlow(Math.min(stated.bytes, CHUNK_BYTES) + 2 * BLOCK_BYTES)
     for (let at = 0; at < stated.bytes && !signal?.aborted; at += CHUNK_BYTES)
       await file.read(at, at + CHUNK_BYTES, room)
@@ -64,7 +66,7 @@ export class LiveCopy {
     const file = await open(path, constants.O_RDWR | constants.O_CREAT)
     try {
       await file.truncate(hasHead ? archived.head.bytes : 0)
-      if (hasHead) this.#sums = BlockSums.stated(archived.head)
+      if (hasHead) this.#sums = BlockSums.from(archived.head)
       else await this.#copyHead(file, archived, signal)
       await this.#copyRest(file, signal)
       await file.sync()
@@ -95,7 +97,7 @@ export class LiveCopy {
       const start = await offsetAfter(old, from)
       await this.#copy(file, old, start, Math.min(start + head.bytes, old.length), signal)
     }
-    if (this.#sums.length !== head.bytes || this.#sums.show() !== head.sums)
+    if (this.#sums.length !== head.bytes || this.#sums.encode().sums !== head.sums)
       throw new DamageError(`${this.log}.jsonl lacks the lines that the manifest states for it`)
   }
 

@@ -1,17 +1,10 @@
 /** Compares the public files in a data directory with their servers' checkpoints, for tools. It changes nothing. */
-import {
-  ARCHIVE,
-  archivedOf,
-  type Checksummed,
-  filesOf,
-  isArchiveName,
-  manifestName,
-} from '../../compaction/manifest.ts'
+import { ARCHIVE, archivedOf, filesOf, isArchiveName, manifestName } from '../../compaction/manifest.ts'
+import { BLOCK_BYTES, BlockSums, type Checksummed } from '../../core/records/sums.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { publicPath } from '../files/files.ts'
 import { archiveNames, type Folder, manifestBytes, readRight, serversIn, steadily } from '../files/folder.ts'
-import { BLOCK_BYTES, BlockSums } from '../files/sums.ts'
 
 const CHUNK_BYTES = 256 * BLOCK_BYTES
 
@@ -117,7 +110,7 @@ function findStrays(folder: Folder): ChangedFile[] {
 
 /** @param paths the file, and then its other copies */
 async function check(paths: readonly string[], size: number, stated: Checksummed, lastBytes: number): Promise<Result> {
-  const sums = BlockSums.stated(stated).snapshot()
+  const sums = BlockSums.from(stated).snapshot()
   const from = size < sums.length ? 0 : Math.max(0, sums.length - lastBytes)
   let isChanged = false
   for (let at = from - (from % BLOCK_BYTES); at < sums.length; at += CHUNK_BYTES) {

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { moveWindow, type SnapshotState } from '../../compaction/state-file.ts'
+import { NEWLINE } from '../../core/records/lines.ts'
 import { type Recovery, recover } from '../../core/restart/recovery.ts'
 import { rememberLines } from '../../core/restart/remember.ts'
 import { createWindow, WINDOW_POSITIONS, type Window } from '../../core/writes/window.ts'
@@ -13,7 +14,8 @@ import { Archive } from '../archive/archive.ts'
 import { archiveFolder } from '../archive/paths.ts'
 import { placeLiveFiles } from '../archive/switch.ts'
 import { type CheckedFile, checkFiles, closeFiles, type DamagedFile } from '../files/check.ts'
-import { NEWLINE, offsetAfter, type Readable, readRange } from '../files/lines.ts'
+import { offsetAfter, type Readable, readRange } from '../files/lines.ts'
+import { checkedFile } from '../files/sums.ts'
 import { type JournalFound, type JournalLayout, PRIVATE_LAYOUT, readJournal } from '../journal/load.ts'
 import { findSegments } from '../journal/segments.ts'
 import { firstSaved, readSaved, SAVED_FILE, type Saved } from './format.ts'
@@ -125,7 +127,7 @@ async function recoverFrom(
 ): Promise<Recovered> {
   const { checkpoint } = saved
   const kept = saved.window === undefined ? null : await loadWindow(directory, saved.window, WINDOW_POSITIONS)
-  const readable = [...files].map(([log, { handle, sums }]) => sums.readable(log, handle.fd))
+  const readable = [...files].map(([log, { handle, sums }]) => checkedFile(sums, log, handle.fd))
   const window = kept ?? (await windowAt(readable, checkpoint.position, base))
   const tails = new Map<string, Uint8Array>()
   for (const [log, { handle, bytes }] of files) {

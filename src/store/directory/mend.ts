@@ -17,6 +17,7 @@ import { type FileHandle, mkdir, open, rename, writeFile } from 'node:fs/promise
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { manifestName, stateFileName } from '../../compaction/manifest.ts'
+import { BLOCK_BYTES, BlockSums, takeBlocks, wrongBlocks } from '../../core/records/sums.ts'
 import { replaceFile, retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { showChecked } from '../../platform/disk/checked-json.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
@@ -30,7 +31,7 @@ import type { DamagedFile } from '../files/check.ts'
 import { publicPath } from '../files/files.ts'
 import { readRange } from '../files/lines.ts'
 import type { RepairSource } from '../files/source.ts'
-import { BLOCK_BYTES, BlockSums, FileCheck, takeBlocks, wrongBlocks } from '../files/sums.ts'
+import { checkedFile, FileCheck } from '../files/sums.ts'
 import { segmentPath } from '../journal/segments.ts'
 import { asideName, makeAside, movablePaths, moveAside } from './aside.ts'
 import type { Changes } from './changes.ts'
@@ -264,8 +265,8 @@ async function fill(
 ): Promise<string | null> {
   const { check, range, damaged } = repair
   const { log, state } = damaged
-  const sums = 'sha256' in state ? null : BlockSums.stated(state)
-  const own = old === null ? null : sums?.readable(log, old.fd)
+  const sums = 'sha256' in state ? null : BlockSums.from(state)
+  const own = old === null || sums === null ? null : checkedFile(sums, log, old.fd)
   /** An unfinished repair of a running server may hold lines that no other file has at their place. */
   const takeLeft = async (at: number): Promise<{ bytes: Uint8Array; isOwn: boolean } | null> => {
     if (sums === null || at % BLOCK_BYTES !== 0) return null

@@ -9,6 +9,7 @@ import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { ViewId } from '../../protocol/replica.ts'
 import { closeFiles, describeDamage, openDamaged } from '../files/check.ts'
 import { PublicFiles, publicPath } from '../files/files.ts'
+import { checkedFile } from '../files/sums.ts'
 import { Journal } from '../journal/journal.ts'
 import { FLAT_LAYOUT } from '../journal/load.ts'
 import { segmentPath } from '../journal/segments.ts'
@@ -123,7 +124,7 @@ function standingOf({ saved, journal, archive, files }: Loaded): StartupState {
     base: saved.base ?? null,
     readable: (log) => {
       const file = files.get(log)
-      return file === undefined ? archive.readable(log) : file.sums.readable(log, file.handle.fd)
+      return file === undefined ? archive.readable(log) : checkedFile(file.sums, log, file.handle.fd)
     },
   }
 }

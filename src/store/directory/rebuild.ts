@@ -5,11 +5,11 @@
 import { closeSync, fdatasyncSync, linkSync, lstatSync, openSync, renameSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
+import { BLOCK_BYTES, type Sums, takeBlocks, wrongBlocks } from '../../core/records/sums.ts'
 import { syncPathSync } from '../../platform/disk/atomic.ts'
 import { type PublicFiles, publicPath, type Recent } from '../files/files.ts'
 import { readAt, readRange } from '../files/lines.ts'
 import { type RepairSource, unlessAborted, writeChunk } from '../files/source.ts'
-import { BLOCK_BYTES, type Sums, takeBlocks, wrongBlocks } from '../files/sums.ts'
 import { asideName, makeAside } from './aside.ts'
 import { CHUNK_BYTES, type MendOptions, mendedPath } from './mend.ts'
 

@@ -6,12 +6,13 @@ import { open, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { crc32 } from 'node:zlib'
+import { NEWLINE } from '../../core/records/lines.ts'
 import { foldedLogs } from '../../core/restart/fold.ts'
 import { syncPath } from '../../platform/disk/atomic.ts'
 import { ifMissing } from '../../platform/disk/missing.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { Application } from '../../protocol/service.ts'
-import { NEWLINE, offsetAfter, type Readable } from '../files/lines.ts'
+import { offsetAfter, type Readable } from '../files/lines.ts'
 
 export const stateCachePath = (directory: string): string => join(privateFolder(directory), 'snapshot')
 const newPath = (directory: string): string => `${stateCachePath(directory)}.new`

@@ -1,11 +1,12 @@
 /** Compares public files with their checksums in the last checkpoint. */
 import { type FileHandle, open, readdir } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { parseLine } from '../../core/records/lines.ts'
+import { NEWLINE, parseLine } from '../../core/records/lines.ts'
+import { BLOCK_BYTES, BlockSums } from '../../core/records/sums.ts'
 import { DamageError, reading } from '../../platform/disk/damage.ts'
 import { publicPath } from './files.ts'
-import { NEWLINE, type Readable, readRange } from './lines.ts'
-import { BLOCK_BYTES, BlockSums, FileCheck, type FileState } from './sums.ts'
+import { type Readable, readRange } from './lines.ts'
+import { checkedFile, FileCheck, type FileState } from './sums.ts'
 
 const CHUNK_BYTES = 1 << 20
 const ROOM_BYTES = CHUNK_BYTES + 2 * BLOCK_BYTES
@@ -69,7 +70,7 @@ export async function openDamaged(
   for (const { log, state } of damaged) {
     const handle = 'sha256' in state ? null : await open(publicPath(directory, log)).catch(() => null)
     if (handle === null || 'sha256' in state) continue
-    files.push([log, { handle, bytes: state.bytes, sums: BlockSums.stated(state), unread: state.bytes }])
+    files.push([log, { handle, bytes: state.bytes, sums: BlockSums.from(state), unread: state.bytes }])
   }
   return files
 }
@@ -92,9 +93,9 @@ async function checkFile(
     const { size } = await handle.stat()
     if (size < bytes) throw new DamageError(`${log}.jsonl was cut at byte ${size}; it had ${bytes} bytes`)
     if ('sha256' in state) return { handle, bytes, sums: await readHashed(handle, log, state), unread: 0 }
-    const sums = BlockSums.stated(state)
+    const sums = BlockSums.from(state)
     const unread = Math.max(0, bytes - atOnce)
-    await readAll(sums.readable(log, handle.fd), unread, bytes)
+    await readAll(checkedFile(sums, log, handle.fd), unread, bytes)
     return { handle, bytes, sums, unread }
   } catch (error) {
     await handle.close()

@@ -1,5 +1,7 @@
 /** Reads public lines for a server that lacks them: consecutive positions, collected from all files. */
-import { NEWLINE, offsetAfter, positionAt, type Readable } from './lines.ts'
+
+import { NEWLINE, positionAt } from '../../core/records/lines.ts'
+import { offsetAfter, type Readable } from './lines.ts'
 
 export type CopiedLines = { to: number; files: [log: string, lines: Uint8Array][] }
 /** The offset in each file after a position, so that the next piece of a copy need not search for its beginning. */

@@ -7,6 +7,7 @@ import { closeSync, fdatasync, fstatSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { archivedOf, type Manifest, type Segment } from '../../compaction/manifest.ts'
+import { BlockSums, type Sums } from '../../core/records/sums.ts'
 import { isFull } from '../../platform/disk/full.ts'
 import { quote } from '../../protocol/errors.ts'
 import { isLogName } from '../../protocol/names.ts'
@@ -16,7 +17,7 @@ import { type FileIndex, type IndexOptions, openIndex } from './index/file-index
 import type { Readable } from './lines.ts'
 import { MovedError, readAgainIfMoved } from './moved.ts'
 import { type Page, queryLines } from './query.ts'
-import { BlockSums, type FileState, type Sums } from './sums.ts'
+import { checkedFile, type FileState } from './sums.ts'
 import { joinFiles, type WholeLog } from './whole.ts'
 
 /** The lines that were written after the part which `after` covers. `room` is how many more bytes are kept. */
@@ -198,9 +199,7 @@ export class PublicFiles {
 
   /** The length and checksums of what `find` has of each file. */
   stated(): Record<string, { bytes: number; sums: string }> {
-    return Object.fromEntries(
-      [...this.#files].map(([log, { sums }]) => [log, { bytes: sums.length, sums: sums.show() }]),
-    )
+    return Object.fromEntries([...this.#files].map(([log, { sums }]) => [log, sums.encode()]))
   }
 
   /** Reports that the content of the disk is uncertain. */
@@ -264,7 +263,7 @@ export class PublicFiles {
   find(log: string): Readable | null {
     const file = this.#files.get(log)
     if (file === undefined) return null
-    const readable = file.sums.readable(log, file.descriptor, () => {
+    const readable = checkedFile(file.sums, log, file.descriptor, () => {
       file.isSuspect = true
     })
     return {
@@ -284,8 +283,7 @@ export class PublicFiles {
   mark(): { files: Record<string, FileState>; sync: () => Promise<void> } {
     const states = this.logs.map((log): [string, FileState] => {
       const { sums, pending } = this.#files.get(log)!
-      const all = sums.followedBy(pending.map(({ lines }) => lines))
-      return [log, { bytes: all.length, sums: all.show() }]
+      return [log, sums.followedBy(pending.map(({ lines }) => lines)).encode()]
     })
     const dirty = [...this.#files.values()].filter((file) => file.dirty)
     for (const file of dirty) file.dirty = false

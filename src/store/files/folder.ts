@@ -8,13 +8,14 @@ import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ARCHIVE, filesOf, type Manifest, manifestName, readManifest } from '../../compaction/manifest.ts'
+import { type Sums, takeBlocks, wrongBlocks } from '../../core/records/sums.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { readChecked, sha256Of } from '../../platform/disk/checked-json.ts'
 import { ifMissing } from '../../platform/disk/missing.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import { isMap } from '../../protocol/envelope.ts'
 import { readAt } from './lines.ts'
-import { type FileState, type Sums, takeBlocks, wrongBlocks } from './sums.ts'
+import type { FileState } from './sums.ts'
 
 /** A file, with its length when it was found. */
 export type FoundFile = { path: string; bytes: number; inode: number }

@@ -1,8 +1,8 @@
 /** Reads the lines between two positions as bytes, without those that have expired or are erased. */
-import { spans } from '../../core/records/lines.ts'
+import { lastPosition, positionAt, spans } from '../../core/records/lines.ts'
 import { floorsOf, NO_FLOORS } from './floors.ts'
 import { readItem } from './item.ts'
-import { chunkAfter, NEWLINE, offsetAfter, positionAt } from './lines.ts'
+import { chunkAfter, offsetAfter } from './lines.ts'
 import type { WholeLog } from './whole.ts'
 
 const CHUNK_BYTES = 256 * 1024
@@ -23,7 +23,7 @@ export async function keptLines(file: WholeLog | null, after: number, to: number
   const [start, end] = [await offsetAfter(file, after), await offsetAfter(file, to)]
   if (start >= end) return nothing
   const chunk = await chunkAfter(file, { start, end }, CHUNK_BYTES)
-  const last = positionAt(chunk, chunk.lastIndexOf(NEWLINE, -2) + 1)
+  const last = lastPosition(chunk)
   const bytes = withoutRemoved(file, chunk)
   return start + chunk.length < end
     ? { bytes, next: last, reached: last }

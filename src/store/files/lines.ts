@@ -5,6 +5,7 @@
 import { read } from 'node:fs'
 import { open, stat } from 'node:fs/promises'
 import { promisify } from 'node:util'
+import { NEWLINE, positionAt } from '../../core/records/lines.ts'
 import type { Query } from '../../protocol/service.ts'
 
 const PROBE_BYTES = 4096
@@ -12,9 +13,6 @@ const PROBE_BYTES = 4096
 const AT_ONCE_BYTES = 640 * 1024
 /** Enough for `{"n":9007199254740991,`. */
 const HEAD_BYTES = 24
-export const NEWLINE = 10
-/** The offset of the digits in `{"n":`. */
-const DIGITS_AT = 5
 
 const readOnce = promisify(read)
 
@@ -43,20 +41,6 @@ export async function fillFrom(descriptor: number, start: number, buffer: Buffer
     filled += bytesRead
   }
   return filled === buffer.length ? buffer : buffer.subarray(0, filled)
-}
-
-/** The position of the line that begins at an offset of a buffer. @throws if no line begins there */
-export function positionAt(buffer: Buffer, start: number): number {
-  let n = 0
-  let at = start + DIGITS_AT
-  for (; at < buffer.length; at++) {
-    const digit = buffer[at]! - 0x30
-    if (digit < 0 || digit > 9) break
-    n = n * 10 + digit
-  }
-  if (at === start + DIGITS_AT || buffer[start + 2] !== 0x6e)
-    throw new Error('a public file has a line without its position')
-  return n
 }
 
 /**

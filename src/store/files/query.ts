@@ -6,13 +6,15 @@
  * lines of earlier versions did not escape some characters. A page scans a limited number of bytes. If it reaches the
  * limit, it returns the matches so far and where to continue. Lines that have expired or are erased never match.
  */
+
+import { lastPosition, NEWLINE, positionAt } from '../../core/records/lines.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
 import { type JobQuery, namesJob } from '../../protocol/job-query.ts'
 import type { Query } from '../../protocol/service.ts'
 import { floorsOf, NO_FLOORS } from './floors.ts'
 import { readItem, weightOf } from './item.ts'
-import { chunkAfter, NEWLINE, offsetAfter, positionAt, type Range, type Readable } from './lines.ts'
+import { chunkAfter, offsetAfter, type Range, type Readable } from './lines.ts'
 import type { WholeLog } from './whole.ts'
 
 /**
@@ -78,7 +80,7 @@ async function scan(file: Readable, range: Range, query: Query, isKept: (match: 
     rest = isBackwards ? { ...rest, end: part.end - chunk.length } : { ...rest, start: part.start + chunk.length }
     scanned += chunk.length
     if (scanned >= SCAN_BYTES && rest.start < rest.end)
-      return finish(positionAt(chunk, isBackwards ? 0 : chunk.lastIndexOf(NEWLINE, -2) + 1))
+      return finish(isBackwards ? positionAt(chunk, 0) : lastPosition(chunk))
   }
   return finish(null)
 }

@@ -1,10 +1,11 @@
 /** One server's files in memory, with the real services, for the tests of builds. */
 import assert from 'node:assert/strict'
 import { build, ownLogs } from '../../../src/compaction/build.ts'
-import { type FileAccess, Summer } from '../../../src/compaction/file-access.ts'
+import type { FileAccess } from '../../../src/compaction/file-access.ts'
 import { archivedOf, filesOf, type Manifest, manifestName } from '../../../src/compaction/manifest.ts'
 import type { SchedulerInputs } from '../../../src/compaction/scheduler.ts'
 import { readHead } from '../../../src/core/records/head.ts'
+import { BlockSums } from '../../../src/core/records/sums.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { inCluster, LEVELS, makeCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
 import { createApplication } from '../../../src/services/index.ts'
@@ -115,9 +116,9 @@ export class History {
       this.files.set(`archive/${name}`, bytes)
     }
     const stated = (bytes: Buffer) => {
-      const summer = new Summer()
-      summer.add(bytes)
-      return summer.stated
+      const sums = new BlockSums()
+      sums.update(bytes)
+      return sums.encode()
     }
     for (const [name, { bytes, sums }] of named)
       assert.deepEqual(stated(this.files.get(`archive/${name}`)!), { bytes, sums })

@@ -3,7 +3,8 @@ import { closeSync, openSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { comparisonOf } from '../../../src/console/watch/comparison.ts'
-import { BLOCK_BYTES, BlockSums } from '../../../src/store/files/sums.ts'
+import { BLOCK_BYTES, BlockSums } from '../../../src/core/records/sums.ts'
+import { checkedFile } from '../../../src/store/files/sums.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
 test('a differing byte in the shared prefix is found, and extra length is not a difference', async (t) => {
@@ -13,7 +14,7 @@ test('a differing byte in the shared prefix is found, and extra length is not a 
     const sums = new BlockSums()
     sums.update(bytes)
     const descriptor = openSync(path, 'r')
-    const checksum = await sums.readable('chat', descriptor).checksum!(shared)
+    const checksum = await checkedFile(sums, 'chat', descriptor).checksum!(shared)
     closeSync(descriptor)
     return { rank, files: { chat: { length: bytes.length, checksum } } }
   }
@@ -40,5 +41,5 @@ test('damage is still reported after the file has grown beyond the damaged block
   const descriptor = openSync(path, 'r')
   t.after(() => closeSync(descriptor))
   for (const end of [100, bytes.length])
-    await assert.rejects(sums.readable('chat', descriptor).checksum!(end), /differ/)
+    await assert.rejects(checkedFile(sums, 'chat', descriptor).checksum!(end), /differ/)
 })

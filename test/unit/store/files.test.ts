@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { crc32 } from 'node:zlib'
+import { BlockSums } from '../../../src/core/records/sums.ts'
 import { replaceFile, replaceFileSync } from '../../../src/platform/disk/atomic.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Query } from '../../../src/protocol/service.ts'
@@ -12,7 +13,7 @@ import { type CopyOffsets, copyLines } from '../../../src/store/files/copy.ts'
 import { PublicFiles, publicPath } from '../../../src/store/files/files.ts'
 import { offsetAfter, type Readable } from '../../../src/store/files/lines.ts'
 import { queryLines } from '../../../src/store/files/query.ts'
-import { BlockSums } from '../../../src/store/files/sums.ts'
+import { checkedFile } from '../../../src/store/files/sums.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'compasso-files-'))
 const descriptors: number[] = []
@@ -43,7 +44,7 @@ function write(name: string, lines: readonly Line[]): Readable {
   descriptors.push(descriptor)
   const sums = new BlockSums()
   sums.update(readFileSync(path))
-  return sums.readable(name, descriptor)
+  return checkedFile(sums, name, descriptor)
 }
 
 test('the offset of a position is found anywhere in a file', async () => {

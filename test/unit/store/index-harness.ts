@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { BlockSums } from '../../../src/core/records/sums.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { escapeJson } from '../../../src/protocol/escape.ts'
 import { PublicFiles, publicPath } from '../../../src/store/files/files.ts'
 import type { Shape } from '../../../src/store/files/index/nodes.ts'
 import type { Readable } from '../../../src/store/files/lines.ts'
-import { BlockSums } from '../../../src/store/files/sums.ts'
 
 export const TINY: Shape = { stretchBytes: 400, children: 3, pageKeys: 4 }
 

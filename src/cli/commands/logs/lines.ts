@@ -1,9 +1,10 @@
 /** Reads the lines of a log with their positions: those of its segments, and then those of its live file. */
 import { open } from 'node:fs/promises'
+import { NEWLINE } from '../../../core/records/lines.ts'
+import { BLOCK_BYTES, BlockSums } from '../../../core/records/sums.ts'
 import { isMap, parseJson } from '../../../protocol/envelope.ts'
 import { readRight } from '../../../store/files/folder.ts'
-import { NEWLINE, readRange } from '../../../store/files/lines.ts'
-import { BLOCK_BYTES, BlockSums } from '../../../store/files/sums.ts'
+import { readRange } from '../../../store/files/lines.ts'
 import { Failure } from '../../failure.ts'
 import { Damage, type LogFile } from './longest.ts'
 
@@ -31,7 +32,7 @@ export async function* linesIn(file: LogFile, onBytes: (bytes: number) => void):
 
 /** Removed lines leave gaps in a segment, so only its checksums can show that a line is lost. */
 async function* chunksOfSegment(piece: LogFile['pieces'][number]): AsyncGenerator<Buffer> {
-  const sums = BlockSums.stated(piece).snapshot()
+  const sums = BlockSums.from(piece).snapshot()
   for (let at = 0; at < piece.bytes; at += CHUNK_BYTES) {
     const read = await readRight(piece.paths, sums, at, Math.min(at + CHUNK_BYTES, piece.bytes))
     if (read === null) throw new Damage(`archive/${piece.name} is missing or damaged on every server`)

@@ -10,12 +10,12 @@ import { ALL, PUBLICATIONS } from '../../../compaction/expiry.ts'
 import { archivedOf, stateFileName } from '../../../compaction/manifest.ts'
 import { QUEUES, QueueSpans } from '../../../compaction/queue-spans.ts'
 import { readStateFile } from '../../../compaction/state-file.ts'
+import { BlockSums } from '../../../core/records/sums.ts'
 import { WINDOW_POSITIONS } from '../../../core/writes/window.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Application } from '../../../protocol/service.ts'
 import { CUTS_LOG, type Erasure, type Subject } from '../../../protocol/storage.ts'
 import { readRight } from '../../../store/files/folder.ts'
-import { BlockSums } from '../../../store/files/sums.ts'
 import { linesIn, parseEvent } from './lines.ts'
 import { copiesOf, Damage, type Longest } from './longest.ts'
 
@@ -79,7 +79,7 @@ async function unfinished(app: Application, { manifest, folders }: Longest): Pro
   if (manifest === null || manifest.isErased || manifest.erasures.length === 0) return []
   const { snapshot, cut } = manifest
   const name = stateFileName(cut)
-  const read = await readRight(copiesOf(folders, name), BlockSums.stated(snapshot).snapshot(), 0, snapshot.bytes)
+  const read = await readRight(copiesOf(folders, name), BlockSums.from(snapshot).snapshot(), 0, snapshot.bytes)
   if (read === null) throw new Damage(`archive/${name} is missing or damaged on every server`)
   return app.compactable!.storage(readStateFile(app, read.bytes, WINDOW_POSITIONS).state).open
 }

@@ -11,10 +11,11 @@
  */
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { NEWLINE } from '../../../core/records/lines.ts'
+import { BLOCK_BYTES } from '../../../core/records/sums.ts'
 import { DamageError } from '../../../platform/disk/damage.ts'
 import { privateFolder } from '../../../platform/disk/private-folder.ts'
-import { type Index, NEWLINE, type Range, type Readable } from '../lines.ts'
-import { BLOCK_BYTES } from '../sums.ts'
+import type { Index, Range, Readable } from '../lines.ts'
 import { INDEXED, type Keys, wantedBy } from './keys.ts'
 import { SHAPE, type Shape } from './nodes.ts'
 import { IndexDamage } from './records.ts'

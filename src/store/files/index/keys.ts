@@ -3,9 +3,10 @@
  * of neighbouring jobs. A line that matches a query has the keys that the query wants. Other lines may have them too,
  * which only costs time. Keys are stored, so any change to them needs a new format (records.ts).
  */
+
+import { NEWLINE } from '../../../core/records/lines.ts'
 import { JOB_LISTS, type JobQuery } from '../../../protocol/job-query.ts'
 import type { Query } from '../../../protocol/service.ts'
-import { NEWLINE } from '../lines.ts'
 
 /** For each alternative of a query, the keys that a matching line has. */
 export type WantedKeys = number[][]

@@ -1,5 +1,6 @@
 /** A leaf of an index while it is in memory. It takes lines until it is full, and can be searched meanwhile. */
-import { NEWLINE, positionAt } from '../lines.ts'
+
+import { NEWLINE, positionAt } from '../../../core/records/lines.ts'
 import { type Keys, noteKeys } from './keys.ts'
 import { doubled, entryOf, type IndexedRange, type Node, type Shape } from './nodes.ts'
 
