@@ -1,4 +1,4 @@
-/** All limits of the protocol, in one place. docs/protocol.md has the same table. */
+/** The general limits of the protocol. Those of RPC workers are in served.ts, and those of retention in storage.ts. */
 export const LIMITS = {
   /** Largest frame on any socket, bytes. */
   frameBytes: 1 << 20,

@@ -1,5 +1,5 @@
 /**
- * Long polls wait in the broker. These are the three messages that this takes; docs/protocol.md describes them.
+ * Long polls wait in the broker, with these three messages. test/vectors/internal-protocol.md specifies the first two.
  *
  * - A server that has nothing to give yet *parks* a request, in place of a reply.
  * - A server that has made something ready *wakes* the requests that wait for it.

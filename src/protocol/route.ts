@@ -1,5 +1,5 @@
 /**
- * The second route between servers, through the proxy; docs/protocol.md describes it.
+ * The second route between servers, through the proxy; test/vectors/internal-protocol.md describes it.
  *
  * Messages are publications on the receiver's inbox. The short signals that decide whether the route is used travel as
  * subscriptions, which a proxy passes to the servers only. So subscribers see nothing until the route is really in use.

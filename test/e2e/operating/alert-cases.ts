@@ -1,4 +1,4 @@
-/** For each alert of docs/operating.md, the situations in which it must fire, and those in which it must not. */
+/** For each alert of deploy/alerts.yml, the situations in which it must fire, and those in which it must not. */
 
 /** Series without the label `job`, and a value for each minute. `1x5` is six times 1, and `0+2x3` is 0 2 4 6. */
 type Series = Record<string, string>

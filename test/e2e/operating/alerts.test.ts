@@ -1,4 +1,4 @@
-/** Runs the Prometheus rules of docs/operating.md, as they are printed there, with `promtool test rules`. */
+/** Runs the Prometheus rules of deploy/alerts.yml with `promtool test rules`. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -10,9 +10,7 @@ import { temporaryFolder } from '../../support/temporary.ts'
 import { CASES, type Case } from './alert-cases.ts'
 
 const skip = isMissing('promtool')
-const page = readFileSync(join(import.meta.dirname, '..', '..', '..', '..', 'docs', 'operating.md'), 'utf8')
-const groups = page.match(/^groups:\n.*?(?=^```)/gms) ?? []
-const alertsIn = (text: string): string[] => text.match(/(?<=- alert: )\S+/g) ?? []
+const ALERTS_FILE = join(import.meta.dirname, '..', '..', '..', '..', 'deploy', 'alerts.yml')
 
 const minutesOf = (values: string): number =>
   values.split(' ').reduce((sum, run) => sum + 1 + Number(run.split('x')[1] ?? 0), 0)
@@ -36,7 +34,8 @@ function testOf(alert: string, { when, series, firesAt }: Case): object {
 }
 
 test('every alert has a case in which it fires, and one in which it is silent', () => {
-  assert.deepEqual(Object.keys(CASES).sort(), alertsIn(page).sort())
+  const alerts = readFileSync(ALERTS_FILE, 'utf8').match(/(?<=- alert: )\S+/g)
+  assert.deepEqual(Object.keys(CASES).sort(), alerts?.sort())
   for (const [alert, cases] of Object.entries(CASES))
     assert.equal(new Set(cases.map(({ firesAt }) => firesAt === undefined)).size, 2, alert)
 })
@@ -54,10 +53,9 @@ test('the cases have the metrics and labels that the processes report', () => {
 for (const [alert, cases] of Object.entries(CASES))
   test(`${alert} fires when it should, and only then`, { skip }, (t) => {
     const cwd = temporaryFolder(t)
-    writeFileSync(join(cwd, 'rules.yml'), groups.find((group) => alertsIn(group).includes(alert)) ?? '')
     const tests = cases.map((one) => testOf(alert, one))
     // JSON is YAML too.
-    writeFileSync(join(cwd, 'tests.yml'), JSON.stringify({ rule_files: ['rules.yml'], tests }))
+    writeFileSync(join(cwd, 'tests.yml'), JSON.stringify({ rule_files: [ALERTS_FILE], tests }))
     const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', 'tests.yml'], { cwd, encoding: 'utf8' })
     assert.equal(status, 0, stdout + stderr)
   })

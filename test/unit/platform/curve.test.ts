@@ -169,7 +169,7 @@ test('a side that offers X-Bulk counts as one of ours, but is not offered the sa
   assert.deepEqual({ isOurs, packs }, { isOurs: true, packs: false })
 })
 
-test('a packed box of any size is what docs/protocol.md describes', () => {
+test('a packed box of any size is what test/vectors/internal-protocol.md describes', () => {
   const key = randomBytes(32)
   const [sending, receiving] = [new Direction('C', 2), new Direction('S', 1)]
   const framing = new EncryptedFraming(new Inlet(), { key, sending, receiving, packs: true })

@@ -1,4 +1,4 @@
-/** A cluster for one run of the rules. A cluster never deletes a channel, so this is the only way to leave nothing behind. */
+/** A cluster for one run of the rules. The kit is a plain client, so it cannot erase the channels that it creates. */
 import { spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { once } from 'node:events'

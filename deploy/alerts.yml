@@ -1,0 +1,83 @@
+# Alerts for Prometheus. Name this file under rule_files, and call the scrape job compasso: see "Metrics" in
+# docs/operating.md. The groups for storage and jobs stay silent in a cluster that does not use those features.
+#
+# Every server reports the same storage and the same jobs, so the expressions do not add the servers up. They take the
+# median, which one server that is behind cannot falsify while two others answer.
+groups:
+  - name: compasso
+    rules:
+      - alert: CompassoProcessMissing
+        expr: compasso_up{role!="client"} == 0 or compasso_ready{role!="client"} == 0 or up{job="compasso"} == 0
+        for: 1m
+        annotations:
+          summary: A process is down or cannot work. If it is a server, the next failure may stop all writes.
+      - alert: CompassoOrderStandsStill
+        expr: compasso_order_stalled_seconds > 30
+        annotations:
+          summary: A server orders nothing, so logins wait and reads are stale there. See compasso doctor.
+      - alert: CompassoRefAway
+        expr: compasso_ref_away == 1
+        for: 5m
+        annotations:
+          summary: The servers go on, but no new one can join, and compasso forget does not work.
+      - alert: CompassoRefusesRequests
+        expr: rate(compasso_refusals_total{code="unavailable"}[2m]) > 0 or rate(compasso_broker_messages_total{kind="refused"}[2m]) > 0
+        for: 3m
+        annotations:
+          summary: Requests fail because of overload, a full disk or a lost majority. See compasso top.
+      - alert: CompassoDiskFills
+        expr: predict_linear(compasso_disk_free_bytes[1h], 24 * 3600) < 64 * 1024 * 1024
+        for: 30m
+        annotations:
+          summary: At this rate, a server's disk is full within a day. See compasso storage and compasso keep.
+
+  - name: compasso-storage
+    rules:
+      - alert: CompassoCutNotAgreed
+        expr: quantile by (job) (0.5, compasso_cut_age_seconds) > 3600
+        annotations:
+          summary: No majority has built a compaction for an hour, so nothing is removed. See compasso storage.
+      - alert: CompassoErasureOpen
+        expr: quantile by (job) (0.5, compasso_erasure_age_seconds) > 24 * 3600
+        annotations:
+          summary: An erasure has been open for a day. Start the server that it waits for, or forget that server.
+      - alert: CompassoQueueHoldsChannel
+        expr: quantile by (job) (0.5, compasso_holding_queues) > 0
+        for: 1h
+        annotations:
+          summary: A queue has not read messages that a retention policy would remove, so its channel grows. See compasso storage.
+
+  - name: compasso-jobs
+    rules:
+      - record: queue_state:compasso_jobs:median
+        expr: quantile by (job, queue, state) (0.5, compasso_jobs)
+      - record: queue:compasso_job_oldest_seconds:median
+        expr: quantile by (job, queue) (0.5, compasso_job_oldest_seconds unless compasso_jobs_paused == 1)
+      - alert: CompassoDeadJobs
+        expr: queue_state:compasso_jobs:median{state="dead"} > 0
+        for: 1m
+        annotations:
+          summary: Jobs have failed for good, and hold back their keys. Retry or drop them.
+      - alert: CompassoOldJob
+        expr: queue:compasso_job_oldest_seconds:median > 15 * 60
+        for: 1m
+        annotations:
+          summary: A job has waited for a quarter of an hour. The queue needs more workers.
+      - alert: CompassoJobsWithoutWorker
+        expr: >
+          queue:compasso_job_oldest_seconds:median > 60
+          and on (job, queue) queue_state:compasso_jobs:median{state="leased"} == 0
+          unless on (job, queue) rate(compasso_jobs_total[2m]) > 0
+        for: 2m
+        annotations:
+          summary: Jobs wait, and no worker takes any.
+      - alert: CompassoQueueNearLimit
+        expr: sum by (job, queue) (queue_state:compasso_jobs:median) > 0.8 * max by (job, queue) (compasso_jobs_limit)
+        for: 1m
+        annotations:
+          summary: A queue has 80 % of its limit. At the limit, its senders are refused.
+      - alert: CompassoJobsFillMemory
+        expr: quantile by (job) (0.5, compasso_job_entries / compasso_job_entries_limit) > 0.8
+        for: 1m
+        annotations:
+          summary: Too many jobs are dead, delayed or behind a key. At the limit, they hold up other queues.
