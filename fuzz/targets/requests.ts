@@ -168,16 +168,16 @@ function createServices(): (name: string, data: Data) => { data: Data } | { refu
     }
     if (service.ack === 'stateless') return service.answer(checked.request, app.host)
     if (service.ack === 'read') {
-      const read = service.read(checked.request, state)
+      const read = service.read(checked.request, state, HEAD.time)
       return 'query' in read ? { data: { items: [], next: null } } : read
     }
     if (++writes % MAX_WRITES === 0) state = app.create()
-    const prepared = service.prepare(checked.request, state)
-    if ('refusal' in prepared) return prepared
+    const prepared = service.prepare(checked.request, state, { id: HEAD.id, now: HEAD.time })
+    if (!('body' in prepared)) return prepared
     const { body } = prepared
     const read = createEventReader(Buffer.from(makeLine(HEAD, body)), HEAD.origin)
     assert.ok(read(0, 'any', HEAD.seq), 'other servers refuse this event')
-    const code = service.apply?.({ time: HEAD.time, clock: HEAD.clock, body }, state)
+    const code = service.apply?.({ ...HEAD, n: writes, body }, state)
     return code ? { refusal: refuse(code, name) } : { data: service.success }
   }
 }

@@ -28,7 +28,7 @@ export function checkRefusals(
   const isTrue = ({ operation: { service, data, code } }: Open): boolean => {
     const found = app.services.get(service)
     if (found === undefined || !('log' in found)) throw new Error(`${service} is not a writing service`)
-    const prepared = found.prepare(data, state)
+    const prepared = found.prepare(data, state, { id: '', now: 0 })
     return 'refusal' in prepared && prepared.refusal.code === code
   }
   const refused = refusedOf(operations, effective)

@@ -1,17 +1,21 @@
 /**
  * The contract of a service: one object in one file. The core orders and applies its events without knowing the service
- * itself.
+ * itself. services/define.ts has the functions that make one, and services/kit.ts the part that plug-ins may use.
  */
 import { closest } from './closest.ts'
 import { type Data, isMap } from './envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from './errors.ts'
 import type { Offer } from './levels.ts'
 import { isInternal } from './names.ts'
+import type { Origin } from './replica.ts'
 import type { StateCodec } from './snapshot.ts'
 import type { Compactable } from './storage.ts'
 
-/** An ordered event as `apply` sees it: the body that `prepare` made, and when it was made. */
-export type AppliedEvent<Body = Data> = { time: number; clock: number; body: Body }
+/** An ordered event as `apply` sees it: its position, its maker, when it was made, and the body that `prepare` made. */
+export type AppliedEvent<Body = Data> = { n: number; origin: Origin; time: number; clock: number; body: Body }
+
+/** The id of a request, and the time on which the servers agree, in ms since 1970. */
+export type Occasion = { id: string; now: number }
 
 /** A question that only the public files can answer. The platform reads them page by page. */
 export type Query = {
@@ -32,10 +36,21 @@ export type Query = {
 /** The fields of an item in a page, in addition to the body of its event. */
 export type Item = { n: number; clock: number; origin: string; seq: number; id: string; timestamp: number }
 
-type Refused = { refusal: Refusal }
+export type Refused = { refusal: Refusal }
 /** What `answer` and `read` return: the fields of the reply, or a question for a public file. */
 export type Answer = { data: Data } | { query: Query }
-export type Prepared = { body: Data } | Refused
+
+/**
+ * An event that has an effect only if the event of its request has one (core/writes/chains.ts). `service` decides what
+ * subscribers get; by default it is that of the request.
+ */
+export type FollowUp = { log: string; body: Data; service?: WriteService<unknown> }
+
+/**
+ * With `data`, the request is answered without an event, once the state is recent enough. Nothing records that answer,
+ * so another copy of the request may still take effect.
+ */
+export type Prepared = { body: Data; followUps?: readonly FollowUp[] } | { data: Data } | Refused
 
 /**
  * A schema checks a request, and returns its normalised data, or what is wrong and where. Zod's schemas fit. What a
@@ -101,13 +116,13 @@ function withoutFields(value: unknown, fields: ReadonlyMap<unknown, ReadonlySet<
   return Object.fromEntries(kept.map(([key, inner]) => [key, withoutFields(inner, fields)]))
 }
 
+type Issue = { path: readonly PropertyKey[]; message: string; params?: { code?: ErrorCode } }
+
 /** An error as one line. This never throws, whatever was thrown. */
 export function firstLine(error: unknown): string {
   const said = error instanceof Error ? error.message : error
   return (typeof said === 'string' ? said : quote(said)).split('\n')[0]!
 }
-
-type Issue = { path: readonly PropertyKey[]; message: string; params?: { code?: ErrorCode } }
 
 /** What a stateless service may know about the server that runs it. */
 export type Host = {
@@ -126,12 +141,14 @@ type Base = {
   schema: Schema
 }
 
-type WithActor = {
+type WithState = {
   /**
    * The field of the request, under each of its names, that says as which user it acts. If that user has a password,
    * the request needs the user's token. The field is checked as it was sent, so the schema must not change its value.
    */
   actor?: readonly string[]
+  /** The level of rules that has added the service. Until that is in force, the service is `unavailable`. */
+  since?: number
 }
 
 export type StatelessService = Base & {
@@ -140,18 +157,19 @@ export type StatelessService = Base & {
 }
 
 export type ReadService<State> = Base &
-  WithActor & {
+  WithState & {
     ack: 'read'
     /**
      * Set if a reply may be as large as a message can be, like a page of a public file. Callers then send only a few
      * requests at a time.
      */
     largeReplies?: true
-    read(request: Data, state: State): Answer | Refused
+    /** @param now the time on which the servers agree, in ms since 1970 */
+    read(request: Data, state: State, now: number): Answer | Refused
   }
 
 export type WriteService<State> = Base &
-  WithActor & {
+  WithState & {
     ack: 'durable' | 'ordered'
     /** The public file of its events, without `.jsonl`. Services with the same public file share one `apply`. */
     log: string
@@ -160,7 +178,7 @@ export type WriteService<State> = Base &
      * older state. A refusal is final only after the core has made sure that the state is recent enough and that no copy
      * of the request takes effect.
      */
-    prepare(request: Data, state: State): Prepared
+    prepare(request: Data, state: State, occasion: Occasion): Prepared
     /**
      * Applies an event to the state. It runs on every replica, so it must be deterministic. If it returns an error code,
      * the event has no effect. It must not throw, and must check what it puts into the state, because a faulty server may
@@ -177,19 +195,20 @@ export type WriteService<State> = Base &
      * once.
      */
     success: Data
+    /** Replaces `success` for an event that had its effect at position `n`. The state may be of a later position. */
+    successAt?(n: number, request: Data, state: State): Data
+    /**
+     * Lets the batches of a `durable` service take the fast path (core/raw). It names a field with a text that the
+     * service only passes on: any text within the limit is valid, nothing else depends on it, and it is the last value
+     * of the body and of the publication. On that path, `prepare` gets no id, and must make no follow-ups.
+     */
+    verbatim?: string
     /**
      * On which topic an event is published, and with what content. Missing if subscribers are not told of the service's
      * events.
      */
     publication?: { topic(body: Data): string; map(body: Data): Data }
   }
-
-/**
- * A `durable` service whose batches may stay bytes (core/raw); plug-ins cannot be one. `verbatim` names a field with a
- * text that the service only passes on: any text within the limit is valid, nothing else depends on it, and it is the
- * last value of the body and of the publication.
- */
-export type Verbatim = { verbatim: string }
 
 /**
  * `ack` says when and from what a request is answered:
@@ -200,66 +219,6 @@ export type Verbatim = { verbatim: string }
  * - `ordered`: when the event has its position, with the result of applying it there.
  */
 export type Service<State = unknown> = StatelessService | ReadService<State> | WriteService<State>
-
-/**
- * What the type of a service remembers: its name, its schema, and the fields of its reply. `reply` does not exist at
- * run time.
- */
-export type Typed<Name extends string, S extends Schema, Reply> = { name: Name; schema: S; readonly reply?: Reply }
-
-/**
- * Defines a service that answers from the request alone. This function and the next two exist so that the types of
- * request and reply follow from the definition.
- */
-export function statelessService<const Name extends string, S extends Schema, A extends { data: Data } | Refused>(
-  service: Omit<StatelessService, 'name' | 'ack' | 'schema' | 'answer'> & {
-    name: Name
-    schema: S
-    answer(request: OutputOf<S>, host: Host): A
-  },
-): StatelessService & Typed<Name, S, DataOf<A>> {
-  return { ack: 'stateless', ...service } as StatelessService & Typed<Name, S, DataOf<A>>
-}
-
-/** Defines a service that answers from the replicated state. */
-export function readService<const Name extends string, S extends Schema, State, A extends Answer | Refused>(
-  service: Omit<ReadService<State>, 'name' | 'ack' | 'schema' | 'read'> & {
-    name: Name
-    schema: S
-    read(request: OutputOf<S>, state: State): A
-  },
-): ReadService<State> & Typed<Name, S, ReadReply<A>> {
-  return { ack: 'read', ...service } as ReadService<State> & Typed<Name, S, ReadReply<A>>
-}
-
-type Writing<Name, S extends Schema, State, P extends Prepared, Reply> = Pick<
-  WriteService<State>,
-  'summary' | 'ack' | 'log' | 'actor'
-> & {
-  name: Name
-  schema: S
-  prepare(request: OutputOf<S>, state: State): P
-  apply?(event: AppliedEvent<BodyOf<P>>, state: State): ErrorCode | null
-  describe?(code: ErrorCode, request: OutputOf<S>): string
-  success: Reply
-  publication?: { topic(body: BodyOf<P>): string; map(body: BodyOf<P>): Data }
-}
-
-/** Defines a service that makes an event. */
-export function writeService<
-  const Name extends string,
-  S extends Schema,
-  State,
-  P extends Prepared,
-  const Reply extends Data,
->(service: Writing<Name, S, State, P, Reply>): WriteService<State> & Typed<Name, S, Reply> {
-  return service as unknown as WriteService<State> & Typed<Name, S, Reply>
-}
-
-type BodyOf<P> = Extract<P, { body: unknown }>['body']
-type DataOf<A> = Extract<A, { data: unknown }>['data']
-type Page = { items: (Item & Data)[]; next: number | null; position: number | null; floor?: number }
-type ReadReply<A> = (A extends { query: Query } ? Page : DataOf<A>) & { stale?: boolean }
 
 /** A line of a watched log. `fields` has its body without the last value, and `bytes` is the size of the whole body. */
 export type WatchedLine = { n: number; rank: number; time: number; bytes: number; fields: Data }

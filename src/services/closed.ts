@@ -2,8 +2,7 @@
 import type { Data } from '../protocol/envelope.ts'
 import { isClosed } from '../protocol/erasure.ts'
 import { refuse } from '../protocol/errors.ts'
-import { type Occasion, type OwnPrepared, prepareWrite } from '../protocol/own-service.ts'
-import type { Service } from '../protocol/service.ts'
+import type { Occasion, Prepared, Service } from '../protocol/service.ts'
 import type { StorageState } from '../protocol/storage.ts'
 
 /** The description names nothing, because clients log it. */
@@ -17,16 +16,16 @@ export const CLOSED = {
 /** Lets a write service refuse closed names. Other services stay as they are. */
 export function unlessClosed<State extends StorageState>(service: Service<State>): Service<State> {
   if (!('log' in service)) return service
-  const prepare = (request: Data, state: State, occasion: Occasion): OwnPrepared => {
-    const prepared = prepareWrite(service, request, state, occasion)
+  const prepare = (request: Data, state: State, occasion: Occasion): Prepared => {
+    const prepared = service.prepare(request, state, occasion)
     if (state.storage.open.length === 0) return prepared
     return namedBy(request, prepared).some((fields) => isClosed(state.storage, fields)) ? CLOSED : prepared
   }
-  return { ...service, prepare } as Service<State>
+  return { ...service, prepare }
 }
 
 /** A request that is refused because the subject is gone has no body. `send` has the follow-ups of `queue.finish`. */
-function namedBy(request: Data, prepared: OwnPrepared): Data[] {
+function namedBy(request: Data, prepared: Prepared): Data[] {
   if (!('body' in prepared)) return [request, ...((request.send as Data[] | null | undefined) ?? [])]
   return [prepared.body, ...(prepared.followUps ?? []).map(({ body }) => body)]
 }

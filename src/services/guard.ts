@@ -9,6 +9,7 @@ import { type ErrorCode, quote, type Refusal, readCode, refuse } from '../protoc
 import { LIMITS } from '../protocol/limits.ts'
 import { OF_PLUGIN } from '../protocol/plugin.ts'
 import { type Answer, firstLine, type Prepared, type Service, type WriteService } from '../protocol/service.ts'
+import type { PluginService, PluginWrite } from './kit.ts'
 import { returned } from './plugins.ts'
 
 /** The fields of a public line that belong to Compasso, not to the service. */
@@ -27,10 +28,10 @@ const QUERY = z.strictObject({
  * @param stateOf finds the plug-in's own part of the whole state
  * @returns the service as the core calls it
  */
-export const guard = <State>(service: Service<unknown>, stateOf: (state: State) => unknown): Service<State> =>
+export const guard = <State>(service: PluginService, stateOf: (state: State) => unknown): Service<State> =>
   Object.assign(wrap(service, stateOf), { [OF_PLUGIN]: true })
 
-function wrap<State>(service: Service<unknown>, stateOf: (state: State) => unknown): Service<State> {
+function wrap<State>(service: PluginService, stateOf: (state: State) => unknown): Service<State> {
   const { name } = service
   if (service.ack === 'stateless')
     return {
@@ -43,10 +44,10 @@ function wrap<State>(service: Service<unknown>, stateOf: (state: State) => unkno
       ...service,
       read: (request, state) => trying(name, () => readAnswer(returned(service.read(request, stateOf(state))))),
     }
-  return { ...service, ...guardWrites(service, stateOf) }
+  return guardWrites(service, stateOf)
 }
 
-function guardWrites<State>(service: WriteService<unknown>, stateOf: (state: State) => unknown): WriteService<State> {
+function guardWrites<State>(service: PluginWrite<unknown>, stateOf: (state: State) => unknown): WriteService<State> {
   const { name, apply, describe, ...rest } = service
   const guarded: WriteService<State> = {
     ...rest,
@@ -151,7 +152,7 @@ function refusalIn(said: unknown): Refusal | null {
   return refuse(code, description)
 }
 
-function checkPublication({ publication }: WriteService<unknown>, body: Data): void {
+function checkPublication({ publication }: PluginWrite<unknown>, body: Data): void {
   if (publication === undefined) return
   if (typeof returned(publication.topic(body)) !== 'string') throw new Error('publication.topic must return text')
   const map = returned(publication.map(body))

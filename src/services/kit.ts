@@ -1,8 +1,44 @@
-/** The kit: everything that a plug-in needs to define its services, so that it need not import Compasso or zod. */
+/**
+ * The kit: everything that a plug-in needs to define its services, so that it need not import Compasso or zod. Its
+ * types are public, and offer a part of protocol/service.ts. guard.ts turns such a service into one of that contract.
+ */
 import { z } from 'zod'
-import { quote, refuse } from '../protocol/errors.ts'
-import { readService, statelessService, writeService } from '../protocol/service.ts'
+import type { Data } from '../protocol/envelope.ts'
+import { type ErrorCode, quote, refuse } from '../protocol/errors.ts'
+import type { Answer, OutputOf, ReadService, Refused, StatelessService, WriteService } from '../protocol/service.ts'
+import { type BodyOf, type ReadReply, type RequestSchema, statelessService, type Typed } from './define.ts'
 import { name, number, page, pageOf, text, whole } from './schema.ts'
+
+type Read<Request, State, A> = Pick<ReadService<State>, 'summary' | 'actor' | 'largeReplies'> & {
+  read(request: Request, state: State): A
+}
+
+type Write<Request, State, P> = Pick<WriteService<State>, 'summary' | 'ack' | 'log' | 'actor'> & {
+  prepare(request: Request, state: State): P
+  apply?(event: { time: number; clock: number; body: BodyOf<P> }, state: State): ErrorCode | null
+  describe?(code: ErrorCode, request: Request): string
+  publication?: { topic(body: BodyOf<P>): string; map(body: BodyOf<P>): Data }
+}
+
+type PluginPrepared = { body: Data } | Refused
+type PluginRead<State> = Read<Data, State, Answer | Refused> & Pick<ReadService<State>, 'name' | 'schema' | 'ack'>
+export type PluginWrite<State> = Write<Data, State, PluginPrepared> &
+  Pick<WriteService<State>, 'name' | 'schema' | 'success'>
+export type PluginService = StatelessService | PluginRead<unknown> | PluginWrite<unknown>
+
+const readService = <const Name extends string, S extends RequestSchema, State, A extends Answer | Refused>(
+  service: Read<OutputOf<S>, State, A> & { name: Name; schema: S },
+): PluginRead<State> & Typed<Name, S, ReadReply<A>> => ({ ack: 'read', ...service })
+
+const writeService = <
+  const Name extends string,
+  S extends RequestSchema,
+  State,
+  P extends PluginPrepared,
+  const Reply extends Data,
+>(
+  service: Write<OutputOf<S>, State, P> & { name: Name; schema: S; success: Reply },
+): PluginWrite<State> & Typed<Name, S, Reply> => service
 
 export const KIT = {
   /** The three ways to define a service. */

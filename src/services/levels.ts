@@ -1,10 +1,9 @@
 /** The event that raises the level of rules, and the refusal of what needs a higher one (protocol/levels.ts). */
 import { z } from 'zod'
-import type { Data } from '../protocol/envelope.ts'
 import { type Refusal, refuse } from '../protocol/errors.ts'
 import { LEVELS, type LevelState, RAISE_LEVEL, RULES_LOG } from '../protocol/levels.ts'
-import { type Occasion, orderedService, prepareWrite, runRead } from '../protocol/own-service.ts'
 import type { Service } from '../protocol/service.ts'
+import { orderedService } from './define.ts'
 
 /** The engines make this event when all servers know the level. A second one for the same level changes nothing. */
 export const raiseLevel = orderedService({
@@ -26,19 +25,13 @@ export function untilLevel(state: LevelState, level: number, what: string): { re
   return { refusal: refuse('unavailable', `${why}; compasso status says what the upgrade waits for`) }
 }
 
-export const sinceOf = (service: object): number => (service as { since?: number }).since ?? LEVELS.first
+export const sinceOf = ({ since }: { since?: number }): number => since ?? LEVELS.first
 
 /** Lets a service that has `since` wait for its level. Other services stay as they are. */
 export function fromItsLevel<State extends LevelState>(service: Service<State>): Service<State> {
-  const since = sinceOf(service)
-  if (since === LEVELS.first || service.ack === 'stateless') return service
-  const early = (state: State): { refusal: Refusal } | null => untilLevel(state, since, service.name)
-  const guarded =
-    service.ack === 'read'
-      ? { read: (request: Data, state: State, now: number) => early(state) ?? runRead(service, request, state, now) }
-      : {
-          prepare: (request: Data, state: State, at: Occasion) =>
-            early(state) ?? prepareWrite(service, request, state, at),
-        }
-  return { ...service, ...guarded } as Service<State>
+  if (service.ack === 'stateless' || sinceOf(service) === LEVELS.first) return service
+  const early = (state: State): { refusal: Refusal } | null => untilLevel(state, sinceOf(service), service.name)
+  return service.ack === 'read'
+    ? { ...service, read: (request, state, now) => early(state) ?? service.read(request, state, now) }
+    : { ...service, prepare: (request, state, occasion) => early(state) ?? service.prepare(request, state, occasion) }
 }

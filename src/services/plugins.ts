@@ -7,15 +7,15 @@ import { z } from 'zod'
 import { isMap } from '../protocol/envelope.ts'
 import { quote } from '../protocol/errors.ts'
 import { type Module, PluginError } from '../protocol/plugin.ts'
-import { firstLine, type Service } from '../protocol/service.ts'
-import { KIT } from './kit.ts'
+import { firstLine } from '../protocol/service.ts'
+import { KIT, type PluginService } from './kit.ts'
 
 export type Plugin = {
   /** The file's name without its extension. */
   name: string
   file: string
   sha256: string
-  services: readonly Service<unknown>[]
+  services: readonly PluginService[]
   /** Creates the initial state, which `apply` changes in place. */
   create(): unknown
 }
@@ -117,7 +117,7 @@ function readPlugin({ file, sha256, exports }: Module): Plugin {
   } catch (error) {
     throw new PluginError(`${file}: plugin.create: ${firstLine(error)}`)
   }
-  return { name: file.replace(/\.\w+$/, ''), file, sha256, services: services as Service<unknown>[], create }
+  return { name: file.replace(/\.\w+$/, ''), file, sha256, services: services as PluginService[], create }
 }
 
 /**

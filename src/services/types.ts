@@ -2,7 +2,8 @@
  * The types of all requests and replies, derived from the services' definitions. This file has only types, so importing
  * it costs nothing at run time.
  */
-import type { InputOf, Schema, Typed } from '../protocol/service.ts'
+import type { InputOf, Schema } from '../protocol/service.ts'
+import type { Typed } from './define.ts'
 import type { ALIASES, SERVICES, STORAGE_SERVICES } from './index.ts'
 import type { QUEUE_SERVICES } from './queues/index.ts'
 import type { listServed } from './served/services.ts'

@@ -2,8 +2,7 @@
 import type { Data } from '../../protocol/envelope.ts'
 import { isRetriable, type Refusal } from '../../protocol/errors.ts'
 import { mergeClient, mergeTrusted, tick } from '../../protocol/lamport.ts'
-import { type FollowUp, prepareWrite, runRead } from '../../protocol/own-service.ts'
-import { checkRequest, unknownService } from '../../protocol/service.ts'
+import { checkRequest, type FollowUp, unknownService } from '../../protocol/service.ts'
 import { makeLine, REFUSALS } from '../records/lines.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
 import { outcomeOf, UNAVAILABLE } from '../writes/answers.ts'
@@ -44,7 +43,7 @@ function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
   const known = findId(f.window, id)
   if (known !== NO_OUTCOME) return reply(f, replyTo, outcomeOf(f, known, write))
   if (f.queuedBytes >= f.options.queueBytes) return reply(f, replyTo, UNAVAILABLE('too many events wait for the log'))
-  const prepared = prepareWrite(service, request, f.state, { id, now: f.agreed })
+  const prepared = service.prepare(request, f.state, { id, now: f.agreed })
   if ('body' in prepared) {
     addEvent(f, write, service.log, prepared.body, null)
     if (prepared.followUps !== undefined) addFollowUps(f, write, prepared.followUps)
@@ -94,7 +93,7 @@ export function resumeDeferred(f: Follower): void {
   for (const asked of takeDeferred(f, ({ batch }) => batch <= f.batches)) {
     const { service, replyTo, request } = asked
     if (service.ack === 'read') {
-      const result = runRead(service, request, f.state, f.agreed)
+      const result = service.read(request, f.state, f.agreed)
       reply(f, replyTo, 'query' in result ? { query: result.query, stale: false } : result)
     } else takeWrite(f, { ...asked, service }, true)
   }

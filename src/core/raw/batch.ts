@@ -5,13 +5,13 @@ import { type Data, readBody } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { skip } from '../../protocol/msgpack/carried.ts'
 import { decode, encode } from '../../protocol/msgpack/codec.ts'
-import type { Application, Verbatim, WriteService } from '../../protocol/service.ts'
+import type { Application, WriteService } from '../../protocol/service.ts'
 
 /** All envelopes are `{service, id, data}` in this order, for one `verbatim` service. */
 export type RawBatch = {
   /** The name under which the service was called. */
   name: string
-  service: WriteService<unknown> & Verbatim
+  service: WriteService<unknown>
   body: Buffer
   isArray: boolean
   count: number
@@ -41,13 +41,11 @@ const DATA = fixed(encode('data'))
 /** How the envelopes for a service begin, up to the id, and the key of its text. */
 type Form = { name: string; service: RawBatch['service']; start: Fixed; key: Buffer }
 
-const isVerbatim = (service: object): service is Verbatim => 'verbatim' in service
-
 /** @returns a function that reads a client's message as a raw batch, or returns null */
 export function createRawReader({ services }: Application): (body: Buffer) => RawBatch | null {
   const forms: Form[] = []
   for (const [name, service] of services) {
-    if (service.ack !== 'durable' || !isVerbatim(service)) continue
+    if (service.ack !== 'durable' || service.verbatim === undefined) continue
     const start = Buffer.concat([Buffer.of(0x83), ...['service', name, 'id'].map((text) => encode(text))])
     forms.push({ name, service, start: fixed(start), key: encode(service.verbatim) })
   }

@@ -10,7 +10,7 @@ import { HEAD, ID_END, ID_START, idAt, SPAN, TEXT_END, TEXT_START, textAt } from
 /** One event of a raw batch. */
 export function noticeAt({ raw, bodies, seq, clock, time }: RawNotice, index: number): Notice {
   const { service, spans } = raw
-  const body = extend(bodies[spans[index * SPAN + HEAD]!]!, { [service.verbatim]: textAt(raw, index) })
+  const body = extend(bodies[spans[index * SPAN + HEAD]!]!, { [service.verbatim!]: textAt(raw, index) })
   return { service, body, id: idAt(raw, index), seq: seq + index, time, clock: clock + index }
 }
 

@@ -45,10 +45,11 @@ export function takeRaw(r: Replica, request: RawRequest): void {
 /** The body for each head, with an empty text; null if one is refused. */
 function prepare(r: Replica, { service, heads }: RawBatch): Data[] | null {
   const bodies: Data[] = []
+  const occasion = { id: '', now: r.agreed }
   for (const head of heads) {
     const checked = checkRequest(service.schema, head)
-    const prepared = 'request' in checked ? service.prepare(checked.request, r.state) : checked
-    if ('refusal' in prepared) return null
+    const prepared = 'request' in checked ? service.prepare(checked.request, r.state, occasion) : checked
+    if (!('body' in prepared)) return null
     bodies.push(prepared.body)
   }
   return bodies

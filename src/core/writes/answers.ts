@@ -3,7 +3,6 @@
  */
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, type Refusal, refuse } from '../../protocol/errors.ts'
-import { replyMaker } from '../../protocol/own-service.ts'
 import type { WriteService } from '../../protocol/service.ts'
 import type { RawWaiter, Replica, Waiter } from '../state.ts'
 import type { Outcome } from '../types.ts'
@@ -105,10 +104,9 @@ export function outcomeOf(
 ): Outcome {
   if (outcome === NO_OUTCOME) return UNAVAILABLE('old messages are being removed just now')
   if (outcome !== SUCCESS) return { refusal: refusalOf(codeOf(outcome) ?? 'internal', service, request) }
-  const makeReply = replyMaker(service)
-  if (makeReply === undefined) return { data: service.success }
+  if (service.successAt === undefined) return { data: service.success }
   findId(window, id)
-  return { data: makeReply(positionOfId(window, position), request, state) }
+  return { data: service.successAt(positionOfId(window, position), request, state) }
 }
 
 /** A refusal with the service's own description, if it has one. */

@@ -5,7 +5,6 @@
  * waiting requests share these acks.
  */
 import { refuse } from '../../protocol/errors.ts'
-import { runRead } from '../../protocol/own-service.ts'
 import type { Replica, Waiting, WriteItem } from '../state.ts'
 import { reply } from './answers.ts'
 import { nextOrigin, promiseOfAll } from './ordering.ts'
@@ -61,7 +60,7 @@ function answer(r: Replica, item: Waiting, stale: boolean): void {
     const why = 'a server does not answer, so it is not certain whether what this request needs exists; try again'
     return reply(r, item.replyTo, { refusal: refuse('unavailable', why) })
   }
-  const result = runRead(item.service, item.request, r.state, r.agreed)
+  const result = item.service.read(item.request, r.state, r.agreed)
   if ('refusal' in result) {
     if (!stale) return reply(r, item.replyTo, result)
     return reply(r, item.replyTo, {

@@ -2,8 +2,7 @@
 
 import type { Data } from '../../protocol/envelope.ts'
 import { mergeClient, mergeTrusted } from '../../protocol/lamport.ts'
-import { type FollowUp, prepareWrite } from '../../protocol/own-service.ts'
-import { checkRequest, unknownService } from '../../protocol/service.ts'
+import { checkRequest, type FollowUp, unknownService } from '../../protocol/service.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
 import { type Replica, type Waiter, type WriteItem, waitForState } from '../state.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
@@ -57,7 +56,7 @@ export function takeWrite(r: Replica, item: WriteItem, settled: boolean): void {
   if (hindrance !== null) return reply(r, replyTo, hindrance)
   const before = codeOf(known) ?? recordedRefusal(r, id)
   if (before !== null) return refuseWrite(r, item, refusalOf(before, service, request))
-  const prepared = prepareWrite(service, request, r.state, { id, now: r.agreed })
+  const prepared = service.prepare(request, r.state, { id, now: r.agreed })
   if ('body' in prepared) {
     makeEvent(r, item, prepared.body)
     if (prepared.followUps !== undefined) makeFollowUps(r, item, prepared.followUps)

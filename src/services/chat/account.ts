@@ -1,10 +1,9 @@
 import { z } from 'zod'
 import { LEVELS } from '../../protocol/levels.ts'
 import { checkName, PASSWORDS_LOG, STORE_HASH } from '../../protocol/names.ts'
-import { positionOf } from '../../protocol/own-service.ts'
-import { readService, writeService } from '../../protocol/service.ts'
 import { BELONGINGS, type StorageState } from '../../protocol/storage.ts'
 import { noteHash } from '../claims.ts'
+import { readService, writeService } from '../define.ts'
 import { skeletonOf } from '../look-alikes.ts'
 import { name } from '../schema.ts'
 import type { ChatState } from './state.ts'
@@ -41,7 +40,7 @@ export const storeHash = writeService({
     // The loser of a race gets no error code: its login looks at the hash that has won.
     if (!state.users.has(user) || (state.passwords.get(user) ?? null) !== replaces) return null
     if (state.level >= LEVELS.safeDeletion) {
-      noteHash(state, positionOf(event), event.body)
+      noteHash(state, event.n, event.body)
       if (hash === replaces) return null
     }
     if (hash === null) state.passwords.delete(user)

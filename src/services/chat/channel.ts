@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
-import { writeService } from '../../protocol/service.ts'
+import { writeService } from '../define.ts'
 import { markOf, orTwin } from '../look-alikes.ts'
 import { alsoNamed, name } from '../schema.ts'
 import type { ChatState } from './state.ts'

@@ -1,7 +1,8 @@
 /** `history` under the names that some of the course's clients call. Their replies have the page as `messages`. */
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
-import { type Query, readService } from '../../protocol/service.ts'
+import type { Query } from '../../protocol/service.ts'
+import { readService } from '../define.ts'
 import { alsoNamed, name, omissible, page } from '../schema.ts'
 import { readHistory } from './history.ts'
 import type { ChatState } from './state.ts'

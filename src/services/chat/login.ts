@@ -2,9 +2,8 @@ import { z } from 'zod'
 import { refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { positionOf } from '../../protocol/own-service.ts'
-import { writeService } from '../../protocol/service.ts'
 import { noteLogin } from '../claims.ts'
+import { writeService } from '../define.ts'
 import { isAscii, skeletonOf } from '../look-alikes.ts'
 import { name } from '../schema.ts'
 import type { ChatState } from './state.ts'
@@ -54,7 +53,7 @@ export const login = writeService({
     const { user, first, claim } = event.body
     if (typeof user !== 'string') return 'bad_request'
     if (first === true && checkLook(user, state) !== null) return 'already_exists'
-    if (!state.passwords.has(user)) noteLogin(state, user, positionOf(event), claim === true, !state.users.has(user))
+    if (!state.passwords.has(user)) noteLogin(state, user, event.n, claim === true, !state.users.has(user))
     state.users.add(user)
     if (!isAscii(user) && user.length <= LIMITS.nameLength) state.skeletons.add(skeletonOf(user))
     return null

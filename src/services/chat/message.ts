@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
-import { writeService } from '../../protocol/service.ts'
+import { writeService } from '../define.ts'
 import { alsoNamed, name, text } from '../schema.ts'
 import type { ChatState } from './state.ts'
 

@@ -3,7 +3,8 @@ import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { MESSAGES_LOG } from '../../protocol/names.ts'
-import { type Query, readService } from '../../protocol/service.ts'
+import type { Query } from '../../protocol/service.ts'
+import { readService } from '../define.ts'
 import type { ChatState } from './state.ts'
 
 export const ONLINE_MS = 5 * 60_000

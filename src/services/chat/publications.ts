@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { readService } from '../../protocol/service.ts'
+import { readService } from '../define.ts'
 import { page, pageOf } from '../schema.ts'
 import type { ChatState } from './state.ts'
 

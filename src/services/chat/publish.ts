@@ -2,7 +2,7 @@ import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { type Verbatim, writeService } from '../../protocol/service.ts'
+import { writeService } from '../define.ts'
 import { publicationOf } from '../publication.ts'
 import { name, optionalText, payloadField, text } from '../schema.ts'
 import type { ChatState } from './state.ts'
@@ -40,7 +40,8 @@ const schema = Object.defineProperty(described, 'safeParse', {
     (data.message == null && data.payload !== undefined ? withPayload : withMessage).safeParse(data),
 }) as unknown as z.ZodType<z.output<Forms>, z.input<Forms>>
 
-const service = writeService({
+/** Course rule ◆: publishes a message in a channel. */
+export const publish = writeService({
   name: 'publish',
   summary: 'Publishes a message in a channel.',
   schema,
@@ -56,8 +57,6 @@ const service = writeService({
   },
   describe: (_, { channel }) => missing(channel),
   success: { status: 'OK' },
+  verbatim: 'message',
   publication: { topic: ({ channel }) => channel, map: publicationOf },
 })
-
-/** Course rule ◆: publishes a message in a channel. */
-export const publish: typeof service & Verbatim = { ...service, verbatim: 'message' }

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
-import { readService } from '../../protocol/service.ts'
+import { readService } from '../define.ts'
 import { pageOfNames, readNames } from './pages.ts'
 import type { ChatState } from './state.ts'
 

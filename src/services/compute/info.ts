@@ -1,4 +1,4 @@
-import { statelessService } from '../../protocol/service.ts'
+import { statelessService } from '../define.ts'
 import { nothing } from '../schema.ts'
 
 /** Describes the server that answers the request. */

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { LIMITS } from '../../protocol/limits.ts'
-import { statelessService } from '../../protocol/service.ts'
+import { statelessService } from '../define.ts'
 import { alsoNamed, number, shown } from '../schema.ts'
 
 const values = z

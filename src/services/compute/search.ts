@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
-import { statelessService } from '../../protocol/service.ts'
+import { statelessService } from '../define.ts'
 import { alsoNamed, name } from '../schema.ts'
 import { wordsOf } from '../words.ts'
 import { PEOPLE, type Person } from './people.ts'

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { refuse } from '../../protocol/errors.ts'
-import { statelessService } from '../../protocol/service.ts'
+import { statelessService } from '../define.ts'
 import { number } from '../schema.ts'
 
 /** Adds two numbers. Clients of the older RabbitMQ project call it `soma`, and read `resultado`. */

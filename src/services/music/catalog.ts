@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { statelessService } from '../../protocol/service.ts'
+import { statelessService } from '../define.ts'
 import { oneOf, optional, optionalText } from '../schema.ts'
 import { wordsOf } from '../words.ts'
 import { CATALOGUE, GENRES } from './tracks.ts'

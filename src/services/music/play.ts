@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { writeService } from '../../protocol/service.ts'
+import { writeService } from '../define.ts'
 import { note, noted, track, user } from './fields.ts'
 import { type MusicState, noteWriter } from './state.ts'
 import { EXTERNAL } from './tracks.ts'

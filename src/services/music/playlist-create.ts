@@ -1,4 +1,4 @@
-import { writeService } from '../../protocol/service.ts'
+import { writeService } from '../define.ts'
 import { note, noted, ofPlaylist } from './fields.ts'
 import { applyPlaylist, describePlaylist, preparePlaylist } from './playlists.ts'
 import type { MusicState } from './state.ts'

@@ -1,5 +1,5 @@
 import { refuse } from '../../protocol/errors.ts'
-import { readService } from '../../protocol/service.ts'
+import { readService } from '../define.ts'
 import { noted, ofPlaylist } from './fields.ts'
 import { describePlaylist, findPlaylist } from './playlists.ts'
 import { findOwner, type OwnedMusic } from './state.ts'

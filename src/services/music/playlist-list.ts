@@ -1,4 +1,4 @@
-import { readService } from '../../protocol/service.ts'
+import { readService } from '../define.ts'
 import { ofUser } from './fields.ts'
 import { findOwner, type OwnedMusic, type Playlist, sorted } from './state.ts'
 

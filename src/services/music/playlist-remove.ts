@@ -1,4 +1,4 @@
-import { writeService } from '../../protocol/service.ts'
+import { writeService } from '../define.ts'
 import { inPlaylist } from './fields.ts'
 import { applyPlaylist, describePlaylist, preparePlaylist } from './playlists.ts'
 import type { MusicState } from './state.ts'

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { readService } from '../../protocol/service.ts'
+import { readService } from '../define.ts'
 import { page, pageOf } from '../schema.ts'
 import { user } from './fields.ts'
 import { findOwner, type OwnedMusic } from './state.ts'

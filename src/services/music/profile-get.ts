@@ -1,5 +1,5 @@
 import { quote, refuse } from '../../protocol/errors.ts'
-import { readService } from '../../protocol/service.ts'
+import { readService } from '../define.ts'
 import { ofUser } from './fields.ts'
 import { findOwner, type OwnedMusic } from './state.ts'
 

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { LIMITS } from '../../protocol/limits.ts'
-import { writeService } from '../../protocol/service.ts'
 import { noteChange } from '../claims.ts'
+import { writeService } from '../define.ts'
 import { oneOf, optionalText } from '../schema.ts'
 import { user } from './fields.ts'
 import { type MusicState, noteWriter, type Profile } from './state.ts'

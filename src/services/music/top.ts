@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { readService } from '../../protocol/service.ts'
+import { readService } from '../define.ts'
 import { optional } from '../schema.ts'
 import type { MusicState } from './state.ts'
 import { describeTrack } from './tracks.ts'

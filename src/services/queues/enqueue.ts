@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { orderedService } from '../../protocol/own-service.ts'
+import { orderedService } from '../define.ts'
 import { publicationOf } from '../publication.ts'
 import { name, omissible, optionalText } from '../schema.ts'
 import { findDedupe, isAtLimit, keyOf, PUBLICATIONS } from './feed.ts'
@@ -67,6 +67,6 @@ export const enqueue = orderedService({
     }
   },
   describe,
-  reply: (n) => ({ status: 'OK' as const, n }),
+  successAt: (n) => ({ status: 'OK' as const, n }),
   publication: { topic: ({ channel }) => channel as string, map: publicationOf },
 })

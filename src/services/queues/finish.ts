@@ -3,10 +3,10 @@ import { z } from 'zod'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { type FollowUp, type Occasion, orderedService } from '../../protocol/own-service.ts'
 import { stringify } from '../../protocol/payload/text.ts'
 import { isCount } from '../../protocol/replica.ts'
-import type { WriteService } from '../../protocol/service.ts'
+import type { FollowUp, Occasion } from '../../protocol/service.ts'
+import { orderedService } from '../define.ts'
 import { omissible, payloadField, shown } from '../schema.ts'
 import { enqueue } from './enqueue.ts'
 import { awaitsSweep } from './erased.ts'
@@ -140,7 +140,7 @@ function followUpsOf({ send }: Request, state: QueueState, { id, now }: Occasion
     const due = dueOf(one, now, `send.${index}.`)
     if (typeof due === 'object') return due
     const body = { channel, key: one.key ?? undefined, due, with: id, payload: one.payload }
-    followUps.push({ log: enqueue.log, body, service: enqueue as WriteService<unknown> })
+    followUps.push({ log: enqueue.log, body, service: enqueue })
   }
   return followUps
 }

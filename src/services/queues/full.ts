@@ -13,8 +13,8 @@ export function withinLimits<Service extends Pick<WriteService<never>, 'prepare'
 ): Service {
   return {
     ...service,
-    prepare(request, state: QueueState) {
-      const prepared = service.prepare(request, state as never)
+    prepare(request, state: QueueState, occasion) {
+      const prepared = service.prepare(request, state as never, occasion)
       const channel = 'body' in prepared ? state.queues.channels.get(prepared.body.channel as string) : undefined
       return channel?.queues.some(isAtLimit) ? { refusal: refuse('full', describeFull(channel.name)) } : prepared
     },

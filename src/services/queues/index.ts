@@ -1,6 +1,5 @@
 /** The services of queues, and the one `apply` for all events of `queues.jsonl`. */
 import type { ErrorCode } from '../../protocol/errors.ts'
-import type { PlacedEvent } from '../../protocol/own-service.ts'
 import { isCount, readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
 import { enqueue } from './enqueue.ts'
@@ -41,8 +40,7 @@ const CHANGES = new Map<unknown, (event: QueueEvent, queue: Queue, all: Queues, 
   ['drop', applyDrop],
 ])
 
-function apply(applied: AppliedEvent, state: QueueState): ErrorCode | null {
-  const { n, origin, body } = applied as PlacedEvent
+function apply({ n, origin, body }: AppliedEvent, state: QueueState): ErrorCode | null {
   const { now, op } = body
   if (!isCount(now)) return 'bad_request'
   const event: QueueEvent = { n, rank: readOrigin(origin)!.rank, now, body }

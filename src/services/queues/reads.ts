@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { timedRead } from '../../protocol/own-service.ts'
+import { readService } from '../define.ts'
 import { name, omissible, oneOf, optional, optionalText } from '../schema.ts'
 import { findDedupe } from './feed.ts'
 import { findQueue, jobField, lacksQueue, queueField, waitField } from './fields.ts'
@@ -16,7 +16,7 @@ const limitField = (what: string) =>
   optional(1, LIMITS.historyItems, `the maximum number of ${what}; a page has at most ${MOST_IN_PAGE}`)
 const pageSize = (limit: number | null | undefined): number => Math.min(limit ?? MOST_IN_PAGE, MOST_IN_PAGE)
 
-export const listQueues = timedRead({
+export const listQueues = readService({
   name: 'queues',
   summary: 'The queues, with their settings and the numbers of their jobs, in pages.',
   schema: z.object({
@@ -44,7 +44,7 @@ function indexAfter(numbers: readonly number[], after: number): number {
   return low
 }
 
-export const listJobs = timedRead({
+export const listJobs = readService({
   name: 'queue.jobs',
   summary: 'The open jobs of a queue, oldest first, in pages. The far end of a long backlog is not listed.',
   largeReplies: true,
@@ -74,7 +74,7 @@ export const listJobs = timedRead({
 
 export const noJob = (queue: string, n: number): string => `queue ${quote(queue)} has no job ${n}`
 
-export const readJob = timedRead({
+export const readJob = readService({
   name: 'queue.job',
   summary: 'The state of a job, with its result or its last error, and all its attempts.',
   largeReplies: true,

@@ -6,10 +6,10 @@ import { isClosed } from '../../protocol/erasure.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { type Occasion, type OwnPrepared, orderedService, prepareWrite } from '../../protocol/own-service.ts'
-import type { Service } from '../../protocol/service.ts'
+import type { Occasion, Prepared, Service } from '../../protocol/service.ts'
 import { followsDefault, type Keeps, mayExpire, policyOf, STORAGE_LIMITS } from '../../protocol/storage.ts'
 import { CLOSED } from '../closed.ts'
+import { orderedService } from '../define.ts'
 import { markOf } from '../look-alikes.ts'
 import { name, omissible, optional, shown } from '../schema.ts'
 import { findQueue, flag, QUEUES_LOG, queueField } from './fields.ts'
@@ -104,7 +104,7 @@ export const setQueue = orderedService({
     return { body, followUps: [{ log: 'channels', body: { channel, ...markOf(channel), with: id } }] }
   },
   describe,
-  reply(_, { queue, keep_ms }, state): { status: 'OK'; keeps?: Keeps } {
+  successAt(_, { queue, keep_ms }, state): { status: 'OK'; keeps?: Keeps } {
     const keeps = keep_ms == null ? null : keepsOf(state, queue)
     return keeps === null ? { status: 'OK' } : { status: 'OK', keeps }
   },
@@ -127,9 +127,9 @@ const NO_POLICIES = refuse('bad_request', 'keep_ms: rules are switched off, beca
 /** Stands for `queue.set` in a cluster that cannot remove anything. Other services stay as they are. */
 export function withoutPolicies<State>(service: Service<State>): Service<State> {
   if (service.name !== setQueue.name || !('log' in service)) return service
-  const prepare = (request: Data, state: State, at: Occasion): OwnPrepared =>
-    request.keep_ms == null ? prepareWrite(service, request, state, at) : { refusal: NO_POLICIES }
-  return { ...service, prepare } as Service<State>
+  const prepare = (request: Data, state: State, at: Occasion): Prepared =>
+    request.keep_ms == null ? service.prepare(request, state, at) : { refusal: NO_POLICIES }
+  return { ...service, prepare }
 }
 
 export function applySet({ n, rank, now, body }: QueueEvent, state: QueueState): Queue | ErrorCode {

@@ -4,9 +4,9 @@ import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { orderedService } from '../../protocol/own-service.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Item } from '../../protocol/service.ts'
+import { orderedService } from '../define.ts'
 import { optional, optionalText } from '../schema.ts'
 import { findQueue, flag, lacksQueue, leaseField, noQueue, QUEUES_LOG, queueField, waitField } from './fields.ts'
 import { addLease, backoffOf, hasAttempts, heldBy, isWaiting, letWait, move, noteWorker } from './jobs.ts'
@@ -109,7 +109,7 @@ export const take = orderedService({
     return { body }
   },
   describe: (_, { queue }) => noQueue(queue),
-  reply(n, request, state): Taken {
+  successAt(n, request, state): Taken {
     const queue = findQueue(state, request.queue)
     if (queue === undefined) return nothingFrom(queue, state)
     const lease = queue.leases.get(n)
@@ -215,7 +215,7 @@ export const extend = orderedService({
     return { body: { op: 'extend', queue: queue.name, now, lease: request.lease } }
   },
   describe: (code, request) => (code === 'not_found' ? noQueue(request.queue) : lost(request)),
-  reply(_, request, state) {
+  successAt(_, request, state) {
     const queue = findQueue(state, request.queue)
     const until = queue?.leases.get(request.lease)?.until ?? null
     return { status: 'OK' as const, until, lease_ms: queue?.settings.lease_ms ?? null }

@@ -1,8 +1,8 @@
 import { z } from 'zod'
 import { type Data, isDeeper, isMap } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
-import { orderedService } from '../../protocol/own-service.ts'
 import { isServedName, RECORDED, SERVE, SERVED_LIMITS, SERVED_NAME_FORM } from '../../protocol/served.ts'
+import { orderedService } from '../define.ts'
 import { ANY_TYPE, checked, optional, optionalText } from '../schema.ts'
 import { findServed, type ServedState } from './state.ts'
 
@@ -87,5 +87,5 @@ export const serve = orderedService({
     return null
   },
   describe: (code) => (code === 'too_large' ? TOO_MANY : code),
-  reply: () => SUCCESS,
+  successAt: () => SUCCESS,
 })

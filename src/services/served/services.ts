@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import { LIMITS } from '../../protocol/limits.ts'
 import { LIST_SERVED, SERVED_LIMITS, type ServedEntry } from '../../protocol/served.ts'
-import { readService } from '../../protocol/service.ts'
+import { readService } from '../define.ts'
 import { optional, optionalText } from '../schema.ts'
 import type { ServedState } from './state.ts'
 

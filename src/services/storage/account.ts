@@ -2,9 +2,9 @@
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
-import { orderedService } from '../../protocol/own-service.ts'
 import { type ClaimState, CUTS_LOG, type StorageState } from '../../protocol/storage.ts'
 import { ownLinesOf } from '../claims.ts'
+import { orderedService } from '../define.ts'
 import { name } from '../schema.ts'
 import { describeErase, eraseEvent, hasRoomFor } from './erase.ts'
 
@@ -41,7 +41,7 @@ export const eraseAccount = orderedService({
     return { body: eraseEvent({ kind: 'user', user, ...(isLimited && { own: ownLinesOf(state, user) }) }, now) }
   },
   describe,
-  reply: (n, _, { level }) => ({
+  successAt: (n, _, { level }) => ({
     status: 'OK' as const,
     erasure: n,
     ...(level >= LEVELS.safeDeletion && { note: NOTE }),

@@ -3,7 +3,6 @@ import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { orderedService, timedRead } from '../../protocol/own-service.ts'
 import {
   CUTS_LOG,
   type Erasure,
@@ -14,6 +13,7 @@ import {
   type Subject,
 } from '../../protocol/storage.ts'
 import { ownLinesOf } from '../claims.ts'
+import { orderedService, readService } from '../define.ts'
 import { type ErasableState, forget } from '../forget.ts'
 import { whole } from '../schema.ts'
 
@@ -55,7 +55,7 @@ export const erase = orderedService({
   log: CUTS_LOG,
   prepare: (what, _: StorageState, { now }) => ({ body: eraseEvent(what, now) }),
   describe: describeErase,
-  reply: (n) => ({ status: 'OK', erasure: n }),
+  successAt: (n) => ({ status: 'OK', erasure: n }),
 })
 
 export function applyErase(n: number, now: number, body: Data, state: ErasableState): ErrorCode | null {
@@ -111,7 +111,7 @@ function statusOfErasure({ open, receipts }: Storage, n: number): ErasureStatus 
   }
 }
 
-export const erasure = timedRead({
+export const erasure = readService({
   name: 'erasure',
   summary: 'Says where an erasure stands.',
   schema: z.object({ erasure: position("the erasure's number") }),

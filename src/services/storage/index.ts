@@ -1,6 +1,5 @@
 /** The services of storage, and the one `apply` for all events of `cuts.jsonl`. */
 import type { ErrorCode } from '../../protocol/errors.ts'
-import type { PlacedEvent } from '../../protocol/own-service.ts'
 import { readOrigin } from '../../protocol/replica.ts'
 import type { AppliedEvent } from '../../protocol/service.ts'
 import type { ErasableState } from '../forget.ts'
@@ -17,8 +16,7 @@ export const STORAGE = {
   services: [erasure, eraseAccount, keep, erase, confirmTime, { ...compact, apply }],
 }
 
-function apply(event: AppliedEvent, state: ErasableState): ErrorCode | null {
-  const { n, origin, body, time } = event as PlacedEvent
+function apply({ n, origin, body, time }: AppliedEvent, state: ErasableState): ErrorCode | null {
   const rank = readOrigin(origin)?.rank ?? 0
   const now = typeof body.now === 'number' ? body.now : time
   switch (body.op) {

@@ -2,8 +2,8 @@
 import { z } from 'zod'
 import { confirmed } from '../../protocol/calendar.ts'
 import { LEVELS } from '../../protocol/levels.ts'
-import { orderedService } from '../../protocol/own-service.ts'
 import { CUTS_LOG, hasLimits, type StorageState } from '../../protocol/storage.ts'
+import { orderedService } from '../define.ts'
 
 export const confirmTime = orderedService({
   name: '(time)',

@@ -1,4 +1,5 @@
 /** One server's files in memory, with the real services, for the tests of builds. */
+
 import assert from 'node:assert/strict'
 import { build, ownLogs } from '../../../src/compaction/build.ts'
 import type { FileAccess } from '../../../src/compaction/file-access.ts'
@@ -8,6 +9,7 @@ import { readHead } from '../../../src/core/records/head.ts'
 import { BlockSums } from '../../../src/core/records/sums.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { inCluster, LEVELS, makeCluster, NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
+import type { Origin } from '../../../src/protocol/replica.ts'
 import { createApplication } from '../../../src/services/index.ts'
 
 export const HOUR = 3_600_000
@@ -36,7 +38,11 @@ export class History {
     const head = { n, clock: n, origin: 'server-1@1', seq: n, id, time }
     const text = `${JSON.stringify({ ...head, ...body })}\n`
     const bytes = Buffer.from(text)
-    assert.equal(app.folds.get(log)?.apply?.({ ...head, body }, state) ?? null, null, text)
+    assert.equal(
+      app.folds.get(log)?.apply?.({ ...head, origin: head.origin as Origin, body }, state) ?? null,
+      null,
+      text,
+    )
     if (log === 'publications') app.watch!.apply(readHead(n, 1, bytes, 0, bytes.length), state)
     this.files.set(`${log}.jsonl`, Buffer.concat([this.files.get(`${log}.jsonl`) ?? Buffer.alloc(0), bytes]))
     this.all.push({ n, log, text, body })

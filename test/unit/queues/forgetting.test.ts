@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { mayCompact } from '../../../src/compaction/scheduler.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { LEVELS } from '../../../src/protocol/levels.ts'
-import { prepareWrite } from '../../../src/protocol/own-service.ts'
 import { STORAGE_LIMITS } from '../../../src/protocol/storage.ts'
 import { checkBeginning } from '../../../src/server/queues/beginning.ts'
 import { createApplication, NO_HOST } from '../../../src/services/index.ts'
@@ -156,7 +155,7 @@ test('a plug-in with the name account.erase wins, and then keep_ms is refused, b
   const app = createApplication(NO_HOST, [{ file: 'own.mjs', sha256: '', exports: { plugin } }])
   assert.equal(app.services.get('account.erase')!.summary, 'Own.')
   const set = (more: Data) =>
-    prepareWrite(app.services.get('queue.set') as never, { queue: 'q', ...more }, app.create(), { id: 'a', now: 1 })
+    Object(app.services.get('queue.set')).prepare({ queue: 'q', ...more }, app.create(), { id: 'a', now: 1 })
   assert.ok('body' in set({}))
   assert.match(JSON.stringify(set({ keep_ms: HOUR })), /rules are switched off/)
 })

@@ -5,7 +5,6 @@ import { foldEvent } from '../../../src/core/writes/applying.ts'
 import { createWindow } from '../../../src/core/writes/window.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { NEWEST_LEVEL } from '../../../src/protocol/levels.ts'
-import { prepareWrite, replyMaker, runRead } from '../../../src/protocol/own-service.ts'
 import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
 import { type Application, checkRequest } from '../../../src/protocol/service.ts'
 import { createApplication, type State, withInternal } from '../../../src/services/index.ts'
@@ -41,13 +40,13 @@ export function createBench(sizes: Partial<Sizes> = {}, level = NEWEST_LEVEL) {
     if (service.ack === 'stateless') throw new Error(`${name} has no state`)
     const made =
       service.ack === 'read'
-        ? runRead(service, checked.request, state, bench.now)
-        : prepareWrite(service, checked.request, state, { id: `id-${r.position + 1}`, now: bench.now })
+        ? service.read(checked.request, state, bench.now)
+        : service.prepare(checked.request, state, { id: `id-${r.position + 1}`, now: bench.now })
     if ('refusal' in made) return made.refusal
     if (service.ack === 'read' || !('body' in made)) return 'data' in made ? made.data : made
     const code = apply(service.log, made.body)
     if (code !== null) return { code }
-    const reply = replyMaker(service)?.(r.position, checked.request, state) ?? service.success
+    const reply = service.successAt?.(r.position, checked.request, state) ?? service.success
     for (const { log, body } of made.followUps ?? []) apply(log, body)
     return reply
   }

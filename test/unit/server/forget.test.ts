@@ -1,4 +1,5 @@
 /** What an erasure does to users and channels in the state, and to the writes that name them. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -9,6 +10,7 @@ import { forget } from '../../../src/services/forget.ts'
 import { SpeltNames } from '../../../src/services/look-alikes.ts'
 import { CATALOGUE } from '../../../src/services/music/tracks.ts'
 import { captureState, stateBytes } from '../../../src/services/snapshot.ts'
+import { OCCASION } from '../../support/occasion.ts'
 import { app, createBench } from '../queues/harness.ts'
 
 type Bench = ReturnType<typeof createBench>
@@ -128,7 +130,7 @@ test('writes that name a closed subject are unavailable until a cut has taken it
     assert.match(Object.values(call(service, data)).join(), /^unavailable,.* is being erased/, service)
   assert.equal(lines.length, written)
   const ofRawBatch = app.services.get('publish') as WriteService<unknown>
-  assert.ok('refusal' in ofRawBatch.prepare({ user: 'eva', channel: 'jobs', message: '' }, state))
+  assert.ok('refusal' in ofRawBatch.prepare({ user: 'eva', channel: 'jobs', message: '' }, state, OCCASION))
   assert.equal(call('enqueue', { user: 'ana', channel: 'jobs', key: 'l', payload: 1 }).status, 'OK')
   cut()
   for (const [service, data] of closed) assert.equal(call(service, data).code, undefined, service)

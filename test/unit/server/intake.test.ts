@@ -9,12 +9,13 @@ import { createClock } from '../../../src/protocol/lamport.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { isPark, isWake, readPark, readWakes } from '../../../src/protocol/park.ts'
 import type { Instance } from '../../../src/protocol/replica.ts'
-import { type Application, statelessService } from '../../../src/protocol/service.ts'
+import type { Application } from '../../../src/protocol/service.ts'
 import { offerParking, stampClock, writeStamp } from '../../../src/protocol/stamp.ts'
 import { createIntake } from '../../../src/server/clients/intake.ts'
 import { answer, type ReplyTo } from '../../../src/server/clients/replies.ts'
 import type { ServerContext } from '../../../src/server/context.ts'
 import { createTime } from '../../../src/server/time.ts'
+import { type RequestSchema, statelessService } from '../../../src/services/define.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { waitFor } from '../../support/wait.ts'
 
@@ -27,7 +28,7 @@ async function setUp(t: TestContext) {
   const slow = statelessService({
     name: 'slow',
     summary: 'Takes its time.',
-    schema,
+    schema: schema as RequestSchema,
     answer() {
       const until = performance.now() + 6
       while (performance.now() < until);

@@ -1,4 +1,5 @@
 /** The rule for names that look alike, in every service that takes a name. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { toPublished } from '../../../src/client/pages.ts'
@@ -7,6 +8,7 @@ import { checkRequest } from '../../../src/protocol/service.ts'
 import { checkActor, findUser } from '../../../src/services/actors.ts'
 import { createApplication, type State } from '../../../src/services/index.ts'
 import type { Kit } from '../../../src/services/kit.ts'
+import { OCCASION, PLACED } from '../../support/occasion.ts'
 
 const app = createApplication()
 const nfd = (text: string): string => text.normalize('NFD')
@@ -15,7 +17,7 @@ const track = 'lua-de-papel'
 const TWINS = [nfd('baião'), 'choro ', ' choro', 'choro\u200b', 'cho\xadro', 'choro\xa0', 'cho\u200dro']
 
 const apply = (state: State, log: string, body: Data): string | null =>
-  app.folds.get(log)?.apply?.({ time: 1, clock: 1, body }, state) ?? null
+  app.folds.get(log)?.apply?.({ ...PLACED, time: 1, clock: 1, body }, state) ?? null
 
 /** @returns the code of a refusal, or else the event's body, the query, or the reply's data */
 function ask(state: State, name: string, data: Data, preparedOn = state): Data | string {
@@ -24,10 +26,12 @@ function ask(state: State, name: string, data: Data, preparedOn = state): Data |
   if ('refusal' in checked) return checked.refusal.code
   const { request } = checked
   if ('log' in service) {
-    const prepared = service.prepare(request, preparedOn)
-    return 'refusal' in prepared ? prepared.refusal.code : (apply(state, service.log, prepared.body) ?? prepared.body)
+    const prepared = service.prepare(request, preparedOn, OCCASION)
+    if ('refusal' in prepared) return prepared.refusal.code
+    assert.ok('body' in prepared)
+    return apply(state, service.log, prepared.body) ?? prepared.body
   }
-  const said = service.ack === 'read' ? service.read(request, state) : service.answer(request, app.host)
+  const said = service.ack === 'read' ? service.read(request, state, 0) : service.answer(request, app.host)
   return 'refusal' in said ? said.refusal.code : 'data' in said ? said.data : said.query
 }
 const field = (answer: Data | string, name: string): unknown => (typeof answer === 'string' ? answer : answer[name])

@@ -6,6 +6,7 @@ import { LIMITS } from '../../../src/protocol/limits.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
 import { createApplication, type State } from '../../../src/services/index.ts'
 import { CATALOGUE, GENRES, TRACKS } from '../../../src/services/music/tracks.ts'
+import { OCCASION, PLACED } from '../../support/occasion.ts'
 
 const app = createApplication()
 let time = 1000
@@ -18,14 +19,15 @@ function ask(state: State, name: string, data: Data): Data | string {
   if ('refusal' in checked) return `${checked.refusal.code}: ${checked.refusal.description}`
   const { request } = checked
   if (service.ack === 'stateless' || service.ack === 'read') {
-    const said = service.ack === 'read' ? service.read(request, state) : service.answer(request, app.host)
+    const said = service.ack === 'read' ? service.read(request, state, 0) : service.answer(request, app.host)
     if ('refusal' in said) return `${said.refusal.code}: ${said.refusal.description}`
     return 'query' in said ? { query: said.query } : said.data
   }
-  const prepared = service.prepare(request, state)
+  const prepared = service.prepare(request, state, OCCASION)
   if ('refusal' in prepared) return `${prepared.refusal.code}: ${prepared.refusal.description}`
+  assert.ok('body' in prepared)
   const body = JSON.parse(JSON.stringify(prepared.body))
-  assert.equal(app.folds.get(service.log)!.apply!({ time: time++, clock: 1, body }, state), null)
+  assert.equal(app.folds.get(service.log)!.apply!({ ...PLACED, time: time++, clock: 1, body }, state), null)
   return service.success
 }
 

@@ -49,7 +49,7 @@ function read(service: string, state: ReturnType<typeof app.create>, data: Data)
   assert.ok(found?.ack === 'read')
   const checked = checkRequest(found.schema, data)
   if ('refusal' in checked) return checked.refusal
-  const said = found.read(checked.request, state)
+  const said = found.read(checked.request, state, 0)
   return 'refusal' in said ? said.refusal : 'data' in said ? said.data : assert.fail()
 }
 

@@ -1,4 +1,5 @@
 /** A user's own services: what is refused at the start, with which words, and what their mistakes do later. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
@@ -7,6 +8,7 @@ import { PluginError } from '../../../src/protocol/plugin.ts'
 import { checkRequest, type Service } from '../../../src/protocol/service.ts'
 import { createApplication, NO_HOST, type State } from '../../../src/services/index.ts'
 import type { Kit } from '../../../src/services/kit.ts'
+import { OCCASION, PLACED } from '../../support/occasion.ts'
 
 type Made = Record<string, unknown>
 type Define = (kit: Kit) => unknown
@@ -110,10 +112,10 @@ function run(plugin: Define): {
     state,
     ask(request = {}) {
       if (service.ack === 'stateless') return service.answer(request, NO_HOST)
-      return service.ack === 'read' ? service.read(request, state) : service.prepare(request, state)
+      return service.ack === 'read' ? service.read(request, state, 0) : service.prepare(request, state, OCCASION)
     },
     describe: (code) => app.folds.get('owns')!.describe!(code, {}),
-    apply: (body = {}) => app.folds.get('owns')!.apply!({ time: 1, clock: 1, body }, state),
+    apply: (body = {}) => app.folds.get('owns')!.apply!({ ...PLACED, time: 1, clock: 1, body }, state),
   }
 }
 
@@ -216,7 +218,7 @@ test("apply changes the plug-in's own part of the state", () => {
   }
   const app = createApplication(NO_HOST, [moduleOf(writing({ apply }))])
   const state = app.create()
-  assert.equal(app.folds.get('owns')!.apply!({ time: 1, clock: 1, body: {} }, state), null)
+  assert.equal(app.folds.get('owns')!.apply!({ ...PLACED, time: 1, clock: 1, body: {} }, state), null)
   assert.deepEqual(state.plugins, { own: { count: 1 } })
   assert.deepEqual(app.create().plugins, { own: { count: 0 } })
 })

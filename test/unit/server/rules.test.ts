@@ -2,6 +2,7 @@
  * At each level of rules, every version must decide alike, or servers in one view would get different files. What the
  * services decide is therefore kept here as digests. Those of a released level never change.
  */
+
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
@@ -13,6 +14,7 @@ import { createMethods } from '../../../src/rpc/methods.ts'
 import { createApplication } from '../../../src/services/index.ts'
 import { SIZES } from '../../../src/services/queues/snapshot.ts'
 import { stateBytes } from '../../../src/services/snapshot.ts'
+import { PLACED } from '../../support/occasion.ts'
 import { createBench } from '../queues/harness.ts'
 
 const app = createApplication()
@@ -77,7 +79,7 @@ function effects(level: number): unknown {
   let clock = 0
   const apply = (log: string, body: Record<string, unknown>): void => {
     logs.add(log)
-    outcomes.push(app.folds.get(log)!.apply!({ body, clock: ++clock, time: clock }, state))
+    outcomes.push(app.folds.get(log)!.apply!({ ...PLACED, body, clock: ++clock, time: clock }, state))
   }
   const list = { user: 'ana', name: 'list 0' }
   const tracks = Array.from({ length: LIMITS.playlistTracks + 1 }, (_, index) => `track ${index}`)
@@ -107,7 +109,7 @@ function effects(level: number): unknown {
   assert.deepEqual([...logs].sort(), [...app.folds.keys()].sort(), 'an event of every kind')
   const reads = ['playlist.list', 'playlist.get', 'profile.get', 'top'].map((name) => {
     const service = app.services.get(name)!
-    return service.ack === 'read' && service.read(list, state)
+    return service.ack === 'read' && service.read(list, state, 0)
   })
   return [outcomes, reads]
 }

@@ -1,21 +1,21 @@
 /** Workers by name in the servers: what is recorded and listed, and which `serve` gets that far. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseClientKey } from '../../../src/platform/keys/client-keys.ts'
 import { type Data, readEnvelope } from '../../../src/protocol/envelope.ts'
-import { prepareWrite } from '../../../src/protocol/own-service.ts'
 import { BROKER_ITSELF, writePermit } from '../../../src/protocol/served.ts'
-import type { Application, WriteService } from '../../../src/protocol/service.ts'
+import type { Application } from '../../../src/protocol/service.ts'
 import { checkServe } from '../../../src/server/clients/served.ts'
 import { createApplication, NO_HOST } from '../../../src/services/index.ts'
 import type { Kit } from '../../../src/services/kit.ts'
 import { serve } from '../../../src/services/served/serve.ts'
 import { listServed } from '../../../src/services/served/services.ts'
 import { createServed, type ServedState } from '../../../src/services/served/state.ts'
+import { OCCASION, PLACED } from '../../support/occasion.ts'
 
-const prepare = (request: Data, state: ServedState) =>
-  prepareWrite(serve as WriteService<unknown>, request, state, { id: 'a', now: 0 })
-const apply = (body: Data, state: ServedState) => serve.apply!({ body, time: 0, clock: 0 }, state)
+const prepare = (request: Data, state: ServedState) => serve.prepare(request, state, OCCASION)
+const apply = (body: Data, state: ServedState) => serve.apply!({ ...PLACED, body, time: 0, clock: 0 }, state)
 
 test('a line and a key as they are first stored can be read', () => {
   const state = createServed()
@@ -44,7 +44,7 @@ test('a thousand names are recorded and listed in pages, and one more is refused
   assert.deepEqual([apply(entry('more'), state), apply(entry('name-7'), state)], ['too_large', null])
   const pages: unknown[][] = []
   for (let after: unknown = ''; after !== null; ) {
-    const { data } = listServed.read({ after }, state) as { data: Data }
+    const { data } = listServed.read({ after }, state, 0) as { data: Data }
     pages.push(data.services as unknown[])
     after = data.next
   }

@@ -4,6 +4,7 @@ import fc from 'fast-check'
 import { showState } from '../../../sim/checks/whole.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
 import { createApplication } from '../../../src/services/index.ts'
+import { PLACED } from '../../support/occasion.ts'
 
 const app = createApplication()
 
@@ -55,7 +56,9 @@ test('events with arbitrary bodies cause no exception, and have the same effect 
     fc.property(events, (all) => {
       const states = [app.create(), app.create()]
       for (const { log, body } of all) {
-        const [one, other] = states.map((state) => app.folds.get(log)!.apply!({ time: 5, clock: 1, body }, state))
+        const [one, other] = states.map((state) =>
+          app.folds.get(log)!.apply!({ ...PLACED, time: 5, clock: 1, body }, state),
+        )
         assert.equal(one, other)
       }
       assert.equal(showState(states[0]), showState(states[1]))

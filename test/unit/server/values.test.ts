@@ -8,11 +8,12 @@ import { decodeRequest, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { parsePayload } from '../../../src/protocol/msgpack/json-input.ts'
 import { asExact } from '../../../src/protocol/msgpack/payload-values.ts'
 import { Payload } from '../../../src/protocol/payload/payload.ts'
-import { checkRequest, type Service } from '../../../src/protocol/service.ts'
+import { checkRequest } from '../../../src/protocol/service.ts'
 import { readRequest } from '../../../src/ref/requests.ts'
 import { createMethods } from '../../../src/rpc/methods.ts'
 import { guard } from '../../../src/services/guard.ts'
 import { createApplication } from '../../../src/services/index.ts'
+import type { PluginService } from '../../../src/services/kit.ts'
 import { TRACKS } from '../../../src/services/music/tracks.ts'
 
 const { services } = createApplication()
@@ -142,7 +143,7 @@ test("a plug-in's reply and event have the meaning of their values, or the reque
   const outcomes = (value: unknown): unknown[] =>
     Object.entries({ answer: 'stateless', prepare: 'ordered' }).map(([method, ack]) => {
       const service = { name: 'it', ack, [method]: () => ({ data: { value }, body: { value } }) }
-      const { data, body, refusal } = Object(guard(service as unknown as Service<unknown>, () => null))[method]({})
+      const { data, body, refusal } = Object(guard(service as unknown as PluginService, () => null))[method]({})
       return refusal?.description ?? (data ?? body).value
     })
   assert.deepEqual(outcomes(new Map([['a', 1]])), [{ a: 1 }, { a: 1 }])
@@ -152,7 +153,7 @@ test("a plug-in's reply and event have the meaning of their values, or the reque
 
 test('a plug-in may store and show a text that it has cut in the middle of an emoji, and bytes keep their form', () => {
   const body = { text: 'a😀'.slice(0, 2), bytes: Uint8Array.of(7) }
-  const guarded = (service: object) => Object(guard({ name: 'x', ...service } as Service<unknown>, () => null))
+  const guarded = (service: object) => Object(guard({ name: 'x', ...service } as PluginService, () => null))
   assert.deepEqual(guarded({ ack: 'durable', prepare: () => ({ body }) }).prepare({}), {
     body: { text: body.text, bytes: { 0: 7 } },
   })

@@ -1,0 +1,88 @@
+/**
+ * The functions that define Compasso's own services. They exist so that the types of request, body and reply follow
+ * from the definition. protocol/service.ts describes each field.
+ */
+import type { Data } from '../protocol/envelope.ts'
+import type { ErrorCode } from '../protocol/errors.ts'
+import type {
+  Answer,
+  AppliedEvent,
+  Host,
+  Item,
+  Occasion,
+  OutputOf,
+  Prepared,
+  Query,
+  ReadService,
+  Refused,
+  Schema,
+  StatelessService,
+  WriteService,
+} from '../protocol/service.ts'
+
+/** What the type of a service remembers: its name, its schema, and the fields of its reply. No object has `reply`. */
+export type Typed<Name extends string, S extends Schema, Reply> = { name: Name; schema: S; readonly reply?: Reply }
+
+/** A schema that makes a map. */
+export type RequestSchema = Schema<unknown, Data>
+
+export type BodyOf<P> = Extract<P, { body: Data }>['body']
+type DataOf<A> = Extract<A, { data: unknown }>['data']
+type Page = { items: (Item & Data)[]; next: number | null; position: number | null; floor?: number }
+export type ReadReply<A> = (A extends { query: Query } ? Page : DataOf<A>) & { stale?: boolean }
+
+export function statelessService<
+  const Name extends string,
+  S extends RequestSchema,
+  A extends { data: Data } | Refused,
+>(
+  service: Pick<StatelessService, 'summary'> & { name: Name; schema: S; answer(request: OutputOf<S>, host: Host): A },
+): StatelessService & Typed<Name, S, DataOf<A>> {
+  return { ack: 'stateless', ...service }
+}
+
+export function readService<const Name extends string, S extends RequestSchema, State, A extends Answer | Refused>(
+  service: Pick<ReadService<State>, 'summary' | 'actor' | 'since' | 'largeReplies'> & {
+    name: Name
+    schema: S
+    read(request: OutputOf<S>, state: State, now: number): A
+  },
+): ReadService<State> & Typed<Name, S, ReadReply<A>> {
+  return { ack: 'read', ...service }
+}
+
+type Writing<Name, S extends Schema, State, P> = Pick<WriteService<State>, 'summary' | 'log' | 'actor' | 'since'> & {
+  name: Name
+  schema: S
+  prepare(request: OutputOf<S>, state: State, occasion: Occasion): P
+  apply?(event: AppliedEvent<BodyOf<P>>, state: State): ErrorCode | null
+  describe?(code: ErrorCode, request: OutputOf<S>): string
+  publication?: { topic(body: BodyOf<P>): string; map(body: BodyOf<P>): Data }
+}
+
+/** Defines a write service whose successful reply is constant. */
+export function writeService<
+  const Name extends string,
+  S extends RequestSchema,
+  State,
+  P extends Prepared,
+  const Reply extends Data,
+>(
+  service: Writing<Name, S, State, P> & Pick<WriteService<State>, 'ack' | 'verbatim'> & { success: Reply },
+): WriteService<State> & Typed<Name, S, Reply> {
+  return service
+}
+
+const OK = { status: 'OK' } as const
+
+/** Defines an `ordered` service. Without `successAt`, a successful reply has only the status `OK`. */
+export function orderedService<
+  const Name extends string,
+  S extends RequestSchema,
+  State,
+  Reply extends Data = typeof OK,
+>(
+  service: Writing<Name, S, State, Prepared> & { successAt?(n: number, request: OutputOf<S>, state: State): Reply },
+): WriteService<State> & Typed<Name, S, Reply> {
+  return { ack: 'ordered', success: OK, ...service }
+}
