@@ -5,6 +5,7 @@
  *     await client.call('publish', { user: 'ana', channel: 'music', message: 'hello' })
  *     for await (const { n, message } of client.subscribe('music', { from: 0 })) console.log(n, message)
  */
+import { missingPackage } from '../platform/base/native.ts'
 import { endedBy } from '../platform/base/waiting.ts'
 import { type KeyFile, readKeyFile } from '../platform/keys/key-file.ts'
 import { KEY_BYTES } from '../platform/keys/pair.ts'
@@ -15,6 +16,7 @@ import { quote } from '../protocol/errors.ts'
 import { asExact, asValue } from '../protocol/msgpack/payload-values.ts'
 import { HISTORY_DEADLINE_MS, subscribeOrdered } from './ordered.ts'
 import { isDirectMessage, topicOf } from './pages.ts'
+import { createContact } from './queues/contact.ts'
 import { resultOf } from './queues/result.ts'
 import type { Handler, Worker, WorkOptions } from './queues/types.ts'
 import { startWorker } from './queues/worker.ts'
@@ -55,13 +57,12 @@ export type {
   TokenStore,
 } from './types.ts'
 
-import { createContact } from './queues/contact.ts'
-
 const NO_BROKER = "connect needs at least one broker, as in connect({ broker: 'tcp://127.0.0.1:5555' })"
+const NO_PROXY = 'subscribe needs a proxy: connect({ broker, proxy })'
 
 /**
  * Creates a client. It connects in the background, and again whenever a connection breaks, so the cluster may start later.
- * @throws {TypeError} if there is no broker, or an endpoint or the key is invalid
+ * @throws {TypeError} if there is no broker, if an endpoint or the key is invalid, or if a key lacks its package
  */
 export function connect(options: ClientOptions): Client {
   if (typeof options !== 'object' || options === null) throw new TypeError(NO_BROKER)
@@ -75,17 +76,23 @@ export function connect(options: ClientOptions): Client {
   const messages = createMessageLog(options.log)
   const readPayload = options.exactPayloads === true ? asExact : asValue
   const requests = createRequests(brokers, credentials, clock, complain, messages, readPayload)
-  const subscriptions = createSubscriptions(proxies, credentials, clock, complain, messages, readPayload)
+  // A client that cannot subscribe must still make calls, because a key file always names proxies.
+  const cannotSubscribe = missingPackage('zeromq', 'subscribe') ?? (proxies.length === 0 ? NO_PROXY : null)
+  const usedProxies = cannotSubscribe === null ? proxies : []
+  const subscriptions = createSubscriptions(usedProxies, credentials, clock, complain, messages, readPayload)
   const ending = new AbortController()
   let closing: Promise<void> | null = null
+  const checkOpen = (): void => {
+    if (ending.signal.aborted) throw new TypeError('the client is closed')
+  }
 
   const { tokens } = options
   const call = tokens === undefined ? requests.call : withTokens(requests.call, tokens)
   const ask = (data: Data, signal: AbortSignal): Promise<Data> =>
     call('history', data, { signal, deadlineMs: HISTORY_DEADLINE_MS })
   const subscribe = (of: string | OfUser, { from, signal }: SubscribeOptions = {}) => {
-    if (proxies.length === 0) throw new TypeError('subscribe needs a proxy: connect({ broker, proxy })')
-    if (ending.signal.aborted) throw new TypeError('the client is closed')
+    if (cannotSubscribe !== null) throw new TypeError(cannotSubscribe)
+    checkOpen()
     const topic = topicOf(of)
     if (typeof topic !== 'string') throw new TypeError('subscribe needs a channel, a topic, or { user }')
     if (from !== undefined && from !== 'last' && !(Number.isSafeInteger(from) && from >= 0))
@@ -102,15 +109,16 @@ export function connect(options: ClientOptions): Client {
   }
   const contact = createContact(requests.isConnected, warn)
   const workers = new Set<Worker | Serving>()
-  const work = (queue: string, workOptions: WorkOptions, handler: Handler): Worker => {
-    if (ending.signal.aborted) throw new TypeError('the client is closed')
+  const work = (queue: string, workOptions: WorkOptions | Handler, handler?: Handler): Worker => {
+    if (typeof workOptions === 'function' && handler === undefined) return work(queue, {}, workOptions)
+    checkOpen()
     const context = { requests, contact, warn, onEnd: () => workers.delete(worker) }
-    const worker: Worker = startWorker(context, queue, workOptions, handler)
+    const worker: Worker = startWorker(context, queue, workOptions as WorkOptions, handler as Handler)
     workers.add(worker)
     return worker
   }
   const serve = (name: string, serveOptions: ServeOptions, handler: ServeHandler): Serving => {
-    if (ending.signal.aborted) throw new TypeError('the client is closed')
+    checkOpen()
     const { ready, stop } = startServing({ brokers, credentials, clock, warn }, name, serveOptions, handler)
     const serving: Serving = { ready, stop: (graceMs) => stop(graceMs).finally(() => workers.delete(serving)) }
     workers.add(serving)
@@ -143,7 +151,10 @@ export function connect(options: ClientOptions): Client {
 
 function readKey(key: ClientOptions['key']): Partial<KeyFile> {
   if (key === undefined) return {}
-  if (typeof key === 'string') return readKeyFile(key)
+  const missing = missingPackage('sodium-native', 'the option key')
+  if (missing !== null) throw new TypeError(missing)
+  // The package `compasso-client` has no command that the error could name.
+  if (typeof key === 'string') return readKeyFile(key, "the cluster's operator")
   const read = (name: keyof typeof key): Buffer => {
     if (key[name] instanceof Uint8Array && key[name].length === KEY_BYTES) return Buffer.from(key[name])
     throw new TypeError(`key must be the path of a key file, or have a ${name} of ${KEY_BYTES} bytes`)

@@ -154,6 +154,8 @@ export type Client = {
    * finishes them.
    * @throws {TypeError} if an argument is invalid, or the client is closed
    */
+  work<Payload = unknown, Result = unknown>(queue: string, handler: Handler<Payload, Result>): Worker
+  /** The same with options, such as `concurrency`. */
   work<Payload = unknown, Result = unknown>(
     queue: string,
     options: WorkOptions,

@@ -13,7 +13,7 @@ test('a real cluster does a job although a server is killed meanwhile, and all f
   await client.call('queue.set', { queue: 'sums' })
   const { n } = await client.call('enqueue', { channel: 'sums', payload: [20, 22] })
   const starts = cluster.starts('server-1')
-  client.work<[number, number], number>('sums', {}, async ({ payload: [a, b] }) => {
+  client.work<[number, number], number>('sums', async ({ payload: [a, b] }) => {
     cluster.kill('server-1')
     return a + b
   })

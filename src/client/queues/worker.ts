@@ -215,7 +215,9 @@ export function startWorker(context: WorkerContext, queue: string, options: Work
 
 function checkArguments(queue: unknown, options: WorkOptions, handler: unknown): void {
   if (typeof queue !== 'string' || typeof options !== 'object' || options === null || typeof handler !== 'function')
-    throw new TypeError("work needs a queue, options and a handler, as in work('emails', {}, async (job) => {})")
+    throw new TypeError(
+      "work needs a queue and a handler, as in work('emails', handler) or work('emails', options, handler)",
+    )
   const { concurrency = 1 } = options
   if (!Number.isSafeInteger(concurrency) || concurrency < 1)
     throw new TypeError(`concurrency must be a whole number, 1 or more, got ${quote(concurrency)}`)

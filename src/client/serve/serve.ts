@@ -20,6 +20,7 @@ import { isServedName, SERVED_LIMITS, SERVED_NAME_FORM, type WorkerError } from 
 import { firstLine } from '../../protocol/service.ts'
 import { CallError, errorIn } from '../error.ts'
 import { textOf } from '../error-text.ts'
+import { LONGEST_TIMER_MS } from '../waits.ts'
 import type { Warn } from '../warnings.ts'
 import { openLine, type Reply, type Session } from './line.ts'
 import type { ServeHandler, ServeOptions, Serving } from './types.ts'
@@ -35,7 +36,6 @@ const WAIT_MS = 20_000
 const GRACE_MS = 10_000
 /** The pause after a refusal. */
 const PAUSE_MS = 500
-const LONGEST_TIMER_MS = 2 ** 31 - 1
 /** It is retriable, so a caller that comes back gets another run. */
 const ABANDONED = new CallError('unavailable', 'no caller waits for the reply any more', true)
 

@@ -20,14 +20,17 @@ export function formatKeyFile(name: string, { broker, proxy, credentials }: KeyF
   return `${JSON.stringify(fields, null, 2)}\n`
 }
 
-/** @throws the error of the file system, or a TypeError (such as a TextError) that never quotes the content */
-export function readKeyFile(path: string): KeyFile {
+/**
+ * @param writer where the error says that key files come from
+ * @throws the error of the file system, or a TypeError (such as a TextError) that never quotes the content
+ */
+export function readKeyFile(path: string, writer = 'compasso keys add NAME'): KeyFile {
   const text = readText(path)
   const file = parseKeyFile(text)
   if (file !== null) return file
   let cause = 'a key or an address in it is missing or malformed'
   if (parseJson(text) === undefined) cause = text.trim() === '' ? 'it is empty' : 'it is not valid JSON'
-  throw new TypeError(`${path} is not a key file; compasso keys add NAME writes one (${cause})`)
+  throw new TypeError(`${path} is not a key file; ${writer} writes one (${cause})`)
 }
 
 export function parseKeyFile(text: string): KeyFile | null {

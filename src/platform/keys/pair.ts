@@ -1,5 +1,5 @@
 /** The key pairs of CURVE, ZeroMQ's mechanism for authentication and encryption. */
-import { createRequire } from 'node:module'
+import { requireNative } from '../base/native.ts'
 
 export const KEY_BYTES = 32
 
@@ -12,7 +12,7 @@ let library: typeof import('sodium-native') | undefined
 
 /** libsodium. It is loaded on first use, because a client without a key never needs it. */
 export function sodium(): typeof import('sodium-native') {
-  library ??= createRequire(import.meta.url)('sodium-native')
+  library ??= requireNative('sodium-native')
   return library!
 }
 

@@ -176,7 +176,7 @@ test('a serial queue runs one job after the other, and goes on at a job that has
 
 test('a worker with a concurrency of 1 holds one job at a time', async (t) => {
   const numbers = await fill('single', [1, 2, 3, 4])
-  workerClient(t).work('single', {}, async () => (await countsOf('single')).leased)
+  workerClient(t).work('single', async () => (await countsOf('single')).leased)
   assert.deepEqual(await Promise.all(numbers.map((n) => client.result('single', n))), [1, 1, 1, 1])
 })
 
@@ -264,7 +264,9 @@ test('a missing queue, a missing job and wrong arguments are clear errors', asyn
   await failed
   for (const concurrency of [0, 1.5, Number.NaN])
     assert.throws(() => own.work('q', { concurrency }, () => {}), TypeError)
-  assert.throws(() => own.work('q', (() => {}) as never, undefined as never), /needs a queue, options and a handler/)
+  assert.throws(() => own.work('q', {} as never), /needs a queue and a handler/)
+  // Options after the handler must not be ignored in silence.
+  assert.throws(() => own.work('q', (() => {}) as never, { concurrency: 2 } as never), /needs a queue and a handler/)
 })
 
 const parked = async (): Promise<number> => {

@@ -3,9 +3,9 @@
  * It sets every option whose default is dangerous: message size, high-water marks, keep-alive, connection time limits,
  * linger.
  */
-import { createRequire } from 'node:module'
 import type { Context, Dealer, Socket, Subscriber, XPublisher, XSubscriber } from 'zeromq'
 import { LIMITS } from '../../../protocol/limits.ts'
+import { requireNative } from '../../base/native.ts'
 import type { Credentials } from '../../keys/pair.ts'
 import { needsIpv6 } from '../zmtp/address.ts'
 
@@ -139,7 +139,7 @@ function keepSubscriptions<S extends Subscriber | XSubscriber>(socket: S): S {
 }
 
 // The library is loaded with the first socket, because a client that only sends requests never needs it.
-export const zeromq = (): typeof import('zeromq') => createRequire(import.meta.url)('zeromq')
+export const zeromq = (): typeof import('zeromq') => requireNative('zeromq')
 
 const MAKERS: { [K in SocketKind]: (options: SocketOptions) => SocketKinds[K] } = {
   dealer: (options) => new (zeromq().Dealer)(both(options)),
