@@ -4,8 +4,9 @@
  */
 import { realpathSync } from 'node:fs'
 import { root, setup } from './setup.mjs'
+import { writeDeclarations } from './types.mjs'
 
 if (realpathSync(process.env.npm_config_local_prefix ?? root) !== root) {
   await setup()
-  await import('./types.mjs')
+  writeDeclarations(root)
 }

@@ -103,12 +103,14 @@ function isInstalled() {
   })
 }
 
+/** @returns {string[]} the words that run npm; under `npm start` and the like, the npm that is running */
+export const npmCommand = () =>
+  process.env.npm_execpath?.endsWith('.js') ? [process.execPath, process.env.npm_execpath] : ['npm']
+
 function install() {
   say('installing dependencies (npm ci)')
-  // Under `npm start`, npm_execpath is the npm that is running. No dependency needs its install script.
-  const npm = process.env.npm_execpath?.endsWith('.js') ? [process.execPath, process.env.npm_execpath] : ['npm']
-  const [command, ...first] = npm
-  // During a global install, npm's variables would make this one global too.
+  const [command, ...first] = npmCommand()
+  // During a global install, npm's variables would make this one global too. No dependency needs its install script.
   const options = ['--global=false', `--prefix=${root}`, '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund']
   const done = spawnSync(command, [...first, 'ci', ...options], { cwd: root, encoding: 'utf8' })
   if (done.error?.code === 'ENOENT') throw new SetupError('npm was not found; it comes with Node')

@@ -85,6 +85,7 @@ function readWorkerError(error: unknown): WorkerError {
 /**
  * The identity under which a broker sends requests of its own to the servers. No client can have it: brokers assign
  * the identities of this form, and begin with 1.
+ * @internal The library's declarations must not need Node's types, such as Buffer.
  */
 export const BROKER_ITSELF: Buffer = Buffer.alloc(5)
 
@@ -95,9 +96,10 @@ export const BROKER_ITSELF: Buffer = Buffer.alloc(5)
  */
 export type Permit = { name: string } | Refusal
 
+/** @internal */
 export const writePermit = (permit: Permit): Buffer => encode(permit)
 
-/** @returns null if the message does not come from a broker itself, or has no permit */
+/** @internal @returns null if the message does not come from a broker itself, or has no permit */
 export function readPermit([identity, , frame]: readonly Buffer[]): Permit | null {
   if (frame === undefined || !BROKER_ITSELF.equals(identity!)) return null
   const { name, code, description } = decode(frame) as Data

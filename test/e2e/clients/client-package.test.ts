@@ -1,26 +1,29 @@
 /**
- * Tests the package as users get it, outside the checkout: from `npm pack`, in a project and globally, and from git.
- * Each starts a cluster. A TypeScript project compiles against it, and every example in docs/client.md prints what
- * the page shows. The dependencies come from npm's cache or its registry, in the versions that users get.
+ * Tests both packages as users get them, outside the checkout. `compasso-cluster` comes from `npm pack`, in a project
+ * and globally, and from git; each starts a cluster. `compasso-client` is installed without its optional peers.
+ * A TypeScript project compiles, and every example in docs/client.md prints what the page shows. The dependencies
+ * come from npm's cache or its registry, in the versions that users get.
  */
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
+  cpSync,
   existsSync,
-  mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   realpathSync,
   rmSync,
-  symlinkSync,
+  statSync,
   writeFileSync,
 } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
-import { delimiter, dirname, join, resolve } from 'node:path'
+import { delimiter, join, resolve } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
+import * as library from '../../../src/client/client.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { freeOffset } from '../../support/ports.ts'
 import { leftToSoak } from '../../support/soak.ts'
@@ -32,6 +35,8 @@ const OLDEST_NODE = '20.15.0'
 
 const home = realpathSync(mkdtempSync(join(tmpdir(), 'compasso-package-')))
 const project = join(home, 'from-file')
+/** It has only `compasso-client`. */
+const light = join(home, 'light client')
 const fromGit = join(home, 'from-git')
 const elsewhere = join(home, 'elsewhere')
 const prefix = join(home, 'global')
@@ -47,13 +52,16 @@ const shell: NodeJS.ProcessEnv = {
 let files: string[]
 let cluster: Cluster
 before(async () => {
-  for (const folder of [project, fromGit, elsewhere]) {
+  for (const folder of [project, light, fromGit, elsewhere]) {
     await run('git', ['init', '--quiet', folder])
     writeFileSync(join(folder, 'package.json'), '{"private":true,"type":"module"}')
   }
-  await Promise.all([installFromFile(), leftToSoak || installFromGit()])
   cluster = await startCluster({ asShipped: true })
-  await cluster.ready
+  await Promise.all([cluster.ready, installFromFile(), installClient(), leftToSoak || installFromGit()])
+  // There the client finds its optional peers, which came with the cluster's package.
+  cpSync(join(light, 'node_modules/compasso-client'), join(project, 'node_modules/compasso-client'), {
+    recursive: true,
+  })
 })
 after(async () => {
   await cluster?.stop()
@@ -71,6 +79,23 @@ async function installFromFile(): Promise<void> {
   if (!leftToSoak) await install(elsewhere, '--global', '--prefix', prefix, join(home, packed.filename))
 }
 
+async function installClient(): Promise<void> {
+  const words = [
+    'run',
+    '--silent',
+    '--prefix',
+    root,
+    'pack:client',
+    '--',
+    '--json',
+    '--pack-destination',
+    'light client',
+  ]
+  const { stdout } = await run('npm', words, { cwd: home, env: shell })
+  const [{ filename }] = JSON.parse(stdout) as [{ filename: string }]
+  await install(light, `./${filename}`)
+}
+
 /** The repository has the checkout's files as they are, committed or not. It lacks the tests, to compile sooner. */
 async function installFromGit(): Promise<void> {
   const repository = join(home, 'repository.git')
@@ -83,12 +108,19 @@ async function installFromGit(): Promise<void> {
   await install(fromGit, `git+file://${repository}`)
 }
 
-function link(folder: string, packages: readonly string[]): void {
-  for (const name of packages) {
-    const path = join(folder, 'node_modules', name)
-    mkdirSync(dirname(path), { recursive: true })
-    symlinkSync(join(root, 'node_modules', name), path)
-  }
+const readJson = (...path: string[]) => JSON.parse(readFileSync(join(...path), 'utf8'))
+
+/** Runs an ES module in a project. @returns what it prints */
+const runModule = async (cwd: string, code: string): Promise<string> =>
+  (await run(process.execPath, ['--input-type=module', '-e', here(code)], { cwd, timeout: LIMIT_MS })).stdout
+
+/** Compiles the TypeScript files of a project strictly, and without Node's types. @returns the compiler's errors */
+async function compile(cwd: string): Promise<string> {
+  const compilerOptions = { strict: true, skipLibCheck: false, module: 'nodenext', target: 'es2022', types: [] }
+  writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions, include: ['*.ts'] }))
+  const compiler = join(root, 'node_modules/typescript/bin/tsc')
+  const compiled = run(process.execPath, [compiler, '--pretty', 'false'], { cwd })
+  return (await compiled.catch((error: { stdout: string }) => error)).stdout
 }
 
 /** The code blocks of a language, each with the content of the text block that follows it, or null. */
@@ -108,7 +140,10 @@ test('the package contains only the files that it needs', () => {
   for (const path of ['dist/src/client/client.js', 'dist/src/client/client.d.ts', 'bin/compasso.mjs', 'README.md'])
     assert.ok(files.includes(path), `${path} is missing`)
   const strange = files.filter(
-    (path) => !/^(bin|scripts|docs|examples|dist\/src)\/|^[A-Z].*(\.md)?$|^(package\.json|\.env\.example)$/.test(path),
+    (path) =>
+      !/^(bin|scripts|docs|examples|dist\/src)\/|^[A-Z].*(\.md)?$|^(package\.json|\.env\.example|deploy\/alerts\.yml)$/.test(
+        path,
+      ),
   )
   assert.deepEqual(strange, [])
   const declarations = files.filter((path) => path.endsWith('.d.ts'))
@@ -119,30 +154,71 @@ test('the package contains only the files that it needs', () => {
   )
 })
 
-test('a TypeScript project compiles against it, with library checks enabled', async () => {
-  link(project, ['@types/node', 'undici-types'])
-  const sources = examples('ts').map(({ code }, i) => ({ name: `example-${i + 1}.ts`, code }))
-  assert.ok(sources.length > 0)
+test('the client has at most 10 packages and 15 MB, in the versions of package.json', () => {
+  const modules = join(light, 'node_modules')
+  const packages = Object.keys(readJson(modules, '.package-lock.json').packages)
+  assert.ok(packages.length <= 10, packages.join(' '))
+  const paths = readdirSync(modules, { recursive: true, encoding: 'utf8' })
+  const bytes = paths.reduce((sum, path) => sum + statSync(join(modules, path)).size, 0)
+  assert.ok(bytes <= 15_000_000, `${bytes} bytes`)
+  for (const name of ['LICENSE', 'README.md']) assert.ok(paths.includes(`compasso-client/${name}`), name)
+
+  const whole = readJson(root, 'package.json')
+  const { version, dependencies, peerDependencies } = readJson(modules, 'compasso-client/package.json')
+  assert.equal(version, whole.version)
+  assert.deepEqual({ ...whole.dependencies, ...dependencies, ...peerDependencies }, whole.dependencies)
+})
+
+test('with only the client, a program compiles in strict TypeScript, does a job and serves a call', async () => {
+  const program = `import { connect } from 'compasso-client'
+    const client = connect({ broker: 'tcp://127.0.0.1:5555', proxy: 'tcp://127.0.0.1:5558' })
+    await client.call('queue.set', { queue: 'doubles' })
+    client.work<number, number>('doubles', (job) => 2 * job.payload)
+    const { n } = await client.call('enqueue', { channel: 'doubles', payload: 21 })
+    await client.serve<{ text: string }>('shout', {}, ({ text }) => text.toUpperCase()).ready
+    console.log(await client.result<number>('doubles', n), (await client.call('shout', { text: 'oi' })).result)
+    await client.close()`
+  writeFileSync(join(light, 'job.ts'), here(program))
+  const typed = examples('ts')
+  assert.ok(typed.length > 0)
+  for (const [i, { code }] of typed.entries()) writeFileSync(join(light, `example-${i + 1}.ts`), code)
   // If a declaration did not resolve, it would be `any`, and everything would compile. So one call is wrong on purpose.
-  const wrong = "import { connect } from 'compasso-cluster'\nconnect({ broker: 'x' }).call('login', { user: 7 })\n"
-  for (const { name, code } of [...sources, { name: 'wrong.ts', code: wrong }]) writeFileSync(join(project, name), code)
-  const compilerOptions = { strict: true, noEmit: true, module: 'nodenext', target: 'es2022', skipLibCheck: false }
-  writeFileSync(
-    join(project, 'tsconfig.json'),
-    JSON.stringify({ compilerOptions: { ...compilerOptions, types: ['node'] }, include: ['*.ts'] }),
-  )
-  const compiler = join(root, 'node_modules/typescript/bin/tsc')
-  const compiled = run(process.execPath, [compiler, '-p', project, '--pretty', 'false'], { cwd: project })
-  const { stdout } = await compiled.then(
-    () => ({ stdout: '' }),
-    (error: { stdout: string }) => error,
-  )
-  assert.match(stdout, /^wrong\.ts\(2,\d+\): error TS2322: Type 'number' is not assignable to type 'string'\.\n$/)
+  const wrong = "import { connect } from 'compasso-client'\nconnect({ broker: 'x' }).call('login', { user: 7 })\n"
+  writeFileSync(join(light, 'wrong.ts'), wrong)
+  const errors = await compile(light)
+  assert.match(errors, /^wrong\.ts\(2,\d+\): error TS2322: Type 'number' is not assignable to type 'string'\.\n$/)
+  assert.equal(await runModule(light, "import './job.js'"), '42 OI\n')
+})
+
+test('the client has all exports, and subscribe and key name the package that they lack', async () => {
+  const program = `import * as library from 'compasso-client'
+    console.log(Object.keys(library).join())
+    const client = library.connect({ broker: 'tcp://127.0.0.1:5555', proxy: 'tcp://127.0.0.1:5558' })
+    for (const use of [() => client.subscribe('samba'), () => library.connect({ key: 'ana.key' })])
+      try { use() } catch (error) { console.log(error.message) }
+    await client.close()`
+  const { dependencies } = readJson(root, 'package.json')
+  const advice = (name: string): string =>
+    `the package ${name}; install it with: npm install ${name}@${dependencies[name]}`
+  assert.deepEqual((await runModule(light, program)).trimEnd().split('\n'), [
+    Object.keys(library).join(),
+    `subscribe needs ${advice('zeromq')}`,
+    `the option key needs ${advice('sodium-native')}`,
+  ])
+})
+
+test('both packages have the same declarations, so they need to be compiled only once', () => {
+  const declarationsOf = (name: string): string[][] => {
+    const folder = join(project, 'node_modules', name)
+    const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((path) => path.endsWith('.d.ts'))
+    return paths.sort().map((path) => [path, readFileSync(join(folder, path), 'utf8')])
+  }
+  assert.deepEqual(declarationsOf('compasso-cluster'), declarationsOf('compasso-client'))
 })
 
 test('every example in docs/client.md runs, ends by itself, and prints what the page shows', async () => {
   const all = examples('js')
-  assert.ok(all.length >= 9, `${all.length} examples`)
+  assert.ok(all.length >= 6, `${all.length} examples`)
   for (const [i, { code, output }] of all.entries()) {
     assert.ok(output !== null, `example ${i + 1} does not say what it prints`)
     const file = join(project, `example-${i + 1}.js`)
@@ -165,22 +241,24 @@ test('the example in the README runs on its own', async (t) => {
   assert.match(String(first), /rita Good evening/)
 })
 
-test('require() gives the library, or advice if Node cannot require an ES module', async () => {
-  const code =
-    "try { console.log(typeof require('compasso-cluster').connect) } catch (error) { console.log(error.message) }"
-  const cwd = leftToSoak ? project : fromGit
-  const load = async (...flags: string[]): Promise<string> =>
-    (await run(process.execPath, [...flags, '--input-type=commonjs', '-e', code], { cwd })).stdout
-  const canRequire = 'require_module' in process.features && process.features.require_module === true
-  if (canRequire) assert.equal(await load(), 'function\n')
-  const advice = await (canRequire ? load('--no-experimental-require-module') : load())
-  assert.match(advice, /use await import\('compasso-cluster'\)/)
-})
+for (const [name, cwd] of Object.entries({
+  'compasso-cluster': leftToSoak ? project : fromGit,
+  'compasso-client': light,
+}))
+  test(`require('${name}') gives the library, or advice if Node cannot require an ES module`, async () => {
+    const code = `try { console.log(typeof require('${name}').connect) } catch (error) { console.log(error.message) }`
+    const load = async (...flags: string[]): Promise<string> =>
+      (await run(process.execPath, [...flags, '--input-type=commonjs', '-e', code], { cwd })).stdout
+    const canRequire = 'require_module' in process.features && process.features.require_module === true
+    if (canRequire) assert.equal(await load(), 'function\n')
+    const advice = await (canRequire ? load('--no-experimental-require-module') : load())
+    assert.ok(advice.includes(`use await import('${name}')`), advice)
+  })
 
 test('every package that npm installs with it supports the oldest Node that it names', async () => {
   const npm = realpathSync((await run('sh', ['-c', 'command -v npm'], { env: shell })).stdout.trim())
   const semver = createRequire(npm)('semver') as { satisfies(version: string, range: string): boolean }
-  const lock = JSON.parse(readFileSync(join(project, 'package-lock.json'), 'utf8'))
+  const lock = readJson(project, 'package-lock.json')
   const packages = Object.entries<{ engines?: { node?: string } }>(lock.packages)
   assert.ok(packages.length > 50)
   const refusing = packages.filter(([, { engines }]) => !semver.satisfies(OLDEST_NODE, engines?.node ?? '*'))

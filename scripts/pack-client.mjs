@@ -1,0 +1,55 @@
+/**
+ * Makes the package `compasso-client`: the library without the cluster. It copies what the library reaches into a
+ * temporary folder, and runs `npm pack` on that with its own arguments:
+ *   npm run pack:client -- --pack-destination DIR
+ */
+import { spawnSync } from 'node:child_process'
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { npmCommand, root, setup } from './setup.mjs'
+import { copyLibrary, writeDeclarations } from './types.mjs'
+
+/** The library loads these only for `subscribe` and `key` (src/platform/base/native.ts), and they are large. */
+const OPTIONAL_PEERS = ['sodium-native', 'zeromq']
+
+await setup()
+const folder = mkdtempSync(join(tmpdir(), 'compasso-client-'))
+process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
+
+const imports = [...copyLibrary(join(root, 'dist'), join(folder, 'dist'), '.js'), ...writeDeclarations(folder)]
+writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifestFor(imports), null, 2)}\n`)
+for (const path of ['LICENSE', 'scripts/require.cjs']) cpSync(join(root, path), join(folder, path))
+cpSync(join(root, 'clients', 'node', 'README.md'), join(folder, 'README.md'))
+
+// npm runs a script in the checkout, but the paths in the arguments are relative to the caller's folder.
+const cwd = process.env.npm_lifecycle_event === 'pack:client' ? process.env.INIT_CWD : undefined
+const [command, ...first] = npmCommand()
+const done = spawnSync(command, [...first, 'pack', folder, ...process.argv.slice(2)], { cwd, stdio: 'inherit' })
+if (done.error !== undefined) throw done.error
+process.exitCode = done.status ?? 1
+
+/**
+ * Derives the client's package.json from that of the cluster.
+ * @param {string[]} imports what the client's files import, such as `zod/v4/core`
+ * @returns {Record<string, unknown>}
+ */
+function manifestFor(imports) {
+  const cluster = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  const { version, license, type, engines, exports, dependencies } = cluster
+  /** @type {(names: string[]) => Record<string, string>} */
+  const versionsOf = (names) => Object.fromEntries(names.map((name) => [name, dependencies[name]]))
+  const imported = Object.keys(dependencies).filter((name) => imports.some((path) => `${path}/`.startsWith(`${name}/`)))
+  return {
+    name: 'compasso-client',
+    version,
+    description: 'The client library of Compasso, a replicated cluster for messages, jobs and RPC.',
+    license,
+    type,
+    engines,
+    exports,
+    dependencies: versionsOf(imported),
+    peerDependencies: versionsOf(OPTIONAL_PEERS),
+    peerDependenciesMeta: Object.fromEntries(OPTIONAL_PEERS.map((name) => [name, { optional: true }])),
+  }
+}
