@@ -5,8 +5,8 @@
 # Delete all data: docker compose down && docker compose run --rm ref compasso reset
 # Variables come from the environment or .env; .env.example lists them, and says which are not for Docker.
 #
-# Only the ports for clients are open to this machine. The other ports require the cluster's key (docs/security.md). Tools that need
-# those ports run inside: docker compose exec ref compasso status
+# Only the ports for clients are open to this machine. The other ports require the cluster's key (docs/security.md).
+# Tools that need those ports run inside: docker compose exec ref compasso status
 name: compasso
 
 # The cluster's key. The first container makes it.

@@ -9,7 +9,7 @@ export type Rule = {
   /** An anchor of docs/protocol.md. */
   section: string
   level: Level
-  /** The rule as one sentence. docs/conformance.md repeats it. */
+  /** The rule as one sentence, which the report prints. */
   says: string
   /** The ids of rules that must be ok before this one is tested. */
   needs?: readonly string[]

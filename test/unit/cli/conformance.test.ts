@@ -35,11 +35,8 @@ test("a rule's prerequisites run before it and on the same level", () => {
   })
 })
 
-test('the course level has only its own rules, and docs/conformance.md lists all rules', () => {
+test('the course level has only its own rules', () => {
   assert.ok(rulesOf('course').every(({ level }) => level === 'course'))
-  const page = readFileSync(join(docs, 'conformance.md'), 'utf8')
-  for (const { id, says } of rules) assert.ok(page.includes(`| \`${id}\` | ${says} |`), `| \`${id}\` | ${says} |`)
-  assert.equal(page.split('\n| `').length - 1, rules.length, 'and no others')
 })
 
 test('a received value is described in one short, escaped line', () => {
