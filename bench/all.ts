@@ -1,5 +1,5 @@
 /**
- * `npm run bench:all [-- FOLDER]` measures everything that docs/performance.md shows, and writes its tables and charts.
+ * `npm run bench:all [-- FOLDER]` measures everything that docs/performance.md shows, and writes its tables and chart.
  * The results stay in the folder. A part that has its result there already is not measured again.
  */
 import { spawn } from 'node:child_process'
@@ -22,17 +22,9 @@ const STEPS: readonly Part[][] = [
   [bench('jobs', '--peers --work jobs,jobs-1,publish-queue,pipeline --rounds 3 --seconds 1 --warm-up 3')],
   [bench('retention', '--work retention --history 10 --rounds 2')],
   [bench('failover', '--peers --work failover --rounds 2'), bench('idle', '--work idle --rounds 1')],
-  [
-    bench(
-      'history',
-      `--history 0,1 --work publish,users-1,quiet-page,memory,recover,catch-up,start --rounds 1 ${SHORT}`,
-    ),
-  ],
+  [bench('catch-up', '--history 1 --work catch-up --rounds 1')],
   [bench('backlog', `--work backlog --history 1 --rounds 2 ${SHORT}`)],
-  [bench('servers', `--servers 1,3,5 --work publish,publish-1,sum --rounds 1 ${SHORT}`)],
-  [bench('bytes', `--bytes 100,1024,16384,65536 --work publish,publish-1 --rounds 1 ${SHORT}`)],
   [bench('engines', `--engines --work publish,publish-1 --rounds 2 ${SHORT}`)],
-  [bench('views', '--work views --rounds 1 --seconds 10')],
   [['state.txt', 'state.js', '']],
   [['console-speed.txt', 'console.js', 'speed 1']],
   [['console-load.txt', 'console.js', 'load 3']],

@@ -1,11 +1,11 @@
 /**
  * `npm run bench:page -- results.json …` writes results of `npm run bench -- --json` into docs/performance.md, between its
- * marks, and draws its charts. Each table line and each series comes from one file, because only results of the same run can be
+ * marks, and draws its chart. Each line of a table comes from one file, because only results of the same run can be
  * compared.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Bar, drawBars, type Panel } from './chart.ts'
+import { drawBars } from './chart.ts'
 import { PEER_NAMES } from './peers/peers.ts'
 import {
   againstBase,
@@ -33,10 +33,8 @@ const LABELS: Record<Name, (value: number) => string> = {
   bytes: (value) => (value < 1024 ? `${value} bytes` : `${value / 1024} KiB`),
 }
 const ENGINE_TITLES: Record<string, string> = { rabbitmq: 'RabbitMQ stream' }
-const QUIET = 'quiet-page'
-const LIFE = ['memory', 'start', 'idle', 'recover', 'catch-up', 'views']
 const NAMES = Object.keys(LABELS) as Name[]
-/** The works in the chart of the peers, and the works in the chart of growing costs. */
+/** The workloads in the chart. */
 const PICTURED = [
   'publish',
   'publish-1',
@@ -49,11 +47,6 @@ const PICTURED = [
   'publish-16k',
   'publish-64k',
 ]
-const GROWING: Record<Name, string[]> = {
-  servers: ['publish', 'publish-1'],
-  history: ['publish', 'memory', 'start', 'catch-up'],
-  bytes: ['publish', 'publish-1'],
-}
 
 const files = process.argv.slice(2)
 if (files.length === 0) {
@@ -68,8 +61,7 @@ const runs = results.filter(({ engines }) => engines !== true).map(ownRows)
 const measuredOnEngines = results.filter(({ engines }) => engines === true).map(ownRows)
 
 const usualFor = ({ work }: Row): Setting => ({ ...USUAL, bytes: ownBytesOf(work) ?? USUAL.bytes })
-const isUsual = (row: Row, but?: Name): boolean =>
-  NAMES.every((name) => name === but || row[name] === usualFor(row)[name])
+const isUsual = (row: Row): boolean => NAMES.every((name) => row[name] === usualFor(row)[name])
 const shown = ({ value, unit }: Row): string => figure(value.median, unit)
 const titled = ({ title, unit }: Row): string => `${title}, ${unit}`
 const worksIn = (rows: readonly Row[]): string[] => [...new Set(rows.map(({ work }) => work))]
@@ -87,25 +79,6 @@ function usualRows(): Row[][] {
 }
 const isPeer = ({ system }: Row): boolean => PEER_NAMES.includes(system)
 
-/** Compasso's rows for each work, from the last run that measured several values of this setting. */
-function series(name: Name): Row[][] {
-  const own = runs.map((rows) =>
-    rows.filter(
-      (row) =>
-        row.system === 'this' &&
-        !usesQueues(row.work) &&
-        !forgets(row.work) &&
-        row.work !== QUIET &&
-        ownBytesOf(row.work) === undefined &&
-        isUsual(row, name),
-    ),
-  )
-  const rows = own.findLast((some) => new Set(some.map((row) => row[name])).size > 1) ?? []
-  return worksIn(rows)
-    .map((work) => rows.filter((row) => row.work === work).sort((a, b) => a[name] - b[name]))
-    .filter((some) => some.length > 1)
-}
-
 function table(head: readonly string[], lines: readonly (readonly string[])[]): string {
   if (lines.length === 0) return ''
   return [head, head.map(() => '---'), ...lines].map((cells) => `| ${cells.join(' | ')} |\n`).join('')
@@ -121,6 +94,13 @@ function withRounds(text: string, rows: readonly Row[]): string {
   return `${text}\n${rounds === 1 ? 'One round.' : `Medians of ${rounds} rounds.`}${noisy}\n`
 }
 
+/** How many times better Compasso is than a peer, unless the rounds' ratios and the medians disagree on who is ahead. */
+function advantage(own: Row, peer: Row): string {
+  const ratio = peer.ratio!.median
+  const isAhead = own.value.median > peer.value.median === (own.unit === 'per second')
+  return isAhead === ratio > 1 ? ratio.toFixed(2) : 'level'
+}
+
 function besidePeers(groups: readonly Row[][]): string {
   const peers = PEER_NAMES.filter((name) => groups.flat().some(({ system }) => system === name))
   const lines = groups.map((group) => [
@@ -128,10 +108,10 @@ function besidePeers(groups: readonly Row[][]): string {
     `**${shown(group[0]!)}**`,
     ...peers.map((name) => {
       const row = group.find(({ system }) => system === name)
-      return row === undefined ? '' : `${shown(row)} (${row.ratio!.median.toFixed(2)})`
+      return row === undefined ? '' : `${shown(row)} (${advantage(group[0]!, row)})`
     }),
   ])
-  const text = withRounds(table(['work', 'Compasso', ...peers], lines), groups.flat())
+  const text = withRounds(table(['workload', 'Compasso', ...peers], lines), groups.flat())
   const versions = results.flatMap((run) => Object.entries(run.versions ?? {})).filter(([name]) => peers.includes(name))
   return versions.length === 0 ? text : `${text}The peers are ${describeVersions(Object.fromEntries(versions))}.\n`
 }
@@ -147,17 +127,14 @@ function failover(groups: readonly Row[][]): string {
   return withRounds(table(['fault', 'Compasso', ...peers], lines), groups.flat())
 }
 
-/** The works with queues or cuts, which are compared with Compasso itself, or with nothing. */
+/** The workloads with queues. What they are compared with has its figure in another table, so it is only named. */
 function ownCosts(rows: readonly Row[]): string {
   const lines = rows.map((row) => {
-    const { base, unit } = row
     const compared =
-      base === undefined
-        ? ['', `${doubledIn(row)} doubled outputs`]
-        : [`${base.name}: ${figure(base.value.median, unit)}`, againstBase(row)]
+      row.base === undefined ? ['', `${doubledIn(row)} doubled outputs`] : [row.base.name, againstBase(row)]
     return [titled(row), shown(row), ...compared]
   })
-  return withRounds(table(['work', 'median', 'compared with', 'result'], lines), rows)
+  return withRounds(table(['workload', 'median', 'compared with', 'result'], lines), rows)
 }
 
 /** The rows of some works in their last setting, which has the most events, from the last run that measured them. */
@@ -176,36 +153,15 @@ function backlog(): string {
 function retention(): string {
   const rows = largest(forgets)
   if (rows.length === 0) return ''
-  const grown = rows.filter(({ multiples }) => multiples !== undefined)
-  const lines = grown.flatMap(({ work, unit, multiples }) =>
-    (['after', 'peak'] as const).map((kind) => [
-      `${work.split('-')[1]}, ${kind === 'after' ? 'at its end' : 'peak'}, ${unit}`,
-      ...multiples!.map((one) => figure(one[kind], unit)),
-    ]),
-  )
-  const steps = table(['multiple', ...(grown[0]?.multiples ?? []).map((_, index) => String(index + 1))], lines)
+  // The rate and the times have their figures in other tables, so only the sizes get one here.
   const costs = rows.map((row) => [
-    titled(row).replace('retention: ', ''),
-    shown(row),
-    `${row.base!.name}: ${figure(row.base!.value.median, row.unit)}`,
+    (row.unit === 'MB' ? `${row.title}: ${shown(row)} MB` : titled(row)).replace('retention: ', ''),
+    row.base!.name,
     againstBase(row),
   ])
   const [servers, events, bytes] = NAMES.map((name) => LABELS[name](rows[0]![name]))
   const notes = [`${events} messages of ${bytes} are written to ${servers}.`, ...rows.flatMap(({ note }) => note ?? [])]
-  return `${steps}\n${table(['work', 'figure', 'compared with', 'result'], costs)}\n${notes.join('\n')}\n`
-}
-
-/** The works that are no load, with the most events of the last run that measured each. */
-function life(): string {
-  const rows = LIFE.flatMap((key) => largest((work) => work === key).filter(({ system }) => system === 'this'))
-  const lines = rows.map((row) => [
-    `\`${row.work}\``,
-    titled(row),
-    shown(row),
-    LABELS.history(row.history),
-    String(row.rounds.length),
-  ])
-  return table(['`WORK`', 'what is measured', 'median', 'history', 'rounds'], lines)
+  return `${table(['workload', 'compared with', 'result'], costs)}\n${notes.join('\n')}\n`
 }
 
 /** The other engines as multiples of the built-in one, from the last run that measured them. */
@@ -222,19 +178,6 @@ function engines(): string {
   )
 }
 
-/** The page of a quiet channel at each length of the history, from the last run that measured several. */
-function quietPage(): string {
-  const measured = runs.map((rows) => rows.filter(({ work, system }) => work === QUIET && system === 'this'))
-  const rows = measured.findLast((some) => new Set(some.map(({ history }) => history)).size > 1) ?? []
-  const lines = rows.map((row) => [
-    LABELS.history(row.history),
-    LABELS.servers(row.servers),
-    shown(row),
-    `× ${(row.value.median / rows[0]!.value.median).toFixed(2)}`,
-  ])
-  return withRounds(table(['events', 'cluster', 'p50, ms', 'against the first row'], lines), rows)
-}
-
 function whereCpuGoes(groups: readonly Row[][]): string {
   const lines = groups.flatMap((group) => {
     const [row] = group
@@ -246,38 +189,9 @@ function whereCpuGoes(groups: readonly Row[][]): string {
       spreadOf(loads.map(({ cpu }) => coresOf(cpu, process))).median.toFixed(2),
     )
     const each = spreadOf(loads.map(({ cpu, perSecond }) => (coresOf(cpu, /./) / perSecond) * 1e6)).median
-    return [[titled(row!), group.some(isPeer) ? 'above' : shown(row!), figure(each, 'per second'), ...cores]]
+    return [[titled(row!), figure(each, 'per second'), ...cores]]
   })
-  return table(
-    ['work', 'median', 'µs of CPU per call', 'client', 'broker', 'all servers', 'proxy', 'subscribers'],
-    lines,
-  )
-}
-
-/** A figure as a multiple of that in the usual setting, so that the page has one absolute figure for each work. */
-function relative(row: Row, rows: readonly Row[]): string {
-  const ratio = row.value.median / (rows.find((one) => isUsual(one)) ?? rows[0]!).value.median
-  return `× ${ratio.toFixed(ratio < 0.1 ? 3 : 2)}`
-}
-
-function growth(name: Name): string {
-  const grown = series(name)
-  const values = [...new Set(grown.flat().map((row) => row[name]))].sort((a, b) => a - b)
-  const cell = (rows: Row[], value: number): string => {
-    const row = rows.find((one) => one[name] === value)
-    return row === undefined ? '' : relative(row, rows)
-  }
-  const lines = grown.map((rows) => [titled(rows[0]!), ...values.map((value) => cell(rows, value))])
-  return withRounds(table(['work', ...values.map(LABELS[name])], lines), grown.flat())
-}
-
-const panel = (rows: readonly Row[], bar: (row: Row) => Pick<Bar, 'label' | 'strong' | 'text'>): Panel => ({
-  title: titled(rows[0]!),
-  bars: rows.map((row) => ({ ...bar(row), value: row.value.median })),
-})
-
-function draw(file: string, title: string, panels: readonly Panel[]): void {
-  if (panels.length > 0) writeFileSync(join(DOCS, file), drawBars(title, panels))
+  return table(['workload', 'µs of CPU per call', 'client', 'broker', 'all servers', 'proxy', 'subscribers'], lines)
 }
 
 const usual = usualRows().filter((rows) => !usesQueues(rows[0]!.work))
@@ -288,14 +202,16 @@ const sections = {
   peers: besidePeers(compared),
   failover: failover(usual.filter(isFailover)),
   jobs: besidePeers(queued.filter((rows) => rows.some(isPeer))),
-  queues: ownCosts(queued.map((rows) => rows[0]!).filter((row) => (row.base ?? doubledIn(row)) !== undefined)),
+  queues: ownCosts(
+    queued
+      .filter((rows) => !rows.some(isPeer))
+      .map((rows) => rows[0]!)
+      .filter((row) => (row.base ?? doubledIn(row)) !== undefined),
+  ),
   backlog: backlog(),
   retention: retention(),
-  life: life(),
   engines: engines(),
-  quiet: quietPage(),
-  cpu: whereCpuGoes(usual),
-  ...Object.fromEntries(NAMES.map((name) => [name, growth(name)])),
+  cpu: whereCpuGoes(compared),
 }
 const path = join(DOCS, 'performance.md')
 let page = readFileSync(path, 'utf8')
@@ -306,24 +222,16 @@ for (const [name, text] of Object.entries(sections)) {
 }
 writeFileSync(path, page)
 
-const ofSystem = (row: Row) => ({
-  label: row.system === 'this' ? 'Compasso' : row.system,
-  strong: row.system === 'this',
-  text: shown(row),
-})
-draw(
-  'performance-peers.svg',
-  'Compasso compared with its peers',
-  compared.filter((rows) => PICTURED.includes(rows[0]!.work)).map((rows) => panel(rows, ofSystem)),
-)
-draw(
-  'performance-growth.svg',
-  'How cost grows with servers, history and the length of messages',
-  NAMES.flatMap((name) =>
-    series(name)
-      .filter((rows) => GROWING[name].includes(rows[0]!.work))
-      .map((rows) =>
-        panel(rows, (row) => ({ label: LABELS[name](row[name]), strong: true, text: relative(row, rows) })),
-      ),
-  ),
-)
+const panels = compared
+  .filter((rows) => PICTURED.includes(rows[0]!.work))
+  .map((rows) => ({
+    title: titled(rows[0]!),
+    bars: rows.map((row) => ({
+      label: row.system === 'this' ? 'Compasso' : row.system,
+      strong: row.system === 'this',
+      text: shown(row),
+      value: row.value.median,
+    })),
+  }))
+if (panels.length > 0)
+  writeFileSync(join(DOCS, 'performance-peers.svg'), drawBars('Compasso compared with its peers', panels))

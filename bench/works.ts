@@ -164,7 +164,12 @@ export const WORKS: Readonly<Record<string, Work>> = {
   'backlog-drain': backlog('drain', 'jobs taken and finished', 'per second', 'a short queue'),
   'retention-disk': retention('disk', 'largest directory in multiples 7 to 10', 'MB', 'multiples 3 to 6'),
   'retention-memory': retention('memory', 'most memory in multiples 7 to 10', 'MB', 'multiples 3 to 6'),
-  'retention-publish': retention('publish', 'durable publish during a cut', 'per second', 'before the cut'),
+  'retention-publish': retention(
+    'publish',
+    'durable publish during a compaction',
+    'per second',
+    'before the compaction',
+  ),
   'retention-start': retention('start', 'start of the cluster', 's', 'a tenth of the events'),
   'retention-rebase': retention('rebase', 'a server without its data, until it has all', 's', 'a tenth of the events'),
 }

@@ -115,7 +115,7 @@ function sizesOf(looks: readonly Look[], events: number, limit: number, perSecon
     const peakOf = (from: number, to: number) => [Math.max(...multiples.slice(from - 1, to).map(({ peak }) => peak))]
     return { own: peakOf(7, 10), base: peakOf(3, 6), multiples }
   }
-  const load = `${figure(perSecond, 'per second')} messages per second caused ${looks.at(-1)!.cut} cuts`
+  const load = `${figure(perSecond, 'per second')} messages per second caused ${looks.at(-1)!.cut} compactions`
   return {
     disk: { ...sizeOf('disk'), note: `The limit is ${figure(limit / 1e6, 'MB')} MB, and ${load}.` },
     memory: sizeOf('memory'),
@@ -125,7 +125,7 @@ function sizesOf(looks: readonly Look[], events: number, limit: number, perSecon
 function ratesAround(calm: readonly Look[], busy: readonly Look[]): Figures {
   const [{ between }, { during }] = [ratesOf(calm), ratesOf(busy)]
   const [cutting, before] = [during, between].map(({ seconds }) => figure(seconds, 's'))
-  const note = `At full speed, ${cutting} s during a cut are compared with the ${before} s before it.`
+  const note = `At full speed, ${cutting} s during a compaction are compared with the ${before} s before it.`
   const hasBoth = during.seconds > 0 && between.seconds > 0
   return hasBoth ? { publish: { own: [during.perSecond], base: [between.perSecond], note } } : {}
 }
