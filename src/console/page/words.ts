@@ -18,6 +18,20 @@ export function duration(ms: number): string {
   return `${number(ms, size > 0 && size < 10 ? 1 : 0)} ms`
 }
 
+/** A time from seconds to months. */
+export function ageOf(ms: number): string {
+  const minutes = ms / 60_000
+  if (minutes < 2) return `${number(ms / 1000)} s`
+  if (minutes < 120) return `${number(minutes)} min`
+  return minutes < 48 * 60 ? `${number(minutes / 60)} h` : `${number(minutes / (24 * 60))} d`
+}
+
+export function timeOf(timestamp: number): string {
+  const time = new Date(timestamp)
+  const dateStyle = time.toDateString() === new Date().toDateString() ? undefined : 'medium'
+  return time.toLocaleString(locale(), { hourCycle: 'h23', timeStyle: 'medium', dateStyle })
+}
+
 /** "1, 2 and 3". One item does without Intl, whose first use is slow. */
 export const list = (items: readonly (string | number)[]): string =>
   items.length === 1 ? String(items[0]) : new Intl.ListFormat(t('en-GB', 'pt-BR')).format(items.map(String))

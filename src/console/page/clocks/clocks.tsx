@@ -3,9 +3,11 @@ import { useEffect, useState } from 'preact/hooks'
 import type { LiveServer } from '../../../protocol/console/live.ts'
 import { isAnswering, now, status } from '../live.ts'
 import { Composer, findPosition } from '../messages/composer.tsx'
+import { type Fact, Facts } from '../parts.tsx'
 import { linkTo } from '../route.ts'
 import { arrowsOf, type Note, ownTime } from '../score/notes.ts'
 import { type Choice, newestFinished, Story } from '../score/story.tsx'
+import { Table } from '../table.tsx'
 import { duration, number, processNamed, serversNamed, stateNamed, t } from '../words.ts'
 import { colourOf, OffsetPlot } from './plot.tsx'
 
@@ -36,10 +38,9 @@ export function Clocks() {
   )
 }
 
-const signed = (value: number, digits: number): string => `${value < 0 ? '−' : '+'}${number(Math.abs(value), digits)}`
+const signed = (value: number): string => `${value < 0 ? '−' : '+'}${number(Math.abs(value), 1)}`
 
 function Offsets() {
-  const servers = status.value?.servers ?? []
   const remarkOn = (server: LiveServer): string => {
     if (!isAnswering(server)) return stateNamed(server.state)
     if (server.state === 'following') return t('not corrected with LOG_URL', 'sem correção com LOG_URL')
@@ -50,62 +51,41 @@ function Offsets() {
     ]
     return remarks.filter(Boolean).join(', ')
   }
+  const nameOf = (server: LiveServer) => (
+    <>
+      <i class={`dot ${colourOf(server.rank)}`} /> {serversNamed(server.rank)}
+      <small>{remarkOn(server)}</small>
+    </>
+  )
+  const column = (title: string, show: (time: NonNullable<LiveServer['time']>) => string) => ({
+    title,
+    show: (server: LiveServer) => (server.time?.errorMs == null || !isAnswering(server) ? '–' : show(server.time)),
+  })
   return (
     <section class="scrolls" tabIndex={0} aria-label={t('Offsets', 'Desvios')}>
-      <table class="offsets">
-        <caption>{t('Distance from the agreed time now, in ms', 'Distância da hora combinada agora, em ms')}</caption>
-        <thead>
-          <tr>
-            <th>{t('server', 'servidor')}</th>
-            <th class="number">{t('own clock', 'próprio')}</th>
-            <th class="number">{t('correction', 'correção')}</th>
-            <th class="number">{t('corrected', 'corrigido')}</th>
-            <th class="number">{t('error', 'erro')}</th>
-          </tr>
-        </thead>
-        <tbody>
-          {servers.map((server) => {
-            const { rank, time } = server
-            const cells =
-              time?.errorMs == null || !isAnswering(server)
-                ? ['–', '–', '–', '–']
-                : [
-                    signed(time.rawOffsetMs, 1),
-                    signed(time.offsetMs - time.rawOffsetMs, 1),
-                    signed(time.offsetMs, 1),
-                    `± ${number(time.errorMs, 1)}`,
-                  ]
-            return (
-              <tr key={rank}>
-                <th scope="row">
-                  <i class={`dot ${colourOf(rank)}`} /> {serversNamed(rank)}
-                  <small>{remarkOn(server)}</small>
-                </th>
-                {cells.map((cell, index) => (
-                  <td key={index} class="number">
-                    {cell}
-                  </td>
-                ))}
-              </tr>
-            )
-          })}
-        </tbody>
-      </table>
+      <Table
+        look="offsets"
+        caption={t('Distance from the agreed time now, in ms', 'Distância da hora combinada agora, em ms')}
+        items={status.value?.servers ?? []}
+        keyOf={({ rank }) => rank}
+        name={{ title: t('server', 'servidor'), show: nameOf }}
+        numbers={[
+          column(t('own clock', 'próprio'), ({ rawOffsetMs }) => signed(rawOffsetMs)),
+          column(t('correction', 'correção'), ({ offsetMs, rawOffsetMs }) => signed(offsetMs - rawOffsetMs)),
+          column(t('corrected', 'corrigido'), ({ offsetMs }) => signed(offsetMs)),
+          column(t('error', 'erro'), ({ errorMs }) => `± ${number(errorMs!, 1)}`),
+        ]}
+      />
     </section>
   )
 }
 
 function LamportTimes() {
-  return (
-    <dl class="lamport">
-      {status.value?.processes.map(({ name, clock, state }) => (
-        <div key={name}>
-          <dt>{processNamed(name)}</dt>
-          <dd>{state === 'down' ? '–' : number(clock)}</dd>
-        </div>
-      ))}
-    </dl>
+  const processes = status.value?.processes ?? []
+  const facts = processes.map(
+    ({ name, clock, state }): Fact => [processNamed(name), state === 'down' ? '–' : number(clock)],
   )
+  return <Facts look="lamport" facts={facts} />
 }
 
 /** One message, drawn by its causes or by the machines' own clocks. */
@@ -124,7 +104,7 @@ function TwoWays() {
   return (
     <>
       <h2>{t('One message, drawn in two ways', 'Uma mensagem, desenhada de dois jeitos')}</h2>
-      <label class="switch">
+      <label class="switch card">
         <input type="checkbox" checked={byClocks} onChange={(event) => setByClocks(event.currentTarget.checked)} />
         {t('Draw by the machines’ own clocks', 'Desenhar pelos relógios das máquinas')}
       </label>

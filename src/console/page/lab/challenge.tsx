@@ -1,6 +1,7 @@
 /** The challenge "Break the promise". */
 import type { ChallengeState, LabState, Verdict } from '../../../protocol/console/lab.ts'
 import { notes, statuses } from '../live.ts'
+import { type Fact, Facts } from '../parts.tsx'
 import { number, t } from '../words.ts'
 import { Workbench } from './breaking.tsx'
 import { order } from './state.ts'
@@ -41,7 +42,7 @@ export function Challenge({ state: { challenge, servers } }: { state: LabState }
         )}
         {challenge?.verdict && <Result challenge={challenge} verdict={challenge.verdict} />}
         {challenge?.failure && (
-          <div class="grade warn">
+          <div class="grade card warn">
             <h2>{t('There is no verdict', 'Não há veredito')}</h2>
             <p lang="en">{challenge.failure}</p>
             <SaveButton challenge={challenge} />
@@ -55,22 +56,13 @@ export function Challenge({ state: { challenge, servers } }: { state: LabState }
 
 function Tally({ leftMs, acknowledged, unanswered, attacks }: ChallengeState) {
   const seconds = Math.ceil(leftMs / 1000)
-  const figures = [
+  const facts: Fact[] = [
     [t('time left', 'tempo restante'), `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`],
     [t('with OK', 'com OK'), number(acknowledged)],
     [t('without OK', 'sem OK'), number(unanswered)],
     [t('your faults', 'suas falhas'), number(attacks.length)],
   ]
-  return (
-    <dl>
-      {figures.map(([name, value]) => (
-        <div key={name}>
-          <dt>{name}</dt>
-          <dd>{value}</dd>
-        </div>
-      ))}
-    </dl>
-  )
+  return <Facts facts={facts} />
 }
 
 function Result({ challenge, verdict }: { challenge: ChallengeState; verdict: Verdict }) {
@@ -82,7 +74,7 @@ function Result({ challenge, verdict }: { challenge: ChallengeState; verdict: Ve
   const holds = findings.every(([, found]) => found.length === 0)
   const count = number(challenge.acknowledged)
   return (
-    <div class={`grade ${holds ? 'good' : 'bad'}`}>
+    <div class={`grade card ${holds ? 'good' : 'bad'}`}>
       <h2>
         {holds ? t('The promise holds', 'A promessa se mantém') : t('You broke the promise', 'Você quebrou a promessa')}
       </h2>

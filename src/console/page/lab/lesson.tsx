@@ -174,7 +174,7 @@ function describeOutcome({ choices }: LessonText, outcome: string): string {
 
 function Grade({ run, text }: { run: LessonState; text: LessonText }) {
   return (
-    <div class={`grade ${isRight(run) ? 'good' : 'warn'}`} ref={useFocus<HTMLDivElement>(true)} tabIndex={-1}>
+    <div class={`grade card ${isRight(run) ? 'good' : 'warn'}`} ref={useFocus<HTMLDivElement>(true)} tabIndex={-1}>
       {run.outcome === null ? (
         <>
           <h2>{t('The experiment did not finish', 'O experimento não terminou')}</h2>

@@ -113,7 +113,7 @@ function Stamps({ stamps }: Of<'stamps'>) {
   return (
     <div class="slips">
       {stamps.map(({ user, text, server, clock, machineTime }) => (
-        <div key={user} class="slip stamped">
+        <div key={user} class="slip card stamped">
           <p>
             <span class="faint">
               {capitalised(user)}, {t('through', 'pelo')} {serversNamed(server)}
@@ -144,7 +144,7 @@ function Files({ file, copies, broken }: Of<'files'>) {
       </figcaption>
       <div class="slips">
         {copies.map(({ server, lines, isUnread }) => (
-          <div key={server} class={`slip file-copy ${broken.includes(server) ? 'broken' : ''}`}>
+          <div key={server} class={`slip card file-copy ${broken.includes(server) ? 'broken' : ''}`}>
             <p>
               <b>{serversNamed(server)}</b>{' '}
               {broken.includes(server) && <span class="bad">✕ {t('broken', 'com falha')}</span>}

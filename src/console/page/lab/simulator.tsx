@@ -70,7 +70,7 @@ function Run({ seed, profile, records, moments }: Recording) {
   const time = timeOf(moment?.at ?? records[after - 1]!.at)
   return (
     <>
-      <div class={`grade ${broken ? 'bad' : 'good'}`} role="status">
+      <div class={`grade card ${broken ? 'bad' : 'good'}`} role="status">
         <h2>
           {t('Seed', 'Semente')} {seed} ({profile}):{' '}
           {broken

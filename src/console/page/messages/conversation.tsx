@@ -2,9 +2,10 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { type ApiError, call } from '../api.ts'
 import { connection } from '../live.ts'
+import { Search } from '../parts.tsx'
 import { usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
-import { locale, number, t } from '../words.ts'
+import { number, t, timeOf } from '../words.ts'
 import { Composer, type Message, type MessagePage, type MessageTarget } from './composer.tsx'
 
 const PAGE = 50
@@ -106,7 +107,6 @@ export function Conversation({ place }: { place: MessageTarget }) {
   )
   const warning = problem || (page?.stale ? staleText : '')
   const isDirect = 'with' in place
-  const searchLabel = t('Search the history', 'Buscar no histórico')
   return (
     <div class="conversation">
       <div class="row">
@@ -116,12 +116,11 @@ export function Conversation({ place }: { place: MessageTarget }) {
             <i class="dot good" /> {t('live', 'ao vivo')}
           </span>
         )}
-        <input
-          type="search"
-          aria-label={searchLabel}
+        <Search
+          label={t('Search the history', 'Buscar no histórico')}
           placeholder={t('Search…', 'Buscar…')}
           value={typed}
-          onInput={(event) => setTyped(event.currentTarget.value)}
+          onInput={setTyped}
         />
         <button
           type="button"
@@ -143,7 +142,7 @@ export function Conversation({ place }: { place: MessageTarget }) {
         <ol>
           {page?.items.map((item) => (
             <li key={item.n}>
-              <time>{describeTime(new Date(item.timestamp))}</time>
+              <time>{timeOf(item.timestamp)}</time>
               <b>{authorOf(item)}</b>
               <p>{item.payload === undefined ? item.message : <code>{shortened(item.payload)}</code>}</p>
               <a href={linkTo('now', isDirect ? 'messages' : 'publications', item.n)}>
@@ -158,15 +157,6 @@ export function Conversation({ place }: { place: MessageTarget }) {
       <Composer place={place} onSent={showNewest} />
     </div>
   )
-}
-
-function describeTime(time: Date): string {
-  const isToday = time.toDateString() === new Date().toDateString()
-  return time.toLocaleString(locale(), {
-    hourCycle: 'h23',
-    timeStyle: 'medium',
-    dateStyle: isToday ? undefined : 'short',
-  })
 }
 
 function describeNothing(search: string, older: number | null, floor = 0): string {

@@ -1,6 +1,7 @@
 /** The view Messages: channels and users, and what was said. */
 import { useState } from 'preact/hooks'
 import { type ApiError, call } from '../api.ts'
+import { Search } from '../parts.tsx'
 import { usePoll } from '../poll.ts'
 import { linkTo, route } from '../route.ts'
 import { lastChannel, user } from '../settings.ts'
@@ -62,18 +63,11 @@ export function Messages() {
     setFilter(text)
     setProblem('')
   }
-  const label = t('Find or create…', 'Buscar ou criar…')
   return (
     <div class="messages">
       <h1 class="unseen">{t('Messages', 'Mensagens')}</h1>
       <nav aria-label={t('Channels and users', 'Canais e usuários')}>
-        <input
-          type="search"
-          aria-label={label}
-          placeholder={label}
-          value={filter}
-          onInput={(event) => type(event.currentTarget.value)}
-        />
+        <Search label={t('Find or create…', 'Buscar ou criar…')} value={filter} onInput={type} />
         {names !== null && (hasFailed || names.channels.stale || names.users.stale) && (
           <p class="faint">{t('The newest names may be missing.', 'Os nomes mais novos podem estar faltando.')}</p>
         )}

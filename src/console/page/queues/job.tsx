@@ -4,11 +4,11 @@ import type { JobEvent, JobStory } from '../../../services/queues/story.ts'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { call } from '../api.ts'
 import type { Message } from '../messages/composer.tsx'
+import { type Answer, useReading, Warning } from '../reading.tsx'
 import { linkTo } from '../route.ts'
-import { number, t } from '../words.ts'
-import { type Answer, useReading, Warning } from './reading.tsx'
+import { number, t, timeOf } from '../words.ts'
 import { Retry } from './retry.tsx'
-import { outlookOf, stateNamed, timeOf, toneOf } from './words.ts'
+import { outlookOf, stateNamed, toneOf } from './words.ts'
 
 type Story = Answer & JobStory & { result?: string }
 type Item = Message & { key?: string; dedupe?: string }
@@ -89,7 +89,7 @@ function Text({ title, text }: { title: string; text: string }) {
   return (
     <>
       <h3>{title}</h3>
-      <section tabIndex={0} aria-label={title}>
+      <section class="card" tabIndex={0} aria-label={title}>
         <pre>{text}</pre>
       </section>
     </>

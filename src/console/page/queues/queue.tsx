@@ -2,12 +2,14 @@
 import { useState } from 'preact/hooks'
 import type { OpenJob, OpenState, QueueView } from '../../../services/queues/view.ts'
 import { call } from '../api.ts'
+import { type Fact, Facts } from '../parts.tsx'
+import { type Answer, useReading, Warning } from '../reading.tsx'
 import { linkTo } from '../route.ts'
-import { list, number, t } from '../words.ts'
+import { Table } from '../table.tsx'
+import { ageOf, list, number, t, timeOf } from '../words.ts'
 import { Job } from './job.tsx'
-import { type Answer, useReading, Warning } from './reading.tsx'
 import { Retry } from './retry.tsx'
-import { ageOf, countOf, OPEN_STATES, outlookOf, stateNamed, statesNamed, timeOf, toneOf } from './words.ts'
+import { countOf, OPEN_STATES, oldestOf, outlookOf, stateNamed, statesNamed, toneOf } from './words.ts'
 
 const PAGE = 25
 
@@ -15,7 +17,7 @@ export function Queue({ queue, job }: { queue: QueueView; job: number | null }) 
   const [state, setState] = useState<OpenState | null>(null)
   return (
     <>
-      <Facts queue={queue} />
+      <Settings queue={queue} />
       <fieldset class="queue-states">
         <legend class="unseen">{t('Show only jobs in one state', 'Mostrar só as tarefas em um estado')}</legend>
         {OPEN_STATES.map((one) => (
@@ -37,18 +39,18 @@ export function Queue({ queue, job }: { queue: QueueView; job: number | null }) 
   )
 }
 
-function Facts({ queue }: { queue: QueueView }) {
-  const { channel, workers, oldest_ms, limit } = queue
-  const facts = [
+function Settings({ queue }: { queue: QueueView }) {
+  const { channel, workers, limit } = queue
+  const facts: Fact[] = [
     [t('channel', 'canal'), <a href={linkTo('messages', 'channel', channel)}>#{channel}</a>],
     [t('lease', 'reserva'), ageOf(queue.lease_ms)],
     [t('attempts', 'tentativas'), number(queue.attempts)],
-    ...(limit > 0 ? [[t('limit', 'limite'), number(limit)]] : []),
-    ...(queue.serial ? [[t('order', 'ordem'), t('serial', 'em série')]] : []),
+    [t('limit', 'limite'), limit > 0 ? number(limit) : null],
+    [t('order', 'ordem'), queue.serial ? t('serial', 'em série') : null],
     [t('done', 'concluídas'), number(queue.done)],
     [t('failed attempts', 'falhas'), number(queue.failed)],
     [t('dropped', 'descartadas'), number(queue.dropped)],
-    [t('oldest', 'mais antiga'), oldest_ms === 0 ? '–' : ageOf(oldest_ms)],
+    [t('oldest', 'mais antiga'), oldestOf(queue)],
     ['workers', workers.length === 0 ? '–' : list(workers)],
   ]
   return (
@@ -64,14 +66,7 @@ function Facts({ queue }: { queue: QueueView }) {
           <a href={linkTo('queues', queue.queue, queue.held_by)}>{queue.held_by}</a>.
         </p>
       )}
-      <dl class="queue-facts">
-        {facts.map(([title, value]) => (
-          <div key={title}>
-            <dt>{title}</dt>
-            <dd>{value}</dd>
-          </div>
-        ))}
-      </dl>
+      <Facts look="queue-facts" facts={facts.filter(([, value]) => value !== null)} />
     </>
   )
 }
@@ -133,35 +128,27 @@ function Jobs({ queue, state, chosen }: { queue: string; state: OpenState | null
 }
 
 function JobTable({ queue, jobs, chosen }: { queue: string; jobs: OpenJob[]; chosen: number | null }) {
+  const linkOf = ({ n }: OpenJob) => (
+    <a href={linkTo('queues', queue, n)} aria-current={n === chosen}>
+      {n}
+    </a>
+  )
+  const stateOf = (job: OpenJob) => (
+    <>
+      <span class={toneOf(job.state)}>{stateNamed(job.state)}</span> <span class="faint">{outlookOf(job)}</span>
+      {job.error !== undefined && <code>{job.error}</code>}
+    </>
+  )
   return (
-    <table>
-      <thead>
-        <tr>
-          <th scope="col">{t('job', 'tarefa')}</th>
-          <th scope="col">{t('added', 'criada')}</th>
-          <th scope="col" class="number">
-            {t('attempts', 'tentativas')}
-          </th>
-          <th scope="col">{t('state', 'estado')}</th>
-        </tr>
-      </thead>
-      <tbody>
-        {jobs.map((job) => (
-          <tr key={job.n}>
-            <th scope="row">
-              <a href={linkTo('queues', queue, job.n)} aria-current={job.n === chosen}>
-                {job.n}
-              </a>
-            </th>
-            <td>{timeOf(job.timestamp)}</td>
-            <td class="number">{number(job.attempt)}</td>
-            <td>
-              <span class={toneOf(job.state)}>{stateNamed(job.state)}</span> <span class="faint">{outlookOf(job)}</span>
-              {job.error !== undefined && <code>{job.error}</code>}
-            </td>
-          </tr>
-        ))}
-      </tbody>
-    </table>
+    <Table
+      items={jobs}
+      keyOf={({ n }) => n}
+      name={{ title: t('job', 'tarefa'), show: linkOf }}
+      numbers={[{ title: t('attempts', 'tentativas'), show: ({ attempt }) => number(attempt) }]}
+      texts={[
+        { title: t('added', 'criada'), show: ({ timestamp }) => timeOf(timestamp) },
+        { title: t('state', 'estado'), show: stateOf },
+      ]}
+    />
   )
 }

@@ -1,12 +1,14 @@
 /** The view Queues. `#queues` lists them, `#queues/emails` shows one, and `#queues/emails/12` a job of it. */
 import { useState } from 'preact/hooks'
 import type { QueueView } from '../../../services/queues/view.ts'
-import { commandName } from '../installation.ts'
+import { FirstSteps, Search } from '../parts.tsx'
+import { useReading, Warning } from '../reading.tsx'
 import { linkTo, route } from '../route.ts'
+import { Table } from '../table.tsx'
 import { list, number, t } from '../words.ts'
+import { readQueues } from './list.ts'
 import { Queue } from './queue.tsx'
-import { readQueues, useReading, Warning } from './reading.tsx'
-import { ageOf, countOf, OPEN_STATES, statesNamed, toneOf } from './words.ts'
+import { countOf, OPEN_STATES, oldestOf, statesNamed, toneOf } from './words.ts'
 
 const MAX_ROWS = 100
 const MAX_WORKERS = 3
@@ -49,20 +51,11 @@ function headlineOf(queues: QueueView[] | undefined): string {
 
 function Beginning() {
   const commands = ['queue set emails', `enqueue emails '{"to": "ana"}'`, 'work emails -- cat']
-  return (
-    <>
-      <p class="lead">
-        {t(
-          'A queue gives jobs to workers, and keeps each job until one of them has done it. Make a queue, add a job and start a worker in a terminal, and watch them here:',
-          'Uma fila entrega tarefas a workers e guarda cada uma até que um deles a conclua. Crie uma fila, adicione uma tarefa e inicie um worker em um terminal, e acompanhe aqui:',
-        )}
-      </p>
-      <pre>{commands.map((command) => `${commandName} ${command}`).join('\n')}</pre>
-      <p class="lead">
-        {t('Read more in', 'Leia mais em')} <code>docs/queues.md</code>.
-      </p>
-    </>
+  const text = t(
+    'A queue gives jobs to workers, and keeps each job until one of them has done it. Make a queue, add a job and start a worker in a terminal, and watch them here:',
+    'Uma fila entrega tarefas a workers e guarda cada uma até que um deles a conclua. Crie uma fila, adicione uma tarefa e inicie um worker em um terminal, e acompanhe aqui:',
   )
+  return <FirstSteps text={text} commands={commands} manual="docs/queues.md" />
 }
 
 function Overview({ queues }: { queues: QueueView[] }) {
@@ -70,7 +63,12 @@ function Overview({ queues }: { queues: QueueView[] }) {
   const found = queues.filter(({ queue }) => queue.toLowerCase().includes(search.toLowerCase()))
   // Dead jobs must not hide behind the last row.
   const shown = found.length > MAX_ROWS ? found.toSorted((a, b) => Math.sign(b.dead) - Math.sign(a.dead)) : found
-  const searchLabel = t('Find a queue', 'Buscar uma fila')
+  const counts = OPEN_STATES.map((state) => ({
+    title: statesNamed(state),
+    show: (queue: QueueView) => (
+      <span class={queue[state] === 0 ? 'faint' : toneOf(state)}>{countOf(queue, state)}</span>
+    ),
+  }))
   return (
     <>
       <p class="lead">
@@ -80,32 +78,16 @@ function Overview({ queues }: { queues: QueueView[] }) {
         )}
       </p>
       {(queues.length >= SEARCHED_FROM || search !== '') && (
-        <input
-          type="search"
-          aria-label={searchLabel}
-          placeholder={searchLabel}
-          value={search}
-          onInput={(event) => setSearch(event.currentTarget.value)}
-        />
+        <Search label={t('Find a queue', 'Buscar uma fila')} value={search} onInput={setSearch} />
       )}
-      <table class="queue-list">
-        <thead>
-          <tr>
-            <th scope="col">{t('queue', 'fila')}</th>
-            {[...OPEN_STATES.map(statesNamed), t('oldest', 'mais antiga')].map((title) => (
-              <th key={title} scope="col" class="number">
-                {title}
-              </th>
-            ))}
-            <th scope="col">workers</th>
-          </tr>
-        </thead>
-        <tbody>
-          {shown.slice(0, MAX_ROWS).map((queue) => (
-            <Row key={queue.queue} queue={queue} />
-          ))}
-        </tbody>
-      </table>
+      <Table<QueueView>
+        look="queue-list"
+        items={shown.slice(0, MAX_ROWS)}
+        keyOf={({ queue }) => queue}
+        name={{ title: t('queue', 'fila'), show: Name }}
+        numbers={[...counts, { title: t('oldest', 'mais antiga'), show: oldestOf }]}
+        texts={[{ title: 'workers', show: workersOf }]}
+      />
       <p class="lead" role="status">
         {found.length === 0 && t('No queue has this in its name.', 'Nenhuma fila tem isso no nome.')}
         {found.length > MAX_ROWS &&
@@ -118,30 +100,17 @@ function Overview({ queues }: { queues: QueueView[] }) {
   )
 }
 
-/** A phone has no room for the table's head, so each cell has its title too. */
-function Row({ queue }: { queue: QueueView }) {
-  const { workers } = queue
-  const more = workers.length - MAX_WORKERS
-  const named = more > 0 ? [...workers.slice(0, MAX_WORKERS), t(`${more} more`, `mais ${more}`)] : workers
+function Name({ queue, paused }: QueueView) {
   return (
-    <tr>
-      <th scope="row">
-        <a href={linkTo('queues', queue.queue)}>{queue.queue}</a>
-        {queue.paused && <small class="warn"> {t('paused', 'pausada')}</small>}
-      </th>
-      {OPEN_STATES.map((state) => (
-        <td
-          key={state}
-          class={`number ${queue[state] === 0 ? 'faint' : toneOf(state)}`}
-          data-title={statesNamed(state)}
-        >
-          {countOf(queue, state)}
-        </td>
-      ))}
-      <td class="number" data-title={t('oldest', 'mais antiga')}>
-        {queue.oldest_ms === 0 ? '–' : ageOf(queue.oldest_ms)}
-      </td>
-      <td data-title="workers">{workers.length === 0 ? '–' : list(named)}</td>
-    </tr>
+    <>
+      <a href={linkTo('queues', queue)}>{queue}</a>
+      {paused && <small class="warn"> {t('paused', 'pausada')}</small>}
+    </>
   )
+}
+
+function workersOf({ workers }: QueueView): string {
+  const more = workers.length - MAX_WORKERS
+  if (workers.length === 0) return '–'
+  return list(more > 0 ? [...workers.slice(0, MAX_WORKERS), t(`${more} more`, `mais ${more}`)] : workers)
 }

@@ -1,8 +1,8 @@
 /** The button that gives jobs a new start, and what came of it. */
 import { useRef, useState } from 'preact/hooks'
 import { call, newId } from '../api.ts'
+import { POLL_MS } from '../reading.tsx'
 import { capitalised, list, t } from '../words.ts'
-import { POLL_MS } from './reading.tsx'
 
 export function Retry({ queue, jobs, label }: { queue: string; jobs: number[]; label: string }) {
   const [outcome, setOutcome] = useState<number[] | Error | null>(null)

@@ -1,7 +1,7 @@
 /** The words for jobs and their states. */
 import type { JobEvent, JobStory } from '../../../services/queues/story.ts'
 import type { OpenState, QueueView } from '../../../services/queues/view.ts'
-import { locale, number, t } from '../words.ts'
+import { ageOf, number, t, timeOf } from '../words.ts'
 
 export const OPEN_STATES: readonly OpenState[] = ['waiting', 'leased', 'delayed', 'dead']
 
@@ -40,19 +40,7 @@ export const toneOf = (state: Named): string => TONES[state] ?? ''
 export const countOf = (queue: QueueView, state: OpenState): string =>
   `${state === 'waiting' && !queue.counted ? '≥ ' : ''}${number(queue[state])}`
 
-/** A time from seconds to months. */
-export function ageOf(ms: number): string {
-  const minutes = ms / 60_000
-  if (minutes < 2) return `${number(ms / 1000)} s`
-  if (minutes < 120) return `${number(minutes)} min`
-  return minutes < 48 * 60 ? `${number(minutes / 60)} h` : `${number(minutes / (24 * 60))} d`
-}
-
-export function timeOf(timestamp: number): string {
-  const time = new Date(timestamp)
-  const dateStyle = time.toDateString() === new Date().toDateString() ? undefined : 'medium'
-  return time.toLocaleString(locale(), { hourCycle: 'h23', timeStyle: 'medium', dateStyle })
-}
+export const oldestOf = ({ oldest_ms }: QueueView): string => (oldest_ms === 0 ? '–' : ageOf(oldest_ms))
 
 /** Who has a job and for how long, or what it waits for; empty if neither applies. */
 export function outlookOf(job: Pick<JobStory, 'worker' | 'since' | 'until' | 'due' | 'behind'>): string {

@@ -1,12 +1,11 @@
-/** One card for each process: its state, its figures, and how full its queues are. */
+/** One card for each process: its state, its figures, and how full its buffers are. */
 import type { ProcessSummary, Queue, ServerSummary } from '../../../protocol/console/summary.ts'
-import { processNamed, t } from '../words.ts'
-import { age, bytes, figure, labelNamed, latencies, percent, toneOf, troubleNamed, whole } from './words.ts'
+import { type Fact, Facts } from '../parts.tsx'
+import { ageOf, processNamed, t } from '../words.ts'
+import { bytes, figure, labelNamed, latencies, percent, toneOf, troubleNamed, whole } from './words.ts'
 
-/** A queue that is this full is marked. */
+/** A buffer that is this full is marked. */
 const NEARLY_FULL = 0.8
-
-type Fact = [label: string, value: string]
 
 export function ServerCard({ server, isCoordinator }: { server: ServerSummary; isCoordinator: boolean }) {
   const behind = server.behind ? ` (${whole(server.behind)} ${t('behind', 'atrás')})` : ''
@@ -20,64 +19,48 @@ export function ServerCard({ server, isCoordinator }: { server: ServerSummary; i
   return <ProcessCard process={server} facts={facts} remark={isCoordinator ? t('coordinator', 'coordenador') : ''} />
 }
 
-export function ProcessCard({
-  process,
-  facts = [],
-  remark,
-}: {
-  process: ProcessSummary
-  facts?: Fact[]
-  remark?: string
-}) {
+type CardProps = { process: ProcessSummary; facts?: Fact[]; remark: string }
+
+export function ProcessCard({ process, facts = [], remark }: CardProps) {
   const { name, trouble, uptimeSeconds, cpu, memoryBytes, connections, queues } = process
   const all: Fact[] = [
     ...facts,
     [t('CPU · memory', 'CPU · memória'), `${percent(cpu)} · ${bytes(memoryBytes)}`],
     ...Object.entries(connections).map(([kind, count]): Fact => [labelNamed(kind), whole(count)]),
+    ...queues.map((queue): Fact => [labelNamed(queue.name), <Fullness {...queue} />]),
   ]
   return (
-    <article class="process-card" data-tone={toneOf(trouble)}>
+    <article class="process-card card" data-tone={toneOf(trouble)}>
       <h3>
         {processNamed(name)} <small>{remark}</small>
       </h3>
       <p class={toneOf(trouble)}>
         <i class="dot" />{' '}
-        {trouble === null ? `${t('running for', 'ativo há')} ${age(uptimeSeconds)}` : troubleNamed(trouble)}
+        {trouble === null
+          ? `${t('running for', 'ativo há')} ${ageOf((uptimeSeconds ?? 0) * 1000)}`
+          : troubleNamed(trouble)}
       </p>
       {uptimeSeconds === null ? (
         <p class="tacet">{t('no figures until it answers', 'sem números até que responda')}</p>
       ) : (
-        <dl>
-          {all.map(([label, value]) => (
-            <div key={label}>
-              <dt>{label}</dt>
-              <dd class="number">{value}</dd>
-            </div>
-          ))}
-          {queues.map((queue) => (
-            <QueueRow key={queue.name} {...queue} />
-          ))}
-        </dl>
+        <Facts facts={all} />
       )}
     </article>
   )
 }
 
-function QueueRow({ name, length, limit }: Queue) {
+function Fullness({ name, length, limit }: Queue) {
   const show = name.endsWith('_bytes') ? bytes : whole
   return (
-    <div class="queue">
-      <dt>{labelNamed(name)}</dt>
-      <dd class="number">
-        {show(length)}{' '}
-        <span class="faint">
-          {t('of', 'de')} {show(limit)}
-        </span>
-        <i
-          class={length >= limit * NEARLY_FULL ? 'bad' : 'ask'}
-          style={{ width: `${Math.min(1, length / limit) * 100}%` }}
-        />
-      </dd>
-    </div>
+    <>
+      {show(length)}{' '}
+      <span class="faint">
+        {t('of', 'de')} {show(limit)}
+      </span>
+      <i
+        class={length >= limit * NEARLY_FULL ? 'bad' : 'ask'}
+        style={{ width: `${Math.min(1, length / limit) * 100}%` }}
+      />
+    </>
   )
 }

@@ -65,7 +65,7 @@ export function Log({ processes }: { processes: string[] }) {
       </div>
       {problem && <p class="notice warn">{capitalised(problem)}</p>}
       <section
-        class="log-lines"
+        class="log-lines card"
         tabIndex={0}
         aria-label={t('Log lines, newest first', 'Linhas do log, das mais novas às mais antigas')}
       >

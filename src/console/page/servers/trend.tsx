@@ -1,6 +1,5 @@
 /** A figure, and how it has moved since the view was opened. */
-import { t } from '../words.ts'
-import { age } from './words.ts'
+import { ageOf, t } from '../words.ts'
 
 export const TREND_MS = 120_000
 
@@ -42,7 +41,7 @@ export function Trend({ title, remark, tone, points: measured, show }: Props) {
         ))}
       </svg>
       <small>
-        <span>{t(`last ${age(span / 1000)}`, `últimos ${age(span / 1000)}`)}</span>
+        <span>{t(`last ${ageOf(span)}`, `últimos ${ageOf(span)}`)}</span>
         <span>
           {t('peak', 'pico')} {pieces.length === 0 ? '–' : show(peak)}
         </span>

@@ -22,11 +22,6 @@ export const bytes = orDash((count: number) => {
   return `${figure(count / 1024 ** unit)} ${UNITS[unit]}`
 })
 
-export const age = orDash((seconds: number) => {
-  if (seconds < 120) return `${number(seconds)} s`
-  return seconds < 7200 ? `${number(seconds / 60)} min` : `${number(seconds / 3600)} h`
-})
-
 /** Completes a sentence that begins with the name of a process. */
 export function troubleNamed(trouble: Trouble): string {
   return {

@@ -1,9 +1,8 @@
 /** The open erasures and the newest receipts. The page is never told what was erased, only of which kind it was. */
 import type { ErasureReport } from '../../../protocol/storage-tools.ts'
-import { timeOf } from '../queues/words.ts'
 import { whole } from '../servers/words.ts'
-import { number, serversNamed, t } from '../words.ts'
-import { Table } from './table.tsx'
+import { Table } from '../table.tsx'
+import { number, serversNamed, t, timeOf } from '../words.ts'
 import { kindNamed } from './words.ts'
 
 const MAX_ROWS = 20

@@ -1,11 +1,11 @@
 /** What each channel and each file holds, and its policy. */
 import { useState } from 'preact/hooks'
 import type { ChannelReport, FileReport, Oldest, StorageReport } from '../../../protocol/storage-tools.ts'
-import { timeOf } from '../queues/words.ts'
+import { Search } from '../parts.tsx'
 import { linkTo } from '../route.ts'
 import { bytes, whole } from '../servers/words.ts'
-import { number, t } from '../words.ts'
-import { Table } from './table.tsx'
+import { Table } from '../table.tsx'
+import { number, t, timeOf } from '../words.ts'
 import { policyNamed } from './words.ts'
 
 const MAX_ROWS = 50
@@ -21,18 +21,11 @@ export function Channels({ report: { channels, moreChannels, surveyed } }: { rep
   const shown = found.toSorted((a, b) => Number(b.heldBy !== null) - Number(a.heldBy !== null)).slice(0, MAX_ROWS)
   const all = channels.length + moreChannels
   const counted = (count: number): number | null => (surveyed === null ? null : count)
-  const searchLabel = t('Find a channel', 'Buscar um canal')
   return (
     <section class="storage-channels">
       <h2>{t('Channels', 'Canais')}</h2>
       {(channels.length >= SEARCHED_FROM || search !== '') && (
-        <input
-          type="search"
-          aria-label={searchLabel}
-          placeholder={searchLabel}
-          value={search}
-          onInput={(event) => setSearch(event.currentTarget.value)}
-        />
+        <Search label={t('Find a channel', 'Buscar um canal')} value={search} onInput={setSearch} />
       )}
       {shown.length > 0 && (
         <Table<ChannelReport>

@@ -3,13 +3,13 @@ import type { StorageOverview } from '../../../protocol/console/storage.ts'
 import type { CompactionReport, StorageReport } from '../../../protocol/storage-tools.ts'
 import { request } from '../api.ts'
 import { commandName } from '../installation.ts'
-import { type Answer, useReading, Warning } from '../queues/reading.tsx'
-import { timeOf } from '../queues/words.ts'
+import { FirstSteps } from '../parts.tsx'
+import { type Answer, useReading, Warning } from '../reading.tsx'
 import { bytes } from '../servers/words.ts'
-import { capitalised, number, serversNamed, t } from '../words.ts'
+import { Table } from '../table.tsx'
+import { capitalised, number, serversNamed, t, timeOf } from '../words.ts'
 import { Erasures } from './erasures.tsx'
 import { Channels, Files } from './kept.tsx'
-import { Table } from './table.tsx'
 import { isLimit } from './words.ts'
 
 export function Storage() {
@@ -51,20 +51,11 @@ function headlineOf({ report, servers }: StorageOverview): string {
 
 function Beginning() {
   const commands = ['keep sensors 7d', 'keep --default 1y', 'erase --user maria']
-  return (
-    <>
-      <p class="lead">
-        {t(
-          'The files grow until you give a channel a rule, or erase something. Both need the cluster’s key, so they are commands. Each says what would go, and asks first:',
-          'Os arquivos crescem até que você dê uma regra a um canal ou exclua algo. Ambos exigem a chave do cluster, por isso são comandos. Cada um diz o que seria removido e pergunta antes:',
-        )}
-      </p>
-      <pre>{commands.map((command) => `${commandName} ${command}`).join('\n')}</pre>
-      <p class="lead">
-        {t('Read more in', 'Leia mais em')} <code>docs/storage.md</code>.
-      </p>
-    </>
+  const text = t(
+    'The files grow until you give a channel a rule, or erase something. Both need the cluster’s key, so they are commands. Each says what would go, and asks first:',
+    'Os arquivos crescem até que você dê uma regra a um canal ou exclua algo. Ambos exigem a chave do cluster, por isso são comandos. Cada um diz o que seria removido e pergunta antes:',
   )
+  return <FirstSteps text={text} commands={commands} manual="docs/storage.md" />
 }
 
 function Explanation() {

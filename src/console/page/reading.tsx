@@ -1,9 +1,8 @@
-/** Polls the cluster for the views Queues and Storage. */
+/** Polls the cluster for a page, and says when its answer is missing or out of date. */
 import { useState } from 'preact/hooks'
-import type { QueueView } from '../../../services/queues/view.ts'
-import { ApiError, call } from '../api.ts'
-import { usePoll } from '../poll.ts'
-import { capitalised, t } from '../words.ts'
+import type { ApiError } from './api.ts'
+import { usePoll } from './poll.ts'
+import { capitalised, t } from './words.ts'
 
 export const POLL_MS = 1500
 
@@ -37,21 +36,6 @@ export function useReading<Value extends Answer>(
     [key],
   )
   return reading.key === key ? reading : nothing
-}
-
-/** There are at most ten pages. */
-export async function readQueues(): Promise<Answer & { queues: QueueView[] }> {
-  const all = { queues: [] as QueueView[], stale: false }
-  let after: string | null = null
-  do {
-    const page: Answer & { queues?: QueueView[]; next: string | null } = await call('queues', { after })
-    if (!Array.isArray(page.queues))
-      throw new ApiError('unknown_service', t('a plug-in has replaced the queues', 'um plug-in substituiu as filas'))
-    all.queues.push(...page.queues)
-    all.stale ||= page.stale === true
-    after = page.next
-  } while (typeof after === 'string')
-  return all
 }
 
 export function Warning({ of: { value, problem } }: { of: Reading<Answer> }) {

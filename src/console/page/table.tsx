@@ -1,21 +1,24 @@
 import type { ComponentChildren } from 'preact'
 
-export type Column<Item> = { title: string; show(item: Item): ComponentChildren }
+type Column<Item> = { title: string; show(item: Item): ComponentChildren }
 
 type Props<Item> = {
   items: readonly Item[]
   keyOf(item: Item): string | number
   name: Column<Item>
   numbers: Column<Item>[]
-  texts: Column<Item>[]
+  texts?: Column<Item>[]
+  caption?: string
+  look?: string
 }
 
-/** A table of the view Storage. A phone has no room for its head, so each cell has its title too. */
-export function Table<Item>({ items, keyOf, name, numbers, texts }: Props<Item>) {
+/** A table with a row for each item. A phone may have no room for its head, so each cell has its title too. */
+export function Table<Item>({ items, keyOf, name, numbers, texts = [], caption, look }: Props<Item>) {
   const columns = [...numbers, ...texts]
   const classOf = (column: Column<Item>): string => (numbers.includes(column) ? 'number' : 'text')
   return (
-    <table>
+    <table class={look}>
+      {caption && <caption>{caption}</caption>}
       <thead>
         <tr>
           <th scope="col">{name.title}</th>
