@@ -58,6 +58,15 @@ export async function openConsole(
   return page
 }
 
+/** Waits until an element has a text. */
+export async function shows(page: Page, selector: string, text: string | RegExp): Promise<void> {
+  try {
+    await page.locator(selector, { hasText: text }).first().waitFor()
+  } catch {
+    assert.fail(`${selector} does not show ${text}; the page says\n${await page.locator('body').innerText()}`)
+  }
+}
+
 type Violation = { id: string; nodes: { html: string; failureSummary: string }[] }
 
 /** Checks the screen as it is: axe-core finds nothing in either theme, and a phone need not scroll sideways. */

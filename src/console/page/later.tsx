@@ -1,16 +1,16 @@
-/** Views that the first screen does not wait for. Their modules are nearly half of the page. */
+/** Pages that the first screen does not wait for. Their modules are nearly half of the code. */
 import { signal } from '@preact/signals'
 import type { FunctionComponent } from 'preact'
 import { useEffect } from 'preact/hooks'
 import { t } from './words.ts'
 
-/** A view is also loaded unasked after this time, so that it is there if the console goes away. */
+/** A page is also loaded unasked after this time, so that it is there if the console goes away. */
 const UNASKED_MS = 3000
 
-export function later(importView: () => Promise<FunctionComponent>): FunctionComponent {
+export function later(importPage: () => Promise<FunctionComponent>): FunctionComponent {
   const loaded = signal<FunctionComponent>(() => null)
   const load = async (): Promise<void> => {
-    loaded.value = await importView().catch(() => NotLoaded)
+    loaded.value = await importPage().catch(() => NotLoaded)
   }
   setTimeout(load, UNASKED_MS)
   return () => {
@@ -23,10 +23,7 @@ export function later(importView: () => Promise<FunctionComponent>): FunctionCom
 function NotLoaded() {
   return (
     <p class="bad" role="alert">
-      {t(
-        'This view could not be loaded. Reload the page.',
-        'Não foi possível carregar esta tela. Recarregue a página.',
-      )}
+      {t('This page could not be loaded. Reload it.', 'Não foi possível carregar esta página. Recarregue-a.')}
     </p>
   )
 }

@@ -1,4 +1,4 @@
-/** The console's page: the header, and the view that the address names. */
+/** The console: the header, and the page that the address names. */
 
 import { effect } from '@preact/signals'
 import { render } from 'preact'
@@ -22,29 +22,29 @@ const Clocks = later(async () => (await import('./clocks/clocks.tsx')).Clocks)
 const History = later(async () => (await import('./history/history.tsx')).History)
 const Lab = later(async () => (await import('./lab/lab.tsx')).Lab)
 
-const VIEWS = [
-  { name: 'now', title: () => t('Now', 'Agora'), View: Now },
-  { name: 'messages', title: () => t('Messages', 'Mensagens'), View: Messages },
-  { name: 'queues', title: () => t('Queues', 'Filas'), View: Queues },
-  { name: 'storage', title: () => t('Storage', 'Armazenamento'), View: Storage },
-  { name: 'servers', title: () => t('Servers', 'Servidores'), View: Servers },
-  { name: 'clocks', title: () => t('Clocks', 'Relógios'), View: Clocks },
-  { name: 'history', title: () => t('History', 'Histórico'), View: History },
-  { name: 'lab', title: () => t('Lab', 'Lab'), View: Lab },
+const PAGES = [
+  { name: 'now', title: () => t('Now', 'Agora'), Page: Now },
+  { name: 'messages', title: () => t('Messages', 'Mensagens'), Page: Messages },
+  { name: 'queues', title: () => t('Queues', 'Filas'), Page: Queues },
+  { name: 'storage', title: () => t('Storage', 'Armazenamento'), Page: Storage },
+  { name: 'servers', title: () => t('Servers', 'Servidores'), Page: Servers },
+  { name: 'clocks', title: () => t('Clocks', 'Relógios'), Page: Clocks },
+  { name: 'history', title: () => t('History', 'Histórico'), Page: History },
+  { name: 'lab', title: () => t('Lab', 'Lab'), Page: Lab },
 ]
 
-const currentView = () => VIEWS.find(({ name }) => name === route.value[0]) ?? VIEWS[0]!
+const currentPage = () => PAGES.find(({ name }) => name === route.value[0]) ?? PAGES[0]!
 
-function Page() {
-  const current = currentView()
+function Console() {
+  const current = currentPage()
   return (
     <>
       <header class="top">
         <a class="brand" href={linkTo('now')}>
           Compasso
         </a>
-        <nav aria-label={t('Views', 'Telas')}>
-          {VIEWS.map(({ name, title }) => (
+        <nav aria-label={t('Pages', 'Páginas')}>
+          {PAGES.map(({ name, title }) => (
             <a key={name} href={linkTo(name)} aria-current={name === current.name ? 'page' : undefined}>
               {title()}
             </a>
@@ -55,7 +55,7 @@ function Page() {
       </header>
       <main>
         <Differences />
-        {showsLogin() ? <Login /> : <current.View />}
+        {showsLogin() ? <Login /> : <current.Page />}
       </main>
       <Countdown />
     </>
@@ -89,10 +89,10 @@ function Settings() {
 effect(() => {
   document.documentElement.lang = locale()
   document.documentElement.dataset.theme = theme.value
-  document.title = `${currentView().title()} · Compasso`
+  document.title = `${currentPage().title()} · Compasso`
 })
 startLive()
 void watchSession()
 acceptDroppedFiles()
 escapeAllTexts()
-render(<Page />, document.body)
+render(<Console />, document.body)

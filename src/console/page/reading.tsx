@@ -38,7 +38,9 @@ export function useReading<Value extends Answer>(
   return reading.key === key ? reading : nothing
 }
 
-export function Warning({ of: { value, problem } }: { of: Reading<Answer> }) {
+/** Says that the first answer has not come yet, that reading fails, or that the answer is stale. */
+export function Status({ of: { value, problem } }: { of: Reading<Answer> }) {
+  if (problem === null && value === null) return <p class="lead">{t('Reading…', 'Lendo…')}</p>
   if (problem === null && !value?.stale) return null
   return (
     <p class="notice warn" role="status">

@@ -9,7 +9,7 @@ function read(): string[] {
   }
 }
 
-/** The name of the view, and then whatever the view wants. */
+/** The name of the page, and then whatever the page wants. */
 export const route = signal(read())
 addEventListener('hashchange', () => {
   route.value = read()

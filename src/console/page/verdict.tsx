@@ -1,4 +1,4 @@
-/** The state of the cluster in one sentence, which every view shows. */
+/** The state of the cluster in one sentence, which every page shows. */
 import type { FileChange } from '../../protocol/changes.ts'
 import type { LiveServer, LiveStatus } from '../../protocol/console/live.ts'
 import { commandName } from './installation.ts'

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
 import { type Client, connect } from '../../../src/client/client.ts'
-import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
+import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/browser.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso } from '../../support/command.ts'
 import { useLab } from '../../support/lab.ts'
@@ -33,8 +33,6 @@ after(async () => {
 })
 
 const SAME = 'All servers hold the same bytes'
-const shows = (page: Page, selector: string, text: string | RegExp) =>
-  page.locator(selector, { hasText: text }).first().waitFor()
 const lineWith = (file: string, message: string) =>
   waitFor(
     () => linesOf(cluster.publicFiles(), 'server-1', file).find((line) => line.message === message),
@@ -73,6 +71,8 @@ test('a published message becomes the story, and the keyboard steps through it',
     `position ${n} in`,
   ])
     await shows(page, '.timeline li', step)
+  await shows(page, '.score .label', /^answered, [\d,.]+ m?s$/)
+  for (const sign of ['sends', 'receives', 'disk', 'majority', 'position']) await shows(page, '.legend li', sign)
   assert.equal(await page.locator('.backwards').count(), 0)
   await assertAccessible(page)
 
@@ -95,6 +95,9 @@ test('a published message becomes the story, and the keyboard steps through it',
   }, 'the arrow key to choose a later bar')
   await page.getByRole('button', { name: 'Follow the newest' }).click()
   await shows(page, '.story h2', 'A later one')
+  // The test's own client has no trace, so nobody knows whether it has got the answer.
+  await shows(page, '.timeline li', 'broker sends the answer')
+  assert.doesNotMatch(await page.innerText('.story'), /answered|asks/i)
 
   await page.getByRole('button', { name: 'Português' }).click()
   await shows(page, '.timeline li', 'é a maioria')

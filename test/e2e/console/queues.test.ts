@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import type { Browser, Page } from 'playwright-core'
 import { type Client, connect } from '../../../src/client/client.ts'
-import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
+import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/browser.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
 
 const QUEUE = '<b>mail</b> #1/ç'
@@ -13,14 +13,6 @@ const RESULT = '[18446744073709551615,2.0,"<i>sent</i>"]'
 const HOUR_MS = 3_600_000
 
 const press = (page: Page, name: string | RegExp) => page.getByRole('button', { name }).press('Enter')
-
-async function shows(page: Page, selector: string, text: string | RegExp): Promise<void> {
-  try {
-    await page.locator(selector, { hasText: text }).first().waitFor()
-  } catch {
-    assert.fail(`${selector} does not show ${text}; the page says\n${await page.locator('main').innerText()}`)
-  }
-}
 
 describe('the view Queues', { skip: hasNoBrowser() }, () => {
   let cluster: Cluster
@@ -151,6 +143,7 @@ describe('the view Queues', { skip: hasNoBrowser() }, () => {
     const show = (view: string) => page.goto(`${consoleUrl(cluster)}/#${view}`)
     await show(`now/queues/${finished}`)
     await shows(page, '.story h2', 'A change to a queue')
+    await shows(page, '.now-jobs', /waiting \d+leased 2delayed 1dead 1$/)
     await show(`now/services/${await lineIn('services', () => true)}`)
     await shows(page, '.story h2', 'A worker announces a service')
     await show(`history/${finished}`)

@@ -1,10 +1,11 @@
 /** The views Servers and History, in a real browser against a real cluster. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import type { Browser, Page } from 'playwright-core'
+import type { Browser } from 'playwright-core'
 import { type Client, connect } from '../../../src/client/client.ts'
+import type { Summary } from '../../../src/protocol/console/summary.ts'
 import { CATALOGUE } from '../../../src/services/music/tracks.ts'
-import { assertAccessible, hasNoBrowser, openConsole, startBrowser } from '../../support/browser.ts'
+import { assertAccessible, consoleUrl, hasNoBrowser, openConsole, shows, startBrowser } from '../../support/browser.ts'
 import { type Cluster, linesOf, startCluster, waitFor } from '../../support/cluster.ts'
 import { useLab } from '../../support/lab.ts'
 
@@ -35,14 +36,6 @@ after(async () => {
   await client?.close()
   await cluster?.stop()
 })
-
-async function shows(page: Page, selector: string, text: string | RegExp): Promise<void> {
-  try {
-    await page.locator(selector, { hasText: text }).first().waitFor()
-  } catch {
-    assert.fail(`${selector} does not show ${text}; the page says\n${await page.locator('main').innerText()}`)
-  }
-}
 
 const linesIn = (log: string) => linesOf(cluster.publicFiles(), 'server-1', `${log}.jsonl`)
 
@@ -81,6 +74,15 @@ test('History matches the files at every position, and works with the keyboard',
   await waitFor(() => page.url().endsWith(`#history/${last}`), 'the address to name the position')
 })
 
+test('Clocks lists the servers by rank, in whatever order the console has found them', { skip }, async (t) => {
+  const page = await openConsole(t, browser, cluster, 'messages')
+  await page.evaluate(`import('/page/live.js').then(({ status }) => {
+    status.subscribe((next) => next?.processes.reverse())
+    location.hash = 'clocks'
+  })`)
+  await shows(page, '.lamport', /server 1.*server 2.*server 3/)
+})
+
 test("Servers shows rates and bounds, explains a server's problem, and filters the log", { skip }, async (t) => {
   const page = await openConsole(t, browser, cluster, 'servers')
   await shows(page, '.process-card', /broker.*connected servers[1-3].*open requests\d+ of 20,000/)
@@ -88,6 +90,25 @@ test("Servers shows rates and bounds, explains a server's problem, and filters t
     await client.call('mean', { values: [1] })
     return (await page.locator('.trend', { hasText: /mean \d/ }).count()) > 0
   }, 'the rate of a service')
+
+  // The graph has only what was measured, at the right end of its two minutes.
+  const line = page.locator('.trend polyline').first()
+  assert.ok(Number.parseFloat((await line.getAttribute('points'))!) > 0)
+
+  const { servers, others } = (await (await fetch(`${consoleUrl(cluster)}/summary`)).json()) as Summary
+  const metrics = [...servers, ...others].flatMap(({ queues, connections }) => [
+    ...queues.map(({ name }) => name),
+    ...Object.keys(connections),
+  ])
+  await page.getByRole('button', { name: 'Português' }).click()
+  await shows(page, '.process-card dt', 'chamadas abertas a workers RPC')
+  const labels = await page.locator('.process-card dt').allTextContents()
+  assert.deepEqual(
+    metrics.filter((name) => labels.includes(name)),
+    [],
+    'these metrics have no label',
+  )
+  await page.getByRole('button', { name: 'English' }).click()
 
   await shows(page, '.log-lines', /heartbeat to ref: rank \d, clock \d+/)
   assert.doesNotMatch(await page.locator('.log-lines').innerText(), /\w=/)

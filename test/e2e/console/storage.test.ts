@@ -10,7 +10,9 @@ import { patiently, peerOf } from '../../support/storage.ts'
 const CHANNEL = '<img src=x> #1/ç'
 const ERASED = 'what-maria-said'
 
-test('Storage shows rules, bases and erasures, but no subject', { skip: hasNoBrowser() }, async (t) => {
+test('Storage shows policies, compactions and erasures, but no subject, and History shows a gap', {
+  skip: hasNoBrowser(),
+}, async (t) => {
   const [cluster, browser] = await Promise.all([startCluster(), startBrowser()])
   const client = connect({ broker: cluster.config.brokerUrls })
   try {
@@ -40,10 +42,15 @@ test('Storage shows rules, bases and erasures, but no subject', { skip: hasNoBro
     await shows('.storage-erasures tr', 'complete')
     await shows('.storage-channels tr', /^<img src=x> #1\/ç.* KiB2.*7 days, up to 128 KiB$/)
     await shows('.storage-files tr', 'publications.jsonl')
-    await shows('.storage tr', /^Server 3.*cut \d, at position/)
+    await shows('.storage tr', /^Server 3.*compaction \d, at position/)
     await shows('.verdict', 'All servers hold the same bytes')
     assert.ok(!(await page.content()).includes(ERASED))
     await assertAccessible(page)
+
+    await page.evaluate(`location.hash = 'history/${erasure}'`)
+    await shows('.past-lines li', /^\d+–\d+expired or erased$/)
+    const isGap = (await page.locator('.past-lines li').allTextContents()).map((row) => row.includes('expired'))
+    assert.ok(!isGap.some((gap, index) => gap && isGap[index + 1]), 'a gap has one row')
   } finally {
     t.after(() => Promise.all([browser.close(), client.close(0), cluster.stop()]))
   }

@@ -12,6 +12,7 @@ import type { Happening, MessageLink } from '../../../src/protocol/trace.ts'
 /** The room for the score on a phone of 390 px, and on a desktop. */
 const PHONE = 299
 const DESKTOP = 1090
+const LABELS = ['on disk, 4.2 ms', '4.2 ms']
 const RUNS = { numRuns: 80 }
 
 const scenes = fc.record({
@@ -82,7 +83,7 @@ function viewsOf(scene: Scene) {
   const { all, traces, line, journey } = perform(scene)
   const { note } = journey.steps.find(({ milestone }) => milestone === 'safe')!
   const story = {
-    labels: new Map(journey.steps.map((step) => [step.note, step.milestone === 'ordered' ? undefined : 'on disk'])),
+    labels: new Map(journey.steps.map((step) => [step.note, step.milestone === 'ordered' ? [] : LABELS])),
     processes: all,
     event: { position: line.n, written: journey.written },
   }
@@ -144,6 +145,21 @@ test('no arrow, line, note or other label crosses a label, and no label leaves t
   )
 })
 
+test('the label of a note is at least twice as far from the next server as from its own line', () => {
+  fc.assert(
+    fc.property(scenes, (scene) => {
+      const { labels, lines } = engrave(viewsOf(scene).whole, scene.room, typesetterOf(scene))
+      for (const { note, box } of labels) {
+        if (!note?.process.startsWith('server-')) continue
+        const distanceTo = (name: string): number => Math.abs((box.top + box.bottom) / 2 - lines.get(name)!)
+        for (const other of lines.keys())
+          assert.ok(other === note.process || distanceTo(other) >= 2 * distanceTo(note.process), other)
+      }
+    }),
+    RUNS,
+  )
+})
+
 test('a story always has its position at a straight bar line, and opens with the safe moment in view', () => {
   fc.assert(
     fc.property(scenes, (scene) => {
@@ -181,7 +197,7 @@ test('with three servers, few notes lose their label', () => {
     const views = viewsOf({ ...scene, size: 3 })
     for (const view of ['outline', 'byClocks'] as const) {
       const { notes, labels } = views[view]
-      counts[view].wanted += notes.filter((note) => view === 'byClocks' || labels.get(note)).length
+      counts[view].wanted += notes.filter((note) => view === 'byClocks' || labels.get(note)?.length).length
       counts[view].written += engrave(views[view], DESKTOP, typesetterOf(scene)).labels.filter(
         ({ note }) => note,
       ).length

@@ -1,8 +1,8 @@
-/** The view Clocks: how wrong the servers' physical clocks are, the Lamport clocks, and why both exist. */
+/** The page Clocks: how wrong the servers' physical clocks are, the Lamport clocks, and why both exist. */
 import { useEffect, useState } from 'preact/hooks'
-import type { LiveServer } from '../../../protocol/console/live.ts'
+import type { LiveProcess, LiveServer } from '../../../protocol/console/live.ts'
 import { isAnswering, now, status } from '../live.ts'
-import { Composer, findPosition } from '../messages/composer.tsx'
+import { Composer } from '../messages/composer.tsx'
 import { type Fact, Facts } from '../parts.tsx'
 import { linkTo } from '../route.ts'
 import { arrowsOf, type Note, ownTime } from '../score/notes.ts'
@@ -81,7 +81,9 @@ function Offsets() {
 }
 
 function LamportTimes() {
-  const processes = status.value?.processes ?? []
+  // The processes come in the order of their addresses, which under Docker is not that of the servers' ranks.
+  const rankOf = ({ role, name }: LiveProcess): number => (role === 'server' ? Number(name.split('-')[1]) : 0)
+  const processes = (status.value?.processes ?? []).toSorted((a, b) => rankOf(a) - rankOf(b))
   const facts = processes.map(
     ({ name, clock, state }): Fact => [processNamed(name), state === 'down' ? '–' : number(clock)],
   )
@@ -96,11 +98,6 @@ function TwoWays() {
     () => (shown?.log === 'publications' ? undefined : now.subscribe(() => setShown(newestFinished()))),
     [shown?.log],
   )
-  const place = { channel: 'lobby' }
-  const show = async (id: string): Promise<void> => {
-    const position = await findPosition(place, id)
-    if (position !== null) setShown({ log: 'publications', position })
-  }
   return (
     <>
       <h2>{t('One message, drawn in two ways', 'Uma mensagem, desenhada de dois jeitos')}</h2>
@@ -116,7 +113,7 @@ function TwoWays() {
         </Story>
       )}
       <div class="say">
-        <Composer place={place} onSent={show} />
+        <Composer place={{ channel: 'lobby' }} onPlaced={(position) => setShown({ log: 'publications', position })} />
       </div>
     </>
   )

@@ -1,4 +1,4 @@
-/** The view History: the cluster as it stood at any position. The address `#history/50` opens position 50. */
+/** The page History: the cluster as it stood at any position. The address `#history/50` opens position 50. */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Listing, Past, PastName } from '../../../protocol/console/past.ts'
@@ -32,11 +32,11 @@ export function History() {
   const isReading = failure === null && past?.position !== position
   return (
     <div class="history">
-      <h1>{t('The files remember everything', 'Os arquivos lembram de tudo')}</h1>
+      <h1>{t('Go back to any position', 'Volte a qualquer posição')}</h1>
       <p class="lead">
         {t(
-          'Every server applies the same events in the same order. Stop at any position, and you see what each of them knew at that point.',
-          'Todo servidor aplica os mesmos eventos na mesma ordem. Pare em qualquer posição e veja o que cada um sabia naquele ponto.',
+          'Every server applies the same events in the same order. Stop at any position, and you see what each of them knew at that point, except what has since expired under a retention policy or was erased.',
+          'Todo servidor aplica os mesmos eventos na mesma ordem. Pare em qualquer posição e veja o que cada um sabia naquele ponto, exceto o que desde então expirou por uma política de retenção ou foi apagado.',
         )}
       </p>
       <Slider position={position} last={last} onMove={setWanted} />

@@ -6,19 +6,35 @@ import { number, t } from '../words.ts'
 /** How many positions `/past` covers. */
 const POSITIONS = 12
 
+/** One line, or a gap: all neighbouring positions whose lines are gone. */
+type Row = { first: number; last: number; line: PastLine | undefined }
+
+function rowsOf(lines: PastLine[], position: number): Row[] {
+  const rows: Row[] = []
+  for (let n = position; n > Math.max(0, position - POSITIONS); n--) {
+    const [line, newer] = [lines.find((one) => one.n === n), rows.at(-1)]
+    if (line === undefined && newer !== undefined && newer.line === undefined) newer.first = n
+    else rows.push({ first: n, last: n, line })
+  }
+  return rows
+}
+
 export function Lines({ lines, position }: { lines: PastLine[]; position: number }) {
-  const positions = Array.from({ length: Math.min(POSITIONS, position) }, (_, index) => position - index)
   return (
     <section>
       <h2>{t('The last lines', 'As últimas linhas')}</h2>
       {position === 0 && <p class="faint">{t('The files are empty.', 'Os arquivos estão vazios.')}</p>}
       <ol class="past-lines">
-        {positions.map((n) => (
-          <li key={n}>
-            <a class="number" href={linkTo('history', n)}>
-              {number(n)}
+        {rowsOf(lines, position).map(({ first, last, line }) => (
+          <li key={last}>
+            <a class="number" href={linkTo('history', first)}>
+              {first === last ? number(last) : `${number(first)}–${number(last)}`}
             </a>
-            <Line line={lines.find((line) => line.n === n)} />
+            {line === undefined ? (
+              <span class="faint">{t('expired or erased', 'expirado ou apagado')}</span>
+            ) : (
+              <Line line={line} />
+            )}
           </li>
         ))}
       </ol>
@@ -26,8 +42,7 @@ export function Lines({ lines, position }: { lines: PastLine[]; position: number
   )
 }
 
-function Line({ line }: { line: PastLine | undefined }) {
-  if (line === undefined) return <span class="faint">{t('expired or erased', 'expirou ou foi apagada')}</span>
+function Line({ line }: { line: PastLine }) {
   return (
     <>
       <span>
@@ -83,7 +98,10 @@ function sentenceOf(line: PastLine): string {
     case 'queues':
       return sentenceOfQueue(line) ?? ofPlugin
     case 'cuts':
-      return t('a rule, an erasure or a step of a cut', 'uma regra, um apagamento ou um passo de um corte')
+      return t(
+        'a retention policy, an erasure or a step of a compaction',
+        'uma política de retenção, uma exclusão ou um passo de uma compactação',
+      )
     case 'services':
       if (name === undefined) return ofPlugin
       return t(`a worker announces the service ${name}`, `um worker anuncia o serviço ${name}`)

@@ -6,6 +6,12 @@ export function Slider({ position, last, onMove }: { position: number; last: num
   /** What is being typed. New events render the field again, and must not overwrite this. */
   const [draft, setDraft] = useState<string | null>(null)
   const move = (to: number): void => onMove(Math.max(0, Math.min(last, Math.round(to))))
+  const jumps: [to: number, text: string, label?: string][] = [
+    [0, t('Beginning', 'Início')],
+    [position - 1, '◀', t('One event back', 'Um evento para trás')],
+    [position + 1, '▶', t('One event forward', 'Um evento adiante')],
+    [last, t('Newest', 'Mais novo')],
+  ]
   return (
     <div class="past-slider">
       <input
@@ -34,26 +40,11 @@ export function Slider({ position, last, onMove }: { position: number; last: num
           {t('of', 'de')} {number(last)}
         </label>
         <div class="row">
-          <button type="button" onClick={() => move(0)}>
-            {t('Beginning', 'Início')}
-          </button>
-          <button
-            type="button"
-            aria-label={t('One event back', 'Um evento para trás')}
-            onClick={() => move(position - 1)}
-          >
-            ◀
-          </button>
-          <button
-            type="button"
-            aria-label={t('One event forward', 'Um evento adiante')}
-            onClick={() => move(position + 1)}
-          >
-            ▶
-          </button>
-          <button type="button" onClick={() => move(last)}>
-            {t('Newest', 'Mais novo')}
-          </button>
+          {jumps.map(([to, text, label]) => (
+            <button key={text} type="button" aria-label={label} onClick={() => move(to)}>
+              {text}
+            </button>
+          ))}
         </div>
       </div>
     </div>

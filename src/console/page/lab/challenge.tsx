@@ -21,7 +21,7 @@ export function Challenge({ state: { challenge, servers } }: { state: LabState }
           'O Compasso promete que uma mensagem com OK nunca se perde nem se duplica, e que os arquivos dos servidores nunca divergem. Você tem três minutos e todas as falhas para provar o contrário, enquanto quatro autores publicam sem parar. Parar o cluster não vale.',
         )}
       </p>
-      <div class="scoreboard">
+      <div class="scoreboard row">
         {challenge && <Tally {...challenge} />}
         <button
           type="button"

@@ -99,11 +99,11 @@ export function FaultPanel({ servers }: { servers: number[] }) {
   const toggle = (server: number): void => setChosen(servers.filter((one) => chosen.includes(one) !== (one === server)))
   return (
     <>
-      <div class="fault-settings">
+      <div class="fault-settings row">
         <fieldset class="choices row">
           <legend>{t('Which servers?', 'Quais servidores?')}</legend>
           {servers.map((server) => (
-            <label key={server}>
+            <label key={server} class="card">
               <input type="checkbox" checked={chosen.includes(server)} onChange={() => toggle(server)} />
               {serversNamed(server)}
             </label>
@@ -112,7 +112,7 @@ export function FaultPanel({ servers }: { servers: number[] }) {
         <fieldset class="choices row">
           <legend>{t('For how long?', 'Por quanto tempo?')}</legend>
           {DURATIONS_S.map((one) => (
-            <label key={one}>
+            <label key={one} class="card">
               <input type="radio" name="seconds" checked={one === seconds} onChange={() => setSeconds(one)} />
               {one} s
             </label>
@@ -156,7 +156,7 @@ export function BreakButton({ server }: { server: number }) {
   )
 }
 
-/** Every view has this bar. Screen readers are told of each fault, but not of each second. */
+/** Every page has this bar. Screen readers are told of each fault, but not of each second. */
 export function Countdown() {
   useLabUpdates()
   const faults = (lab.value?.faults ?? []).map(({ what, ...times }) => ({
@@ -184,7 +184,7 @@ export function Countdown() {
       )}
       {faults.length > 0 && (
         <div class="countdown">
-          <ul>
+          <ul class="row">
             {faults.slice(-MAX_SHOWN).map(({ text, seconds, leftMs }) => (
               <li key={text} style={{ '--left': `${leftMs / seconds / 10}%` }}>
                 <b>{text}</b>{' '}

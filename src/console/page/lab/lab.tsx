@@ -1,4 +1,4 @@
-/** The view Lab: its table of contents, and the part that the address names. */
+/** The page Lab: its table of contents, and the part that the address names. */
 import { useEffect } from 'preact/hooks'
 import { linkTo, route } from '../route.ts'
 import { t } from '../words.ts'
@@ -15,7 +15,7 @@ export function Lab() {
   const link = (to: string | number) => ({ href: linkTo('lab', to), 'aria-current': String(to) === part })
   return (
     <div class="lab">
-      <nav aria-label={t('Lab', 'Laboratório')}>
+      <nav class="menu" aria-label={t('Lab', 'Laboratório')}>
         <a {...link('faults')}>{t('Faults', 'Falhas')}</a>
         {!isOff.value && (
           <>

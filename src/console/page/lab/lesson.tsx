@@ -139,7 +139,7 @@ function Prediction({ run, text, servers }: { run: LessonState; text: LessonText
         {groups.map((group, index) => (
           <div key={index} class={text.choices ? 'stacked' : 'row'}>
             {group.map(([value, label]) => (
-              <label key={value}>
+              <label key={value} class="card">
                 <input
                   type="radio"
                   name={`answer-${index}`}

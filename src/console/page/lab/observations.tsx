@@ -1,6 +1,7 @@
 /** Shows what a lesson has observed. */
 import type { ComponentChildren } from 'preact'
 import type { Observation, Said, Symptoms } from '../../../protocol/console/lab.ts'
+import { Table } from '../table.tsx'
 import { capitalised, duration, locale, number, serversNamed, t } from '../words.ts'
 import { describeFault, signed } from './faults.tsx'
 
@@ -196,29 +197,18 @@ type ByServerProps<Row> = {
 }
 
 function ByServer<Row extends { server: number }>({ caption, servers, rows }: ByServerProps<Row>) {
+  const texts = servers.map((one) => ({
+    title: serversNamed(one.server),
+    show: ([, cell]: (typeof rows)[number]) => cell(one),
+  }))
   return (
-    <table class="by-server">
-      <caption>{caption}</caption>
-      <thead>
-        <tr>
-          <td />
-          {servers.map(({ server }) => (
-            <th key={server} scope="col">
-              {serversNamed(server)}
-            </th>
-          ))}
-        </tr>
-      </thead>
-      <tbody>
-        {rows.map(([title, cell]) => (
-          <tr key={title}>
-            <th scope="row">{title}</th>
-            {servers.map((one) => (
-              <td key={one.server}>{cell(one)}</td>
-            ))}
-          </tr>
-        ))}
-      </tbody>
-    </table>
+    <Table
+      look="by-server"
+      items={rows}
+      keyOf={([title]) => title}
+      name={{ title: caption, show: ([title]) => title }}
+      numbers={[]}
+      texts={texts}
+    />
   )
 }

@@ -2,10 +2,9 @@
 import { useSignal } from '@preact/signals'
 import { useMemo, useState } from 'preact/hooks'
 import type { Moment, Recording } from '../../../protocol/console/recording.ts'
-import { describeArrow } from '../score/describe.ts'
 import { arrowsOf, isServer, layOut, type Note } from '../score/notes.ts'
 import { END, Player } from '../score/player.tsx'
-import { Legend, Score } from '../score/score.tsx'
+import { Score, Transcript } from '../score/score.tsx'
 import { number, processNamed, t } from '../words.ts'
 import { opened, openRecording } from './recording.ts'
 
@@ -86,7 +85,7 @@ function Run({ seed, profile, records, moments }: Recording) {
           </p>
         )}
       </div>
-      <label class="run-time">
+      <label class="run-time row">
         {t('Time', 'Tempo')}
         <input
           type="range"
@@ -142,16 +141,9 @@ function Passage({ records, after, moment, servers }: PassageProps) {
         played={played}
         focus={causes}
         mark={{ note, text: moment ? markOf(moment) : timeOf(note.at) }}
+        showsOthers={causes && showsOthers}
       />
-      <Legend showsOthers={causes && showsOthers} />
-      <details class="transcript">
-        <summary>{t('Every arrow, in words', 'Cada seta, em palavras')}</summary>
-        <ol>
-          {arrowsOf(drawn).map((arrow) => (
-            <li key={arrow.to}>{describeArrow(arrow, false)}</li>
-          ))}
-        </ol>
-      </details>
+      <Transcript notes={drawn} />
     </div>
   )
 }

@@ -22,8 +22,9 @@ export function Strip(props: StripProps) {
         <div key={server.rank} class="strip-row" data-rank={server.rank}>
           <span class="strip-name">{serversNamed(server.rank)}</span>
           <Bars {...props} server={server} />
-          <span class="strip-position">
-            <b>{server.position === null ? '–' : number(server.position)}</b> <span>{t('events', 'eventos')}</span>
+          <span class="strip-position number">
+            <b>{server.position === null ? '–' : number(server.position)}</b>{' '}
+            <span class="faint">{t('events', 'eventos')}</span>
           </span>
           {isServing(server) ? (
             <code

@@ -20,7 +20,7 @@ export type Message = {
 export type MessagePage = { items: Message[]; next: number | null; stale?: boolean; floor?: number }
 
 /** The position of a message that was just sent; null if it cannot be read now. */
-export async function findPosition(place: MessageTarget, id: string): Promise<number | null> {
+async function findPosition(place: MessageTarget, id: string): Promise<number | null> {
   const page = await call<MessagePage>('history', { ...place, limit: 100 }).catch(() => null)
   return page?.items.find((item) => item.id === id)?.n ?? null
 }
@@ -39,7 +39,10 @@ export async function prepare(service: 'login' | 'channel', name: string): Promi
 /** After these errors, nobody knows whether the message was stored. */
 const UNCERTAIN = ['unavailable', 'timeout', 'expelled', 'unreachable']
 
-export function Composer({ place, onSent }: { place: MessageTarget; onSent?(id: string): void }) {
+type ComposerProps = { place: MessageTarget; onSent?(): void; onPlaced?(position: number): void }
+
+/** `onPlaced` follows `onSent`, if the message's position can be read. */
+export function Composer({ place, onSent, onPlaced }: ComposerProps) {
   const [message, setMessage] = useState('')
   const [outcome, setOutcome] = useState<'sending' | { ms: number } | ApiError | null>(null)
   /** A message that is sent again keeps its id, so it cannot appear twice. */
@@ -68,7 +71,9 @@ export function Composer({ place, onSent }: { place: MessageTarget; onSent?(id: 
       if (!isDirect) lastChannel.value = place.channel
       setOutcome({ ms: performance.now() - began })
       setMessage((typed) => (typed === message ? '' : typed))
-      onSent?.(id)
+      onSent?.()
+      const position = onPlaced && (await findPosition(place, id))
+      if (position) onPlaced(position)
     } catch (error) {
       if (!(error instanceof ApiError)) throw error
       // A refusal by the gateway says nothing about an earlier attempt.
@@ -86,7 +91,7 @@ export function Composer({ place, onSent }: { place: MessageTarget; onSent?(id: 
       ? t(`Write to ${place.with}`, `Escreva para ${place.with}`)
       : t(`Say something in #${place.channel}`, `Diga algo em #${place.channel}`)
   return (
-    <form class="composer" onSubmit={send}>
+    <form class="composer row" onSubmit={send}>
       <input
         required
         aria-label={prompt}

@@ -1,4 +1,4 @@
-/** The view Messages: channels and users, and what was said. */
+/** The page Messages: channels and users, and what was said. */
 import { useState } from 'preact/hooks'
 import { type ApiError, call } from '../api.ts'
 import { Search } from '../parts.tsx'
@@ -66,7 +66,7 @@ export function Messages() {
   return (
     <div class="messages">
       <h1 class="unseen">{t('Messages', 'Mensagens')}</h1>
-      <nav aria-label={t('Channels and users', 'Canais e usuários')}>
+      <nav class="menu" aria-label={t('Channels and users', 'Canais e usuários')}>
         <Search label={t('Find or create…', 'Buscar ou criar…')} value={filter} onInput={type} />
         {names !== null && (hasFailed || names.channels.stale || names.users.stale) && (
           <p class="faint">{t('The newest names may be missing.', 'Os nomes mais novos podem estar faltando.')}</p>

@@ -1,18 +1,18 @@
-/** The first screen: the last half minute of every server, and the story of one message. */
+/** The first screen: the last half minute of every server, the jobs, and the story of one message. */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { lab } from '../lab/state.ts'
 import { Strip } from '../lab/strip.tsx'
 import { isBusy, isServing, now, status } from '../live.ts'
-import { Composer, findPosition } from '../messages/composer.tsx'
+import { Composer } from '../messages/composer.tsx'
 import { linkTo, route } from '../route.ts'
 import { type Choice, newestFinished, Story } from '../score/story.tsx'
 import { t } from '../words.ts'
+import { Jobs } from './jobs.tsx'
 
 /** How long a story stays before a newer one replaces it. */
 const READING_MS = 10_000
 /** When a server is lost, the story changes this soon, to show how the others go on. */
 const AFTER_LOSS_MS = 2500
-const GREETING_CHANNEL = 'lobby'
 
 const choose = ({ log, position }: Choice): void => location.replace(linkTo('now', log, position))
 
@@ -41,26 +41,25 @@ export function Now() {
   }, [isFollowing])
 
   const shown = chosen ?? newest
-  const place = { channel: GREETING_CHANNEL }
-  const show = async (id: string): Promise<void> => {
-    const found = await findPosition(place, id)
-    if (found !== null && (route.peek()[0] || 'now') === 'now') choose({ log: 'publications', position: found })
+  const show = (position: number): void => {
+    if ((route.peek()[0] || 'now') === 'now') choose({ log: 'publications', position })
   }
   return (
     <>
       <h1 class="unseen">{t('Now', 'Agora')}</h1>
       <p class="introduction">
         {t(
-          'Each server keeps a copy of a chat. The broker brings it requests, and the proxy takes news to the listeners. ',
-          'Cada servidor guarda uma cópia de um chat. O broker traz os pedidos, e o proxy leva as novidades a quem ouve. ',
+          'Compasso is a replicated cluster for messages, jobs and RPC. The broker brings it requests, and the proxy takes news to the listeners. ',
+          'O Compasso é um cluster replicado para mensagens, tarefas e RPC. O broker traz os pedidos, e o proxy leva as novidades a quem ouve. ',
         )}
         {lab.value !== null && (
           <a href={linkTo('lab', 1)}>{t('New here? Take the first lesson.', 'Primeira vez? Faça a primeira lição.')}</a>
         )}
       </p>
       <Strip shown={shown} onChoose={choose} />
+      <Jobs />
       <div class="say first">
-        <Composer place={place} onSent={show} />
+        <Composer place={{ channel: 'lobby' }} onPlaced={show} />
       </div>
       <div ref={stage}>
         {shown === null ? (
@@ -68,8 +67,8 @@ export function Now() {
             <h2>{t('Say something, and watch it travel', 'Diga algo e veja a viagem')}</h2>
             <p class="faint">
               {t(
-                'The next message appears here as a score: from the client to the servers, onto their disks, and back.',
-                'A próxima mensagem aparece aqui como uma partitura: do cliente aos servidores, aos discos, e de volta.',
+                'The next message or job appears here as a score: from the client to the servers, onto their disks, and back.',
+                'A próxima mensagem ou tarefa aparece aqui como uma partitura: do cliente aos servidores, aos discos, e de volta.',
               )}
             </p>
           </div>

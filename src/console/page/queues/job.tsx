@@ -4,7 +4,7 @@ import type { JobEvent, JobStory } from '../../../services/queues/story.ts'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { call } from '../api.ts'
 import type { Message } from '../messages/composer.tsx'
-import { type Answer, useReading, Warning } from '../reading.tsx'
+import { type Answer, Status, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
 import { number, t, timeOf } from '../words.ts'
 import { Retry } from './retry.tsx'
@@ -33,7 +33,7 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
       <h2 id="job-title" ref={heading} tabIndex={-1}>
         {t('Job', 'Tarefa')} {n} {story !== null && <span class={toneOf(story.state)}>{stateNamed(story.state)}</span>}
       </h2>
-      <Warning of={reading} />
+      <Status of={reading} />
       {story !== null && (
         <>
           <p class="faint">{outlookOf(story)}</p>
@@ -44,7 +44,7 @@ export function Job({ queue: { queue, channel }, n }: { queue: QueueView; n: num
               label={story.state === 'dead' ? t('Retry', 'Repetir') : t('Run now', 'Executar agora')}
             />
           </div>
-          {item === undefined ? <Warning of={sent} /> : <Sent item={item} />}
+          {item === undefined ? <Status of={sent} /> : <Sent item={item} />}
           {story.result !== undefined && <Text title={t('Result', 'Resultado')} text={story.result} />}
           <h3>{t('Story', 'História')}</h3>
           <ol>

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import type { OpenJob, OpenState, QueueView } from '../../../services/queues/view.ts'
 import { call } from '../api.ts'
 import { type Fact, Facts } from '../parts.tsx'
-import { type Answer, useReading, Warning } from '../reading.tsx'
+import { type Answer, Status, useReading } from '../reading.tsx'
 import { linkTo } from '../route.ts'
 import { Table } from '../table.tsx'
 import { ageOf, list, number, t, timeOf } from '../words.ts'
@@ -27,7 +27,7 @@ export function Queue({ queue, job }: { queue: QueueView; job: number | null }) 
             aria-pressed={one === state}
             onClick={() => setState(one === state ? null : one)}
           >
-            <strong class={queue[one] === 0 ? 'faint' : toneOf(one)}>{countOf(queue, one)}</strong> {statesNamed(one)}
+            <strong class={queue[one] === 0 ? 'faint' : toneOf(one)}>{countOf([queue], one)}</strong> {statesNamed(one)}
           </button>
         ))}
       </fieldset>
@@ -66,7 +66,7 @@ function Settings({ queue }: { queue: QueueView }) {
           <a href={linkTo('queues', queue.queue, queue.held_by)}>{queue.held_by}</a>.
         </p>
       )}
-      <Facts look="queue-facts" facts={facts.filter(([, value]) => value !== null)} />
+      <Facts look="queue-facts row" facts={facts.filter(([, value]) => value !== null)} />
     </>
   )
 }
@@ -103,11 +103,9 @@ function Jobs({ queue, state, chosen }: { queue: string; state: OpenState | null
           <button type="submit">{t('Open', 'Abrir')}</button>
         </form>
       </div>
-      <Warning of={reading} />
+      <Status of={reading} />
       {jobs.length > 0 && <JobTable queue={queue} jobs={jobs} chosen={chosen} />}
-      {jobs.length === 0 && reading.problem === null && (
-        <p class="lead">{reading.value === null ? t('Reading…', 'Lendo…') : t('None here.', 'Nenhuma aqui.')}</p>
-      )}
+      {reading.value?.jobs.length === 0 && <p class="lead">{t('None here.', 'Nenhuma aqui.')}</p>}
       <div class="row">
         {(after !== undefined || next !== null) && (
           <>

@@ -1,8 +1,8 @@
-/** The view Queues. `#queues` lists them, `#queues/emails` shows one, and `#queues/emails/12` a job of it. */
+/** The page Queues. `#queues` lists them, `#queues/emails` shows one, and `#queues/emails/12` a job of it. */
 import { useState } from 'preact/hooks'
 import type { QueueView } from '../../../services/queues/view.ts'
 import { FirstSteps, Search } from '../parts.tsx'
-import { useReading, Warning } from '../reading.tsx'
+import { Status, useReading } from '../reading.tsx'
 import { linkTo, route } from '../route.ts'
 import { Table } from '../table.tsx'
 import { list, number, t } from '../words.ts'
@@ -24,10 +24,8 @@ export function Queues() {
     <div class="queues">
       {name !== '' && <a href={linkTo('queues')}>‹ {t('All queues', 'Todas as filas')}</a>}
       <h1>{name || headlineOf(queues)}</h1>
-      <Warning of={reading} />
-      {queues === undefined ? (
-        reading.problem === null && <p class="lead">{t('Reading…', 'Lendo…')}</p>
-      ) : chosen !== undefined ? (
+      <Status of={reading} />
+      {queues === undefined ? null : chosen !== undefined ? (
         <Queue key={name} queue={chosen} job={/^\d{1,15}$/.test(job) ? Number(job) : null} />
       ) : name !== '' ? (
         <p class="lead">{t('There is no queue of this name.', 'Não há fila com este nome.')}</p>
@@ -66,7 +64,7 @@ function Overview({ queues }: { queues: QueueView[] }) {
   const counts = OPEN_STATES.map((state) => ({
     title: statesNamed(state),
     show: (queue: QueueView) => (
-      <span class={queue[state] === 0 ? 'faint' : toneOf(state)}>{countOf(queue, state)}</span>
+      <span class={queue[state] === 0 ? 'faint' : toneOf(state)}>{countOf([queue], state)}</span>
     ),
   }))
   return (

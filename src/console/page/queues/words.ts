@@ -36,9 +36,11 @@ const TONES: Partial<Record<Named, string>> = {
 }
 export const toneOf = (state: Named): string => TONES[state] ?? ''
 
-/** A queue that has not read all of its past knows only how many jobs wait at least. */
-export const countOf = (queue: QueueView, state: OpenState): string =>
-  `${state === 'waiting' && !queue.counted ? '≥ ' : ''}${number(queue[state])}`
+/** The jobs of some queues together. A queue that has not read all of its past knows only how many wait at least. */
+export function countOf(queues: QueueView[], state: OpenState): string {
+  const isLeast = state === 'waiting' && queues.some(({ counted }) => !counted)
+  return `${isLeast ? '≥ ' : ''}${number(queues.reduce((sum, queue) => sum + queue[state], 0))}`
+}
 
 export const oldestOf = ({ oldest_ms }: QueueView): string => (oldest_ms === 0 ? '–' : ageOf(oldest_ms))
 

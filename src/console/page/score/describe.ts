@@ -45,15 +45,20 @@ export function describeNote(note: Note): string {
   return `${who}: ${t('on disk', 'no disco')}, ${clock}`
 }
 
-/** The few words under a note. */
-export function labelOf(milestone: Milestone): string | undefined {
+/** A client outside the cluster has no trace. Its story then begins and ends at the broker or the proxy. */
+export const isAtClient = (note: Note): boolean =>
+  'link' in note && (note.kind === 'sent' ? /^client>/ : />client$/).test(note.link)
+
+/** The few words beside a note. */
+export function labelOf({ milestone, note }: Step): string | undefined {
+  const relays = note.kind === 'sent' ? t('passes it on', 'repassa') : t('receives it', 'recebe')
   const labels: Partial<Record<Milestone, string>> = {
-    asked: t('asks', 'pede'),
+    asked: isAtClient(note) ? t('asks', 'pede') : relays,
     taken: t('takes it', 'aceita'),
     stored: t('on disk', 'no disco'),
     safe: t('on disk', 'no disco'),
-    answered: t('answered', 'respondido'),
-    heard: t('hears it', 'ouve'),
+    answered: isAtClient(note) ? t('answered', 'respondido') : relays,
+    heard: isAtClient(note) ? t('hears it', 'ouve') : relays,
   }
   return labels[milestone]
 }
@@ -66,12 +71,10 @@ export function describeStep(
   servers: number,
 ): string {
   const who = processNamed(note.process)
-  const isAtClient = 'link' in note && (note.kind === 'sent' ? /^client>/ : />client$/).test(note.link)
+  const does = note.kind === 'sent' ? t('sends', 'envia') : t('receives', 'recebe')
   switch (milestone) {
     case 'asked':
-      return isAtClient
-        ? t(`${who} sends the request`, `${who} envia o pedido`)
-        : t('the broker receives the request', 'o broker recebe o pedido')
+      return `${who} ${does} ${t('the request', 'o pedido')}`
     case 'taken':
       return t(`${who} takes it`, `${who} aceita`)
     case 'copied':
@@ -84,13 +87,13 @@ export function describeStep(
         `${who} gravou no disco: é a maioria, então já não se perde`,
       )
     case 'answered':
-      return isAtClient
+      return isAtClient(note)
         ? t(`${who} has the answer`, `${who} recebe a resposta`)
-        : t(`${who} sends the answer`, `${who} envia a resposta`)
+        : `${who} ${does} ${t('the answer for the client', 'a resposta para o cliente')}`
     case 'heard':
-      return isAtClient
+      return isAtClient(note)
         ? t('the subscribers hear it', 'os assinantes ouvem')
-        : t(`${who} sends it to the subscribers`, `${who} envia aos assinantes`)
+        : `${who} ${does} ${t('the publication for the subscribers', 'a publicação para os assinantes')}`
     case 'ordered': {
       const n = number(position)
       if (written.length >= servers)

@@ -6,7 +6,8 @@ import { piecesOf, type Slur, slurOf } from './slurs.ts'
 export type Manuscript = {
   /** Each process's notes must be in the order in which they happened. Keep the array the same between renders. */
   notes: readonly Note[]
-  labels?: ReadonlyMap<Note, string | undefined> | undefined
+  /** For each note, the texts that may stand beside it. The first one that finds a free place is written. */
+  labels?: ReadonlyMap<Note, readonly string[]> | undefined
   /** Processes that get a line even if they have no notes. */
   processes?: readonly string[] | undefined
   /** A moment to point out, with a text after it. With `before`, the time up to it is shaded. */
@@ -43,12 +44,13 @@ export type Engraving = {
 
 /** A sheet narrower than this is a phone's. */
 const NARROW = 520
-const LINE_GAP = 34
-const SERVER_GAP = 54
+/** The lines are so far apart that a label is clearly nearer to its own line than to the next. */
+const LINE_GAP = 40
+const SERVER_GAP = 58
 /** How far a bar line reaches beyond the outer lines that it crosses, and how far a server's own short bar does. */
 const BAR_REACH = 11
 const TICK_REACH = 7
-/** The distance from a line to the labels beside it, and to those above a fermata. */
+/** The distance from a line to the labels beside it. */
 const LABEL_GAP = 6
 const FERMATA_HEIGHT = 14
 const MARK_GAP = 8
@@ -81,9 +83,10 @@ export function engrave(manuscript: Manuscript, room: number, typesetter: Typese
   )
 
   const labels: Label[] = []
-  const write = (label: Omit<Label, 'box'>, places: (width: number) => Box[]): void => {
+  const write = (label: Omit<Label, 'box'>, places: (width: number) => Box[]): boolean => {
     const box = paper.claim(places(typesetter.widthOf(label.text, label.look)))
     if (box !== undefined) labels.push({ ...label, box })
+    return box !== undefined
   }
   // Above the first line and below the last there are rows that no arrow reaches, so these texts always have room.
   if (markX !== undefined) {
@@ -97,13 +100,9 @@ export function engrave(manuscript: Manuscript, room: number, typesetter: Typese
     write({ text: typesetter.barText(position), look: 'bar' }, (size) => beside(x, tops, size))
   }
   for (const [note, point] of points) {
-    const text = manuscript.byClocks ? ('link' in note ? String(note.clock) : undefined) : manuscript.labels?.get(note)
-    if (text === undefined) continue
-    // The Lamport times are what a score by the clocks is about, so they may stand further from their notes.
-    const distances = manuscript.byClocks ? [0, 6, 12, 18, 23] : isServer(note.process) ? [0, 6] : [0]
-    write({ text, look: 'note', note }, (size) =>
-      distances.flatMap((distance) => beside(point.x, rowsAt(note, point.y, distance), size)),
-    )
+    const texts = manuscript.byClocks ? ('link' in note ? [String(note.clock)] : []) : manuscript.labels?.get(note)
+    for (const text of texts ?? [])
+      if (write({ text, look: 'note', note }, (size) => placesAt(note, point, size, manuscript.byClocks))) break
   }
   const isMarkInView = markX === undefined || markX + heading.right <= room
   const scroll = isMarkInView ? 0 : markX - Math.max(heading.left, Math.min(room * 0.6, room - heading.right))
@@ -202,11 +201,16 @@ const signOf = ({ kind }: Note, { x, y }: Point): Box =>
     ? { left: x - 9, right: x + 9, top: y - FERMATA_HEIGHT, bottom: y }
     : { left: x - 7, right: x + 7, top: y - LABEL_GAP, bottom: y + LABEL_GAP }
 
-/** The tops of the rows beside a note. Arrows reach the clients from below, so their labels are better placed above. */
-function rowsAt(note: Note, y: number, distance: number): number[] {
-  const [above, below] = [y - LABEL_GAP - TEXT_HEIGHT - distance, y + LABEL_GAP + distance]
-  if (note.kind === 'stored') return [below, y - FERMATA_HEIGHT - TEXT_HEIGHT - distance, above]
-  return isServer(note.process) ? [below, above] : [above, below]
+/** The places for a note's label, the best first. */
+function placesAt(note: Note, { x, y }: Point, width: number, byClocks = false): Box[] {
+  // The Lamport times are what a score by the clocks is about, so they may stand further from their notes.
+  return (byClocks ? [0, 6, 12, 18, 23] : [0]).flatMap((distance) => {
+    const [above, below] = [y - LABEL_GAP - TEXT_HEIGHT - distance, y + LABEL_GAP + distance]
+    // A fermata stands on its line, and its label reads best right beside it.
+    if (note.kind === 'stored') return [...beside(x, [above], width), ...beside(x, [below], width)]
+    // Arrows reach the clients from below, so their labels are better placed above.
+    return beside(x, isServer(note.process) ? [below, above] : [above, below], width)
+  })
 }
 
 /** Places for a text in these rows: centred on `x`, then further and further aside, until it is just beside `x`. */

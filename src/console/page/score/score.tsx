@@ -7,7 +7,8 @@ import { locale, processNamed, t } from '../words.ts'
 import { describeArrow, describeNote, voiceOf } from './describe.ts'
 import { type Engraving, engrave, type Label, type Manuscript } from './engraving.ts'
 import { BASELINE, type Stroke } from './labels.ts'
-import { type Arrow, isServer, isThroughProxy, layOut, type Note } from './notes.ts'
+import { Legend, NoteHead } from './legend.tsx'
+import { type Arrow, arrowsOf, isServer, isThroughProxy, layOut, type Note } from './notes.ts'
 import type { Slur } from './slurs.ts'
 import { fontOf, fontsLoaded, typesetterOf } from './typesetter.ts'
 
@@ -19,6 +20,8 @@ export type ScoreProps = Manuscript & {
   /** Makes the arrows buttons. */
   onPick?: ((arrow: Arrow) => void) | undefined
   picked?: Arrow | null | undefined
+  /** Adds a switch for the other messages to the legend. */
+  showsOthers?: Signal<boolean> | undefined
 }
 
 export function Score(props: ScoreProps) {
@@ -89,7 +92,23 @@ export function Score(props: ScoreProps) {
         </svg>
       </section>
       {width > room && <p class="more">{t('The score scrolls sideways →', 'A partitura rola para o lado →')}</p>}
+      <Legend manuscript={props} engraving={engraving} showsOthers={props.showsOthers} />
     </div>
+  )
+}
+
+type TranscriptProps = { notes: readonly Note[]; byClocks?: boolean; onToggle?: (() => void) | undefined }
+
+export function Transcript({ notes, byClocks = false, onToggle }: TranscriptProps) {
+  return (
+    <details class="transcript" onToggle={onToggle}>
+      <summary>{t('Every arrow, in words', 'Cada seta, em palavras')}</summary>
+      <ol>
+        {arrowsOf(notes).map((arrow, index) => (
+          <li key={index}>{describeArrow(arrow, byClocks)}</li>
+        ))}
+      </ol>
+    </details>
   )
 }
 
@@ -165,7 +184,7 @@ function Mark({ engraving: { mark, labels, height }, isShaded }: { engraving: En
           <rect width={mark.to.x} height={height} fill={`url(#${id})`} />
         </>
       )}
-      <path d={pathOf(mark)} />
+      <path class="mark-line" d={pathOf(mark)} />
       <Labels labels={labels.filter(({ look }) => look === 'mark')} />
     </g>
   )
@@ -211,56 +230,5 @@ function Flight({ arrow, slur, text, look, onPick }: FlightProps) {
       <path class={isThroughProxy(arrow.to) ? 'shaft routed' : 'shaft'} d={curve} />
       <path d="M-6 0l-9 -3.4v6.8z" transform={`translate(${target.x} ${target.y}) rotate(${degrees})`} />
     </g>
-  )
-}
-
-/** A hollow note sends, a solid note receives, and a fermata means that something is on disk. */
-function NoteHead({ kind }: { kind: 'sent' | 'received' | 'stored' }) {
-  if (kind !== 'stored') return <ellipse class={`head ${kind}`} rx="5.2" ry="3.9" transform="rotate(-20)" />
-  return <path class="fermata" d="M-7 -5a7 7 0 0 1 14 0M-1 -7a1 1 0 1 0 2 0a1 1 0 1 0 -2 0" />
-}
-
-type LegendProps = {
-  /** Whether the other messages are drawn; without it, the score has no others. */
-  showsOthers?: Signal<boolean> | undefined
-  /** Whether servers have sent each other messages through the proxy. */
-  hasRouted?: boolean
-}
-
-export function Legend({ showsOthers, hasRouted = false }: LegendProps) {
-  const arrow = <path class="shaft" d="M-10 0H8m-5 -3l5 3l-5 3" />
-  const signs: [look: string, sign: ComponentChildren, text: string][] = [
-    ['ask', arrow, t('request, reply', 'pedido, resposta')],
-    ['copy', arrow, t('copy', 'cópia')],
-    ['ack', arrow, t('“I have it”', '“já tenho”')],
-    ['tell', arrow, t('to subscribers', 'aos assinantes')],
-    ['lowered', NoteHead({ kind: 'stored' }), t('on disk', 'no disco')],
-  ]
-  if (hasRouted) signs.push(['copy', <path class="shaft routed" d="M-9 0H9" />, t('through the proxy', 'pelo proxy')])
-  return (
-    <div class="legend">
-      <ul aria-label={t('Legend', 'Legenda')}>
-        {signs.map(([look, sign, text]) => (
-          <li key={text}>
-            <svg viewBox="-10 -10 20 20" width="20" height="20" aria-hidden="true">
-              <g class={look}>{sign}</g>
-            </svg>
-            {text}
-          </li>
-        ))}
-      </ul>
-      {showsOthers && (
-        <label>
-          <input
-            type="checkbox"
-            checked={showsOthers.value}
-            onChange={({ currentTarget }) => {
-              showsOthers.value = currentTarget.checked
-            }}
-          />
-          {t('Show other messages', 'Mostrar outras mensagens')}
-        </label>
-      )}
-    </div>
   )
 }

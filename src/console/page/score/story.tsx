@@ -7,11 +7,11 @@ import { request } from '../api.ts'
 import { bars, isServing, notes, now, status } from '../live.ts'
 import { useWidth } from '../width.ts'
 import { capitalised, duration, number, processNamed, t } from '../words.ts'
-import { describeArrow, describeStep, labelOf } from './describe.ts'
-import { findJourney, type Journey, type Milestone, mainMessagesOf, makerOf, outlineOf } from './journey.ts'
-import { arrowsOf, isThroughProxy, layOut, type Note } from './notes.ts'
+import { describeStep, isAtClient, labelOf } from './describe.ts'
+import { findJourney, type Journey, type Milestone, mainMessagesOf, makerOf, outlineOf, type Step } from './journey.ts'
+import { layOut, type Note } from './notes.ts'
 import { END, Player, type PlayerProps } from './player.tsx'
-import { Legend, Score, type ScoreProps } from './score.tsx'
+import { Score, type ScoreProps, Transcript } from './score.tsx'
 
 /** The traces of all processes reach the page within this time. */
 const SETTLE_MS = 700
@@ -123,6 +123,10 @@ function Traced({
           text: t('can no longer be lost', 'já não se perde'),
         }
       : undefined
+  const labelsOf = (step: Step): string[] => {
+    const [words, time] = [labelOf(step), duration(step.note.at - began)]
+    return words === undefined ? [] : [`${words}, ${time}`, time]
+  }
   const timeline = steps.map((step) => ({
     place: places.get(step.note) ?? END,
     time: duration(step.note.at - began),
@@ -130,7 +134,7 @@ function Traced({
   }))
   return (
     <article class="story" data-position={line.n}>
-      <div class="story-head">
+      <div class="story-head row">
         <Title line={line}>
           {safe && (
             <>
@@ -139,12 +143,18 @@ function Traced({
           )}
           {answered && (
             <>
-              {t('Answered after', 'Respondida após')} <b>{duration(answered.at - began)}</b>.{' '}
+              {isAtClient(answered)
+                ? t('Answered after', 'Respondida após')
+                : t('Answer on its way after', 'Resposta a caminho após')}{' '}
+              <b>{duration(answered.at - began)}</b>.{' '}
             </>
           )}
           {byClocks
             ? t('This was its path, by the machines’ own clocks.', 'Este foi o caminho, pelo relógio de cada máquina.')
-            : t('This was its path, from left to right.', 'Este foi o caminho, da esquerda para a direita.')}
+            : t(
+                'Time runs to the right, with pauses shortened.',
+                'O tempo corre para a direita, com pausas encurtadas.',
+              )}
         </Title>
         <div class="row">
           {props.children}
@@ -160,7 +170,7 @@ function Traced({
       <Score
         notes={drawn}
         focus={journey.focus}
-        labels={new Map(steps.map(({ note, milestone }) => [note, labelOf(milestone)]))}
+        labels={new Map(steps.map((step) => [step.note, labelsOf(step)]))}
         processes={servers}
         mark={mark}
         event={{ position: line.n, written: journey.written }}
@@ -168,17 +178,10 @@ function Traced({
         played={played}
         onPick={props.onPick}
         picked={props.picked}
+        showsOthers={hasOthers ? showsOthers : undefined}
       />
-      <Legend showsOthers={hasOthers ? showsOthers : undefined} hasRouted={journey.notes.some(isThroughProxy)} />
       {!byClocks && <Timeline timeline={timeline} played={played} />}
-      <details class="transcript" onToggle={props.onUse}>
-        <summary>{t('Every arrow, in words', 'Cada seta, em palavras')}</summary>
-        <ol>
-          {arrowsOf([...places.keys()]).map((arrow, index) => (
-            <li key={index}>{describeArrow(arrow, byClocks)}</li>
-          ))}
-        </ol>
-      </details>
+      <Transcript notes={[...places.keys()]} byClocks={byClocks} onToggle={props.onUse} />
     </article>
   )
 }
@@ -191,7 +194,7 @@ function Timeline({ timeline, played }: TimelineProps) {
     <ol class="timeline" aria-label={t('Timeline', 'Linha do tempo')}>
       {timeline.map((step) => (
         <li key={step.text} aria-current={step === current ? 'step' : undefined}>
-          <b>{step.time}</b> <span>{step.text}</span>
+          <b class="number">{step.time}</b> <span>{step.text}</span>
         </li>
       ))}
     </ol>
@@ -204,7 +207,7 @@ function Untraced({ line, children }: { line: PublicLine; children: ComponentChi
   const [seq, clock, n] = [line.seq, line.clock, line.n].map((value) => number(value))
   return (
     <article class="story" data-position={line.n}>
-      <div class="story-head">
+      <div class="story-head row">
         <Title line={line}>
           {t('This is what its line in the files says.', 'É isto que a sua linha nos arquivos diz.')}
         </Title>

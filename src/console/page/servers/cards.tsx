@@ -12,8 +12,8 @@ export function ServerCard({ server, isCoordinator }: { server: ServerSummary; i
   const facts: Fact[] = [
     [t('position', 'posição'), whole(server.position) + behind],
     [t('requests per second', 'pedidos por segundo'), figure(server.requests)],
-    [t('answer, p50 · p99', 'resposta, p50 · p99'), latencies(server.latency)],
-    ['fsync, p50 · p99', latencies(server.fsync)],
+    [t('answer, median · 99 %', 'resposta, mediana · 99 %'), latencies(server.latency)],
+    [t('disk sync, median · 99 %', 'gravação, mediana · 99 %'), latencies(server.fsync)],
     [t('files · free disk', 'arquivos · disco livre'), `${bytes(server.filesBytes)} · ${bytes(server.diskFreeBytes)}`],
   ]
   return <ProcessCard process={server} facts={facts} remark={isCoordinator ? t('coordinator', 'coordenador') : ''} />

@@ -1,4 +1,4 @@
-/** The view Servers: how much the cluster does, how fast, and who is behind and why. */
+/** The page Servers: how much the cluster does, how fast, and who is behind and why. */
 import { useState } from 'preact/hooks'
 import type { Summary } from '../../../protocol/console/summary.ts'
 import { request } from '../api.ts'
@@ -39,7 +39,10 @@ export function Servers() {
       {failure !== null && <p class="notice warn">{capitalised(failure)}</p>}
       <p class="lead">
         {viewOf(summary)}
-        {t('Rates and times cover the last few seconds.', 'Taxas e tempos cobrem os últimos segundos.')}
+        {t(
+          'Rates and times cover the last few seconds. The graphs begin when you open this page.',
+          'Taxas e tempos cobrem os últimos segundos. Os gráficos começam quando você abre esta página.',
+        )}
       </p>
       <Trends summaries={summaries} />
       <h2 class="unseen">{t('Servers', 'Servidores')}</h2>
@@ -89,7 +92,7 @@ function Trends({ summaries }: { summaries: Summary[] }) {
   const { services, latency } = summaries.at(-1)!
   const shown = summaries.filter((summary) => summary.seconds >= LEAST_SECONDS || summary === summaries.at(-1))
   const pointsOf = (read: (summary: Summary) => number | null) =>
-    shown.map((summary) => ({ at: summary.at, seconds: summary.seconds, value: read(summary) }))
+    shown.map((summary) => ({ at: summary.at, value: read(summary) }))
   const busiest = services.slice(0, MAX_SERVICES).map(({ name, requests }) => `${name} ${figure(requests)}`)
   return (
     <div class="trends">

@@ -1,4 +1,4 @@
-/** The words and units of the view Servers. A value that is not known is a dash. */
+/** The words and units of the page Servers. A value that is not known is a dash. */
 import type { Latency, Trouble } from '../../../protocol/console/summary.ts'
 import { duration, number, t } from '../words.ts'
 
@@ -59,14 +59,17 @@ export function taskOf(role: string): string {
   return tasks[role] ?? ''
 }
 
-/** The name of a queue, or of a kind of connection. */
+/** The name of a buffer, or of a kind of connection. One that only a newer process knows is shown as it is. */
 export function labelNamed(label: string): string {
   const names: Record<string, string> = {
     requests: t('open requests', 'pedidos abertos'),
     request_bytes: t('size of open requests', 'tamanho dos pedidos abertos'),
     parked: t('parked requests', 'pedidos estacionados'),
     parked_bytes: t('size of parked requests', 'tamanho dos pedidos estacionados'),
-    raw_bytes: t('size of open raw batches', 'tamanho dos lotes brutos abertos'),
+    raw_bytes: t('size of requests on the fast path', 'tamanho dos pedidos na via rápida'),
+    served_calls: t('open calls to RPC workers', 'chamadas abertas a workers RPC'),
+    served_bytes: t('size of those calls', 'tamanho dessas chamadas'),
+    served_polls: t('RPC workers’ open polls', 'consultas abertas de workers RPC'),
     unsent: t('requests without a server', 'pedidos sem servidor'),
     unordered: t('events to order', 'eventos a ordenar'),
     kept_bytes: t('events kept for resending', 'eventos guardados para reenvio'),

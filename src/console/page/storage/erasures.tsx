@@ -46,7 +46,8 @@ function Standing({ state, waiting, forgotten }: ErasureReport) {
         <span class="good">{t('complete', 'concluída')}</span>
       ) : (
         <span class="warn">
-          {t('waits for', 'espera por')} {state === 'hidden' ? t('a cut', 'um corte') : serversNamed(...waiting)}
+          {t('waits for', 'espera por')}{' '}
+          {state === 'hidden' ? t('a compaction', 'uma compactação') : serversNamed(...waiting)}
         </span>
       )}
       {forgotten.length > 0 && (

@@ -80,7 +80,8 @@ export function Files({ files }: { files: FileReport[] }) {
   const shown = files.filter((file) => file.bytes > 0 || file.rule !== null).sort((a, b) => b.bytes - a.bytes)
   if (shown.length === 0) return null
   const keeps = ({ file, rule: policy }: FileReport): string => {
-    if (file === 'cuts') return t('its newest lines, once there are rules', 'as linhas mais novas, se houver regras')
+    if (file === 'cuts')
+      return t('its newest lines, once there are policies', 'as linhas mais novas, se houver políticas')
     const hasChannels = ['publications', 'queues', 'skipped'].includes(file)
     return policy === null && hasChannels ? t('as each channel does', 'como cada canal') : policyNamed(policy)
   }
@@ -90,7 +91,10 @@ export function Files({ files }: { files: FileReport[] }) {
       <Table
         items={shown}
         keyOf={({ file }) => file}
-        name={{ title: t('file, with its archive', 'arquivo, com suas partes'), show: ({ file }) => `${file}.jsonl` }}
+        name={{
+          title: t('file, with its segments', 'arquivo, com seus segmentos'),
+          show: ({ file }) => `${file}.jsonl`,
+        }}
         numbers={[
           { title: t('size', 'tamanho'), show: (one) => bytes(one.bytes) },
           { title: t('lines', 'linhas'), show: ({ lines }) => whole(lines) },

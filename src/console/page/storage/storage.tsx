@@ -1,10 +1,10 @@
-/** The view Storage: what the cluster keeps, and what it is removing. It changes nothing. */
+/** The page Storage: what the cluster keeps, and what it is removing. It changes nothing. */
 import type { StorageOverview } from '../../../protocol/console/storage.ts'
 import type { CompactionReport, StorageReport } from '../../../protocol/storage-tools.ts'
 import { request } from '../api.ts'
 import { commandName } from '../installation.ts'
 import { FirstSteps } from '../parts.tsx'
-import { type Answer, useReading, Warning } from '../reading.tsx'
+import { type Answer, Status, useReading } from '../reading.tsx'
 import { bytes } from '../servers/words.ts'
 import { Table } from '../table.tsx'
 import { capitalised, number, serversNamed, t, timeOf } from '../words.ts'
@@ -18,13 +18,11 @@ export function Storage() {
   return (
     <div class="storage">
       <h1>{overview === null ? t('Storage', 'Armazenamento') : headlineOf(overview)}</h1>
-      <Warning of={reading} />
-      {overview === null ? (
-        reading.problem === null && <p class="lead">{t('Reading…', 'Lendo…')}</p>
-      ) : (
+      <Status of={reading} />
+      {overview !== null && (
         <>
           {isUnused(overview.report) ? <Beginning /> : <Explanation />}
-          {overview.report.cut !== null && <PendingCut cut={overview.report.cut} />}
+          {overview.report.cut !== null && <PendingCompaction cut={overview.report.cut} />}
           <Erasures erasures={overview.report.erasures} />
           <Channels report={overview.report} />
           <Files files={overview.report.files} />
@@ -52,8 +50,8 @@ function headlineOf({ report, servers }: StorageOverview): string {
 function Beginning() {
   const commands = ['keep sensors 7d', 'keep --default 1y', 'erase --user maria']
   const text = t(
-    'The files grow until you give a channel a rule, or erase something. Both need the cluster’s key, so they are commands. Each says what would go, and asks first:',
-    'Os arquivos crescem até que você dê uma regra a um canal ou exclua algo. Ambos exigem a chave do cluster, por isso são comandos. Cada um diz o que seria removido e pergunta antes:',
+    'The files grow until you give a channel a retention policy, or erase something. Both need the cluster’s key, so they are commands. Each says what would go, and asks first:',
+    'Os arquivos crescem até que você dê uma política de retenção a um canal ou exclua algo. Ambos exigem a chave do cluster, por isso são comandos. Cada um diz o que seria removido e pergunta antes:',
   )
   return <FirstSteps text={text} commands={commands} manual="docs/storage.md" />
 }
@@ -62,21 +60,21 @@ function Explanation() {
   return (
     <p class="lead">
       {t(
-        'Lines go only at a cut, when every server removes the same ones. To change a rule, use',
-        'Linhas só são removidas em um corte, quando todos os servidores removem as mesmas. Para mudar uma regra, use',
+        'Lines go only at a compaction, when every server removes the same ones. To change a retention policy, use',
+        'Linhas só são removidas em uma compactação, quando todos os servidores removem as mesmas. Para mudar uma política de retenção, use',
       )}{' '}
       <code>{commandName} keep</code>.
     </p>
   )
 }
 
-function PendingCut({ cut: { cut, position, time, ranks, built } }: { cut: CompactionReport }) {
+function PendingCompaction({ cut: { cut, position, time, ranks, built } }: { cut: CompactionReport }) {
   const waiting = serversNamed(...ranks.filter((rank) => !built.includes(rank)))
   return (
     <p class="notice">
       {t(
-        `Cut ${cut} began at ${timeOf(time)}, at position ${number(position)}. It takes effect when a majority of the servers has built the same files.`,
-        `O corte ${cut} começou às ${timeOf(time)}, na posição ${number(position)}. Ele vale quando a maioria dos servidores tiver gerado os mesmos arquivos.`,
+        `Compaction ${cut} began at ${timeOf(time)}, at position ${number(position)}. It takes effect when a majority of the servers has built the same files.`,
+        `A compactação ${cut} começou às ${timeOf(time)}, na posição ${number(position)}. Ela vale quando a maioria dos servidores tiver gerado os mesmos arquivos.`,
       )}{' '}
       {built.length < ranks.length ? t(`Not built yet: ${waiting}.`, `Ainda não gerado: ${waiting}.`) : ''}
     </p>
@@ -91,8 +89,11 @@ function Disks({ servers }: Pick<StorageOverview, 'servers'>) {
     return (
       <>
         {cut === 0
-          ? t('none', 'nenhum')
-          : t(`cut ${cut}, at position ${number(position)}`, `corte ${cut}, na posição ${number(position)}`)}
+          ? t('none', 'nenhuma')
+          : t(
+              `compaction ${cut}, at position ${number(position)}`,
+              `compactação ${cut}, na posição ${number(position)}`,
+            )}
         {cut < newest && <small class="warn"> {t('behind', 'atrasado')}</small>}
       </>
     )
@@ -116,7 +117,7 @@ function Disks({ servers }: Pick<StorageOverview, 'servers'>) {
             ),
           },
         ]}
-        texts={[{ title: t('last cut applied', 'último corte aplicado'), show: snapshotOf }]}
+        texts={[{ title: t('last compaction applied', 'última compactação aplicada'), show: snapshotOf }]}
       />
     </section>
   )
