@@ -1,12 +1,13 @@
 /** What the broker, the proxy, servers, ref and the client library receive. */
 import assert from 'node:assert/strict'
 import { pino } from 'pino'
-import { requestsIn, serviceOf, unavailableReply } from '../../src/broker/bodies.ts'
+import { refusalReply, requestsIn, serviceOf } from '../../src/broker/bodies.ts'
 import { readClient, readWorker } from '../../src/broker/frames.ts'
 import { errorIn } from '../../src/client/error.ts'
 import { ClusterKey } from '../../src/platform/keys/cluster-key.ts'
 import { withTell } from '../../src/platform/logger/logger.ts'
 import { type Data, isMap, readBody } from '../../src/protocol/envelope.ts'
+import { refuse } from '../../src/protocol/errors.ts'
 import { createClock } from '../../src/protocol/lamport.ts'
 import { readAlike } from '../../src/protocol/msgpack/alike.ts'
 import { firstClock, lastClock, WIDE } from '../../src/protocol/msgpack/carried.ts'
@@ -71,7 +72,7 @@ export const MESSAGES: Targets = {
       assert.ok(requestsIn(input) >= 1 && isCount(firstClock(input)), 'a number is out of range')
       // All bodies that the scanner refuses get the same reply, so the short ones stand for the rest.
       if (scan(input) !== null && input.length > 16) return false
-      assert.equal(scan(unavailableReply(input, '', 1, 1)), null)
+      assert.equal(scan(refusalReply(input, refuse('unavailable', ''), 1, 1)), null)
       return serviceOf(input) !== null
     },
   }),

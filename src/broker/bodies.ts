@@ -4,7 +4,7 @@
  */
 
 import { asText, type Envelope, errorReply, isMap, readBody, replyEnvelope } from '../protocol/envelope.ts'
-import { type Refusal, refuse } from '../protocol/errors.ts'
+import type { Refusal } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { decodeRequest, encode } from '../protocol/msgpack/codec.ts'
 
@@ -35,10 +35,6 @@ export function serviceOf(body: Buffer): string | null {
   if (typeof service !== 'string') return null
   return envelopes.every((envelope) => named(envelope) === service) ? service : null
 }
-
-/** The reply to a request that no worker answered: one error per envelope. */
-export const unavailableReply = (body: Buffer, reason: string, now: number, clock: number): Buffer =>
-  refusalReply(body, refuse('unavailable', reason), now, clock)
 
 /** The reply that refuses each envelope of a body. */
 export function refusalReply(body: Buffer, refusal: Refusal, now: number, clock: number): Buffer {

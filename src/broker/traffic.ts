@@ -26,7 +26,7 @@ import {
   stampNumber,
   writeStamp,
 } from '../protocol/stamp.ts'
-import { isSingle, refusalReply, requestsIn, serviceOf, unavailableReply } from './bodies.ts'
+import { isSingle, refusalReply, requestsIn, serviceOf } from './bodies.ts'
 import { Dispatch, type DispatchLimits, NO_WORKER, type Request } from './dispatch.ts'
 import { isFromLibrary, readClient, readWorker, whyNotClient } from './frames.ts'
 import { isSameRoute, Parking } from './parking.ts'
@@ -79,11 +79,19 @@ const NOTHING = {
 const noWorker = (backEnd: string): [LogMessage, LogFields['no worker']] => ['no worker', { backEnd }]
 
 /** Why a request for the back end of a single service is refused at once, or null. */
-function whyNotQueued({ name, workers, waiting }: Outlet, route: readonly Buffer[]): string | null {
+function whyNotQueued({ name, workers, waiting }: Outlet, route: readonly Buffer[]): Refusal | null {
   // The library asks again by itself, so it can know the reason at once. Other clients wait here for a worker.
   if (workers === 0 && isFromLibrary(route)) return noWorkerFor(name)
   // A full back end must not stop the broker from reading: requests for other services may follow.
-  return waiting >= MAX_WAITING ? `too many requests are waiting for back end "${name}"` : null
+  if (waiting < MAX_WAITING) return null
+  return refuse('unavailable', `too many requests are waiting for back end "${name}"`, 'overloaded')
+}
+
+/** The refusal of a request that nobody has answered in time. */
+function whyGivenUp({ name, workers }: Outlet, isMain: boolean): Refusal {
+  if (workers > 0)
+    return refuse('unavailable', `back end "${name}" has not replied`, isMain ? undefined : 'worker_silent')
+  return isMain ? refuse('unavailable', 'no server is connected to the broker') : noWorkerFor(name)
 }
 
 export class Traffic {
@@ -191,11 +199,11 @@ export class Traffic {
     const outlet = this.outlets[index]!
     const request = this.#dispatch.add(index, route, body, requestsIn(body), now, wantsJson)
     request.mayPark = index === MAIN && isSingle(body)
-    const reason = index === MAIN ? null : whyNotQueued(outlet, route)
-    if (reason === null) return outlet.send(request)
+    const refusal = index === MAIN ? null : whyNotQueued(outlet, route)
+    if (refusal === null) return outlet.send(request)
     if (outlet.workers === 0) this.#complain(...noWorker(outlet.name))
     this.#dispatch.remove(request)
-    this.#refuse(request, reason, now)
+    this.#refuse(request, refusal, now)
   }
 
   /** Makes the frames of a request for a worker. The request is stamped, and counted as sent. */
@@ -318,10 +326,9 @@ export class Traffic {
     const { again, givenUp } = this.#dispatch.sweep(now, (index) => this.outlets[index]!.open)
     this.#sendAgain(again)
     for (const request of givenUp) {
-      const { name, workers } = this.outlets[request.backEnd]!
-      if (workers === 0) this.#complain(...noWorker(name))
-      const absent = request.backEnd === MAIN ? 'no server is connected to the broker' : noWorkerFor(name)
-      this.#refuse(request, workers === 0 ? absent : `back end "${name}" has not replied`, now)
+      const outlet = this.outlets[request.backEnd]!
+      if (outlet.workers === 0) this.#complain(...noWorker(outlet.name))
+      this.#refuse(request, whyGivenUp(outlet, request.backEnd === MAIN), now)
     }
   }
 
@@ -353,11 +360,11 @@ export class Traffic {
     this.#summarised = { ...this.counts }
   }
 
-  #refuse(request: Request, reason: string, now: number): void {
+  #refuse(request: Request, refusal: Refusal, now: number): void {
     this.counts.refused++
     observe(this.#durations, now - request.cameAt, request.count)
     this.#clock = tick(this.#clock)
-    this.#answer(request, unavailableReply(request.body, reason, this.#wallTime?.() ?? now, this.#clock), now)
+    this.#answer(request, refusalReply(request.body, refusal, this.#wallTime?.() ?? now, this.#clock), now)
   }
 
   #about(frames: Buffer[]): Record<string, unknown> {

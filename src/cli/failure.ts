@@ -2,7 +2,6 @@
 
 import { CallError } from '../client/error.ts'
 import { commandName } from '../platform/base/installation.ts'
-import { isMismatch } from '../platform/net/ports.ts'
 
 /** The exit codes. docs/cli.md and `--help` list them too. */
 export const EXIT = {
@@ -65,9 +64,9 @@ export class Unanswered extends CallError {
 
 export function hintFor(error: CallError): string | undefined {
   if (error instanceof Unanswered) return `a write may still take effect; ${error.advice}`
-  if (error.code === 'key_refused' && isMismatch(error.message)) return 'check BROKER_URL, or the addresses in KEY_FILE'
-  if (error.code === 'not_found' && error.message.includes('queue.set makes one'))
+  if (error.reason === 'wrong_port') return 'check BROKER_URL, or the addresses in KEY_FILE'
+  if (error.reason === 'unknown_queue')
     return `${commandName()} queues lists all queues, ${commandName()} queue set NAME makes one`
-  if (error.code === 'unauthorised' && error.message.includes('only an operator')) return undefined
+  if (error.reason === 'operator_only') return undefined
   return HINTS[error.code]
 }

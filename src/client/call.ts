@@ -19,8 +19,8 @@ export type Call = {
   hadNoRoom: boolean
   /** Why the last attempt failed. */
   error: CallError | null
-  /** What the last refusal of any attempt said, also of one that was replaced by a later attempt. */
-  why?: string | undefined
+  /** The last refusal of any attempt, also of one that was replaced by a later attempt. */
+  refusal?: CallError | undefined
   /** For a call that waits in the broker: when its wait ends. */
   waitUntil?: number | undefined
   onRetry?: ((refusal: CallError) => void) | undefined

@@ -13,7 +13,6 @@
  */
 
 import { type Data, isMap } from '../protocol/envelope.ts'
-import { lacksWorker } from '../protocol/errors.ts'
 import type { Clock } from '../protocol/lamport.ts'
 import { readAlike } from '../protocol/msgpack/alike.ts'
 import { decode } from '../protocol/msgpack/codec.ts'
@@ -262,7 +261,7 @@ export class CallTable {
       if (call.batch === number) this.#askAlone(call)
     } else if (!error.retriable) this.#reject(call, error)
     else {
-      call.why = error.description
+      call.refusal = error
       // If the call has been sent again since, only the later attempt counts.
       if (call.batch === number) this.#retryLater(call, error, now)
     }
@@ -270,7 +269,7 @@ export class CallTable {
 
   #retryLater(call: Call, error: CallError, now: number): void {
     // A call that waits for a worker until its deadline has timed out.
-    call.error = lacksWorker(error) ? new CallError('timeout', error.description, true) : error
+    call.error = error.reason === 'no_worker' ? new CallError('timeout', error.description, true, error.reason) : error
     call.batch = 0
     const at = now + this.#backOff(FIRST_PAUSE_MS, call.attempts++)
     if (at >= call.deadline) return this.#reject(call, call.error)
@@ -298,10 +297,11 @@ export class CallTable {
     batch.deadline = firstDeadline(batch.calls)
   }
 
-  #timeout({ envelope, why }: Call): CallError {
-    const cause = this.#options.isConnected?.() === false ? 'there is no connection to a broker' : why
+  #timeout({ envelope, refusal }: Call): CallError {
     const late = `no reply to ${envelope.service} in time`
-    return new CallError('timeout', cause === undefined ? late : `${late}: ${cause}`, true)
+    if (this.#options.isConnected?.() === false)
+      return new CallError('timeout', `${late}: there is no connection to a broker`, true)
+    return new CallError('timeout', refusal ? `${late}: ${refusal.description}` : late, true, refusal?.reason)
   }
 
   #isLost({ calls, broker, sentAt, isCut }: Batch, now: number): boolean {

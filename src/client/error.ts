@@ -1,17 +1,23 @@
 /** The error of a call that was refused or not answered. */
+import { isMismatch } from '../platform/net/ports.ts'
 import type { Data } from '../protocol/envelope.ts'
+import type { Reason } from '../protocol/errors.ts'
+import { readReason } from '../protocol/read-reason.ts'
 
 /** `code` is one of those in protocol/errors.ts, or one that a worker in another language chose. */
 export class CallError extends Error {
   readonly code: string
+  /** Tells apart causes that have the same code. Most errors have none, and a later release may add others. */
+  readonly reason: Reason | undefined
   readonly description: string
   /** Whether the same request may succeed later. After a `timeout`, the request may have taken effect. */
   readonly retriable: boolean
 
-  constructor(code: string, description: string, retriable: boolean) {
+  constructor(code: string, description: string, retriable: boolean, reason?: Reason) {
     super(`${code}: ${description}`)
     this.name = 'CallError'
     this.code = code
+    this.reason = reason
     this.description = description
     this.retriable = retriable
   }
@@ -22,5 +28,10 @@ export function errorIn(data: Data): CallError | null {
   if (data.status !== 'erro') return null
   const text = data.description ?? data.message
   const code = typeof data.code === 'string' ? data.code : 'internal'
-  return new CallError(code, typeof text === 'string' ? text : 'no description', data.retriable === true)
+  const description = typeof text === 'string' ? text : 'no description'
+  return new CallError(code, description, data.retriable === true, readReason(data))
 }
+
+/** The error after a broker has refused the handshake. */
+export const keyRefused = (broker: string, why: string): CallError =>
+  new CallError('key_refused', `${broker}: ${why}`, false, isMismatch(why) ? 'wrong_port' : undefined)

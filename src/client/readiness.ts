@@ -32,7 +32,7 @@ async function ask(client: Pick<Client, 'call'>): Promise<string | null> {
   } catch (error) {
     // The channel need not exist: `unknown_channel` is an answer too.
     if (error instanceof CallError && !error.retriable) return null
-    const { message } = error as Error
-    return message.includes('"healthz"') ? 'unavailable: a server does not answer, so no read is certain' : message
+    const { message, reason } = error as CallError
+    return reason === 'uncertain' ? 'unavailable: a server does not answer, so no read is certain' : message
   }
 }

@@ -11,7 +11,7 @@ import type { ReadPayload } from '../protocol/msgpack/split-payloads.ts'
 import { WITHDRAW } from '../protocol/park.ts'
 import type { Call } from './call.ts'
 import { CallTable } from './calls.ts'
-import { CallError } from './error.ts'
+import { CallError, keyRefused } from './error.ts'
 import { captureFields } from './fields.ts'
 import { connectBroker } from './link.ts'
 import type { CallOptions } from './types.ts'
@@ -88,7 +88,7 @@ export function createRequests(
     if (refusal === null) return void refusing.delete(broker)
     complain('a broker refused the connection', { broker: urls[broker], why: refusal })
     if (refusing.add(broker).size < urls.length) return
-    table.abort(new CallError('key_refused', `${urls[broker]}: ${refusal}`, false))
+    table.abort(keyRefused(urls[broker]!, refusal))
     schedule.settled()
   }
 
@@ -136,7 +136,7 @@ export function createRequests(
     if (data instanceof CallError) return Promise.reject(data)
     const waitMs = waitOf(service, data)
     if ((waitMs > 0 ? table.waiting.size : table.pending - table.waiting.size) >= MAX_PENDING)
-      return Promise.reject(new CallError('unavailable', TOO_MANY, true))
+      return Promise.reject(new CallError('unavailable', TOO_MANY, true, 'overloaded'))
     if (typeof deadlineMs !== 'number' || !(deadlineMs >= 0))
       return Promise.reject(new CallError('bad_request', 'deadlineMs must be a number of milliseconds', false))
     return new Promise((resolve, reject) => {
@@ -151,7 +151,7 @@ export function createRequests(
         alone: alone || waitMs > 0,
         hadNoRoom: false,
         error: null,
-        why: undefined,
+        refusal: undefined,
         waitUntil: waitMs > 0 ? waitUntil : undefined,
         onRetry,
         resolve,

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { StartError } from '../platform/base/start-error.ts'
 import type { Config } from '../platform/config/config.ts'
-import { type DirectoryLock, lockDirectory } from '../platform/disk/lock.ts'
+import { DirectoryInUse, type DirectoryLock, lockDirectory } from '../platform/disk/lock.ts'
 import { ignoreInGit } from '../platform/keys/git.ts'
 import { type ProcessPlan, portsOf } from './plan.ts'
 
@@ -35,9 +35,9 @@ async function takeData(directory: string): Promise<DirectoryLock> {
     return await lockDirectory(directory)
   } catch (error) {
     if (!(error instanceof StartError)) throw error
-    const line = error.message.replace('in use by another process', 'in use by another cluster')
-    const remedy = line === error.message ? '' : '; choose another directory with DATA_DIR'
-    throw new StartError(`data directory ${line}${remedy}`)
+    if (!(error instanceof DirectoryInUse)) throw new StartError(`data directory ${error.message}`)
+    const remedy = 'choose another directory with DATA_DIR'
+    throw new StartError(`data directory ${directory} is in use by another cluster (${error.holder}); ${remedy}`)
   }
 }
 

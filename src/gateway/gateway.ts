@@ -8,6 +8,7 @@ import Fastify, { type FastifyError, type FastifyInstance, type FastifyReply, ty
 import type { Client } from '../client/client.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 import { type GuardOptions, refusalOf } from '../platform/process/http-guard.ts'
+import type { Reason } from '../protocol/errors.ts'
 import { shareConnections } from './access/shares.ts'
 import { addEventsRoute, askToReconnect, isEventSource, STOPPING } from './events/events-route.ts'
 import { addFrontPage, type PageFiles } from './front-page.ts'
@@ -144,8 +145,8 @@ function createApp(logger: Logger, trustedProxy: string | undefined): FastifyIns
       logger.error({ err: error, url: request.url }, 'a request failed')
     if (PASSING.includes(status) && STREAMS.includes(request.routeOptions.url ?? '') && isEventSource(request))
       return askToReconnect(reply, error.message)
-    const isOurs = error instanceof HttpError || status < 500
-    return sendError(reply, status, isOurs ? error.message : 'an error in the gateway; its log output says more')
+    if (error instanceof HttpError) return sendError(reply, status, error.message, error.reason)
+    return sendError(reply, status, status < 500 ? error.message : 'an error in the gateway; its log output says more')
   })
   app.setNotFoundHandler((request, reply) => {
     const path = request.url.split('?')[0]!
@@ -170,7 +171,7 @@ function addGuard(app: FastifyInstance, guard: GuardOptions): void {
     const { host, origin, 'sec-fetch-site': site, 'sec-fetch-mode': mode } = request.headers
     const asked = { host, origin, site: text(site), mode: text(mode) }
     const refusal = refusalOf(asked, guard)
-    if (refusal !== null) throw new HttpError(403, refusal)
+    if (refusal !== null) throw new HttpError(403, refusal.description, refusal.reason)
     if (guard.corsOrigin === null) return
     reply.header('vary', 'Origin')
     if (origin !== guard.corsOrigin) return
@@ -190,11 +191,11 @@ function addGuard(app: FastifyInstance, guard: GuardOptions): void {
 const text = (header: string | string[] | undefined): string | undefined =>
   header === undefined ? undefined : String(header)
 
-function sendError(reply: FastifyReply, status: number, message: string): FastifyReply {
+function sendError(reply: FastifyReply, status: number, message: string, reason?: Reason): FastifyReply {
   if (endsConnection(status)) reply.header('connection', 'close')
   if (status === 401) reply.header('www-authenticate', 'Bearer')
   if (PASSING.includes(status)) reply.header('retry-after', '1')
-  return reply.code(status).type('application/json; charset=utf-8').send(errorBody(message))
+  return reply.code(status).type('application/json; charset=utf-8').send(errorBody(message, reason))
 }
 
 /** Answers requests that are not valid HTTP or arrive too slowly. Fastify has no response object for them, only the socket. */

@@ -1,16 +1,20 @@
+import type { Reason } from '../protocol/errors.ts'
 import { toJson } from '../rpc/to-json.ts'
 
-/** An error that is answered with an HTTP status and `{"error": message}`, because the request did not become a call. */
+/** An error that is answered with an HTTP status and `{error, reason}`, because the request did not become a call. */
 export class HttpError extends Error {
   readonly statusCode: number
+  readonly reason: Reason | undefined
 
-  constructor(statusCode: number, message: string) {
+  constructor(statusCode: number, message: string, reason?: Reason) {
     super(message)
     this.statusCode = statusCode
+    this.reason = reason
   }
 }
 
 /** After these errors the rest of the body is not read, so the connection must be closed. */
 export const endsConnection = (statusCode: number): boolean => [408, 413, 415, 429, 503].includes(statusCode)
 
-export const errorBody = (message: string): string => `${toJson({ error: message })}\n`
+export const errorBody = (error: string, reason?: Reason): string =>
+  `${toJson(reason === undefined ? { error } : { error, reason })}\n`

@@ -1,7 +1,7 @@
 /** The route `POST /rpc`. It limits how many requests, calls and bytes are in progress, for all clients together. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CallError } from '../client/client.ts'
-import { type ErrorCode, isRetriable } from '../protocol/errors.ts'
+import { type ErrorCode, isRetriable, type Reason } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { checkId } from '../protocol/names.ts'
 import { type BeginWait, refusal } from '../rpc/calls.ts'
@@ -127,13 +127,14 @@ function admitResult(replies: Budget, ticket: Ticket, bytes: number): RpcError |
   if (!isSmall && ticket.replies + bytes > HTTP_LIMITS.batchReplies)
     return refuseResult(ticket, 'too_large', 'the results of this batch are too large together; send smaller batches')
   if (replies.take(bytes)) ticket.replies += bytes
-  else if (!isSmall) return refuseResult(ticket, 'unavailable', 'too many results are waiting to be sent; try again')
+  else if (!isSmall)
+    return refuseResult(ticket, 'unavailable', 'too many results are waiting to be sent; try again', 'overloaded')
   return null
 }
 
-function refuseResult(ticket: Ticket, code: ErrorCode, why: string): RpcError {
-  ticket.noRoom = new CallError(code, why, isRetriable(code))
-  return refusal(code, `the call was carried out, but ${why}`)
+function refuseResult(ticket: Ticket, code: ErrorCode, why: string, reason?: Reason): RpcError {
+  ticket.noRoom = new CallError(code, why, isRetriable(code), reason)
+  return refusal(code, `the call was carried out, but ${why}`, reason)
 }
 
 function release(shares: Shares, ticket: Ticket): void {
@@ -146,4 +147,5 @@ function release(shares: Shares, ticket: Ticket): void {
 }
 
 const tooLarge = (): HttpError => new HttpError(413, `the body must have at most ${LIMITS.frameBytes} bytes`)
-const busy = (what: string): HttpError => new HttpError(503, `too many ${what} are in progress, try again`)
+const busy = (what: string): HttpError =>
+  new HttpError(503, `too many ${what} are in progress, try again`, 'overloaded')

@@ -29,25 +29,60 @@ export const readCode = (text: unknown): ErrorCode | null => ERROR_CODES.find((c
 /** After these codes, the same request may be sent again with the same id. */
 const RETRIABLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['unavailable', 'timeout', 'expelled'])
 
-/** A refusal: why a request was not done, for people and for programs. */
-export type Refusal = { code: ErrorCode; description: string }
+/** The causes that programs must tell apart, although they share a code. A name never changes its meaning. */
+export const REASONS = [
+  /** The service is known, but no worker is connected for it. */
+  'no_worker',
+  /** An RPC worker is still running the call. Only this broker knows that, so a retry must not go through another. */
+  'call_running',
+  /** A worker at a port of BROKER_ROUTES has not replied. */
+  'worker_silent',
+  /** All workers are busy, or too many requests of this kind are waiting. */
+  'overloaded',
+  /** The gateway limits the requests of this address. */
+  'rate_limited',
+  'disk_full',
+  /** The server would refuse the request, but cannot be certain that its state is recent enough. */
+  'uncertain',
+  'unknown_queue',
+  /** The channel has no queue, and the queue with its name reads another channel. */
+  'other_channel',
+  /** This and the next come with `not_found`, from an operator's requests about storage. */
+  'unknown_channel',
+  'unknown_user',
+  /** The log keeps every event, so an erasure must be limited to the servers' files. */
+  'needs_files_only',
+  'wrong_password',
+  /** No password would help. */
+  'operator_only',
+  /** The gateway does not know the host name under which it was asked. */
+  'unknown_host',
+  /** The connection has reached another kind of port than it was meant for. */
+  'wrong_port',
+] as const
 
-export const refuse = (code: ErrorCode, description: string): Refusal => ({ code, description })
+export type Reason = (typeof REASONS)[number]
+
+/** A refusal: why a request was not done. `description` is for people; programs read only `code` and `reason`. */
+export type Refusal = { code: ErrorCode; description: string; reason?: Reason }
+
+export const refuse = (code: ErrorCode, description: string, reason?: Reason): Refusal =>
+  reason === undefined ? { code, description } : { code, description, reason }
 
 export const isRetriable = (code: ErrorCode): boolean => RETRIABLE.has(code)
 
-const NO_WORKER = 'no worker for '
+/** The refusal of a request for a service to which no worker is connected. */
+export const noWorkerFor = (service: string): Refusal => refuse('unavailable', `no worker for ${service}`, 'no_worker')
 
-/** Why the broker refuses a request for a service of BROKER_ROUTES to which no worker is connected. */
-export const noWorkerFor = (service: string): string => `${NO_WORKER}${service}`
-
-export const lacksWorker = ({ description }: { description: string }): boolean => description.startsWith(NO_WORKER)
+/** A description without its last words, for a program that tries again by itself. */
+export const withoutTryAgain = (description: string): string => description.replace(/[;,] try again$/, '')
 
 /** The error fields of a reply. `message` repeats `description`, because old clients read one or the other. */
 export function errorData(refusal: Refusal): Record<string, unknown> {
   return {
     status: 'erro',
     code: refusal.code,
+    ...(refusal.reason !== undefined && { reason: refusal.reason }),
     description: refusal.description,
     message: refusal.description,
     retriable: isRetriable(refusal.code),

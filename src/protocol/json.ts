@@ -64,7 +64,7 @@ function keepPayloads(body: unknown, json: string): Refusal | null {
     starts ??= isBatch ? elementsAt(json, nextToken(json, 0)) : [nextToken(json, 0)]
     const refusal = makeExact(envelope.service, envelope.data, valueAt(json, memberAt(json, starts[index]!, 'data')))
     if (refusal !== null)
-      return isBatch ? refuse(refusal.code, `request ${index + 1}: ${refusal.description}`) : refusal
+      return isBatch ? { ...refusal, description: `request ${index + 1}: ${refusal.description}` } : refusal
   }
   return null
 }

@@ -4,7 +4,7 @@
  */
 import { closest } from './closest.ts'
 import { type Data, isMap } from './envelope.ts'
-import { type ErrorCode, quote, type Refusal, refuse } from './errors.ts'
+import { type ErrorCode, quote, type Reason, type Refusal, refuse } from './errors.ts'
 import type { Offer } from './levels.ts'
 import { isInternal } from './names.ts'
 import type { Origin } from './replica.ts'
@@ -190,6 +190,8 @@ export type WriteService<State> = Base &
      * answer.
      */
     describe?(code: ErrorCode, request: Data): string
+    /** The reasons that go with those descriptions. Only the code is stored for an id, so a retry needs them. */
+    reasons?: { readonly [Code in ErrorCode]?: Reason }
     /**
      * The fields of a successful reply; the caller adds timestamp and clock. They are constant, so they are encoded only
      * once.

@@ -7,6 +7,11 @@ import type { PolicyFile, RetentionPolicy, Subject } from './storage.ts'
 
 export type EngineName = 'builtin' | 'etcd' | 'rabbitmq'
 
+/** Why an erasure is refused on RabbitMQ. @param option how the reader asks for an erasure of the files only */
+export const streamKeeps = (option: string): string =>
+  "this cluster's log is a stream of RabbitMQ, which keeps every event, so an erasure would be incomplete; " +
+  `with ${option}, the lines are removed from the servers' files`
+
 /** The server is still reading its files. Send the same request again, with the same `id`. */
 export type Pending = { pending: true }
 

@@ -2,9 +2,8 @@
 import { existsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { everySecond } from '../platform/base/every-second.ts'
-import { StartError } from '../platform/base/start-error.ts'
 import { readCompose } from '../platform/config/compose.ts'
-import { type DirectoryLock, lockDirectory } from '../platform/disk/lock.ts'
+import { DirectoryInUse, type DirectoryLock, lockDirectory } from '../platform/disk/lock.ts'
 import type { Logger } from '../platform/logger/logger.ts'
 
 const RETRY_MS = 1000
@@ -36,7 +35,7 @@ async function awaitLock(directory: string, logger: Logger): Promise<DirectoryLo
     try {
       return await lockDirectory(directory)
     } catch (error) {
-      if (!(error instanceof StartError) || !error.message.includes('in use')) throw error
+      if (!(error instanceof DirectoryInUse)) throw error
       if (isFirst) logger.warn('another ref is running; this one waits to take over')
       await sleep(RETRY_MS)
     }

@@ -2,7 +2,7 @@
 import { CallError, type CallOptions, type Client, type Data } from '../client/client.ts'
 import { waitOf } from '../client/waits.ts'
 import { isAboutPassword } from '../protocol/envelope.ts'
-import { type ErrorCode, isRetriable, readCode } from '../protocol/errors.ts'
+import { type ErrorCode, isRetriable, type Reason, readCode, refuse } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { RPC_ERROR_OF, RPC_ERRORS, RPC_OTHER } from '../protocol/rpc-errors.ts'
 import { isServedName, SERVE } from '../protocol/served.ts'
@@ -34,7 +34,12 @@ const DEADLINE_MS = 15_000
 const PATIENCE_MS = 10_000
 /** How many calls with large replies of one request run at the same time. */
 const TURNS_OF_REQUEST = 2
-const TOO_MANY = new CallError('unavailable', 'too many calls with large replies are waiting, try again', true)
+const TOO_MANY = new CallError(
+  'unavailable',
+  'too many calls with large replies are waiting, try again',
+  true,
+  'overloaded',
+)
 
 /**
  * Creates a function that calls services for one request.
@@ -120,16 +125,16 @@ const isServiceName = (method: string): boolean =>
 
 function errorOf(error: unknown, { method }: Invocation): RpcError {
   if (!(error instanceof CallError)) throw error
-  const { code, description, retriable } = error
+  const { code, reason, description, retriable } = error
   const ours = readCode(code)
   const kind = ours === null ? RPC_OTHER : RPC_ERROR_OF[ours]
-  return { ...kind, data: { code, description, retriable, service: method } }
+  return { ...kind, data: { code, ...(reason !== undefined && { reason }), description, retriable, service: method } }
 }
 
 /** An error that arises in this process, in the same form as errors of the cluster. */
-export const refusal = (code: ErrorCode, description: string): RpcError => ({
+export const refusal = (code: ErrorCode, description: string, reason?: Reason): RpcError => ({
   ...RPC_ERROR_OF[code],
-  data: { code, description, retriable: isRetriable(code) },
+  data: { ...refuse(code, description, reason), retriable: isRetriable(code) },
 })
 
 /** All callers of a gateway share its connection and its key, so the broker could not tell their workers apart. */

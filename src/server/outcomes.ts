@@ -71,7 +71,7 @@ export function createOutcomes(
   }
 }
 
-const BUSY = refuse('unavailable', 'too many history queries are waiting; try again')
+const BUSY = refuse('unavailable', 'too many history queries are waiting; try again', 'overloaded')
 
 /** Answers a request. A query is looked up in the public files first. */
 function reply(

@@ -16,7 +16,11 @@ export class Refused extends Error {
   }
 }
 
-export const UNCERTAIN = refuse('unavailable', 'this server is not certain who has which password; try again')
+export const UNCERTAIN = refuse(
+  'unavailable',
+  'this server is not certain who has which password; try again',
+  'uncertain',
+)
 
 /** @throws {Refused} if the request is refused, or answered from an old state */
 export async function ask(

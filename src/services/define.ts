@@ -82,7 +82,8 @@ export function orderedService<
   State,
   Reply extends Data = typeof OK,
 >(
-  service: Writing<Name, S, State, Prepared> & { successAt?(n: number, request: OutputOf<S>, state: State): Reply },
+  service: Writing<Name, S, State, Prepared> &
+    Pick<WriteService<State>, 'reasons'> & { successAt?(n: number, request: OutputOf<S>, state: State): Reply },
 ): WriteService<State> & Typed<Name, S, Reply> {
   return { ack: 'ordered', success: OK, ...service }
 }

@@ -5,7 +5,7 @@
 import { z } from 'zod'
 import { captureOfPlugin } from '../protocol/capture.ts'
 import { type Data, isDeeper, isMap } from '../protocol/envelope.ts'
-import { type ErrorCode, quote, type Refusal, readCode, refuse } from '../protocol/errors.ts'
+import { type ErrorCode, quote, REASONS, type Refusal, readCode, refuse } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { OF_PLUGIN } from '../protocol/plugin.ts'
 import { type Answer, firstLine, type Prepared, type Service, type WriteService } from '../protocol/service.ts'
@@ -145,11 +145,15 @@ function asPublished(map: Data): Data {
 
 function refusalIn(said: unknown): Refusal | null {
   if (!isMap(said) || !isMap(said.refusal)) return null
-  const { description } = said.refusal
+  const { description, reason } = said.refusal
   const code = readCode(said.refusal.code)
   if (code === null || typeof description !== 'string')
     throw new Error('a refusal must have a code of the protocol and a description')
-  return refuse(code, description)
+  return refuse(
+    code,
+    description,
+    REASONS.find((one) => one === reason),
+  )
 }
 
 function checkPublication({ publication }: PluginWrite<unknown>, body: Data): void {

@@ -227,8 +227,8 @@ class Call:
         self._heard_at = time.monotonic()
         if self._insists:
             self._brokers.outage.add(self, error.description)
-        # Through another broker, the call of a slow worker by name would run again.
-        if "has the call, but" not in error.description:
+        # Through another broker, the call of a slow RPC worker would run again.
+        if error.reason != "call_running":
             failed, self._broker = self._broker, self._brokers.following(self._broker)
             if self._brokers.current == failed:
                 self._brokers.current = self._broker

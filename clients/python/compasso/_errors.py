@@ -17,11 +17,13 @@ class CallError(Exception):
     """A request was refused, or not answered in time (code `timeout`).
 
     If `retriable` is true, the request may have taken effect. Only a retry with the same id settles that.
+    `reason` tells apart causes that have the same code. Most errors have none.
     """
 
-    def __init__(self, code: str, description: str, retriable: bool = False) -> None:
+    def __init__(self, code: str, description: str, retriable: bool = False, reason: str | None = None) -> None:
         super().__init__(code, description, retriable)
         self.code = code
+        self.reason = reason
         self.description = description
         self.retriable = retriable
 

@@ -13,6 +13,7 @@ from typing import Any
 from support import BROKER, LIMIT_SECONDS, Case, worker_key
 
 from compasso import Data, Job, JobError
+from compasso._wire import error_in
 
 HOUR_MS = 3_600_000
 MAKERS: dict[str, Callable[[Any], Any]] = {
@@ -132,3 +133,11 @@ class Cases(Case):
         for index, case in enumerate(CASES[kind]):
             with self.subTest(index):
                 check(**case)
+
+
+class Reasons(Case):
+    def test_the_sentences_of_releases_that_send_no_reason_get_one(self) -> None:
+        for code, description, reason in CASES["released_refusals"]:
+            reply = {"status": "erro", "code": code, "description": description}
+            errors = error_in(reply), error_in({**reply, "reason": "of_a_later_release"})
+            self.assertEqual([error and error.reason for error in errors], [reason, "of_a_later_release"], description)

@@ -115,7 +115,7 @@ export class Pool<Connection> {
     const hindrance = this.#whyNot(call, request)
     if (hindrance !== null) {
       if (before !== undefined) this.#remember(key, null, before.deaths, now)
-      return settle(this.#unavailable(hindrance))
+      return settle(this.#shared.encodeRefusal(hindrance))
     }
     if (call === undefined) {
       const deaths = before?.deaths ?? 0
@@ -132,7 +132,7 @@ export class Pool<Connection> {
     this.#handOut()
   }
 
-  #whyNot(running: Call | undefined, request: Buffer): string | null {
+  #whyNot(running: Call | undefined, request: Buffer): Refusal | null {
     if (running === undefined && this.#ready.size === 0 && this.workers === 0) return noWorkerFor(this.#name)
     const { callers, bytes } = this.#shared
     const more = running?.request ? 0 : request.length
@@ -141,7 +141,8 @@ export class Pool<Connection> {
       this.#callers.size < MAX_CALLERS / 2 &&
       bytes + more <= MAX_CALL_BYTES &&
       this.#bytes + more <= MAX_CALL_BYTES / 2
-    return hasRoom ? null : `too many calls are waiting for the workers of ${this.#name}`
+    if (hasRoom) return null
+    return refuse('unavailable', `too many calls are waiting for the workers of ${this.#name}`, 'overloaded')
   }
 
   /** Makes a connection a worker, if it is none yet. */
@@ -169,7 +170,8 @@ export class Pool<Connection> {
     if (poll.id !== null && this.#repeat(worker, poll)) return null
     if (worker.held.size + worker.polls.length >= SERVED_LIMITS.callsOfWorker)
       return refuse('too_large', `a connection may hold or ask for ${SERVED_LIMITS.callsOfWorker} calls; answer some`)
-    if (this.#shared.polls >= MAX_POLLS) return refuse('unavailable', 'too many workers are waiting at this broker')
+    if (this.#shared.polls >= MAX_POLLS)
+      return refuse('unavailable', 'too many workers are waiting at this broker', 'overloaded')
     worker.polls.push(poll)
     this.#shared.polls++
     this.#ready.add(worker)
@@ -218,9 +220,7 @@ export class Pool<Connection> {
       if (now - caller.since < GIVE_UP_MS) break
       const { call } = caller
       const isRunning = !this.#waiting.has(call) && !this.#orphans.has(call)
-      const idle = this.workers === 0 ? noWorkerFor(this.#name) : `all workers of ${this.#name} are busy`
-      const slow = `a worker of ${this.#name} has the call, but has not replied within ${GIVE_UP_MS / 1000} s`
-      this.#answer(caller, this.#unavailable(isRunning ? slow : idle))
+      this.#answer(caller, this.#shared.encodeRefusal(this.#whyLate(isRunning)))
       if (call.callers.size > 0) continue
       if (isRunning) {
         this.#keep(call, null)
@@ -311,8 +311,11 @@ export class Pool<Connection> {
     call.request = request
   }
 
-  #unavailable(why: string): Buffer {
-    return this.#shared.encodeRefusal(refuse('unavailable', why))
+  #whyLate(isRunning: boolean): Refusal {
+    const slow = `a worker of ${this.#name} has the call, but has not replied within ${GIVE_UP_MS / 1000} s`
+    if (isRunning) return refuse('unavailable', slow, 'call_running')
+    if (this.workers === 0) return noWorkerFor(this.#name)
+    return refuse('unavailable', `all workers of ${this.#name} are busy`, 'overloaded')
   }
 }
 

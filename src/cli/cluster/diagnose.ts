@@ -1,34 +1,33 @@
 /** Finds out why a request gets no final answer. It names a missing majority only if one is missing. */
+import type { CallError } from '../../client/error.ts'
 import { commandName } from '../../platform/base/installation.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { AskError } from '../../platform/net/ask.ts'
-import { lacksWorker, noWorkerFor } from '../../protocol/errors.ts'
+import { type Reason, withoutTryAgain } from '../../protocol/errors.ts'
 import { Failure } from '../failure.ts'
 import { findContainers, isRunning } from './containers.ts'
-import { type Cause, describeAbsence, presenceOf, reviving, whyDown } from './down.ts'
-import { isLocal } from './probe.ts'
+import { presenceOf, reviving, whyAbsent, whyDown } from './down.ts'
+import { type Cause, isLocal } from './probe.ts'
 
 /** Refusals that a missing process does not explain. */
-const OWN_CAUSE = /disk|^too many (?!events)|^(a worker|all workers) of |^back end "(?!servers")/
+const OWN_CAUSES: readonly (Reason | undefined)[] = ['call_running', 'worker_silent', 'overloaded', 'disk_full']
 
-/** @param said the description of the last refusal or of the timeout; it is the cause if no better one is found */
-export async function diagnose(said: string, config: Config): Promise<Cause> {
-  if (lacksWorker({ description: said })) {
-    const isRouted = [...config.brokerRoutes.keys()].some((name) => said === noWorkerFor(name))
-    const route = "start a worker at the service's port in BROKER_ROUTES, or remove the route"
-    return {
-      what: said,
-      advice: isRouted ? route : `start one, for example with ${commandName()} serve, or at its port in BROKER_ROUTES`,
-    }
+export type Symptom = Pick<CallError, 'description' | 'reason'>
+
+/** @param symptom the last refusal or the timeout; it is the cause if no better one is found */
+export async function diagnose(service: string, symptom: Symptom, config: Config): Promise<Cause> {
+  const { description, reason } = symptom
+  if (reason === 'no_worker') {
+    const advice = config.brokerRoutes.has(service)
+      ? "start a worker at the service's port in BROKER_ROUTES, or remove the route"
+      : `start one, for example with ${commandName()} serve, or at its port in BROKER_ROUTES`
+    return { what: description, advice }
   }
-  const plain = { what: said.replace(/[;,] try again$/, ''), advice: `see ${commandName()} status` }
-  if (OWN_CAUSE.test(said)) return plain
+  const plain = { what: withoutTryAgain(description), advice: `see ${commandName()} status` }
+  if (OWN_CAUSES.includes(reason)) return plain
   const [broker, ref] = await Promise.all([presenceOf('broker', config), presenceOf('ref', config)])
-  if (broker !== 'there') {
-    const [what = '', advice = ''] = (await describeAbsence('broker', broker, config)).split(' — ')
-    return { what, advice }
-  }
+  if (broker !== 'there') return whyAbsent('broker', broker, config)
   // With a client's key, or with REF_URL left as it is for a broker elsewhere, ref cannot be asked.
   if (config.keyFile !== null || isLocal(config.refUrl) !== isLocal(config.brokerUrls[0]!)) return plain
   // In Docker, only containers can reach ref and the servers.

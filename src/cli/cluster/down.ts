@@ -3,10 +3,7 @@ import { startCommand } from '../../platform/base/installation.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { EXIT, Failure } from '../failure.ts'
 import { type Container, findContainers, isRunning } from './containers.ts'
-import { describePresence, isLocal, type Presence, probe } from './probe.ts'
-
-/** What is wrong, and what to do about it. */
-export type Cause = { what: string; advice: string }
+import { type Absence, type Cause, describeAbsence, inOneLine, isLocal, type Presence, probeAny } from './probe.ts'
 
 const PROCESSES = {
   broker: { variable: 'BROKER_URL', what: 'the broker is down: no request reaches the servers' },
@@ -20,27 +17,22 @@ export type Process = keyof typeof PROCESSES
 export const urlsOf = (who: Process, config: Config): readonly string[] =>
   ({ broker: config.brokerUrls, proxy: config.proxyOutUrls, ref: [config.refUrl] })[who]
 
-/** `there` if one of the process's endpoints answers, else what is at the first. */
-export async function presenceOf(who: Process, config: Config): Promise<Presence> {
-  const found = await Promise.all(urlsOf(who, config).map(probe))
-  return found.includes('there') ? 'there' : found[0]!
-}
+export const presenceOf = (who: Process, config: Config): Promise<Presence> => probeAny(urlsOf(who, config))
 
 /** Checks that a process of the cluster can be reached. @throws {Failure} with the cause if it cannot */
 export async function requireProcess(who: Process, config: Config): Promise<void> {
   const presence = await presenceOf(who, config)
-  if (presence !== 'there') throw new Failure(await describeAbsence(who, presence, config), EXIT.unreachable)
+  if (presence !== 'there') throw new Failure(inOneLine(await whyAbsent(who, presence, config)), EXIT.unreachable)
 }
 
-/** What is wrong, followed by ` — ` and what to do about it. */
-export async function describeAbsence(who: Process, presence: Presence, config: Config): Promise<string> {
+export async function whyAbsent(who: Process, presence: Absence, config: Config): Promise<Cause> {
   const where = urlsOf(who, config).join(', ')
   const cause = await whyDown(who, presence, config)
-  if (cause !== null) return `${cause.what} — ${cause.advice}`
+  if (cause !== null) return cause
   // In Docker, only containers can reach ref.
   if (who === 'ref' && presence === 'refused' && (await presenceOf('broker', config)) === 'there')
-    return `no ref at ${where}, although the broker answers — set REF_URL; ${IN_A_CONTAINER}`
-  return describePresence(presence, who, where)
+    return { what: `no ref at ${where}, although the broker answers`, advice: `set REF_URL; ${IN_A_CONTAINER}` }
+  return describeAbsence(presence, who, where)
 }
 
 /** Null if nothing shows that the rest of the cluster runs without this process. */

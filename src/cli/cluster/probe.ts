@@ -39,6 +39,12 @@ export function probe(url: string): Promise<Presence> {
   })
 }
 
+/** `there` if one of the endpoints answers, else what is at the first. */
+export async function probeAny(urls: readonly string[]): Promise<Presence> {
+  const found = await Promise.all(urls.map(probe))
+  return found.includes('there') ? 'there' : found[0]!
+}
+
 /**
  * Checks that a process of the cluster can be reached.
  * @param who broker, proxy or ref
@@ -46,23 +52,31 @@ export function probe(url: string): Promise<Presence> {
  * @throws {Failure} if none answers; the message says what was found and what to do
  */
 export async function requireThere(who: string, urls: readonly string[]): Promise<void> {
-  const found = await Promise.all(urls.map(probe))
-  if (found.includes('there')) return
-  throw new Failure(describePresence(found[0]!, who, urls.join(', ')), EXIT.unreachable)
+  const presence = await probeAny(urls)
+  if (presence !== 'there')
+    throw new Failure(inOneLine(describeAbsence(presence, who, urls.join(', '))), EXIT.unreachable)
 }
 
-const START = startCommand()
+/** What is wrong, and what to do about it. */
+export type Cause = { what: string; advice: string }
 
-const DESCRIPTIONS: { readonly [P in Exclude<Presence, 'there'>]: (who: string, where: string) => string } = {
-  refused: (who, where) => `no ${who} at ${where} — is the cluster running? Start it with ${START}`,
-  silent: (who, where) =>
-    `no answer from the ${who} at ${where} within ${LIMIT_MS / 1000} s — see ${commandName()} doctor`,
-  other: (who, where) =>
-    `the program at ${where} is not a ${who} — another program uses this port; see ${commandName()} doctor`,
-  unknown: (who, where) =>
-    `the host name of the ${who} ${where} does not exist — check the environment variable and your network`,
+export const inOneLine = ({ what, advice }: Cause): string => `${what} — ${advice}`
+
+export type Absence = Exclude<Presence, 'there'>
+
+export function describeAbsence(absence: Absence, who: string, where: string): Cause {
+  const doctor = `see ${commandName()} doctor`
+  switch (absence) {
+    case 'refused':
+      return { what: `no ${who} at ${where}`, advice: `is the cluster running? Start it with ${startCommand()}` }
+    case 'silent':
+      return { what: `no answer from the ${who} at ${where} within ${LIMIT_MS / 1000} s`, advice: doctor }
+    case 'other':
+      return { what: `the program at ${where} is not a ${who}`, advice: `another program uses this port; ${doctor}` }
+    case 'unknown':
+      return {
+        what: `the host name of the ${who} ${where} does not exist`,
+        advice: 'check the environment variable and your network',
+      }
+  }
 }
-
-/** What was found, followed by ` — ` and what to do about it. */
-export const describePresence = (presence: Presence, who: string, where: string): string =>
-  presence === 'there' ? `the ${who} answers at ${where}` : DESCRIPTIONS[presence](who, where)

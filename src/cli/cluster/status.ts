@@ -10,8 +10,9 @@ import { askRoster } from '../../platform/net/roster.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { everyServer, type ListedServer, type RefStatus, type ServerReply } from '../../protocol/status.ts'
 import { EXIT, Failure } from '../failure.ts'
-import { describeAbsence, presenceOf } from './down.ts'
+import { presenceOf, whyAbsent } from './down.ts'
 import { keyOfRef, keyOfServers } from './keys.ts'
+import { inOneLine } from './probe.ts'
 
 /** A server as ref describes it, and its own status; null if it does not answer. */
 export type Row = ListedServer & { status: ServerReply | null }
@@ -54,7 +55,7 @@ export async function readRoster(
     const ref = await askRoster(found, (url) => ({ url, port: 'peers', credentials }))
     if (ref !== null) return { ref, credentials, isRefAway: true }
   }
-  throw new Failure(await describeAbsence('ref', presence, config), EXIT.unreachable)
+  throw new Failure(inOneLine(await whyAbsent('ref', presence, config)), EXIT.unreachable)
 }
 
 /** What the servers know of each other may be old. So a server counts as running only if it has answered. */

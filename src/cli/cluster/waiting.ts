@@ -3,12 +3,13 @@ import type { CallOptions, Client, Data } from '../../client/client.ts'
 import { CallError } from '../../client/error.ts'
 import { onAbort } from '../../platform/base/waiting.ts'
 import type { Config } from '../../platform/config/config.ts'
-import { lacksWorker } from '../../protocol/errors.ts'
 import { EXIT, Failure, Unanswered } from '../failure.ts'
 import { say } from '../terminal/output.ts'
-import type { Cause } from './down.ts'
+import type { Symptom } from './diagnose.ts'
+import type { Cause } from './probe.ts'
 
 const PATIENCE_MS = 1000
+const SILENCE: Symptom = { description: 'the cluster is busy, or a process is missing', reason: undefined }
 
 /** Makes a call, says why it takes long, and finds the cause if it gets no final answer. */
 export async function callAndExplain(
@@ -20,21 +21,20 @@ export async function callAndExplain(
 ): Promise<Data> {
   const ending = new AbortController()
   const forget = onAbort(options.signal, () => ending.abort(options.signal?.reason))
-  const explain = async (said: string): Promise<Cause> => (await import('./diagnose.ts')).diagnose(said, config)
+  const explain = async (symptom: Symptom): Promise<Cause> =>
+    (await import('./diagnose.ts')).diagnose(service, symptom, config)
   let refusal: CallError | null = null
   let isOver = false
   const began = performance.now()
   const onRetry = (error: CallError): void => {
     refusal = error
     // A worker that restarts is back within this time. Whoever wants to wait longer gives a deadline.
-    if (lacksWorker(error) && options.deadlineMs === undefined && performance.now() - began > PATIENCE_MS)
+    if (error.reason === 'no_worker' && options.deadlineMs === undefined && performance.now() - began > PATIENCE_MS)
       ending.abort(error)
   }
   const tell = async (): Promise<void> => {
     // The user waits for the answer, and can do without the reason.
-    const cause = await explain(refusal?.description ?? 'the cluster is busy, or a process is missing').catch(
-      () => null,
-    )
+    const cause = await explain(refusal ?? SILENCE).catch(() => null)
     if (cause !== null && !isOver) say(`no answer yet: ${cause.what}`)
   }
   const timer = setTimeout(tell, PATIENCE_MS)
@@ -46,8 +46,8 @@ export async function callAndExplain(
     })
   } catch (error) {
     if (!(error instanceof CallError && error.retriable)) throw error
-    const { what, advice } = await explain(error.description)
-    if (lacksWorker(error)) throw new Failure(`${error.message} — ${advice}`, EXIT.unreachable)
+    const { what, advice } = await explain(error)
+    if (error.reason === 'no_worker') throw new Failure(`${error.message} — ${advice}`, EXIT.unreachable)
     throw new Unanswered(error.code, what, advice)
   }
 }

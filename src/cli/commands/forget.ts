@@ -5,8 +5,9 @@ import { type Config, loadConfig } from '../../platform/config/config.ts'
 import { ask } from '../../platform/net/ask.ts'
 import type { Rank } from '../../protocol/replica.ts'
 import { readRefStatus } from '../../protocol/status.ts'
-import { describeAbsence, presenceOf, whyDown } from '../cluster/down.ts'
+import { presenceOf, whyAbsent, whyDown } from '../cluster/down.ts'
 import { keyOfRef } from '../cluster/keys.ts'
+import { inOneLine } from '../cluster/probe.ts'
 import { EXIT, Failure } from '../failure.ts'
 import { print, printJson } from '../terminal/output.ts'
 
@@ -44,7 +45,8 @@ async function requireRef(config: Config): Promise<void> {
   const presence = await presenceOf('ref', config)
   if (presence === 'there') return
   const down = await whyDown('ref', presence, config)
-  const why = down === null ? `: ${await describeAbsence('ref', presence, config)}` : `, which is down — ${down.advice}`
+  const why =
+    down === null ? `: ${inOneLine(await whyAbsent('ref', presence, config))}` : `, which is down — ${down.advice}`
   throw new Failure(`forget needs ref${why}`, EXIT.unreachable)
 }
 

@@ -18,7 +18,7 @@ import { Payload } from '../../protocol/payload/payload.ts'
 import { memberAt, valueAt } from '../../protocol/payload/text.ts'
 import { isServedName, SERVED_LIMITS, SERVED_NAME_FORM, type WorkerError } from '../../protocol/served.ts'
 import { firstLine } from '../../protocol/service.ts'
-import { CallError, errorIn } from '../error.ts'
+import { CallError, errorIn, keyRefused } from '../error.ts'
 import { textOf } from '../error-text.ts'
 import { LONGEST_TIMER_MS } from '../waits.ts'
 import type { Warn } from '../warnings.ts'
@@ -172,12 +172,7 @@ export function startServing(
       },
       onAway: (isAway) =>
         warn(`the worker of ${name} ${isAway ? 'has no connection, and keeps trying' : 'is connected'}`, { broker }),
-      onRefused: (why) =>
-        refused(
-          new CallError('key_refused', `${broker}: ${why}`, false),
-          broker,
-          refusing.add(broker).size === brokers.length,
-        ),
+      onRefused: (why) => refused(keyRefused(broker, why), broker, refusing.add(broker).size === brokers.length),
     }),
   )
   // While all brokers are away, nothing else would keep the process alive.

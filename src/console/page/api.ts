@@ -1,14 +1,17 @@
 /** Requests from the page to the gateway. */
+import type { Reason } from '../../protocol/errors.ts'
 import { parseKeepingPayloads } from './payloads.ts'
 import { t } from './words.ts'
 
 /** A request failed. `code` is the cluster's error code, `http_<status>`, or `unreachable`. */
 export class ApiError extends Error {
   readonly code: string
+  readonly reason: Reason | undefined
 
-  constructor(code: string, message: string) {
+  constructor(code: string, message: string, reason?: Reason) {
     super(message)
     this.code = code
+    this.reason = reason
   }
 }
 
@@ -26,13 +29,13 @@ export async function request<Answer>(path: string, body?: unknown, headers: Rec
     .catch(() => undefined)
   if (response === null || answer === undefined)
     throw new ApiError('unreachable', t('the console does not answer', 'o console não responde'))
-  if (!response.ok) throw new ApiError(`http_${response.status}`, String(answer.error))
+  if (!response.ok) throw new ApiError(`http_${response.status}`, String(answer.error), answer.reason)
   return answer as Answer
 }
 
 type Response<Result> =
   | { result: Result }
-  | { error: { message: string; data?: { code: string; description: string } } }
+  | { error: { message: string; data?: { code: string; reason?: Reason; description: string } } }
 
 /** Calls a service. @param id the request's id; requests with the same id take effect once @throws {ApiError} */
 export async function call<Result>(method: string, params: object = {}, id?: string): Promise<Result> {
@@ -40,7 +43,7 @@ export async function call<Result>(method: string, params: object = {}, id?: str
   const response = await request<Response<Result>>('/rpc', { jsonrpc: '2.0', method, params, id: 1 }, headers)
   if ('result' in response) return response.result
   const { message, data } = response.error
-  throw new ApiError(data?.code ?? 'internal', data?.description ?? message)
+  throw new ApiError(data?.code ?? 'internal', data?.description ?? message, data?.reason)
 }
 
 /** A new request id. `crypto.randomUUID` would need HTTPS beyond this machine. */

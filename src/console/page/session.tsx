@@ -105,7 +105,7 @@ export function Login() {
         {t('Log in', 'Entrar')}
       </button>
       <output class="bad">
-        {problem?.message.startsWith('wrong password')
+        {problem?.reason === 'wrong_password'
           ? t('Wrong name or password.', 'Nome ou senha incorretos.')
           : problem?.message}
       </output>

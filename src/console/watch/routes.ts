@@ -72,7 +72,8 @@ export function addLineRoute(app: FastifyInstance, { roster, logs }: Watched): v
     if (typeof log !== 'string' || !logs.includes(log))
       throw new HttpError(400, `log must be one of ${logs.join(', ')}`)
     const position = readPosition(String(n), 'n')
-    if (reading >= HTTP_LIMITS.lines) throw new HttpError(503, 'too many lines are being read, try again later')
+    if (reading >= HTTP_LIMITS.lines)
+      throw new HttpError(503, 'too many lines are being read, try again later', 'overloaded')
     reading++
     try {
       return publicPartOf(log, await read(log, position))

@@ -2,14 +2,16 @@
  * Answers: what a client is told of its request. A waiter waits for the outcome of its id, whichever event decides it.
  */
 import type { Data } from '../../protocol/envelope.ts'
-import { type ErrorCode, type Refusal, refuse } from '../../protocol/errors.ts'
+import { type ErrorCode, type Reason, type Refusal, refuse } from '../../protocol/errors.ts'
 import type { WriteService } from '../../protocol/service.ts'
 import type { RawWaiter, Replica, Waiter } from '../state.ts'
 import type { Outcome } from '../types.ts'
 import { forgetOrdered } from './raw-waiters.ts'
 import { codeOf, findId, isRecorded, NO_OUTCOME, positionOfId, SUCCESS } from './window.ts'
 
-export const UNAVAILABLE = (why: string): Outcome => ({ refusal: refuse('unavailable', `${why}; try again`) })
+export const UNAVAILABLE = (why: string, reason?: Reason): Outcome => ({
+  refusal: refuse('unavailable', `${why}; try again`, reason),
+})
 
 /** Without a quorum, the retry is told so. With one, a silent member holds writes up until a view leaves it out. */
 const LATE = UNAVAILABLE('the write was not finished in time: a server is slow or down')
@@ -109,9 +111,9 @@ export function outcomeOf(
   return { data: service.successAt(positionOfId(window, position), request, state) }
 }
 
-/** A refusal with the service's own description, if it has one. */
+/** A refusal with the service's own description and reason, if it has them. */
 export const refusalOf = (code: ErrorCode, service: WriteService<unknown>, request: Data): Refusal =>
-  refuse(code, service.describe?.(code, request) ?? code)
+  refuse(code, service.describe?.(code, request) ?? code, service.reasons?.[code])
 
 /** Forgets refusals that no client waits for any more. Their events are ordered as usual. */
 export function forgetDropped(r: Replica): void {

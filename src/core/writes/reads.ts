@@ -58,13 +58,13 @@ function answer(r: Replica, item: Waiting, stale: boolean): void {
   if (item.service.ack !== 'read') {
     if (!stale) return takeWrite(r, item as WriteItem, true)
     const why = 'a server does not answer, so it is not certain whether what this request needs exists; try again'
-    return reply(r, item.replyTo, { refusal: refuse('unavailable', why) })
+    return reply(r, item.replyTo, { refusal: refuse('unavailable', why, 'uncertain') })
   }
   const result = item.service.read(item.request, r.state, r.agreed)
   if ('refusal' in result) {
     if (!stale) return reply(r, item.replyTo, result)
     return reply(r, item.replyTo, {
-      refusal: refuse('unavailable', `${result.refusal.description} (not certain); try again`),
+      refusal: refuse('unavailable', `${result.refusal.description} (not certain); try again`, 'uncertain'),
     })
   }
   if ('query' in result) return reply(r, item.replyTo, { query: result.query, stale })

@@ -85,7 +85,7 @@ export function cannotWrite(r: Replica, before = 0, makesRoom = false): Outcome 
   if (r.requests.draining) return UNAVAILABLE('this server is stopping')
   if (r.own === null) return UNAVAILABLE('this server is not in a view')
   if (r.resumesAt > 0) return UNAVAILABLE('this server is catching up')
-  if (r.requests.diskFull && !makesRoom) return UNAVAILABLE('the disk of this server is full')
+  if (r.requests.diskFull && !makesRoom) return UNAVAILABLE('the disk of this server is full', 'disk_full')
   if (!hearsQuorum(r)) return UNAVAILABLE('no quorum of servers is reachable')
   // This limits the memory, whatever keeps events from being ordered or released: a slow member, or a `ref` that is
   // down. `bytes` does not include the events of this step yet.

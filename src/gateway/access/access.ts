@@ -62,7 +62,7 @@ export function createAccess(
     const call = (service: string, data: Data, options?: CallOptions): Promise<Data> => {
       const isLogin = isPasswordLogin(service, data)
       if (!throttle.take(request, isLogin ? 'logins' : 'calls'))
-        return Promise.reject(new CallError('unavailable', TOO_FAST, true))
+        return Promise.reject(new CallError('unavailable', TOO_FAST, true, 'rate_limited'))
       if (isLogin && isClosed) return client.call(service, { ...data, claim: false }, options)
       // Other services may be answered by foreign workers, which must not get the token.
       const sendsToken = token !== undefined && 'actor' in (services.get(service) ?? {})

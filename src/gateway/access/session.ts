@@ -6,7 +6,6 @@ import { HttpError } from '../http-error.ts'
 import { readQuery } from '../query.ts'
 import { COOKIE, tokenOf } from './caller.ts'
 import type { Identify } from './identify.ts'
-import { TOO_FAST } from './throttle.ts'
 
 /** An escape in JSON can stand for half a character, which MessagePack cannot encode. */
 const TEXT = z.string().refine((text) => text.isWellFormed(), 'is not well-formed Unicode')
@@ -32,9 +31,9 @@ export function addSessionRoutes(http: FastifyInstance, { isClosed, identify, cl
   })
 }
 
-function throwAsHttp({ code, description, retriable }: CallError): never {
-  if (retriable) throw new HttpError(description === TOO_FAST ? 429 : 503, description)
-  throw new HttpError(code === 'unauthorised' ? 401 : 400, description)
+function throwAsHttp({ code, reason, description, retriable }: CallError): never {
+  if (retriable) throw new HttpError(reason === 'rate_limited' ? 429 : 503, description, reason)
+  throw new HttpError(code === 'unauthorised' ? 401 : 400, description, reason)
 }
 
 function setCookie(reply: FastifyReply, token: string, expires: number): void {

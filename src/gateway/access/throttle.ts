@@ -37,7 +37,8 @@ export function createThrottle(perSecond: number, audit: Audit): Throttle {
       const address = request.ip ?? ''
       const open = posts.get(address) ?? 0
       addresses.set(request, address)
-      if (!take(request, 'requests', open < HTTP_LIMITS.postsOfAddress)) throw new HttpError(429, TOO_FAST)
+      if (!take(request, 'requests', open < HTTP_LIMITS.postsOfAddress))
+        throw new HttpError(429, TOO_FAST, 'rate_limited')
       if (request.method !== 'POST') return
       posts.set(address, open + 1)
       reply.raw.once('close', () => {

@@ -221,5 +221,5 @@ function refusalOf(error: unknown): unknown {
   if (error.code === 'unauthorised') return new HttpError(401, error.description)
   if (error.code === 'expired') return new HttpError(410, error.description)
   const isMissing = error.code === 'unknown_channel' || error.code === 'unknown_user'
-  return new HttpError(isMissing ? 404 : error.retriable ? 503 : 400, error.description)
+  return new HttpError(isMissing ? 404 : error.retriable ? 503 : 400, error.description, error.reason)
 }

@@ -22,6 +22,16 @@ import { followPointer, POINTER_ENDING, publishPointer } from './lock-pointer.ts
 import { ask, type Listener, listen } from './lock-socket.ts'
 import { privateFolder } from './private-folder.ts'
 
+/** A process that is alive holds the lock. */
+export class DirectoryInUse extends StartError {
+  readonly holder: string
+
+  constructor(directory: string, holder: string) {
+    super(`${directory} is in use by another process (${holder})`)
+    this.holder = holder
+  }
+}
+
 export type DirectoryLock = {
   release(): Promise<void>
   /**
@@ -128,7 +138,7 @@ async function contest(directory: string, own: string): Promise<void> {
     const alive = (await livingLocks(directory, { own, tidy: true }))[0]
     if (alive === undefined) return
     if (alive.name < own || (looks >= CONTEST_LOOKS && performance.now() > until))
-      throw new StartError(`${directory} is in use by another process (${alive.holder})`)
+      throw new DirectoryInUse(directory, alive.holder)
     await sleep(20)
   }
 }

@@ -2,6 +2,7 @@
  * The sentences about the routine work of one process. They are shown if the process has a log of its own, as in a
  * container. The common log of `npm start` leaves them out.
  */
+import { withoutTryAgain } from '../../protocol/errors.ts'
 import { byMessage, count, cut, listed, megabytes, more, saying, seconds, servers, type Told } from './phrases.ts'
 
 /** Counts are summed up for this long, ms. */
@@ -91,7 +92,7 @@ export class OwnStory {
     'received further messages in that second': ({ messages }) => `… and heard ${more(messages)}`,
     played: ({ title, artist }, room) => cut(`played ${title} by ${artist}`, room),
     'no answer yet, trying again': ({ service, description }) =>
-      `${service} has to wait: ${description.replace(/[;,] try again$/, '')}; trying again`,
+      `${service} has to wait: ${withoutTryAgain(description)}; trying again`,
   })
 
   /** Adds counts. The periods follow the clock, so that the console finds the same sums in every reading. */

@@ -1,7 +1,9 @@
 /** Sends a single request to ref or to a server's peer port. The command line and the console ask in this way. */
 
 import { type Data, isMap } from '../../protocol/envelope.ts'
+import type { Reason } from '../../protocol/errors.ts'
 import { createClock } from '../../protocol/lamport.ts'
+import { readReason } from '../../protocol/read-reason.ts'
 import { type RefStatus, readRefStatus, readServerStatus, type ServerReply } from '../../protocol/status.ts'
 import type { Port } from './ports.ts'
 import type { createExchanges, Destination } from './zmtp/exchange.ts'
@@ -19,10 +21,15 @@ export type AskTarget = Destination & {
 /** A request failed. `code` is that of the refusal, `timeout` if no answer came in time, or else `internal`. */
 export class AskError extends Error {
   readonly code: string
+  readonly reason: Reason | undefined
+  /** The message without the address of the process that has refused. */
+  readonly description: string
 
-  constructor(code: string, message: string) {
-    super(message)
+  constructor(code: string, description: string, refused?: { by: string; reason: Reason | undefined }) {
+    super(refused === undefined ? description : `${refused.by} refused: ${description}`)
     this.code = code
+    this.reason = refused?.reason
+    this.description = description
   }
 }
 
@@ -41,7 +48,8 @@ export async function ask(to: AskTarget, service: string, data: Data = {}): Prom
       throw new AskError('internal', `${url} sent a reply that is not an envelope`)
     const { clock, status, code, description } = reply.data
     ownClock.merge(clock)
-    if (status === 'erro') throw new AskError(String(code), `${url} refused: ${String(description)}`)
+    if (status === 'erro')
+      throw new AskError(String(code), String(description), { by: url, reason: readReason(reply.data) })
     return reply.data
   } catch (error) {
     throw error instanceof AskError ? error : new AskError('internal', `${url}: ${(error as Error).message}`)

@@ -38,7 +38,7 @@ export function mismatchOf(meant: string | null, reached: string | null): string
   return `meant for ${nameOf(meant)}, but reached ${nameOf(reached)}`
 }
 
-/** Whether the text of a refusal has a reason from `mismatchOf`. */
+/** Whether a handshake was refused by `mismatchOf`. ZMTP's ERROR has only a text, so these words are part of the wire. */
 export const isMismatch = (why: string): boolean => why.includes(', but reached ')
 
 /**

@@ -8,7 +8,7 @@
  * Other programs send neither Origin nor Sec-Fetch-Site, and use an address or a local name as Host.
  */
 import { isIP } from 'node:net'
-import { quote } from '../../protocol/errors.ts'
+import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 
 export type HttpRequestHead = {
   host: string | undefined
@@ -29,17 +29,23 @@ export type GuardOptions = {
 export function refusalOf(
   { host, origin, site, mode }: HttpRequestHead,
   { corsOrigin, ownNames }: GuardOptions,
-): string | null {
-  if (host !== undefined && !isOwnHost(host, ownNames))
-    return `the host name ${quote(host)} is not allowed: use an IP address or localhost, or add the name to HTTP_HOSTS`
+): Refusal | null {
+  if (host !== undefined && !isOwnHost(host, ownNames)) {
+    const advice = 'use an IP address or localhost, or add the name to HTTP_HOSTS'
+    return refuse('unauthorised', `the host name ${quote(host)} is not allowed: ${advice}`, 'unknown_host')
+  }
   if (origin !== undefined) {
     const same = host !== undefined && [`http://${host}`, `https://${host}`].includes(origin)
     if (same || origin === corsOrigin) return null
-    return `requests from pages of ${quote(origin)} are not allowed; HTTP_CORS_ORIGIN can allow one origin`
+    return refuse(
+      'unauthorised',
+      `requests from pages of ${quote(origin)} are not allowed; HTTP_CORS_ORIGIN can allow one origin`,
+    )
   }
   // Requests without CORS, for images and scripts, have no Origin. Following a link (`navigate`) is harmless.
   const foreign = site === 'cross-site' || site === 'same-site'
-  return foreign && mode !== 'navigate' ? 'requests from pages of other sites are not allowed' : null
+  if (!foreign || mode === 'navigate') return null
+  return refuse('unauthorised', 'requests from pages of other sites are not allowed')
 }
 
 /** Allows addresses, `localhost` and the given names. A DNS server can rebind any other name, also one without dots. */

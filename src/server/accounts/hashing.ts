@@ -12,7 +12,7 @@ const MAX_WAITING = 32
 /** Wrong guesses at one password, on this server. */
 const GUESSES = { burst: 10, perSecond: 0.1 }
 
-const BUSY = refuse('unavailable', 'too many passwords are being checked; try again')
+const BUSY = refuse('unavailable', 'too many passwords are being checked; try again', 'overloaded')
 const GUESSED = refuse('unauthorised', `too many wrong passwords for this name; wait ${1 / GUESSES.perSecond} seconds`)
 
 /** Both functions may throw `Refused`, but not for the operator, whom guessers must not lock out. */

@@ -62,7 +62,7 @@ export function createLogin(
       throw new Refused(refuse('bad_request', 'password: an empty one claims no name'))
     const lookAlike = checkActor(user, login.log, state())
     if (lookAlike !== null) throw new Refused(lookAlike)
-    const wrong = new Refused(refuse('unauthorised', `wrong password for ${quote(user)}`))
+    const wrong = new Refused(refuse('unauthorised', `wrong password for ${quote(user)}`, 'wrong_password'))
     const currentHash = (): string | null => state().passwords.get(user) ?? null
     const wanted = release === true ? null : (new_password ?? password)
     /** Null stands for no password. */

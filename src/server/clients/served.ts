@@ -31,7 +31,7 @@ const MENTIONED = 50
 
 /** The refusal of a service that the servers do not have. The broker has no worker for it, or it would not be here. */
 export function refuseForeign(app: Application, name: string, state: ServedState): Refusal {
-  if (findServed(state, name) !== undefined) return refuse('unavailable', noWorkerFor(name))
+  if (findServed(state, name) !== undefined) return noWorkerFor(name)
   const recorded = state.served.slice(0, MENTIONED).map((entry) => [entry.name, serve] as const)
   return unknownService({ ...app, services: new Map([...app.services, ...recorded]) }, name)
 }

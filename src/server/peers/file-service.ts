@@ -23,7 +23,7 @@ export function createFileService(readable: (log: string) => Readable | null, co
       return refuse('bad_request', 'file needs log: text, from and to: whole numbers')
     const file = readable(log)
     if (file === null) return refuse('not_found', 'this server has no such public file')
-    if (reading >= MAX_READS) return refuse('unavailable', 'too many reads are in progress; try again')
+    if (reading >= MAX_READS) return refuse('unavailable', 'too many reads are in progress; try again', 'overloaded')
     reading++
     try {
       const bytes = await file.read(from, Math.min(to, from + MAX_BYTES))

@@ -62,7 +62,7 @@ export function createInspection(readable: (log: string) => Readable | null, kep
   const limited =
     (service: FileService): FileService =>
     async (data) => {
-      if (reading >= MAX_READS) return refuse('unavailable', 'too many reads are in progress; try again')
+      if (reading >= MAX_READS) return refuse('unavailable', 'too many reads are in progress; try again', 'overloaded')
       reading++
       return readAgainIfMoved(() => service(data))
         .catch(() => refuse('unavailable', 'this server cannot read that part of the file'))

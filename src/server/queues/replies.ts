@@ -37,10 +37,10 @@ import { createSweeper } from './sweeper.ts'
 /** How long a `take` that finds no job waits for the loads of its queue, ms. The broker repeats a slower one. */
 const LOADING_MS = 300
 
-const BUSY = refuse('unavailable', 'too many requests wait for the files; try again')
+const BUSY = refuse('unavailable', 'too many requests wait for the files; try again', 'overloaded')
 const NO_ROOM = refuse('unavailable', 'the reply to this batch has no room for the jobs; try again')
 const UNREADABLE = refuse('unavailable', 'this server cannot read the lines of the jobs; try again')
-const UNCERTAIN = refuse('unavailable', 'it is not certain whether there is such a job; try again')
+const UNCERTAIN = refuse('unavailable', 'it is not certain whether there is such a job; try again', 'uncertain')
 
 export type QueueRepliesOptions = {
   app: Application

@@ -10,7 +10,7 @@ import { type FoundDisk, mayBeSame } from '../../core/ref/ranks.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import type { Config } from '../../platform/config/config.ts'
 import { replaceFileSync } from '../../platform/disk/atomic.ts'
-import { type DirectoryLock, lockDirectory } from '../../platform/disk/lock.ts'
+import { DirectoryInUse, type DirectoryLock, lockDirectory } from '../../platform/disk/lock.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import { type Data, isMap } from '../../protocol/envelope.ts'
@@ -141,7 +141,7 @@ async function lockPatiently(directory: string, logger: Logger): Promise<Directo
     try {
       return await lockDirectory(directory)
     } catch (error) {
-      if (!(error instanceof StartError) || !error.message.includes('in use')) throw error
+      if (!(error instanceof DirectoryInUse)) throw error
       if (performance.now() >= until) return null
       if (!told) logger.tell('info', `${error.message}; waiting for it to end`, {})
       told = true

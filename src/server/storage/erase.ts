@@ -4,10 +4,11 @@ import { findId, NO_OUTCOME } from '../../core/writes/window.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { MESSAGE_LOGS } from '../../protocol/erasure.ts'
-import { quote, refuse } from '../../protocol/errors.ts'
+import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { STORAGE_LIMITS, type Subject } from '../../protocol/storage.ts'
 import type { Coverage, EngineName, ErasePreview, ErasureReply, FoundMessage } from '../../protocol/storage-tools.ts'
+import { streamKeeps } from '../../protocol/storage-tools.ts'
 import { findUser } from '../../services/actors.ts'
 import type { State } from '../../services/index.ts'
 import { erase } from '../../services/storage/erase.ts'
@@ -21,9 +22,7 @@ import { checkFields, readSubject, type ToolCall, wrong } from './requests.ts'
 import type { SurveySummary } from './summary.ts'
 import { requireOpen, surveyFiles } from './surveys.ts'
 
-const STREAM_KEEPS =
-  "this cluster's log is a stream of RabbitMQ, which keeps every event, so an erasure would be incomplete; " +
-  "with files_only (--files-only), the lines are removed from the servers' files"
+const STREAM_KEEPS = refuse('bad_request', streamKeeps('files_only (--files-only)'), 'needs_files_only')
 
 const OF_ENGINE: Readonly<Record<EngineName, string[]>> = {
   builtin: [],
@@ -61,7 +60,7 @@ export async function answerErase(
   { id, signal }: ToolCall,
 ): Promise<ErasureReply | ErasePreview> {
   const sent = readSubject(data)
-  if (engineOf(host.config) === 'rabbitmq' && data.files_only !== true) throw wrong(STREAM_KEEPS)
+  if (engineOf(host.config) === 'rabbitmq' && data.files_only !== true) throw new Refused(STREAM_KEEPS)
   await catchUp(host)
   if (data.preview === true) return preview(host, sent, signal)
   // A repeated request gets the first one's answer, although its subject may be gone by now.
@@ -145,7 +144,7 @@ async function search(host: StorageHost, sent: Subject, signal: AbortSignal): Pr
     const lines = summary.erasures[0]?.[1] ?? 0
     if (existing !== null || lines > 0) return { subject, lines, summary }
   }
-  throw new Refused(refuse('not_found', describeMissing(requireOpen(host).state, other)))
+  throw new Refused(whyMissing(requireOpen(host).state, other))
 }
 
 function respelt(state: State, subject: Subject): Subject {
@@ -155,10 +154,11 @@ function respelt(state: State, subject: Subject): Subject {
   return { ...subject, channel: state.channels.find(subject.channel) ?? subject.channel }
 }
 
-function describeMissing({ channels }: State, subject: Subject): string {
-  if (subject.kind === 'message') return `there is no message at position ${subject.message}`
-  if (subject.kind === 'user') return `there is no user ${quote(subject.user)}, and no line has that name`
+function whyMissing({ channels }: State, subject: Subject): Refusal {
+  if (subject.kind === 'message') return refuse('not_found', `there is no message at position ${subject.message}`)
+  if (subject.kind === 'user')
+    return refuse('not_found', `there is no user ${quote(subject.user)}, and no line has that name`, 'unknown_user')
   if (subject.kind === 'channel' || !channels.has(subject.channel))
-    return `there is no channel ${quote(subject.channel)}`
-  return `no message of the channel ${quote(subject.channel)} has the key ${quote(subject.key)}`
+    return refuse('not_found', `there is no channel ${quote(subject.channel)}`, 'unknown_channel')
+  return refuse('not_found', `no message of the channel ${quote(subject.channel)} has the key ${quote(subject.key)}`)
 }

@@ -20,7 +20,7 @@ export type StorageHost = Pick<ServerParts, 'config' | 'app' | 'rank' | 'space'>
 /** An engine answers within its own time limit, unless a snapshot installation has passed over the request. */
 const MARGIN_MS = 2000
 
-const NOT_CURRENT = refuse('unavailable', 'this server is not certain that it is up to date; try again')
+const NOT_CURRENT = refuse('unavailable', 'this server is not certain that it is up to date; try again', 'uncertain')
 
 /** Makes a request to this server's engine. @throws {Refused} */
 export async function request(

@@ -66,7 +66,8 @@ function findResumed(policies: RetentionPolicies, other: RetentionPolicy | null)
 function respelt({ channels, storage }: State, target: KeepTarget): KeepTarget {
   if (!('channel' in target) || storage.policies.channels.has(target.channel)) return target
   const channel = channels.find(target.channel)
-  if (channel === undefined) throw new Refused(refuse('not_found', `there is no channel ${quote(target.channel)}`))
+  if (channel === undefined)
+    throw new Refused(refuse('not_found', `there is no channel ${quote(target.channel)}`, 'unknown_channel'))
   return { channel }
 }
 

@@ -23,7 +23,7 @@ export function createPending(): (key: string, work: Work) => Promise<Data | Ref
   }
   return async (key, work) => {
     if (!works.has(key) && works.size >= MAX_WORKS)
-      return refuse('unavailable', 'too many requests about storage are in progress; try again')
+      return refuse('unavailable', 'too many requests about storage are in progress; try again', 'overloaded')
     const running = works.get(key) ?? begin(key, work)
     running.timer.refresh()
     if (!(await isDoneWithin(running.answer, WAIT_MS))) return { pending: true }

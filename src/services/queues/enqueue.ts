@@ -1,6 +1,6 @@
 /** Publishes a message as a job. Unlike `publish`, it waits for its position, so it can return that, and refuse. */
 import { z } from 'zod'
-import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
+import { type ErrorCode, quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { orderedService } from '../define.ts'
 import { publicationOf } from '../publication.ts'
@@ -23,10 +23,11 @@ function describe(code: ErrorCode, { channel, dedupe }: z.output<typeof schema>)
   return code === 'not_found' ? `channel ${quote(channel)} has no queue; queue.set makes one` : code
 }
 
-function noQueueOn(channel: string, queues: Queues): string {
+function noQueueOn(channel: string, queues: Queues): Refusal {
   const other = queues.byName.get(channel)?.channel.name
   const advice = other === undefined ? 'queue.set makes one' : `the queue with this name reads channel ${quote(other)}`
-  return `channel ${quote(channel)} has no queue; ${advice}`
+  const reason = other === undefined ? 'unknown_queue' : 'other_channel'
+  return refuse('not_found', `channel ${quote(channel)} has no queue; ${advice}`, reason)
 }
 
 function noRoomFor(job: string, isDelayed: boolean): string {
@@ -47,7 +48,7 @@ export const enqueue = orderedService({
     const due = dueOf(request, now)
     if (typeof due === 'object') return { refusal: due }
     const channel = queues.channels.get(request.channel) ?? queues.channels.get(channels.find(request.channel) ?? '')
-    if (channel === undefined) return { refusal: refuse('not_found', noQueueOn(request.channel, queues)) }
+    if (channel === undefined) return { refusal: noQueueOn(request.channel, queues) }
     if (dedupe != null && findDedupe(queues, channel.name, dedupe) !== 0) return refused('already_exists')
     const limited = channel.queues.some(({ settings }) => settings.limit > 0) || undefined
     if (limited && channel.queues.some(isAtLimit)) return refused('full')
@@ -66,6 +67,7 @@ export const enqueue = orderedService({
       },
     }
   },
+  reasons: { not_found: 'unknown_queue' },
   describe,
   successAt: (n) => ({ status: 'OK' as const, n }),
   publication: { topic: ({ channel }) => channel as string, map: publicationOf },

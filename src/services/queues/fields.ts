@@ -83,4 +83,6 @@ export const findQueue = ({ queues }: QueueState, queue: string): Queue | undefi
   queues.byName.get(queue) ?? queues.byName.get(queue.normalize())
 
 export const noQueue = (queue: string): string => `there is no queue ${quote(queue)}; queue.set makes one`
-export const lacksQueue = (queue: string): { refusal: Refusal } => ({ refusal: refuse('not_found', noQueue(queue)) })
+export const lacksQueue = (queue: string): { refusal: Refusal } => ({
+  refusal: refuse('not_found', noQueue(queue), 'unknown_queue'),
+})

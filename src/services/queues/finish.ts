@@ -95,6 +95,7 @@ export const finish = orderedService({
     const why = `the results, errors and follow-ups take ${bytes} bytes in the files, at most ${LIMITS.chainBytes} are allowed`
     return { refusal: refuse('too_large', why) }
   },
+  reasons: { not_found: 'unknown_queue' },
   describe(code, request) {
     if (code === 'not_found') return noQueue(request.queue)
     return code === 'lease_lost' ? lost(request) : `this request was refused with ${code}`

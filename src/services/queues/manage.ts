@@ -70,6 +70,7 @@ export const deleteQueue = orderedService({
     const queue = findQueue(state, request.queue)
     return queue === undefined ? lacksQueue(request.queue) : { body: { op: 'delete', queue: queue.name, now } }
   },
+  reasons: { not_found: 'unknown_queue' },
   describe: (_, { queue }) => noQueue(queue),
 })
 

@@ -108,6 +108,7 @@ export const take = orderedService({
     if (request.busy) body.busy = true
     return { body }
   },
+  reasons: { not_found: 'unknown_queue' },
   describe: (_, { queue }) => noQueue(queue),
   successAt(n, request, state): Taken {
     const queue = findQueue(state, request.queue)
@@ -214,6 +215,7 @@ export const extend = orderedService({
     if (!queue.leases.has(request.lease)) return { refusal: refuse('lease_lost', lost(request)) }
     return { body: { op: 'extend', queue: queue.name, now, lease: request.lease } }
   },
+  reasons: { not_found: 'unknown_queue' },
   describe: (code, request) => (code === 'not_found' ? noQueue(request.queue) : lost(request)),
   successAt(_, request, state) {
     const queue = findQueue(state, request.queue)

@@ -35,11 +35,12 @@ export const eraseAccount = orderedService({
   log: CUTS_LOG,
   prepare({ user, token }, state: StorageState & ClaimState & { passwords: Map<string, string> }, { now }) {
     if (token == null || !state.passwords.has(user))
-      return { refusal: refuse('unauthorised', describe('unauthorised', { user })) }
+      return { refusal: refuse('unauthorised', describe('unauthorised', { user }), 'operator_only') }
     const isLimited = state.level >= LEVELS.safeDeletion
     if (!hasRoomFor(state.storage, isLimited)) return { refusal: FULL }
     return { body: eraseEvent({ kind: 'user', user, ...(isLimited && { own: ownLinesOf(state, user) }) }, now) }
   },
+  reasons: { unauthorised: 'operator_only' },
   describe,
   successAt: (n, _, { level }) => ({
     status: 'OK' as const,

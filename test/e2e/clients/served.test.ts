@@ -1,20 +1,27 @@
 /** Workers by name on a real cluster with two brokers: in Python, with the library, and as a command. */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
+import { Dealer } from 'zeromq'
 import { CallError, type Client, connect, type Data } from '../../../src/client/client.ts'
+import type { Envelope } from '../../../src/protocol/envelope.ts'
+import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 import { PORTS } from '../../../src/protocol/ports.ts'
+import { plainClient } from '../../support/clients.ts'
 import { type Cluster, startCluster, waitFor } from '../../support/cluster.ts'
 import { compasso, startCommand } from '../../support/command.ts'
 import { freeOffset } from '../../support/ports.ts'
 import { runPython, startPython } from '../../support/python.ts'
+import { PYTHON, PYTHON_ENV, packageIsMissing } from '../../support/python-package.ts'
 import { freePorts, local, pythonIsMissing, type Running, startRole } from '../processes/broker-harness.ts'
 
 const skip = pythonIsMissing()
 const TAB = join(import.meta.dirname, '..', '..', '..', 'src', 'cli', 'tab.js')
+const JSON_TYPE = { 'content-type': 'application/json' }
 const PATIENT = { deadlineMs: 60_000 }
 let cluster: Cluster
 let second: Running
@@ -137,6 +144,51 @@ test('a worker serves both brokers within its concurrency, and a slow call does 
     await connectTo(t, brokers).call('wait', { ms: 1500 }, PATIENT)
     return runs.length === 1
   }, 'a slow call that runs once')
+})
+
+/** Without its table of sentences, the client has only the reason to go by. */
+const STAYING = `
+import sys, compasso, compasso._released
+compasso._released.SENTENCES = ()
+try:
+    compasso.Client(sys.argv[1:]).call("endless", deadline_ms=11_500)
+except compasso.CallError as error:
+    print(error.reason)
+`
+
+test('the Python client stays with the broker whose worker has its call', { skip: packageIsMissing() }, async (t) => {
+  let runs = 0
+  connectTo(t, brokers).serve('endless', { concurrency: 2 }, () => new Promise(() => runs++))
+  for (const broker of brokers) await hasWorkers('endless', 1, connectTo(t, broker))
+  const { stdout } = await promisify(execFile)(PYTHON, ['-c', STAYING, ...brokers], { env: PYTHON_ENV })
+  assert.deepEqual([stdout, runs], ['call_running\n', 1])
+})
+
+test('a reason reaches the caller in a batch, after a repeated id, and through the gateway', async (t) => {
+  const plain = plainClient(brokers[0]!)
+  t.after(plain.close)
+  assert.equal((await plain.ask('queue.take', { queue: 'none' })).reason, 'unknown_queue')
+  assert.equal((await rpc('queue.take', { queue: 'none' })).error?.data.reason, 'unknown_queue')
+  const body = JSON.stringify({ user: 'nobody', password: 'not the password' })
+  const login = await fetch(`${gateway()}/session`, { method: 'POST', headers: JSON_TYPE, body })
+  assert.equal(((await login.json()) as Data).reason, 'wrong_password')
+
+  // The libraries would find the reason in the sentence too, so this reads the replies themselves.
+  const socket = new Dealer({ linger: 0 })
+  t.after(() => socket.close())
+  socket.connect(brokers[0]!)
+  await client.call('queue.set', { queue: 'short' })
+  // Both are accepted before either is applied, so only the code of the second refusal is stored for its id.
+  const batch = ['a', 'b'].map((id) => ({ service: 'queue.delete', id: `delete-${id}`, data: { queue: 'short' } }))
+  for (const attempt of ['first', 'repeated']) {
+    await socket.send(['', encode(batch)])
+    const replies = decode((await socket.receive())[1]!) as Envelope[]
+    assert.deepEqual(
+      replies.map(({ data }) => data.reason),
+      [undefined, 'unknown_queue'],
+      attempt,
+    )
+  }
 })
 
 test("a handler's errors reach the caller with a code, and a stop lets the running call finish", async (t) => {

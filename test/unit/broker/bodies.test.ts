@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { requestsIn, serviceOf, unavailableReply } from '../../../src/broker/bodies.ts'
+import { refusalReply, requestsIn, serviceOf } from '../../../src/broker/bodies.ts'
+import { refuse } from '../../../src/protocol/errors.ts'
 import { decode, encode } from '../../../src/protocol/msgpack/codec.ts'
 
 const body = (value: unknown): Buffer => Buffer.from(encode(value))
@@ -36,7 +37,7 @@ test('mixed batches and unreadable bodies go to the servers', () => {
 })
 
 test('a refusal answers each envelope with its id', () => {
-  const single = decode(unavailableReply(body({ service: 'sum', id: 'x', data: {} }), 'why', 5, 6))
+  const single = decode(refusalReply(body({ service: 'sum', id: 'x', data: {} }), refuse('unavailable', 'why'), 5, 6))
   const data = {
     status: 'erro',
     code: 'unavailable',
@@ -47,10 +48,12 @@ test('a refusal answers each envelope with its id', () => {
     clock: 6,
   }
   assert.deepEqual(single, { service: 'sum', id: 'x', data })
-  const batch = decode(unavailableReply(body([{ service: 'sum', id: 'x' }, { service: 'mean' }]), 'why', 5, 6))
+  const batch = decode(
+    refusalReply(body([{ service: 'sum', id: 'x' }, { service: 'mean' }]), refuse('unavailable', 'why'), 5, 6),
+  )
   assert.deepEqual(batch, [
     { service: 'sum', id: 'x', data },
     { service: 'mean', data },
   ])
-  assert.deepEqual(decode(unavailableReply(Buffer.from([0xc1]), 'why', 5, 6)), { service: '', data })
+  assert.deepEqual(decode(refusalReply(Buffer.from([0xc1]), refuse('unavailable', 'why'), 5, 6)), { service: '', data })
 })

@@ -22,6 +22,7 @@ test('a call that finds no worker until its deadline times out with that reason'
   table.flush(0)
   reply(sent[0]!, () => ({ ...unavailable(), description: 'no worker for mean' }), 1)
   assert.equal(outcome.error?.message, 'timeout: no worker for mean')
+  assert.equal(outcome.error.reason, 'no_worker')
 })
 
 test('a timeout says when there is no broker', async (t) => {

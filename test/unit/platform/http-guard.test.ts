@@ -5,7 +5,7 @@ import { type HttpRequestHead, refusalOf } from '../../../src/platform/process/h
 
 const nothing: HttpRequestHead = { host: 'localhost:8080', origin: undefined, site: undefined, mode: undefined }
 const options = { corsOrigin: 'https://app.example.org', ownNames: ['music.example.org'] }
-const ask = (more: Partial<HttpRequestHead>) => refusalOf({ ...nothing, ...more }, options)
+const ask = (more: Partial<HttpRequestHead>) => refusalOf({ ...nothing, ...more }, options)?.description ?? null
 
 test('IP addresses, local names and the own name are accepted as hosts; domains, which can be rebound, are not', () => {
   for (const host of [
@@ -44,7 +44,7 @@ test("requests from the gateway's own pages and from the allowed origin are acce
   ])
     assert.match(ask({ origin }) ?? 'let in', /^requests from pages of /, origin)
   assert.match(
-    refusalOf({ ...nothing, origin: 'https://app.example.org' }, { ...options, corsOrigin: null })!,
+    refusalOf({ ...nothing, origin: 'https://app.example.org' }, { ...options, corsOrigin: null })!.description,
     /^requests from pages of/,
   )
 })

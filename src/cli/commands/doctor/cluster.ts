@@ -7,11 +7,12 @@ import { version } from '../../../platform/base/version.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
 import { isMap } from '../../../protocol/envelope.ts'
+import { readReason } from '../../../protocol/read-reason.ts'
 import { type Process, whyDown } from '../../cluster/down.ts'
 import { gatewayUrl, getJson } from '../../cluster/http.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
-import { describePresence, isLocal, type Presence, probe } from '../../cluster/probe.ts'
+import { describeAbsence, isLocal, type Presence, probe } from '../../cluster/probe.ts'
 import { describeStandstill, lacksMajority, readStatus, type Status, stateOf } from '../../cluster/status.ts'
 import { Failure } from '../../failure.ts'
 import { checkOwnClock, checkServerClock } from './clocks.ts'
@@ -44,15 +45,15 @@ export async function probeAll(config: Config): Promise<{ present: ReadonlySet<s
 
 function presenceFinding(who: string, url: string, presence: Presence): Finding {
   if (presence === 'there') return fine(who, `answers at ${url}`)
-  const [found = '', next = ''] = describePresence(presence, who, url).split(' — ')
-  if (presence === 'refused' || presence === 'unknown') return wrong(who, found, next)
+  const { what, advice } = describeAbsence(presence, who, url)
+  if (presence === 'refused' || presence === 'unknown') return wrong(who, what, advice)
   // The other commands send people here in these cases.
   const owner = isLocal(url) ? portOwner(Number(new URL(url).port)) : null
   const remedy =
     presence === 'silent'
       ? 'if it is paused or stuck, resume or restart it'
       : 'stop it, or move all ports: PORT_OFFSET=100'
-  return wrong(who, found, `${owner ?? 'a program'} has this port; ${remedy}`)
+  return wrong(who, what, `${owner ?? 'a program'} has this port; ${remedy}`)
 }
 
 /** Empty if the broker is on another machine or in another container: no variable says where the gateway is then. */
@@ -61,9 +62,9 @@ const gatewayUrls = (config: Config): string[] => (isLocal(config.brokerUrls[0]!
 async function probeHttp(url: string): Promise<Presence> {
   try {
     const document = await getJson(`${url}/openrpc.json`)
-    // The gateway answers like this if it does not know the name under which it was asked.
-    if (isMap(document) && String(document.error).includes('HTTP_HOSTS')) return 'there'
-    return isMap(document) && 'openrpc' in document ? 'there' : 'other'
+    if (!isMap(document)) return 'other'
+    const reason = readReason({ code: 'http_403', description: document.error, reason: document.reason })
+    return 'openrpc' in document || reason === 'unknown_host' ? 'there' : 'other'
   } catch (error) {
     const { name, code } = error as NodeJS.ErrnoException
     if (name === 'AbortError') return 'silent'

@@ -27,13 +27,19 @@ export type Servers = {
 }
 
 /** A server's final answer is no. */
-export class Refused extends Failure {}
+export class Refused extends Failure {
+  /** The refusal's reason, or else its code. */
+  readonly kind: string
+
+  constructor({ description, reason, code }: AskError) {
+    super(description)
+    this.kind = reason ?? code
+  }
+}
 
 const isServing = (row: Row): boolean => ['installed', 'following'].includes(stateOf(row))
 const byFitness = (a: Row, b: Row): number =>
   Number(isServing(b)) - Number(isServing(a)) || b.status!.position - a.status!.position
-
-const descriptionOf = ({ message }: AskError): string => message.replace(/^\S+ refused: /, '')
 
 /** @throws if there is no cluster, or its key cannot be read */
 export async function reachServers(config: Config): Promise<Servers> {
@@ -55,8 +61,8 @@ export async function reachServers(config: Config): Promise<Servers> {
             return await question({ url: endpoint!.peer, port: 'peers', credentials }, asking)
           } catch (error) {
             if (!(error instanceof AskError)) throw error
-            if (!MAY_PASS.includes(error.code)) throw new Refused(descriptionOf(error))
-            why = descriptionOf(error)
+            if (!MAY_PASS.includes(error.code)) throw new Refused(error)
+            why = error.description
           }
         }
         status = await readStatus(config).catch(() => status)
@@ -71,7 +77,7 @@ export async function reachServers(config: Config): Promise<Servers> {
 export const ifUnknown =
   (kind: 'channel' | 'user', name: string) =>
   async (error: unknown): Promise<never> => {
-    if (!(error instanceof Refused && error.message.startsWith(`there is no ${kind} `))) throw error
+    if (!(error instanceof Refused && error.kind === `unknown_${kind}`)) throw error
     const { withClient } = await import('../../cluster/session.ts')
     const { namesToOffer } = await import('../../names.ts')
     const names = await withClient((client) => namesToOffer(client, `${kind}s`, ''), { quiet: true }).catch(

@@ -7,6 +7,7 @@ import { escapeControls } from '../../../platform/logger/phrases.ts'
 import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
 import type { Subject } from '../../../protocol/storage.ts'
 import type { ErasePreview, ErasureReply, FoundMessage } from '../../../protocol/storage-tools.ts'
+import { streamKeeps } from '../../../protocol/storage-tools.ts'
 import { secondsBetween, wholeBetween } from '../../cluster/numbers.ts'
 import { Failure } from '../../failure.ts'
 import { print, printJson, say } from '../../terminal/output.ts'
@@ -101,9 +102,7 @@ async function erase(servers: Servers, subject: Subject, options: EraseOptions):
 }
 
 function nameTheFlag(error: unknown): never {
-  throw error instanceof Refused
-    ? new Failure(error.message.replace('files_only (--files-only)', '--files-only'))
-    : error
+  throw error instanceof Refused && error.kind === 'needs_files_only' ? new Failure(streamKeeps('--files-only')) : error
 }
 
 function nameOf(subject: Subject): string {

@@ -7,7 +7,7 @@ import { endedBy, pause } from '../../../platform/base/waiting.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
 import { connectSocket, createSocket, watchPeers } from '../../../platform/net/libzmq/sockets.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
-import { probe } from '../../cluster/probe.ts'
+import { probeAny } from '../../cluster/probe.ts'
 import { Failure } from '../../failure.ts'
 import { namesAfter, storedName } from '../../names.ts'
 import { say } from '../../terminal/output.ts'
@@ -143,6 +143,6 @@ export async function watchProxy(signal: AbortSignal): Promise<void> {
   for (;;) {
     await pause(WATCH_MS, signal)
     if (signal.aborted) return socket.close()
-    report((await Promise.all(proxyOutUrls.map(probe))).includes('there'))
+    report((await probeAny(proxyOutUrls)) === 'there')
   }
 }
