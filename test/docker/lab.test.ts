@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { before, test } from 'node:test'
 import { connect } from '../../src/client/client.ts'
-import { httpGet } from '../../src/console/watch/processes.ts'
+import { httpGet } from '../../src/platform/net/http.ts'
 import type { LessonState } from '../../src/protocol/console/lab.ts'
 import { labUrl, postLab, useLab } from '../support/lab.ts'
 import { waitFor } from '../support/wait.ts'

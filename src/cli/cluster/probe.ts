@@ -5,6 +5,7 @@
 
 import { connect } from 'node:net'
 import { commandName, startCommand } from '../../platform/base/installation.ts'
+import type { Config } from '../../platform/config/config.ts'
 import { EXIT, Failure } from '../failure.ts'
 
 /**
@@ -19,6 +20,14 @@ const SIGNATURE = 0xff
 
 /** Whether an endpoint is on this machine. */
 export const isLocal = (url: string): boolean => /^\w+:\/\/(127\.|localhost:)/.test(url)
+
+export const hostOf = (url: string): string => url.replace(/^tcp:\/\/|:\d+$/g, '')
+
+/** No variable says where the gateway is. It is expected on the broker's host, or where docker-compose.yml puts it. */
+export function gatewayUrl({ brokerUrls, httpPort }: Config): string {
+  const host = hostOf(brokerUrls[0]!)
+  return `http://${host === 'broker' ? 'console' : host}:${httpPort}`
+}
 
 /** Finds out what is at `tcp://host:port`, within 1.5 s. */
 export function probe(url: string): Promise<Presence> {

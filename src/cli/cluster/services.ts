@@ -1,7 +1,8 @@
 /** Finds out which services a cluster has. */
 import { loadConfig } from '../../platform/config/config.ts'
+import { getJson } from '../../platform/net/http.ts'
 import { fieldOf, type JsonSchema, type KnownService } from './fields.ts'
-import { gatewayUrl, getJson } from './http.ts'
+import { gatewayUrl } from './probe.ts'
 
 type Method = {
   name: string

@@ -5,7 +5,7 @@
 import type { Config } from '../../platform/config/config.ts'
 import type { Credentials } from '../../platform/keys/pair.ts'
 import { servers as serversNamed } from '../../platform/logger/phrases.ts'
-import { askRefStatus, askServerStatus } from '../../platform/net/ask.ts'
+import { type AskTarget, askRefStatus, askServerStatus } from '../../platform/net/ask.ts'
 import { askRoster } from '../../platform/net/roster.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { everyServer, type ListedServer, type RefStatus, type ServerReply } from '../../protocol/status.ts'
@@ -25,7 +25,7 @@ export type Status = { ref: RefStatus & Data; rows: Row[]; isRefAway?: boolean }
  * @param data goes with each request to a server
  * @throws {Failure | AskError} if neither ref nor a server answers
  */
-export async function readStatus(config: Config, data?: Data): Promise<Status> {
+export async function readStatus(config: Config, data?: Data): Promise<Status & { credentials: Credentials }> {
   const { ref, credentials, isRefAway } = await readRoster(config)
   const read = async (listed: ListedServer): Promise<Row> => {
     const url = listed.alive ? listed.endpoint?.peer : undefined
@@ -35,7 +35,7 @@ export async function readStatus(config: Config, data?: Data): Promise<Status> {
     }
   }
   const rows = await Promise.all(everyServer(ref).map(read))
-  return isRefAway ? asFound(ref, rows) : { ref, rows, isRefAway }
+  return { ...(isRefAway ? asFound(ref, rows) : { ref, rows, isRefAway }), credentials }
 }
 
 /** Which servers there are, without their own states. @throws like `readStatus` */
@@ -72,7 +72,7 @@ function asFound(roster: RefStatus, asked: readonly Row[]): Status {
 export function describeStandstill(rows: readonly Row[]): { text: string; isEverywhere: boolean } | null {
   const stalled = rows.filter(isStalled)
   if (stalled.length === 0) return null
-  const isEverywhere = !rows.some((row) => !isStalled(row) && ['installed', 'following'].includes(stateOf(row)))
+  const isEverywhere = !rows.some((row) => !isStalled(row) && isServing(row))
   const seconds = Math.floor(Math.min(...stalled.map(({ status }) => status!.stalledMs!)) / 1000)
   const where = isEverywhere ? '' : ` on ${serversNamed(stalled.map(({ rank }) => rank))}`
   return { text: `the order stands still${where}: nothing has been ordered for ${seconds} s`, isEverywhere }
@@ -82,6 +82,15 @@ export const isStalled = ({ status }: Row): boolean => (status?.stalledMs ?? 0) 
 
 /** One of the states that `status --help` explains. */
 export const stateOf = ({ status, alive }: Row): string => status?.state ?? (alive ? 'unreachable' : 'down')
+
+export const isServing = (row: Row): boolean => ['installed', 'following'].includes(stateOf(row))
+
+/** The peer ports of the servers that have answered. Those that serve come first, and of them the furthest. */
+export const peerPortsOf = ({ rows, credentials }: Status & { credentials: Credentials }): AskTarget[] =>
+  rows
+    .filter(({ status }) => status !== null)
+    .sort((a, b) => Number(isServing(b)) - Number(isServing(a)) || b.status!.position - a.status!.position)
+    .map(({ endpoint }) => ({ url: endpoint!.peer, port: 'peers', credentials }))
 
 /** The highest position of any server. */
 export const furthest = (rows: readonly Row[]): number =>

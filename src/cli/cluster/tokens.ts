@@ -1,9 +1,13 @@
-/** Keeps tokens in ~/.compasso_tokens, in a file for each cluster and user that only its owner can read. */
+/** The tokens that commands send: those of users, and the one for monitoring. */
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { TokenStore } from '../../client/client.ts'
+import { StartError } from '../../platform/base/start-error.ts'
+import type { Config } from '../../platform/config/config.ts'
+import { readClusterKey } from '../../platform/keys/cluster-key.ts'
+import { monitoringToken } from '../../platform/keys/tokens.ts'
 import { readText } from '../../platform/text/decode.ts'
 import { say } from '../terminal/output.ts'
 
@@ -16,7 +20,10 @@ function home(): string {
   }
 }
 
-/** @param brokers identify the cluster, so that no other one is sent its tokens */
+/**
+ * Keeps tokens in ~/.compasso_tokens, in a file for each cluster and user that only its owner can read.
+ * @param brokers identify the cluster, so that no other one is sent its tokens
+ */
 export function savedTokens(brokers: readonly string[]): TokenStore & { delete(user: string): void } {
   const folder = join(home(), '.compasso_tokens')
   const pathOf = (user: string): string => join(folder, createHash('sha256').update(`${brokers} ${user}`).digest('hex'))
@@ -32,5 +39,15 @@ export function savedTokens(brokers: readonly string[]): TokenStore & { delete(u
       }
     },
     delete: (user) => rmSync(pathOf(user), { force: true }),
+  }
+}
+
+/** Undefined if this user cannot read the cluster's key. */
+export function findMonitoringToken({ keysDir }: Config): string | undefined {
+  try {
+    return monitoringToken(readClusterKey(keysDir))
+  } catch (error) {
+    if (error instanceof StartError) return undefined
+    throw error
   }
 }

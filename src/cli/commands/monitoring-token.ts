@@ -14,9 +14,6 @@ Examples:
   ./compasso monitoring-token --json
 `
 
-/** @throws {StartError} if the cluster's key cannot be read */
-export const readMonitoringToken = (): string => monitoringToken(readClusterKey(loadConfig().keysDir))
-
 export function addMonitoringToken(program: Command): void {
   program
     .command('monitoring-token')
@@ -24,7 +21,7 @@ export function addMonitoringToken(program: Command): void {
     .option('--json', 'print JSON: {"token": …}')
     .addHelpText('after', HELP)
     .action(({ json }: { json?: true }) => {
-      const token = readMonitoringToken()
+      const token = monitoringToken(readClusterKey(loadConfig().keysDir))
       if (json === true) printJson({ token })
       else print(token)
     })

@@ -1,8 +1,8 @@
 /** Reads metrics and log records from the health ports of all processes. */
-import { json } from 'node:stream/consumers'
 import type { Readings } from '../../platform/metrics/measure.ts'
+import { getJson } from '../../platform/net/http.ts'
 import { isMap } from '../../protocol/envelope.ts'
-import { httpGet, type Process, type Processes } from '../watch/processes.ts'
+import type { Process, Processes } from '../watch/processes.ts'
 
 const LIMIT_MS = 4000
 /** A silent process is asked too, but briefly: it may only be slow, and under overload its figures matter most. */
@@ -14,9 +14,7 @@ export type Measured = Pick<Process, 'name' | 'role' | 'state'> & { readings: Re
 /** @returns the process's answer, or null if it gives none */
 export async function readFrom({ url, state }: Process, path: string, token?: string): Promise<unknown> {
   if (state === 'down') return null
-  return httpGet(`${url}${path}`, AbortSignal.timeout(state === 'silent' ? SILENT_LIMIT_MS : LIMIT_MS), token)
-    .then(json)
-    .catch(() => null)
+  return getJson(`${url}${path}`, state === 'silent' ? SILENT_LIMIT_MS : LIMIT_MS, token).catch(() => null)
 }
 
 /** @param isScrape adds the metrics of job queues, which may be thousands */

@@ -2,12 +2,10 @@
  * Finds the processes of the cluster. `HEALTH_ADDRESSES` names their health ports. A host name stands for all its
  * addresses, so a service of Docker Compose can be scaled. Each process says under `/healthz` what it is.
  */
-import { get, type IncomingMessage } from 'node:http'
-import { json } from 'node:stream/consumers'
 import { z } from 'zod'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
+import { getJson } from '../../platform/net/http.ts'
 import { healthUrlsOf } from '../../platform/net/roster.ts'
-import { bearer } from '../../platform/process/http-guard.ts'
 import type { LiveProcess } from '../../protocol/console/live.ts'
 
 /** `url` is the process's health port, as `http://host:port`. */
@@ -89,8 +87,7 @@ export function findProcesses(addresses: readonly string[], token: string): Proc
 
 /** @throws if nothing answers there, or a server that has no rank yet */
 async function identify(url: string): Promise<Process> {
-  const response = await httpGet(`${url}/healthz`, AbortSignal.timeout(LIMIT_MS))
-  const { role, ready, clock, rank, name } = HEALTH.parse(await json(response))
+  const { role, ready, clock, rank, name } = HEALTH.parse(await getJson(`${url}/healthz`, LIMIT_MS))
   if (role === 'server' && rank === undefined) throw new Error('the server has no rank yet')
   return {
     name: role === 'server' ? `server-${rank}` : (name ?? role),
@@ -110,7 +107,3 @@ function withUniqueNames(processes: readonly Process[]): Process[] {
     return count === 1 ? process : { ...process, name: `${process.name}-${count}` }
   })
 }
-
-/** Resolves when the headers of the response have arrived. */
-export const httpGet = (url: string, signal: AbortSignal, token?: string): Promise<IncomingMessage> =>
-  new Promise((resolve, reject) => void get(url, { signal, headers: bearer(token) }, resolve).on('error', reject))

@@ -1,9 +1,8 @@
 /** Finds out which servers there are: from ref, and from the servers themselves while ref is away. */
-import { json } from 'node:stream/consumers'
 import { askRefStatus } from '../../platform/net/ask.ts'
-import { askRoster } from '../../platform/net/roster.ts'
-import { everyServer, type RefStatus, readWhereabouts } from '../../protocol/status.ts'
-import { httpGet, mayAnswer, type Processes } from './processes.ts'
+import { askRoster, askWhereabouts } from '../../platform/net/roster.ts'
+import { everyServer, type RefStatus } from '../../protocol/status.ts'
+import { mayAnswer, type Processes } from './processes.ts'
 import { at } from './servers.ts'
 
 const ROSTER_MS = 1500
@@ -31,14 +30,8 @@ export const rosterFromRef = (refUrl: string, limitMs = ROSTER_MS): Promise<Rost
 /** The same from the servers whose health ports answer; null if none of them knows it. */
 export async function rosterFromServers(processes: Processes, limitMs = ROSTER_MS): Promise<Roster | null> {
   const all = (await processes.list()).filter(({ role }) => role === 'server')
-  const answers = all
-    .filter(({ state }) => mayAnswer(state))
-    .map(({ url }) =>
-      httpGet(`${url}/peer`, AbortSignal.timeout(limitMs), processes.token)
-        .then(json)
-        .then(readWhereabouts, () => null),
-    )
-  const found = (await Promise.all(answers)).filter((one) => one !== null)
+  const urls = all.filter(({ state }) => mayAnswer(state)).map(({ url }) => url)
+  const found = await askWhereabouts(urls, limitMs, processes.token)
   const status = await askRoster(found, (url) => at(url, limitMs))
   if (status === null) return null
   // What the servers know of each other may be older than what the console has seen.

@@ -3,14 +3,27 @@
  * servers at their health ports, which answer even if no broker runs and no server is in a view.
  */
 import { lookup } from 'node:dns/promises'
-import { type ListedServer, type RefStatus, readRefStatus, type Whereabouts } from '../../protocol/status.ts'
+import {
+  type ListedServer,
+  type RefStatus,
+  readRefStatus,
+  readWhereabouts,
+  type Whereabouts,
+} from '../../protocol/status.ts'
 import { type AskTarget, ask } from './ask.ts'
+import { getJson } from './http.ts'
 
 /** The URLs behind `host:port` of a health port. A host name stands for all its addresses. */
 export async function healthUrlsOf(address: string): Promise<string[]> {
   const [host, port] = address.split(':')
   const all = await lookup(host!, { all: true, family: 4 }).catch(() => [])
   return all.map(({ address }) => `http://${address}:${port}`).sort()
+}
+
+/** Asks health ports where their servers' peer ports are. Those that do not answer as a server are left out. */
+export async function askWhereabouts(urls: readonly string[], limitMs: number, token?: string): Promise<Whereabouts[]> {
+  const answers = urls.map((url) => getJson(`${url}/peer`, limitMs, token).then(readWhereabouts, () => null))
+  return (await Promise.all(answers)).filter((one) => one !== null)
 }
 
 /**

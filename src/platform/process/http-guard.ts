@@ -56,7 +56,3 @@ export function isOwnHost(host: string, ownNames: readonly string[]): boolean {
   if (isIP(bare) !== 0 || ownNames.some((own) => own.toLowerCase() === bare)) return true
   return bare === 'localhost' || bare.endsWith('.localhost')
 }
-
-/** The headers that carry a token, if there is one. */
-export const bearer = (token: string | undefined): Record<string, string> =>
-  token === undefined ? {} : { authorization: `Bearer ${token}` }

@@ -3,14 +3,14 @@
  * With `npm start`, each process has its own health port; in containers, the port is the same on every host.
  */
 
-import { lookup } from 'node:dns/promises'
 import { type ProcessPlan, planCluster, reachable } from '../../../cluster/plan.ts'
 import type { Config } from '../../../platform/config/config.ts'
 import { ownClock } from '../../../platform/net/ask.ts'
+import { getJson } from '../../../platform/net/http.ts'
+import { healthUrlsOf } from '../../../platform/net/roster.ts'
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
 import { readClock } from '../../../protocol/envelope.ts'
-import { getJson } from '../../cluster/http.ts'
-import { isLocal } from '../../cluster/probe.ts'
+import { hostOf, isLocal } from '../../cluster/probe.ts'
 import { type Row, readStatus, stateOf } from '../../cluster/status.ts'
 
 export type ProcessClocks = {
@@ -70,7 +70,7 @@ export function summarise(processes: ProcessClocks[]): Clocks {
 const apart = (offsets: readonly number[]): number | null =>
   offsets.length < 2 ? null : Math.max(...offsets) - Math.min(...offsets)
 
-type ProcessAddress = { name: string; role: ProcessPlan['role']; host: string; port: number }
+type ProcessAddress = { name: string; role: ProcessPlan['role']; url: string }
 
 /** Asks broker, proxy, HTTP gateway and bots. Bots that do not answer are left out: nobody knows how many there are. */
 async function readOthers(config: Config): Promise<ProcessClocks[]> {
@@ -86,31 +86,24 @@ function localPlaces(config: Config): ProcessAddress[] {
   const bots = Math.min(99, config.bots + MORE_BOTS)
   return planCluster({ ...config, bots }, {})
     .filter(({ role }) => role !== 'server' && role !== 'ref')
-    .map(({ name, role, healthPort }) => ({ name, role, host: reachable(config.bindHost), port: healthPort }))
+    .map(({ name, role, healthPort }) => ({ name, role, url: `http://${reachable(config.bindHost)}:${healthPort}` }))
 }
 
 /** Uses the host names of docker-compose.yml. `client_auto` is resolved to the addresses of all its containers. */
 async function containerPlaces({ brokerUrls, proxyOutUrls, healthPort }: Config): Promise<ProcessAddress[]> {
-  const hostOf = (url: string): string => url.replace(/^tcp:\/\/|:\d+$/g, '')
-  const place = (name: string, role: ProcessAddress['role'], host: string): ProcessAddress => ({
-    name,
-    role,
-    host,
-    port: healthPort,
-  })
-  const bots = await lookup('client_auto', { all: true, family: 4 }).catch(() => [])
-  const addresses = bots.map(({ address }) => address).sort()
+  const onHost = (name: string, role: ProcessAddress['role']) => ({ name, role, url: `http://${name}:${healthPort}` })
+  const bots = await healthUrlsOf(`client_auto:${healthPort}`)
   return [
-    ...brokerUrls.map((url) => place(hostOf(url), 'broker', hostOf(url))),
-    ...proxyOutUrls.map((url) => place(hostOf(url), 'proxy', hostOf(url))),
-    place('console', 'console', 'console'),
-    ...addresses.map((address, index) => place(`bot-${index + 1}`, 'client', address)),
+    ...brokerUrls.map((url) => onHost(hostOf(url), 'broker')),
+    ...proxyOutUrls.map((url) => onHost(hostOf(url), 'proxy')),
+    onHost('console', 'console'),
+    ...bots.map((url, index): ProcessAddress => ({ name: `bot-${index + 1}`, role: 'client', url })),
   ]
 }
 
-async function readHealth({ name, role, host, port }: ProcessAddress): Promise<ProcessClocks> {
+async function readHealth({ name, role, url }: ProcessAddress): Promise<ProcessClocks> {
   try {
-    const body = (await getJson(`http://${host}:${port}/healthz`)) as { role?: unknown; clock?: unknown }
+    const body = (await getJson(`${url}/healthz`)) as { role?: unknown; clock?: unknown }
     // Another program may use the port of a bot that does not run.
     return { name, role, clock: body.role === role ? readClock(body.clock) : null }
   } catch {

@@ -5,15 +5,15 @@ import { commandName, startCommand } from '../../../platform/base/installation.t
 import { StartError } from '../../../platform/base/start-error.ts'
 import { version } from '../../../platform/base/version.ts'
 import type { Config } from '../../../platform/config/config.ts'
+import { getJson } from '../../../platform/net/http.ts'
 import type { ClockStatus } from '../../../protocol/clock-status.ts'
 import { isMap } from '../../../protocol/envelope.ts'
 import { readReason } from '../../../protocol/read-reason.ts'
 import { type Process, whyDown } from '../../cluster/down.ts'
-import { gatewayUrl, getJson } from '../../cluster/http.ts'
 import { clientCredentials } from '../../cluster/keys.ts'
 import { portOwner } from '../../cluster/port-owner.ts'
-import { describeAbsence, isLocal, type Presence, probe } from '../../cluster/probe.ts'
-import { describeStandstill, lacksMajority, readStatus, type Status, stateOf } from '../../cluster/status.ts'
+import { describeAbsence, gatewayUrl, isLocal, type Presence, probe } from '../../cluster/probe.ts'
+import { describeStandstill, isServing, lacksMajority, readStatus, type Status, stateOf } from '../../cluster/status.ts'
 import { Failure } from '../../failure.ts'
 import { checkOwnClock, checkServerClock } from './clocks.ts'
 import { type Finding, fine, warning, wrong } from './finding.ts'
@@ -147,7 +147,7 @@ export function checkServers({ ref, rows, isRefAway }: Status): Finding[] {
     if (row.status?.refAway === true && isRefAway !== true)
       findings.push(warning(`server ${row.rank}`, 'gets no answer from ref', 'check its REF_URL and its network'))
     const state = stateOf(row)
-    if (state !== 'installed' && state !== 'following')
+    if (!isServing(row))
       findings.push(warning(`server ${row.rank}`, `is ${state}`, `${commandName()} status --help explains the states`))
     findings.push(...checkServerClock(row.rank, row.status?.time ?? null))
   }

@@ -4,7 +4,7 @@ import type { Config } from '../../../platform/config/config.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
 import { shellWord } from '../../../platform/text/shell.ts'
 import { describeJump, type StorageReport } from '../../../protocol/storage-tools.ts'
-import { readRoster, readStatus } from '../../cluster/status.ts'
+import { peerPortsOf, readStatus } from '../../cluster/status.ts'
 import { showProgress } from '../storage/receipt.ts'
 import { type Finding, firstOf, MAKE_ROOM, warning, wrong } from './finding.ts'
 
@@ -15,12 +15,11 @@ export async function checkStorage(config: Config, present: ReadonlySet<string>)
   // The other checks say why the servers cannot be asked.
   const status = present.size > 0 ? await readStatus(config).catch(() => null) : null
   if (status === null) return []
-  const { credentials } = await readRoster(config)
-  const asked = status.rows
-    .filter((row) => row.status !== null)
-    .map(({ endpoint }) => ({ url: endpoint!.peer, port: 'peers' as const, credentials, limitMs: 2000 }))
-    .map((to) => askStorage(to, 'storage', { brief: true }).catch(() => []))
-  return storageFindings((await Promise.all(asked)).flat(), Date.now())
+  const asked = peerPortsOf(status).map((to) =>
+    askStorage({ ...to, limitMs: 2000 }, 'storage', { brief: true }).catch(() => []),
+  )
+  const reports = (await Promise.all(asked)).flat().sort((a, b) => a.rank - b.rank)
+  return storageFindings(reports, Date.now())
 }
 
 export function storageFindings(reports: readonly StorageReport[], now: number): Finding[] {

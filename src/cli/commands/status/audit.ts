@@ -1,10 +1,10 @@
 /** The counts of security events. Only the console knows all processes, so `status` asks it. */
 import type { Config } from '../../../platform/config/config.ts'
-import { readClusterKey } from '../../../platform/keys/cluster-key.ts'
-import { monitoringToken } from '../../../platform/keys/tokens.ts'
 import type { AuditEvent } from '../../../platform/logger/audit.ts'
+import { getJson } from '../../../platform/net/http.ts'
 import { isMap } from '../../../protocol/envelope.ts'
-import { gatewayUrl, getJson } from '../../cluster/http.ts'
+import { gatewayUrl } from '../../cluster/probe.ts'
+import { findMonitoringToken } from '../../cluster/tokens.ts'
 
 const LIMIT_MS = 2000
 
@@ -24,7 +24,7 @@ export type AuditCounts = Record<AuditEvent, number>
 
 /** @returns null if the console gives no counts */
 export async function readAudit(config: Config): Promise<AuditCounts | null> {
-  const token = config.access === 'keys' ? monitoringToken(readClusterKey(config.keysDir)) : undefined
+  const token = config.access === 'keys' ? findMonitoringToken(config) : undefined
   const counts = await getJson(`${gatewayUrl(config)}/audit`, LIMIT_MS, token).catch(() => null)
   return isMap(counts) && EVENTS.every((event) => typeof counts[event] === 'number') ? (counts as AuditCounts) : null
 }

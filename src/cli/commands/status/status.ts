@@ -7,6 +7,7 @@ import { readInterval } from '../../cluster/numbers.ts'
 import {
   describeStandstill,
   furthest,
+  isServing,
   isStalled,
   lacksMajority,
   type Row,
@@ -110,7 +111,7 @@ function asJson(refUrl: string, { ref, rows, isRefAway = false, security, worker
 const DIGEST_SHOWN = 8
 function inPlainWords(row: Row): string {
   const state = stateOf(row)
-  if (isStalled(row) && (state === 'installed' || state === 'following')) return 'stalled'
+  if (isStalled(row) && isServing(row)) return 'stalled'
   return state === 'installed' ? 'serving' : state
 }
 

@@ -6,7 +6,7 @@ import type { Config } from '../../../platform/config/config.ts'
 import { AskError, type AskTarget } from '../../../platform/net/ask.ts'
 import type { Asking } from '../../../platform/net/ask-storage.ts'
 import { closest } from '../../../protocol/closest.ts'
-import { type Row, readRoster, readStatus, stateOf } from '../../cluster/status.ts'
+import { peerPortsOf, type Row, readStatus } from '../../cluster/status.ts'
 import { EXIT, Failure } from '../../failure.ts'
 import { say } from '../../terminal/output.ts'
 
@@ -37,13 +37,8 @@ export class Refused extends Failure {
   }
 }
 
-const isServing = (row: Row): boolean => ['installed', 'following'].includes(stateOf(row))
-const byFitness = (a: Row, b: Row): number =>
-  Number(isServing(b)) - Number(isServing(a)) || b.status!.position - a.status!.position
-
 /** @throws if there is no cluster, or its key cannot be read */
 export async function reachServers(config: Config): Promise<Servers> {
-  const { credentials } = await readRoster(config)
   let status = await readStatus(config)
   return {
     rows: () => status.rows,
@@ -56,9 +51,9 @@ export async function reachServers(config: Config): Promise<Servers> {
       const asking = { id: randomUUID(), onPending }
       let why = 'no server answers'
       for (const until = performance.now() + LIMIT_MS; performance.now() < until; await sleep(PAUSE_MS)) {
-        for (const { endpoint } of status.rows.filter((row) => row.status !== null).sort(byFitness)) {
+        for (const to of peerPortsOf(status)) {
           try {
-            return await question({ url: endpoint!.peer, port: 'peers', credentials }, asking)
+            return await question(to, asking)
           } catch (error) {
             if (!(error instanceof AskError)) throw error
             if (!MAY_PASS.includes(error.code)) throw new Refused(error)

@@ -3,14 +3,15 @@
 import { type Command, Option } from 'commander'
 import { startCommand } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
+import { getJson } from '../../../platform/net/http.ts'
 import type { Summary } from '../../../protocol/console/summary.ts'
 import { isMap } from '../../../protocol/envelope.ts'
-import { gatewayUrl, getJson } from '../../cluster/http.ts'
 import { readInterval } from '../../cluster/numbers.ts'
+import { gatewayUrl } from '../../cluster/probe.ts'
+import { findMonitoringToken } from '../../cluster/tokens.ts'
 import { EXIT, Failure } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
 import { watch } from '../../terminal/watch.ts'
-import { readMonitoringToken } from '../monitoring-token.ts'
 import { readHitsLimit, showHits } from '../music.ts'
 import { describeSummary } from './view.ts'
 
@@ -67,12 +68,7 @@ export function addTop(program: Command): void {
 /** Another console may belong to another cluster, so it gets the token only with ACCESS=keys. */
 function tokenFor(url: string): string | undefined {
   const config = loadConfig()
-  try {
-    return config.access === 'keys' || url === gatewayUrl(config) ? readMonitoringToken() : undefined
-  } catch {
-    // This machine has no key. If the console needs a token, it says so.
-    return undefined
-  }
+  return config.access === 'keys' || url === gatewayUrl(config) ? findMonitoringToken(config) : undefined
 }
 
 async function readSummary(url: string): Promise<Summary> {

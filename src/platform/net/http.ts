@@ -1,0 +1,17 @@
+/** Asks the processes of the cluster over HTTP. It does not use `fetch`, which is slow to load. */
+import { get, type IncomingMessage } from 'node:http'
+import { json } from 'node:stream/consumers'
+
+const LIMIT_MS = 3000
+
+/** The headers that carry a token, if there is one. */
+export const bearer = (token: string | undefined): Record<string, string> =>
+  token === undefined ? {} : { authorization: `Bearer ${token}` }
+
+/** Resolves when the headers of the response have arrived. */
+export const httpGet = (url: string, signal: AbortSignal, token?: string): Promise<IncomingMessage> =>
+  new Promise((resolve, reject) => void get(url, { signal, headers: bearer(token) }, resolve).on('error', reject))
+
+/** @throws an `AbortError` if no answer comes in time, a `SyntaxError` if it is not JSON, or the connection's error */
+export const getJson = (url: string, limitMs = LIMIT_MS, token?: string): Promise<unknown> =>
+  httpGet(url, AbortSignal.timeout(limitMs), token).then(json)
