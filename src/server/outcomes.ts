@@ -10,6 +10,7 @@ import type { Query } from '../protocol/service.ts'
 import { asMessages, isCourseQuery } from '../services/chat/course-history.ts'
 import { findOnline, isOnlineQuery } from '../services/chat/online.ts'
 import type { ChatState } from '../services/chat/state.ts'
+import type { State } from '../services/index.ts'
 import { asReadBy, withoutPrivateText } from './accounts/privacy.ts'
 import { createReaderCheck } from './accounts/reader.ts'
 import { createChat } from './clients/chat-log.ts'
@@ -18,15 +19,51 @@ import { createLookups, type Lookups } from './clients/lookups.ts'
 import type { Publisher } from './clients/publisher.ts'
 import { answer, answerFound, hasRoom, type ReplyTo } from './clients/replies.ts'
 import type { ServerContext } from './context.ts'
+import type { ServerParts } from './engine.ts'
 import { complainOfDamage } from './peers/file-service.ts'
-import type { QueueReplies } from './queues/replies.ts'
-import type { VisibleFiles } from './visible-files.ts'
+import { createQueueReplies, type QueueReplies, type QueueRepliesOptions } from './queues/replies.ts'
+import { createVisibleFiles, type VisibleFiles } from './visible-files.ts'
 
 export type Outcomes = {
   /** @param position the last position that the answer to a query may contain */
   reply(effect: Extract<Effect, { type: 'reply' }>, position: number): void
   notify(effect: Extract<Effect, { type: 'notify' }>): void
   notifyRaw(notice: RawNotice): void
+}
+
+export type EngineOutcomes = Outcomes & {
+  visibleFiles: VisibleFiles
+  /** Call this when all effects of a step are carried out. */
+  stepDone(): void
+  stop(): void
+}
+
+/**
+ * Connects an engine's core and its files with the clients.
+ * @param core the replica or the follower
+ */
+export function connectOutcomes(
+  context: ServerContext,
+  { app, rank, publisher, intake }: ServerParts,
+  core: { state: unknown; position: number },
+  {
+    files,
+    ...engine
+  }: { files: Parameters<typeof createVisibleFiles>[0] } & Pick<QueueRepliesOptions, 'canWrite' | 'onRequests'>,
+): EngineOutcomes {
+  const state = core.state as State
+  const visibleFiles = createVisibleFiles(files, state, app)
+  const options = { ...engine, app, state, rank, intake, files: visibleFiles, position: () => core.position }
+  const queueReplies = createQueueReplies(context, options)
+  return {
+    ...createOutcomes(context, publisher, state, visibleFiles, queueReplies),
+    visibleFiles,
+    stepDone() {
+      publisher.flush()
+      queueReplies?.stepDone()
+    },
+    stop: () => queueReplies?.stop(),
+  }
 }
 
 export function createOutcomes(

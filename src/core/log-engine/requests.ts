@@ -1,12 +1,12 @@
 /** Requests: each is checked, and then answered, deferred or made into an event. */
 import type { Data } from '../../protocol/envelope.ts'
 import { isRetriable, type Refusal } from '../../protocol/errors.ts'
-import { mergeClient, mergeTrusted, tick } from '../../protocol/lamport.ts'
-import { checkRequest, type FollowUp, unknownService } from '../../protocol/service.ts'
+import { tick } from '../../protocol/lamport.ts'
 import { makeLine, REFUSALS } from '../records/lines.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
+import { admit } from '../writes/admit.ts'
 import { outcomeOf, UNAVAILABLE } from '../writes/answers.ts'
-import { followUpPrefix } from '../writes/chains.ts'
+import { chainOf } from '../writes/chains.ts'
 import { codeOf, findId, NO_OUTCOME } from '../writes/window.ts'
 import { type Deferred, type Follower, stateOf, type Write } from './state.ts'
 
@@ -16,14 +16,11 @@ function reply(f: Follower, replyTo: unknown, outcome: Outcome): void {
   f.effects.push({ type: 'reply', replyTo, outcome, position: f.position })
 }
 
-export function takeRequest(f: Follower, { replyTo, id, data, service: name, stamp, clock }: ClientRequest): void {
-  f.clock = mergeClient(mergeTrusted(f.clock, stamp), clock)
-  const service = f.app.services.get(name)
-  if (service === undefined) return reply(f, replyTo, { refusal: unknownService(f.app, name) })
-  const checked = checkRequest(service.schema, data)
-  if ('refusal' in checked) return reply(f, replyTo, checked)
-  const { request } = checked
-  if (service.ack === 'stateless') return reply(f, replyTo, service.answer(request, f.app.host))
+export function takeRequest(f: Follower, asked: ClientRequest): void {
+  const { replyTo, id } = asked
+  const admitted = admit(f, asked)
+  if (!('service' in admitted)) return reply(f, replyTo, admitted)
+  const { service, request } = admitted
   if (stateOf(f) !== 'following') return reply(f, replyTo, NO_LOG)
   const deadline = f.now + f.options.requestTimeoutMs
   if (service.ack === 'read') defer(f, { replyTo, id, service, request, deadline })
@@ -46,7 +43,8 @@ function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
   const prepared = service.prepare(request, f.state, { id, now: f.agreed })
   if ('body' in prepared) {
     addEvent(f, write, service.log, prepared.body, null)
-    if (prepared.followUps !== undefined) addFollowUps(f, write, prepared.followUps)
+    if (prepared.followUps !== undefined)
+      for (const next of chainOf(write, prepared.followUps)) queueEvent(f, next, next.log, next.body)
     return
   }
   if (!isFresh) return defer(f, write)
@@ -59,12 +57,6 @@ function takeWrite(f: Follower, write: Write, isFresh: boolean): void {
 function addEvent(f: Follower, write: Write, log: string, body: Data, refusal: Refusal | null): void {
   queueEvent(f, write, log, body)
   f.waiters.set(write.id, { write, replyTos: [write.replyTo], refusal })
-}
-
-function addFollowUps(f: Follower, cause: Write, followUps: readonly FollowUp[]): void {
-  const prefix = followUpPrefix(cause.id)
-  for (const [index, { log, body, service = cause.service }] of followUps.entries())
-    queueEvent(f, { id: prefix + index, service }, log, body)
 }
 
 export function queueEvent(f: Follower, { id, service }: Pick<Write, 'id' | 'service'>, log: string, body: Data): void {

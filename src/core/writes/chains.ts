@@ -9,6 +9,7 @@
  */
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { type Hash, hashText, readDigest, showDigest } from '../../protocol/hash.ts'
+import type { FollowUp, WriteService } from '../../protocol/service.ts'
 import { findHash, SUCCESS, type Window } from './window.ts'
 
 /** Why a follow-up has no effect. */
@@ -22,6 +23,15 @@ export function followUpPrefix(id: string): string {
   const hash: Hash = { hi: 0, lo: 0 }
   hashText(id, hash)
   return `~${showDigest(hash)}-F`
+}
+
+/** The follow-ups of a request, each with its id and with the service that decides what subscribers get. */
+export function chainOf(
+  cause: { id: string; service: WriteService<unknown> },
+  followUps: readonly FollowUp[],
+): (Required<FollowUp> & { id: string })[] {
+  const prefix = followUpPrefix(cause.id)
+  return followUps.map(({ log, body, service = cause.service }, index) => ({ id: prefix + index, service, log, body }))
 }
 
 /** @param id null stands for the id of a plain line, which is never a follow-up */

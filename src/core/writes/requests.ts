@@ -1,13 +1,13 @@
 /** Requests: each is checked, and then answered or made into an event. */
 
 import type { Data } from '../../protocol/envelope.ts'
-import { mergeClient, mergeTrusted } from '../../protocol/lamport.ts'
-import { checkRequest, type FollowUp, unknownService } from '../../protocol/service.ts'
+import type { FollowUp } from '../../protocol/service.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
 import { type Replica, type Waiter, type WriteItem, waitForState } from '../state.ts'
 import type { ClientRequest, Outcome } from '../types.ts'
+import { admit } from './admit.ts'
 import { outcomeOf, refusalOf, reply, UNAVAILABLE } from './answers.ts'
-import { followUpPrefix } from './chains.ts'
+import { chainOf } from './chains.ts'
 import { addEvent } from './events.ts'
 import { EVENT_BYTES, type OriginEvents } from './origin-events.ts'
 import { findRaw } from './raw-waiters.ts'
@@ -18,16 +18,13 @@ import { codeOf, findId, isRecorded, NO_OUTCOME } from './window.ts'
 const QUORUM_SILENCE_MS = 1000
 
 /** Takes one request: answers it, attaches it to an earlier copy that is under way, or makes an event. */
-export function takeRequest(r: Replica, request: ClientRequest): void {
-  r.clock = mergeClient(mergeTrusted(r.clock, request.stamp), request.clock)
-  const service = r.app.services.get(request.service)
-  if (service === undefined) return reply(r, request.replyTo, { refusal: unknownService(r.app, request.service) })
-  const checked = checkRequest(service.schema, request.data)
-  if ('refusal' in checked) return reply(r, request.replyTo, checked)
-  if (service.ack === 'stateless') return reply(r, request.replyTo, service.answer(checked.request, r.app.host))
-  const { replyTo, id } = request
-  if (service.ack === 'read') return waitForState(r, { replyTo, id, request: checked.request, service })
-  takeWrite(r, { replyTo, id, request: checked.request, service }, false)
+export function takeRequest(r: Replica, asked: ClientRequest): void {
+  const { replyTo, id } = asked
+  const admitted = admit(r, asked)
+  if (!('service' in admitted)) return reply(r, replyTo, admitted)
+  const { service, request } = admitted
+  if (service.ack === 'read') return waitForState(r, { replyTo, id, request, service })
+  takeWrite(r, { replyTo, id, request, service }, false)
 }
 
 /**
@@ -115,7 +112,6 @@ function makeEvent(r: Replica, item: WriteItem, body: Data): void {
 
 /** No client waits for a follow-up. Its waiter only tells the subscribers. */
 function makeFollowUps(r: Replica, cause: WriteItem, followUps: readonly FollowUp[]): void {
-  const prefix = followUpPrefix(cause.id)
-  for (const [index, { log, body, service = cause.service }] of followUps.entries())
-    addEvent(r, { replyTo: undefined, id: prefix + index, request: body, service }, log, body).replyTos.pop()
+  for (const { id, service, log, body } of chainOf(cause, followUps))
+    addEvent(r, { replyTo: undefined, id, request: body, service }, log, body).replyTos.pop()
 }

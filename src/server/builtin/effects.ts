@@ -1,21 +1,18 @@
 /** Carries out the core's effects: disk, other servers, clients, subscribers, ref, log output. */
 import type { Replica } from '../../core/replica.ts'
-import type { ClientRequest, Effect, Input } from '../../core/types.ts'
+import type { Effect, Input } from '../../core/types.ts'
 import { trace } from '../../platform/logger/trace.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
 import { type ReplicaMessage, replicaEnvelope } from '../../protocol/replica.ts'
 import { replicaTopic } from '../../protocol/topics.ts'
-import type { State } from '../../services/index.ts'
 import type { Store } from '../../store/directory/store.ts'
 import { isPublic } from '../accounts/privacy.ts'
 import type { Intake } from '../clients/intake.ts'
 import type { Publisher } from '../clients/publisher.ts'
 import type { ServerContext } from '../context.ts'
-import { createOutcomes } from '../outcomes.ts'
+import type { EngineOutcomes } from '../outcomes.ts'
 import type { Peers } from '../peers/peers.ts'
-import { createQueueReplies } from '../queues/replies.ts'
 import type { Effects } from '../steps.ts'
-import { createVisibleFiles } from '../visible-files.ts'
 import { createCopySender } from './copies.ts'
 
 export type EffectsOptions = {
@@ -24,8 +21,8 @@ export type EffectsOptions = {
   peers: Peers
   publisher: Publisher
   intake: Intake
+  outcomes: EngineOutcomes
   post(input: Input): void
-  onRequests(requests: readonly ClientRequest[]): void
   /** Ends this server's process. */
   stop(why: string): void
   /** Sends a heartbeat to ref soon. */
@@ -38,22 +35,9 @@ export type EffectsOptions = {
 
 export function createEffects(context: ServerContext, options: EffectsOptions): Effects<Input, Effect> {
   const { time, logger, complain } = context
-  const { replica, store, peers, publisher, intake, post } = options
+  const { replica, store, peers, publisher, intake, outcomes, post } = options
   const topic = replicaTopic(replica.rank)
   const give = createCopySender(context, options)
-  const state = replica.state as State
-  const visibleFiles = createVisibleFiles(store.files, state, replica.app)
-  const queueReplies = createQueueReplies(context, {
-    app: replica.app,
-    state,
-    rank: replica.rank,
-    files: visibleFiles,
-    intake,
-    position: () => replica.position,
-    canWrite: () => replica.active && !replica.requests.draining && !replica.requests.diskFull,
-    onRequests: options.onRequests,
-  })
-  const outcomes = createOutcomes(context, publisher, state, visibleFiles, queueReplies)
   const carryOut = (effect: Effect): Input | null => {
     switch (effect.type) {
       case 'broadcast': {
@@ -126,8 +110,7 @@ export function createEffects(context: ServerContext, options: EffectsOptions): 
     announce: createAnnouncer(context),
     carryOut,
     stepDone() {
-      publisher.flush()
-      queueReplies?.stepDone()
+      outcomes.stepDone()
       options.stepDone()
     },
   }

@@ -11,11 +11,9 @@ import { FOLLOWER_FILE } from '../../store/directory/format.ts'
 import { putMarker } from '../../store/directory/marker.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
-import { createOutcomes } from '../outcomes.ts'
-import { createQueueReplies } from '../queues/replies.ts'
+import { connectOutcomes } from '../outcomes.ts'
 import { createSteps } from '../steps.ts'
 import type { OpenDirectory } from '../storage/open-directory.ts'
-import { createVisibleFiles } from '../visible-files.ts'
 import type { Directory, Saved } from './directory.ts'
 import { type Connection, connectLog } from './drivers/connection.ts'
 
@@ -50,7 +48,7 @@ export type SessionOptions = Pick<OpenDirectory, 'ranks'> & {
 
 export function startSession(context: ServerContext, parts: ServerParts, options: SessionOptions): Session {
   const { logger, complain, time } = context
-  const { app, rank, config, disk, space, publisher, intake, fatal } = parts
+  const { app, rank, config, disk, space, intake, fatal } = parts
   const { address, directory } = options
   const { files, snapshots } = directory
   const limits = {
@@ -62,20 +60,12 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   const session = randomBytes(8).toString('hex')
   const follower = createFollower({ app, rank, session, options: limits, now: performance.now() }, options.found)
   parts.keepClockIn(follower)
-  const state = follower.state as State
-  const visibleFiles = createVisibleFiles(files, state, app)
   const isFollowing = (): boolean => closing === null && stateOf(follower) === 'following'
-  const queueReplies = createQueueReplies(context, {
-    app,
-    state,
-    rank,
-    files: visibleFiles,
-    intake,
-    position: () => follower.position,
+  const outcomes = connectOutcomes(context, parts, follower, {
+    files,
     canWrite: () => isFollowing() && !space.isFull,
     onRequests: (requests) => steps.request(requests),
   })
-  const outcomes = createOutcomes(context, publisher, state, visibleFiles, queueReplies)
   const guard = disk.guard?.(files, snapshots.archive)
   let connection: Connection | null = null
   let closing: Promise<void> | null = null
@@ -125,8 +115,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
         return null
       },
       stepDone() {
-        publisher.flush()
-        queueReplies?.stepDone()
+        outcomes.stepDone()
         readIfRoom()
         options.stepDone()
       },
@@ -155,7 +144,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
   const isOver = (): boolean => closing !== null || follower.hasEnded
   const opened: OpenDirectory = {
     snapshots,
-    state,
+    state: follower.state as State,
     window: follower.window,
     position: () => follower.position,
     canWrite: () => isFollowing() && options.isAllowed(),
@@ -175,7 +164,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
 
   const close = async (next?: Saved): Promise<void> => {
     clearInterval(ticker)
-    queueReplies?.stop()
+    outcomes.stop()
     steps.stop()
     connection?.close()
     await guard?.stop()
@@ -189,7 +178,7 @@ export function startSession(context: ServerContext, parts: ServerParts, options
     opened: () => (isOver() ? null : opened),
     onRequests: steps.request,
     readable: (log) => (closing === null ? directory.readable(log) : null),
-    visibleFiles: () => (closing === null ? visibleFiles : null),
+    visibleFiles: () => (closing === null ? outcomes.visibleFiles : null),
     async drain() {
       steps.post({ type: 'drain' })
       const until = performance.now() + QUIET_LIMIT_MS
