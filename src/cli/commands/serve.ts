@@ -6,6 +6,7 @@ import { isMap, parseJson } from '../../protocol/envelope.ts'
 import { isServedName, SERVED_LIMITS, SERVED_NAME_FORM } from '../../protocol/served.ts'
 import { firstLine } from '../../protocol/service.ts'
 import { Runner } from '../child/runner.ts'
+import { wholeBetween } from '../cluster/numbers.ts'
 import { withClient } from '../cluster/session.ts'
 import { Failure } from '../failure.ts'
 import { say } from '../terminal/output.ts'
@@ -34,7 +35,12 @@ export function addServe(program: Command): void {
     .argument('<command...>', 'the program and its arguments, after --')
     .option('--summary <text>', 'one sentence that says what the service does')
     .option('--schema <json>', 'the JSON Schema of its requests', readSchema)
-    .option('-c, --concurrency <number>', 'how many calls run at the same time', readConcurrency, 1)
+    .option(
+      '-c, --concurrency <number>',
+      'how many calls run at the same time',
+      wholeBetween(1, SERVED_LIMITS.callsOfWorker),
+      1,
+    )
     .addHelpText('after', HELP)
     .action(serve)
 }
@@ -72,9 +78,4 @@ function readSchema(text: string): object {
   const schema = parseJson(text)
   if (isMap(schema)) return schema
   throw new InvalidArgumentError('it must be a JSON object, such as {"properties": {"width": {"type": "integer"}}}.')
-}
-
-function readConcurrency(text: string): number {
-  if (/^\d{1,4}$/.test(text) && Number(text) >= 1 && Number(text) <= SERVED_LIMITS.callsOfWorker) return Number(text)
-  throw new InvalidArgumentError(`it must be a whole number from 1 to ${SERVED_LIMITS.callsOfWorker}.`)
 }

@@ -1,6 +1,7 @@
 /** Asks questions at the terminal, also inside the prompt. */
 import { createInterface, type Interface, type ReadLineOptions } from 'node:readline'
 import { PassThrough } from 'node:stream'
+import { EXIT, Failure } from '../failure.ts'
 
 /** Gives `use` an editor that alone reads the keyboard. Without `output`, it does not show what is typed. */
 export async function withEditor<T>(
@@ -25,10 +26,21 @@ export async function withEditor<T>(
 }
 
 /** @returns false for every answer but y and yes, and after Ctrl-C or Ctrl-D */
-export const isAffirmed = (question: string): Promise<boolean> =>
+const isAffirmed = (question: string): Promise<boolean> =>
   withEditor({ output: process.stderr, prompt: `${question} [y/N] ` }, async (editor) => {
     editor.prompt()
     const { done, value } = await editor[Symbol.asyncIterator]().next()
     if (done === true) process.stderr.write('\n')
     return done !== true && /^y(es)?$/i.test(value.trim())
   })
+
+/**
+ * Returns if the user agrees to something that cannot be undone.
+ * @param otherwise what the failure says, such as "nothing was deleted"
+ * @throws {Failure} after any other answer, and if there is no terminal
+ */
+export async function confirm(question: string, otherwise: string): Promise<void> {
+  if (!process.stdin.isTTY)
+    throw new Failure(`${otherwise}, because there is no terminal to ask at — add --yes`, EXIT.usage)
+  if (!(await isAffirmed(question))) throw new Failure(otherwise)
+}

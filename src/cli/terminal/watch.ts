@@ -21,6 +21,8 @@ const OWN_ROWS = 2
 export type Watched<T> = {
   /** Reads what is to be shown. A Failure is shown and does not end the command, because the next attempt may succeed. */
   read(): Promise<T>
+  /** What to show first. A command that must fail if nothing answers at its start reads this itself. */
+  first?: T
   /** The text output; must escape text from users and servers. */
   lines(seen: T): string[]
   /** Replaces `lines` on a terminal. @param room the columns and rows that it may fill */
@@ -33,15 +35,17 @@ export type Watched<T> = {
 export async function watch<T>(
   seconds: number,
   json: boolean,
-  { read, lines, picture, json: asJson }: Watched<T>,
+  { read, first, lines, picture, json: asJson }: Watched<T>,
 ): Promise<never> {
   const screen = process.stdout.isTTY === true && !json ? openScreen(process.stdout) : null
-  for (;;) {
-    const seen = await read().catch((error: unknown) => {
-      if (error instanceof Failure) return error
-      if (error instanceof StartError || error instanceof AskError) return new Failure(error.message)
-      throw error
-    })
+  for (let known = first; ; known = undefined) {
+    const seen =
+      known ??
+      (await read().catch((error: unknown) => {
+        if (error instanceof Failure) return error
+        if (error instanceof StartError || error instanceof AskError) return new Failure(error.message)
+        throw error
+      }))
     const head = `${new Date().toLocaleTimeString('en-GB')}, every ${seconds} s, Ctrl-C ends`
     if (json) printJsonLine(asJson(seen instanceof Failure ? { error: seen.message } : seen))
     else {

@@ -46,16 +46,16 @@ const asJson = ({ refUrl }: Config, seen: Seen): Record<string, unknown> => ({ r
 
 /** Fails if the cluster does not answer at first. If it stops answering later, the command waits for it. */
 async function watchClocks(config: Config, seconds: number, json: boolean): Promise<never> {
-  let first: Clocks | null = await readClocks(config)
   const courses = new Map<string, Course>()
   const from = performance.now()
+  const read = async (): Promise<Clocks> => {
+    const clocks = await readClocks(config)
+    follow(courses, clocks, (performance.now() - from) / 1000)
+    return clocks
+  }
   return watch(seconds, json, {
-    async read() {
-      const clocks = first ?? (await readClocks(config))
-      first = null
-      follow(courses, clocks, (performance.now() - from) / 1000)
-      return clocks
-    },
+    first: await read(),
+    read,
     lines: describeClocks,
     picture: (clocks, room) => drawClocks(clocks, [...courses.values()], room, isColorSupported),
     json: (seen) => asJson(config, seen),

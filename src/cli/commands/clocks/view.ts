@@ -2,6 +2,7 @@
 
 import { type Color, plot } from 'simple-ascii-chart'
 import { escapeControls } from '../../../platform/logger/phrases.ts'
+import { coloured } from '../../../platform/text/colours.ts'
 import { table, withCommas } from '../../../platform/text/table.ts'
 import { terminalWidth } from '../../../platform/text/wrap.ts'
 import type { Room } from '../../terminal/watch.ts'
@@ -120,7 +121,7 @@ export function plotCourses(
   const lines = text.split('\n').map((line) => line.trimEnd())
   // The library's own legend takes a row for each curve.
   const legend = drawn.map(({ name }, index) => {
-    const mark = colours ? `\u001b[${COLOURS[index % COLOURS.length]![1]}m█\u001b[39m` : '█'
+    const mark = coloured('█', COLOURS[index % COLOURS.length]![1], colours)
     return `${mark} ${escapeControls(name)}`
   })
   return [...lines.filter((line) => line !== ''), legend.join('  ')]

@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import { escapeControls } from '../../../platform/logger/phrases.ts'
-import { isColorSupported } from '../../../platform/text/colours.ts'
+import { coloured } from '../../../platform/text/colours.ts'
 import { wrapAt } from '../../../platform/text/wrap.ts'
 import { EXIT } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
@@ -67,7 +67,7 @@ const COLOURS: Readonly<Record<State, number>> = { ok: 32, warning: 33, wrong: 3
 function show(findings: readonly Finding[]): void {
   const width = Math.max(...findings.map(({ check }) => check.length))
   for (const { check, state, found, next } of findings) {
-    const mark = isColorSupported ? `\u001b[${COLOURS[state]}m${MARKS[state]}\u001b[39m` : MARKS[state]
+    const mark = coloured(MARKS[state], COLOURS[state])
     print(`${mark} ${check.padEnd(width)}  ${wrapAt(width + 4, escapeControls(found))}`)
     if (next !== '') print(`  ${' '.repeat(width)}  → ${wrapAt(width + 6, escapeControls(next))}`)
   }

@@ -20,7 +20,7 @@ import { serversIn } from '../../../store/files/compare.ts'
 import { probe } from '../../cluster/probe.ts'
 import { EXIT, Failure, fileError } from '../../failure.ts'
 import { print } from '../../terminal/output.ts'
-import { isAffirmed } from '../../terminal/question.ts'
+import { confirm } from '../../terminal/question.ts'
 
 const STOP = 'stop the cluster first, on all hosts: Ctrl-C, systemctl stop or docker compose down'
 
@@ -83,7 +83,7 @@ async function moveLocked(config: Config, address: LogAddress, isConfirmed: bool
     describe(plan)
     if (isLost) tell('Writes that are in none of these directories are lost.')
     if (oldLog === null) tell('There is no way back to the built-in engine, except from a backup.')
-    if (!isConfirmed) await confirm()
+    if (!isConfirmed) await confirm('Move the cluster?', 'nothing was changed')
     await applyPlan(dataDir, plan, await log.begin(), app.writes)
     tell(`The new log begins after position ${plan.start.position}. Start the cluster with this LOG_URL.`)
   } finally {
@@ -105,10 +105,4 @@ function describe({ start, base, files, servers, ref }: Plan): void {
     tell(`  server-${rank}  is not here; start it with an empty directory, and it copies the files`)
   tell('  ref       will accept only the new log')
   tell(`The files will hold ${start.position} events in ${total} bytes.`)
-}
-
-async function confirm(): Promise<void> {
-  if (process.stdin.isTTY !== true)
-    throw new Failure('nothing was changed, because there is no terminal to ask at — add --yes', EXIT.usage)
-  if (!(await isAffirmed('Move the cluster?'))) throw new Failure('nothing was changed')
 }

@@ -11,7 +11,7 @@ import { wholeBetween } from '../../cluster/numbers.ts'
 import { withClient } from '../../cluster/session.ts'
 import { EXIT, Failure } from '../../failure.ts'
 import { print, printJson, printTable, say } from '../../terminal/output.ts'
-import { isAffirmed } from '../../terminal/question.ts'
+import { confirm } from '../../terminal/question.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { countOpen, dropAll } from './empty.ts'
 import { readJobNumber } from './job.ts'
@@ -127,7 +127,7 @@ function addEmpty(queue: Command): void {
     .addHelpText('after', examples('empty emails', 'empty emails --yes'))
     .action((name: string, { yes, json }: { yes?: true; json?: true }) =>
       withClient(async (client) => {
-        if (yes !== true) await confirm(client, name, 'Empty it?', 'dropped')
+        if (yes !== true) await confirmIfOpen(client, name, 'Empty it?', 'dropped')
         const dropped = await dropAll(client, name)
         if (json === true) printJson({ dropped })
         else print(`${dropped} job${dropped === 1 ? '' : 's'} will not run`)
@@ -151,7 +151,7 @@ function addDelete(queue: Command): void {
       withClient(async (client) => {
         const view = await readQueue(client, name)
         if (view !== undefined) warnOfReplay(view.queue, view.channel)
-        if (yes !== true) await confirm(client, name, 'Delete it?', 'deleted')
+        if (yes !== true) await confirmIfOpen(client, name, 'Delete it?', 'deleted')
         await client.call('queue.delete', { queue: name })
         print(`queue ${escapeControls(name)} has been deleted`)
       }),
@@ -165,10 +165,15 @@ function warnOfReplay(name: string, channel: string): void {
 }
 
 /** Asks only if the queue has open jobs. */
-async function confirm(client: Client, name: string, question: string, verb: 'deleted' | 'dropped'): Promise<void> {
+async function confirmIfOpen(
+  client: Client,
+  name: string,
+  question: string,
+  verb: 'deleted' | 'dropped',
+): Promise<void> {
   const { open, isCounted } = await countOpen(client, name)
   if (open === 0 && (isCounted || verb === 'deleted')) return
   const fact = `queue ${quote(name)} has ${isCounted ? '' : 'at least '}${open} open job${open === 1 ? '' : 's'}`
   if (!process.stdin.isTTY) throw new Failure(`${fact}, so nothing was ${verb} — add --yes`, EXIT.usage)
-  if (!(await isAffirmed(`The ${fact}. ${question}`))) throw new Failure(`nothing was ${verb}`)
+  await confirm(`The ${fact}. ${question}`, `nothing was ${verb}`)
 }

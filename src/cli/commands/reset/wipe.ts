@@ -10,9 +10,9 @@ import { loadServices } from '../../../platform/process/plugins.ts'
 import { createApplication, NO_HOST } from '../../../services/index.ts'
 import { planPath } from '../../../store/directory/format.ts'
 import { probe } from '../../cluster/probe.ts'
-import { EXIT, Failure } from '../../failure.ts'
+import { Failure } from '../../failure.ts'
 import { print } from '../../terminal/output.ts'
-import { isAffirmed } from '../../terminal/question.ts'
+import { confirm } from '../../terminal/question.ts'
 import { type Folder, findData, findKeys, lockedPlaces } from './find.ts'
 
 const compose = readCompose()
@@ -33,7 +33,7 @@ export async function wipe(isConfirmed: boolean): Promise<void> {
   if (config.logAddress !== null)
     tell('The log at LOG_URL stays, with all events. Empty it too, or set another LOG_URL, before the next start.')
   if (data.length === 0 && keys === null) return
-  if (!isConfirmed) await confirm()
+  if (!isConfirmed) await confirm('Delete all this for good?', 'nothing was deleted')
   // The cluster may have been started while the question was open.
   await requireStopped(config, where)
   await removeData(config.dataDir, logs)
@@ -73,12 +73,6 @@ function describe({ dataDir, keysDir }: Config, where: string, data: readonly Fo
   if (keys !== null) return
   if (compose === null && keysDir !== join(dataDir, 'keys')) tell(`The keys in ${keysDir} stay.`)
   else tell("Under Docker, the cluster's key stays in the volume keys; docker compose down --volumes deletes it.")
-}
-
-async function confirm(): Promise<void> {
-  if (process.stdin.isTTY !== true)
-    throw new Failure('nothing was deleted, because there is no terminal to ask at — add --yes', EXIT.usage)
-  if (!(await isAffirmed('Delete all this for good?'))) throw new Failure('nothing was deleted')
 }
 
 /** Holds the locks meanwhile, so that no process starts on half of the data. */

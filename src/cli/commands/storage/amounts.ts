@@ -1,4 +1,5 @@
 /** Reads and shows ages and sizes. A policy destroys data, so whatever could mean two things is refused. */
+import { count } from '../../../platform/logger/phrases.ts'
 import { type RetentionPolicy, STORAGE_LIMITS } from '../../../protocol/storage.ts'
 import type { Amount } from '../../../protocol/storage-tools.ts'
 import { DAY, HOUR, MINUTE, type Refuse, readDuration, splitUnit, YEAR } from '../../cluster/units.ts'
@@ -54,9 +55,6 @@ export function readSize(text: string): number {
   return bytes
 }
 
-export const counted = (count: number, noun: string): string =>
-  `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`
-
 /** With three digits, in units of 1,000. */
 export function showBytes(bytes: number): string {
   const units = ['B', 'kB', 'MB', 'GB', 'TB']
@@ -65,12 +63,12 @@ export function showBytes(bytes: number): string {
   return `${Number(size.toPrecision(3))} ${units[unit]}`
 }
 
-export const showAmount = ({ lines, bytes }: Amount): string => `${counted(lines, 'line')} (${showBytes(bytes)})`
+export const showAmount = ({ lines, bytes }: Amount): string => `${count(lines, 'line')} (${showBytes(bytes)})`
 
 function showAge(ms: number): string {
-  if (ms % YEAR === 0) return counted(ms / YEAR, 'year')
-  if (ms % DAY === 0) return counted(ms / DAY, 'day')
-  return ms % HOUR === 0 ? counted(ms / HOUR, 'hour') : counted(ms / MINUTE, 'minute')
+  if (ms % YEAR === 0) return count(ms / YEAR, 'year')
+  if (ms % DAY === 0) return count(ms / DAY, 'day')
+  return ms % HOUR === 0 ? count(ms / HOUR, 'hour') : count(ms / MINUTE, 'minute')
 }
 
 export function showPolicy(policy: RetentionPolicy | null): string {

@@ -4,7 +4,7 @@ import { escapeControls } from '../../../platform/logger/phrases.ts'
 import type { Preview } from '../../../protocol/storage-tools.ts'
 import { EXIT, Failure } from '../../failure.ts'
 import { print, printJson } from '../../terminal/output.ts'
-import { isAffirmed } from '../../terminal/question.ts'
+import { confirm } from '../../terminal/question.ts'
 import { showBytes } from './amounts.ts'
 
 export type Consent = { yes?: true; json?: true }
@@ -45,10 +45,11 @@ export async function requireConsent(
   const text = lines.map(escapeControls).join('\n')
   if (json !== true) print(text)
   else if (yes !== true && canAsk) process.stderr.write(`${text}\n`)
-  if (yes === true || (canAsk && (await isAffirmed(question)))) return
-  if (json === true) printJson({ changed: false, preview })
-  if (canAsk) throw new Failure('nothing was changed')
-  throw misuse('nothing was changed, because there is no terminal to ask at — add --yes')
+  if (yes === true) return
+  await confirm(question, 'nothing was changed').catch((error: unknown) => {
+    if (json === true) printJson({ changed: false, preview })
+    throw error
+  })
 }
 
 /** A reply without the fields of its envelope. */

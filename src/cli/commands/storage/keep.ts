@@ -2,11 +2,12 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
+import { count } from '../../../platform/logger/phrases.ts'
 import { askPreview, askStorage } from '../../../platform/net/ask-storage.ts'
 import { isLimit, POLICY_FILES, type PolicyFile, type RetentionPolicy } from '../../../protocol/storage.ts'
 import type { KeepPreview, KeepRequest, KeepTarget, Resumed } from '../../../protocol/storage-tools.ts'
 import { print, printJson, printTable } from '../../terminal/output.ts'
-import { counted, readAge, readSize, showAmount, showPolicy } from './amounts.ts'
+import { readAge, readSize, showAmount, showPolicy } from './amounts.ts'
 import { ifUnknown, reachServers } from './asking.ts'
 import { type Consent, describeRoom, fieldsOf, misuse, once, requireConsent, YES_OPTION } from './consent.ts'
 import { confirmTime } from './time.ts'
@@ -122,7 +123,7 @@ function describe(preview: KeepPreview): string[] {
     `${nameOf(target)} will ${what}${before === null ? '' : ` (until now: ${showPolicy(before)})`}.`,
     ...(resumed === undefined ? [] : describeResumed(resumed)),
     lines === 0 ? `Nothing would go${later}.` : `${showAmount(preview)} would go now, for good.`,
-    ...(openJobs > 0 ? [`${counted(openJobs, 'open job')} would leave the history, but stay for the workers.`] : []),
+    ...(openJobs > 0 ? [`${count(openJobs, 'open job')} would leave the history, but stay for the workers.`] : []),
     ...heldBy.map(
       ({ channel, queue }) => `Queue ${queue} holds back more of ${channel}, until it has done those jobs.`,
     ),
@@ -130,13 +131,13 @@ function describe(preview: KeepPreview): string[] {
   ]
 }
 
-function describeResumed({ count, channels }: Resumed): string[] {
+function describeResumed({ count: all, channels }: Resumed): string[] {
   const named = channels.map(
     ({ channel, ms }) =>
       `Channel ${channel} will keep ${showPolicy({ ms, bytes: 0 })}, as a program has asked with keep_ms.`,
   )
-  const more = count - channels.length
-  return more === 0 ? named : [...named, `The keep_ms of ${counted(more, 'more channel')} will apply too.`]
+  const more = all - channels.length
+  return more === 0 ? named : [...named, `The keep_ms of ${count(more, 'more channel')} will apply too.`]
 }
 
 async function list({ json }: Consent): Promise<void> {
@@ -159,5 +160,5 @@ async function list({ json }: Consent): Promise<void> {
     ['rule for', 'keeps'],
     rules.map((rule) => [label(rule), showPolicy(rule)]),
   )
-  if (report.moreChannels > 0) print(`and ${counted(report.moreChannels, 'more channel')}`)
+  if (report.moreChannels > 0) print(`and ${count(report.moreChannels, 'more channel')}`)
 }

@@ -1,8 +1,8 @@
 /** Says where an erasure stands. */
 import { commandName } from '../../../platform/base/installation.ts'
+import { count } from '../../../platform/logger/phrases.ts'
 import type { ErasureReply, ErasureReport } from '../../../protocol/storage-tools.ts'
 import { timeOf } from '../../terminal/reply.ts'
-import { counted } from './amounts.ts'
 
 export const TEXTS_WARNING =
   'servers print the texts of messages, so their log output may have copies — set LOG_TEXTS=0, and delete old logs'
@@ -24,14 +24,14 @@ export function describeReceipt(receipt: ErasureReply, servers: ReadonlyMap<numb
     stands.set(rank, servers.get(rank) === true ? atWork : 'down; it cleans itself when it comes back')
   for (const rank of forgotten) stands.set(rank, 'forgotten before it was clean; delete its folder')
   for (const one of clean) stands.set(one.rank, `clean ${timeOf(one.time)}`)
-  const amount = lines === null ? '' : ` ${counted(lines, 'line')},`
+  const amount = lines === null ? '' : ` ${count(lines, 'line')},`
   const again = `${commandName()} erase --status ${erasure}`
   return [
     `erasure ${erasure} of a ${kind}:${amount} hidden since ${timeOf(time)}`,
     ...[...stands].sort(([a], [b]) => a - b).map(([rank, text]) => `server ${rank}  ${text}`),
     ...(receipt.kept
       ? [
-          `kept: ${counted(receipt.kept, 'line')} that others may have written; ${commandName()} erase --user removes them`,
+          `kept: ${count(receipt.kept, 'line')} that others may have written; ${commandName()} erase --user removes them`,
         ]
       : []),
     `not covered: ${notCovered.join(', ')}`,

@@ -2,11 +2,12 @@
 import type { Command } from 'commander'
 import { commandName } from '../../../platform/base/installation.ts'
 import { loadConfig } from '../../../platform/config/config.ts'
+import { count } from '../../../platform/logger/phrases.ts'
 import { askStorage } from '../../../platform/net/ask-storage.ts'
 import type { ChannelReport, FileReport, Oldest, StorageReport } from '../../../protocol/storage-tools.ts'
 import { print, printJson, tableOf } from '../../terminal/output.ts'
 import { timeOf } from '../../terminal/reply.ts'
-import { counted, showBytes, showPolicy } from './amounts.ts'
+import { showBytes, showPolicy } from './amounts.ts'
 import { reachServers } from './asking.ts'
 import { fieldsOf } from './consent.ts'
 import { showProgress } from './receipt.ts'
@@ -93,7 +94,7 @@ function channels({ channels: all, moreChannels, defaultRule }: StorageReport, i
   const more = all.length - shown.length + moreChannels
   return [
     ...(shown.length === 0 ? [] : tableOf(['channel', 'size', 'messages', 'oldest', 'keeps'], shown.map(row))),
-    ...(more === 0 ? [] : [`and ${counted(more, 'more channel')}`]),
+    ...(more === 0 ? [] : [`and ${count(more, 'more channel')}`]),
     ...(defaultRule === null ? [] : [`the default is to keep ${showPolicy(defaultRule)}`]),
   ]
 }

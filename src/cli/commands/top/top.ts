@@ -51,14 +51,11 @@ export function addTop(program: Command): void {
       if (!/^http:\/\//.test(url) || !URL.canParse(url))
         throw new Failure(`--url must be like http://host:port, got ${url}`, EXIT.usage)
       // Without a console the command fails. If the console goes away later, the command waits for it.
-      let first: Summary | null = await readSummary(url)
+      const first = await readSummary(url)
       if (once) return json ? printJson(first) : print(describeSummary(first).join('\n'))
       await watch(interval, json === true, {
-        async read() {
-          const summary = first ?? (await readSummary(url))
-          first = null
-          return summary
-        },
+        first,
+        read: () => readSummary(url),
         lines: describeSummary,
         json: (seen) => seen,
       })
