@@ -1,6 +1,5 @@
 /** A limited amount of a resource, such as bytes, that all requests share. */
 export type Budget = {
-  readonly used: number
   /** Takes an amount if that much is left. @returns whether it was taken */
   take(amount: number): boolean
   give(amount: number): void
@@ -9,9 +8,6 @@ export type Budget = {
 export function createBudget(most: number): Budget {
   let used = 0
   return {
-    get used() {
-      return used
-    },
     take(amount) {
       if (used + amount > most) return false
       used += amount

@@ -3,11 +3,12 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
 import { z } from 'zod'
 import { readQuery } from '../../gateway/query.ts'
+import { shared } from '../../platform/base/shared.ts'
 import { levelOf, Story } from '../../platform/logger/story.ts'
 import { toPrometheus } from '../../platform/metrics/prometheus.ts'
 import type { LogLine, Summary } from '../../protocol/console/summary.ts'
 import type { Process, Processes } from '../watch/processes.ts'
-import { gatherMetrics, type Measured, readFrom, shared, unseenOf } from './gather.ts'
+import { gatherMetrics, type Measured, readFrom, unseenOf } from './gather.ts'
 import { type Sample, summarise } from './summary.ts'
 
 /** Rates cover at most this time, and samples are at least that far apart. */

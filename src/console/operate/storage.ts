@@ -5,12 +5,12 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { FastifyInstance } from 'fastify'
 import { HttpError } from '../../gateway/http-error.ts'
+import { shared } from '../../platform/base/shared.ts'
 import { askStorage } from '../../platform/net/ask-storage.ts'
 import type { StorageOverview, Stored } from '../../protocol/console/storage.ts'
 import type { StorageReport } from '../../protocol/storage-tools.ts'
 import type { KeptRoster } from '../watch/roster.ts'
 import { at } from '../watch/servers.ts'
-import { shared } from './gather.ts'
 
 const BRIEF_MS = 1500
 /** How long an answer waits for a server that is reading its files. */
@@ -41,7 +41,7 @@ export function addStorageRoute(http: FastifyInstance, roster: KeptRoster): void
     if (source === undefined) throw new HttpError(503, 'no server says what it stores; try again')
     const report = await Promise.race([askChosen(), sleep(SURVEY_MS, null, { ref: false })])
     return {
-      report: report === null ? source.brief : withoutEnvelope(report),
+      report: report ?? source.brief,
       servers: servers.map(({ rank }, index) => ({ rank, stored: storedOf(answers[index]?.brief) })),
     }
   }
@@ -50,14 +50,9 @@ export function addStorageRoute(http: FastifyInstance, roster: KeptRoster): void
 
 const askBrief = (peer: string): Promise<Source | null> =>
   askStorage(at(peer, BRIEF_MS), 'storage', { brief: true }).then(
-    (brief) => ({ peer, brief: withoutEnvelope(brief) }),
+    (brief) => ({ peer, brief }),
     () => null,
   )
-
-function withoutEnvelope(reply: StorageReport & { timestamp?: number; clock?: number }): StorageReport {
-  const { timestamp: _, clock: __, ...report } = reply
-  return report
-}
 
 function storedOf(report: StorageReport | undefined): Stored | null {
   if (report === undefined) return null

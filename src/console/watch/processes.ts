@@ -4,6 +4,7 @@
  */
 import { z } from 'zod'
 import { isDoneWithin } from '../../platform/base/done-within.ts'
+import { shared } from '../../platform/base/shared.ts'
 import { getJson } from '../../platform/net/http.ts'
 import { healthUrlsOf } from '../../platform/net/roster.ts'
 import type { LiveProcess } from '../../protocol/console/live.ts'
@@ -71,15 +72,12 @@ export function findProcesses(addresses: readonly string[], token: string): Proc
     await Promise.all(urls.map(async (url) => (await attempt(url, () => check(url))) || mark(url, 'silent')))
   }
 
-  let round: Promise<unknown> | null = null
+  const visitAll = shared(() => Promise.all([...found].map(([address, known]) => visit(address, known))))
   return {
     token,
     unseen: () => [...found].flatMap(([address, known]) => (known.size === 0 ? address : [])),
     async list() {
-      round ??= Promise.all([...found].map(([address, known]) => visit(address, known))).finally(() => {
-        round = null
-      })
-      await round
+      await visitAll()
       return withUniqueNames([...found.values()].flatMap((known) => [...known.values()]))
     },
   }

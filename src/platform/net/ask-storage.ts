@@ -10,10 +10,11 @@ const LIMIT_MS = 10_000
 /** To repeat a request after an error without doing it twice, also on another server, pass the same `id`. */
 export type Asking = { id?: string; onPending?(): void }
 
+/** @returns the reply without the timestamp and the clock that every reply has */
 async function askUntilDone(to: AskTarget, service: string, data: Data, asking: Asking): Promise<Data> {
   const request = { ...data, id: asking.id ?? randomUUID() }
   for (;;) {
-    const reply = await ask({ limitMs: LIMIT_MS, ...to }, service, request)
+    const { timestamp: _, clock: __, ...reply } = await ask({ limitMs: LIMIT_MS, ...to }, service, request)
     if (reply.pending !== true) return reply
     asking.onPending?.()
   }

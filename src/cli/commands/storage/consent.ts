@@ -51,9 +51,3 @@ export async function requireConsent(
     throw error
   })
 }
-
-/** A reply without the fields of its envelope. */
-export function fieldsOf<T extends object>(reply: T): T {
-  const { status: _, timestamp: __, clock: ___, ...fields } = reply as Record<string, unknown>
-  return fields as T
-}

@@ -14,7 +14,7 @@ import { print, printJson, say } from '../../terminal/output.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { showAmount } from './amounts.ts'
 import { ifUnknown, Refused, reachServers, type Servers } from './asking.ts'
-import { type Consent, describeRoom, fieldsOf, misuse, once, requireConsent, YES_OPTION } from './consent.ts'
+import { type Consent, describeRoom, misuse, once, requireConsent, YES_OPTION } from './consent.ts'
 import { describeReceipt, TEXTS_WARNING } from './receipt.ts'
 
 export type EraseOptions = Consent & {
@@ -92,7 +92,7 @@ async function erase(servers: Servers, subject: Subject, options: EraseOptions):
   let asked = servers.ask((to, asking) => askPreview(to, 'erase', { ...subject, ...scope }, asking))
   if (subject.kind === 'user') asked = asked.catch(ifUnknown('user', subject.user))
   else if (subject.kind !== 'message') asked = asked.catch(ifUnknown('channel', subject.channel))
-  const preview = fieldsOf(await asked.catch(nameTheFlag))
+  const preview = await asked.catch(nameTheFlag)
   await requireConsent(options, describe(preview), preview, 'Erase this for good?')
   const first = await servers.ask(
     (to, asking) => askStorage(to, 'erase', { ...preview.subject, ...scope }, asking),
@@ -144,7 +144,7 @@ async function follow(servers: Servers, first: ErasureReply, seconds: number): P
 }
 
 function show(servers: Servers, receipt: ErasureReply, { json }: Consent, more: object = {}): void {
-  if (json === true) printJson({ ...fieldsOf(receipt), ...more })
+  if (json === true) printJson({ ...receipt, ...more })
   else print(describeReceipt(receipt, runningOf(servers)).map(escapeControls).join('\n'))
   if (receipt.logsTexts) say(TEXTS_WARNING)
 }

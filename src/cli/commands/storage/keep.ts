@@ -9,7 +9,7 @@ import type { KeepPreview, KeepRequest, KeepTarget, Resumed } from '../../../pro
 import { print, printJson, printTable } from '../../terminal/output.ts'
 import { readAge, readSize, showAmount, showPolicy } from './amounts.ts'
 import { ifUnknown, reachServers } from './asking.ts'
-import { type Consent, describeRoom, fieldsOf, misuse, once, requireConsent, YES_OPTION } from './consent.ts'
+import { type Consent, describeRoom, misuse, once, requireConsent, YES_OPTION } from './consent.ts'
 import { confirmTime } from './time.ts'
 
 export type KeepOptions = Consent & {
@@ -99,13 +99,13 @@ export function readKeep(words: readonly string[], options: KeepOptions): KeepRe
 async function keep(request: KeepRequest, options: Consent): Promise<void> {
   const servers = await reachServers(loadConfig())
   const asked = servers.ask((to, asking) => askPreview(to, 'keep', request, asking))
-  const preview = fieldsOf(await ('channel' in request ? asked.catch(ifUnknown('channel', request.channel)) : asked))
+  const preview = await ('channel' in request ? asked.catch(ifUnknown('channel', request.channel)) : asked)
   await requireConsent(options, describe(preview), preview, 'unset' in request ? 'Remove the rule?' : 'Set this rule?')
   const reply = await servers.ask(
     (to, asking) => askStorage(to, 'keep', { ...request, ...preview.target }, asking),
     true,
   )
-  if (options.json === true) return printJson({ changed: true, ...fieldsOf(reply), preview })
+  if (options.json === true) return printJson({ changed: true, ...reply, preview })
   const done = reply.rule === null ? 'The rule is removed.' : 'The rule is set.'
   print(preview.lines === 0 ? done : `${done} The lines go in the background; see ${commandName()} storage.`)
 }

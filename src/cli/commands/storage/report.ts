@@ -9,7 +9,6 @@ import { print, printJson, tableOf } from '../../terminal/output.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { showBytes, showPolicy } from './amounts.ts'
 import { reachServers } from './asking.ts'
-import { fieldsOf } from './consent.ts'
 import { showProgress } from './receipt.ts'
 
 const SHOWN_CHANNELS = 20
@@ -42,7 +41,7 @@ export function addStorageReport(program: Command): void {
     .action(async ({ all, json }: { all?: true; json?: true }) => {
       const servers = await reachServers(loadConfig())
       const report = await servers.ask((to, asking) => askStorage(to, 'storage', { fresh: true }, asking))
-      if (json === true) return printJson(fieldsOf(report))
+      if (json === true) return printJson(report)
       const parts = [summary(report), files(report), channels(report, all === true), erasures(report, all === true)]
       print(parts.flatMap((lines) => (lines.length === 0 ? [] : lines.join('\n'))).join('\n\n'))
     })

@@ -7,11 +7,11 @@ import { print, printJson } from '../../terminal/output.ts'
 import { timeOf } from '../../terminal/reply.ts'
 import { showAmount } from './amounts.ts'
 import { reachServers } from './asking.ts'
-import { type Consent, describeRoom, fieldsOf, requireConsent } from './consent.ts'
+import { type Consent, describeRoom, requireConsent } from './consent.ts'
 
 export async function confirmTime(options: Consent): Promise<void> {
   const servers = await reachServers(loadConfig())
-  const preview = fieldsOf(await servers.ask((to, asking) => askPreview(to, 'time', {}, asking)))
+  const preview = await servers.ask((to, asking) => askPreview(to, 'time', {}, asking))
   await requireConsent(options, describe(preview), preview, 'Is this time right?')
   const { time, lines } = preview
   await servers.ask((to, asking) => askStorage(to, 'time', { time }, asking), true)
