@@ -1,13 +1,11 @@
 /** Runs a cluster of one version for the benchmark, as `npm start` does, with its own ports and data directory. */
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { PORTS } from '../src/protocol/ports.ts'
 import { compareServers, serversIn } from '../src/store/files/compare.ts'
+import { isThere, type Cluster as Launched, type LogRecord, startCluster } from '../test/support/cluster.ts'
 import type { TestLog } from '../test/support/engines.ts'
 import { freeOffset } from '../test/support/ports.ts'
 import { atEnd } from './cleanup.ts'
@@ -34,9 +32,7 @@ export type Cluster = System & {
   filesAreEqual(): Promise<boolean>
 }
 
-/** The offsets of the health ports of ref and of server-1 from PORTS.health. */
-const REF = 0
-const FIRST_SERVER = 11
+const OTHERS = ['ref', 'broker', 'proxy', 'console']
 /** The cluster counts as whole until `ref` has noticed a kill, ms. */
 const NOTICE_MS = 500
 
@@ -47,40 +43,36 @@ const NOTICE_MS = 500
 export async function createCluster(name: string, root: string, servers: number, log?: TestLog): Promise<Cluster> {
   const dataDir = mkdtempSync(join(tmpdir(), 'compasso-bench-'))
   atEnd(() => rmSync(dataDir, { recursive: true, force: true }))
-  const own = { REPLICAS: String(servers), BOTS: '0', DATA_DIR: dataDir, LOG_FORMAT: 'json', LOG_LEVEL: 'info' }
-  const offset = await freeOffset(own)
-  const at = (port: number): string => `tcp://127.0.0.1:${port + offset}`
+  const portOffset = await freeOffset({ REPLICAS: String(servers), BOTS: '0' })
+  const at = (port: number): string => `tcp://127.0.0.1:${port + portOffset}`
   const names = Array.from({ length: servers }, (_, i) => `server-${i + 1}`)
   const nodes = Object.fromEntries(log?.nodes.map((node, index) => [`${name}-${index + 1}`, node.pid()]) ?? [])
-  let launcher: ChildProcess | null = null
+  const env = { LOG_LEVEL: 'info', LOG_URL: log?.url ?? '' }
+  /** Null while the cluster is stopped. */
+  let launched: Launched | null = null
   const stop = async (): Promise<void> => {
-    if (launcher === null || launcher.exitCode !== null || launcher.signalCode !== null) return
-    launcher.kill('SIGTERM')
-    await once(launcher, 'exit')
+    await launched?.stop({ keepData: true })
+    launched = null
   }
   atEnd(stop)
-  const pids = (): Record<string, number> =>
-    launcher === null ? {} : { ...childrenOf(launcher.pid!), ...nodes, launcher: launcher.pid! }
-  const healthAt = (index: number): string => `http://127.0.0.1:${PORTS.health + index + offset}/healthz`
-  const isHealthy = (index: number): Promise<boolean> =>
-    fetch(healthAt(index)).then(
-      ({ ok }) => ok,
-      () => false,
-    )
-  const isReady = (server: string): Promise<boolean> => isHealthy(FIRST_SERVER + names.indexOf(server))
+  const pids = (): Record<string, number> => {
+    if (launched === null) return {}
+    const children = [...OTHERS, ...names].map((child) => [child, launched!.pid(child)!] as const)
+    const running = Object.fromEntries(children.filter(([, pid]) => isThere(pid)))
+    return { ...running, ...nodes, launcher: launched.launcherPid }
+  }
+  const isReady = (child: string): Promise<boolean> => launched!.isReady(child)
   const becomesWhole = (): Promise<void> =>
     until(
-      async () => (await Promise.all([isHealthy(REF), ...names.map(isReady)])).every(Boolean),
+      async () => (await Promise.all(['ref', ...names].map(isReady))).every(Boolean),
       'the cluster did not become whole',
     )
   let newestView = 0
   /** Processes that must stay down. The launcher replaces a killed one, so its successor is paused as it starts. */
   let keptDown: readonly string[] = []
-  const readLog = (line: string): void => {
-    newestView = Math.max(newestView, Number(/"view":(\d+)/.exec(line)?.[1] ?? 0))
-    if (keptDown.length === 0 || !line.includes('"child_pid"')) return
-    const { child, child_pid } = JSON.parse(line) as { child: string; child_pid: number }
-    if (keptDown.includes(child)) process.kill(child_pid, 'SIGSTOP')
+  const readRecord = ({ view, msg, child, child_pid: pid }: LogRecord): void => {
+    if (typeof view === 'number') newestView = Math.max(newestView, view)
+    if (msg === 'started' && keptDown.includes(String(child))) process.kill(Number(pid), 'SIGSTOP')
   }
   return {
     name,
@@ -95,16 +87,16 @@ export async function createCluster(name: string, root: string, servers: number,
     dataDir,
     servers: names,
     pids,
-    start() {
-      launcher = spawn(process.execPath, [join(root, 'dist/src/cluster/main.js')], {
-        env: { ...process.env, ...own, LOG_URL: log?.url ?? '', PORT_OFFSET: String(offset) },
-        stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
-      })
-      return ready(launcher, readLog)
+    async start() {
+      launched = await startCluster({ root, servers, dataDir, portOffset, env, ownKey: true })
+      const isUp = new Promise<void>((resolve) => launched!.onRecord(({ msg }) => msg === 'cluster ready' && resolve()))
+      launched.onRecord(readRecord)
+      // `ready` polls, which would lengthen a measured start.
+      await Promise.race([isUp, launched.ready])
     },
     stop,
     isReady,
-    healthUrl: (server) => healthAt(FIRST_SERVER + names.indexOf(server)),
+    healthUrl: (server) => launched!.healthUrl(server),
     becomesWhole,
     newestView: () => newestView,
     async expose({ withRef }, server) {
@@ -132,33 +124,4 @@ export async function createCluster(name: string, root: string, servers: number,
       return false
     },
   }
-}
-
-function ready(launcher: ChildProcess, onLine: (line: string) => void): Promise<void> {
-  return new Promise((resolve, reject) => {
-    createInterface({ input: launcher.stdout! }).on('line', (line) => {
-      onLine(line)
-      if (line.includes('cluster ready')) resolve()
-    })
-    launcher.once('exit', (code) => reject(new Error(`the cluster ended with code ${code}`)))
-  })
-}
-
-/** The cluster's processes: ref, broker, proxy, console, server-1 … */
-function childrenOf(parent: number): Record<string, number> {
-  const pids: Record<string, number> = {}
-  for (const entry of readdirSync('/proc')) {
-    if (!/^\d+$/.test(entry)) continue
-    try {
-      const stat = readFileSync(`/proc/${entry}/stat`, 'utf8')
-      if (Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[1]) !== parent) continue
-      const role = /\/(\w+)\/main\.js/.exec(readFileSync(`/proc/${entry}/cmdline`, 'utf8'))?.[1]
-      if (role === undefined) continue
-      const server = /SERVER_NAME=([\w-]+)/.exec(readFileSync(`/proc/${entry}/environ`, 'utf8'))?.[1]
-      pids[server ?? role] = Number(entry)
-    } catch {
-      // The process has ended in the meantime.
-    }
-  }
-  return pids
 }

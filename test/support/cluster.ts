@@ -34,6 +34,8 @@ export type ClusterOptions = {
   ownKey?: boolean
   /** Runs the files that users get, even if there are bundles. For tests of the start itself, and of memory. */
   asShipped?: boolean
+  /** A compiled checkout, perhaps of another version, whose shipped files run in place of this build's. */
+  root?: string
 }
 /** ref, broker, proxy, server-1 …, bot-1 … */
 export type ProcessName = string
@@ -97,7 +99,8 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
   const preloaded = options.preload === undefined ? [] : ['--import', options.preload]
   // Plug-ins may import packages, and must share them with the server. Benchmarks and chaos runs are not tests.
   const isShipped = options.asShipped === true || config.servicesDir !== null || !process.env.NODE_TEST_CONTEXT
-  const program = isShipped || !existsSync(BUNDLED) ? LAUNCHER : BUNDLED
+  const own = isShipped || !existsSync(BUNDLED) ? LAUNCHER : BUNDLED
+  const program = options.root === undefined ? own : join(options.root, 'dist/src/cluster/main.js')
   const launcher = spawn(process.execPath, [...preloaded, program], {
     env: { ...process.env, ...env },
     cwd: options.cwd,
@@ -229,7 +232,7 @@ function killIfThere(pid: number): void {
   }
 }
 
-function isThere(pid: number): boolean {
+export function isThere(pid: number): boolean {
   try {
     process.kill(pid, 0)
     return true
