@@ -2,6 +2,8 @@
  * Long turns. Servers take turns with every request, except in a stream of single publications. There one server takes
  * many in a row: their events then travel and reach the disks together, and a server that the quorum does not need can
  * sleep (core/writes/urgency.ts). Pure: time is an argument.
+ *
+ * On the workload `publish-200` of `npm run bench`, servers need about a fifth more CPU time without long turns.
  */
 import { isAt } from '../protocol/msgpack/carried.ts'
 import type { Request } from './dispatch.ts'

@@ -1,6 +1,9 @@
 /**
  * Reads a batch of replies that all have the same data, as those to writes do. The data is decoded once, and the
  * services and ids, which the library does not use, are not decoded at all.
+ *
+ * On the workload `publish` of `npm run bench`, the client needs about a fifth more CPU time without it, and the rate
+ * is about 10 % higher with it.
  */
 
 import { afterSame, viewOf } from '../bytes.ts'

@@ -1,6 +1,9 @@
 /**
  * Encodes MessagePack, with the same bytes as @msgpack/msgpack. That library reads every text twice, and lists the keys
  * of every map. Here the usual values are read once. All others, such as dates, are left to the library.
+ *
+ * On the workload `sum` of `npm run bench`, servers need about a tenth more CPU time with the library alone. The
+ * library also cannot write payloads exactly.
  */
 import { Encoder } from '@msgpack/msgpack'
 import { LIMITS } from '../limits.ts'

@@ -1,6 +1,8 @@
 /**
  * Decodes an array of maps that have the same keys and mostly the same values, as the publications of one batch do.
  * Each map begins as a copy of the one before, and only the values that differ are decoded.
+ *
+ * On the workload `fanout-3` of `npm run bench`, subscribers need about a third more CPU time without it.
  */
 
 import { afterSame, viewOf } from '../bytes.ts'

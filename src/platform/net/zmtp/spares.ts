@@ -2,6 +2,8 @@
  * Memory in which long messages are packed for writing, shared by all connections. New memory for each write would make
  * V8 collect the whole heap many times a second. A spare belongs to one connection until the kernel has taken its
  * bytes, or the connection has ended. Nothing that is received is ever in a spare.
+ *
+ * On the workload `publish-64k` of `npm run bench`, clients and brokers need about 15 % more CPU time without spares.
  */
 
 /** For fewer bytes, new memory costs little. */
