@@ -233,9 +233,12 @@ test('every example in docs/client.md runs, ends by itself, and prints what the 
   }
 })
 
-test('the example in the README runs on its own', async (t) => {
-  const [, code] = /```js\n(.*?)```/s.exec(readFileSync(join(root, 'README.md'), 'utf8'))!
-  const child = spawn(process.execPath, ['--input-type=module', '-e', here(code!)], { cwd: project })
+test("the README's job needs only the client, and its subscription hears its own message", async (t) => {
+  const blocks = readFileSync(join(root, 'README.md'), 'utf8').matchAll(/```js\n(.*?)```/gs)
+  const [job, subscription] = [...blocks].map(([, code]) => code!)
+  assert.equal(await runModule(light, job!), 'sent to ana\n')
+
+  const child = spawn(process.execPath, ['--input-type=module', '-e', here(subscription!)], { cwd: project })
   t.after(() => child.kill())
   const [first] = await Promise.race([once(child.stdout, 'data'), once(child.stderr, 'data')])
   assert.match(String(first), /rita Good evening/)
