@@ -71,7 +71,7 @@ test('a published message becomes the story, and the keyboard steps through it',
     `position ${n} in`,
   ])
     await shows(page, '.timeline li', step)
-  await shows(page, '.score .label', /^answered, [\d,.]+ m?s$/)
+  await shows(page, '.score .label', 'asks, 0 ms')
   for (const sign of ['sends', 'receives', 'disk', 'majority', 'position']) await shows(page, '.legend li', sign)
   assert.equal(await page.locator('.backwards').count(), 0)
   await assertAccessible(page)

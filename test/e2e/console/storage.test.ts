@@ -32,6 +32,7 @@ test('Storage shows policies, compactions and erasures, but no subject, and Hist
       for (let count = 0; count < 4; count++)
         await client.call('publish', { user: 'ana', channel, message: 'x'.repeat(60_000) })
     }
+    const { items } = await client.call('history', { channel: ERASED })
     const peer = await peerOf(cluster, 'server-1')
     await patiently(() => askStorage(peer, 'storage', { fresh: true }))
     await patiently(() => askStorage(peer, 'keep', { channel: CHANNEL, ms: 7 * 86_400_000, bytes: 128 << 10 }))
@@ -47,7 +48,7 @@ test('Storage shows policies, compactions and erasures, but no subject, and Hist
     assert.ok(!(await page.content()).includes(ERASED))
     await assertAccessible(page)
 
-    await page.evaluate(`location.hash = 'history/${erasure}'`)
+    await page.evaluate(`location.hash = 'history/${items.at(-1)!.n}'`)
     await shows('.past-lines li', /^\d+–\d+expired or erased$/)
     const isGap = (await page.locator('.past-lines li').allTextContents()).map((row) => row.includes('expired'))
     assert.ok(!isGap.some((gap, index) => gap && isGap[index + 1]), 'a gap has one row')

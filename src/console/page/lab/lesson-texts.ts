@@ -221,8 +221,8 @@ const clockThatLies = (): LessonText => ({
 const detective = (): LessonText => ({
   title: t('Detective', 'Detetive'),
   scene: t(
-    'One server will get one of six faults, and you will not be told which. The Lab sends some messages, examines every server, and hands you the clues. Each case is drawn anew. The log and the other views would give it away, so stay here.',
-    'Um servidor vai sofrer uma de seis falhas, e você não saberá qual. O Laboratório envia algumas mensagens, examina cada servidor e lhe entrega as pistas. Cada caso é sorteado de novo. O log e as outras telas entregariam a resposta, então fique aqui.',
+    'One server will get one of six faults, and you will not be told which. The Lab sends some messages, examines every server, and hands you the clues. Each case is drawn anew. The log and the other pages would give it away, so stay here.',
+    'Um servidor vai sofrer uma de seis falhas, e você não saberá qual. O Laboratório envia algumas mensagens, examina cada servidor e lhe entrega as pistas. Cada caso é sorteado de novo. O log e as outras páginas entregariam a resposta, então fique aqui.',
   ),
   start: t('Open a case', 'Abrir um caso'),
   question: t('Which server had which fault?', 'Qual servidor teve qual falha?'),
