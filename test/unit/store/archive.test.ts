@@ -13,7 +13,7 @@ import fs, {
   writeFileSync,
 } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
 import { StartError } from '../../../src/platform/base/start-error.ts'
 import { DamageError } from '../../../src/platform/disk/damage.ts'
@@ -324,6 +324,7 @@ test('damaged files of the archive are refused to readers, and repaired while th
   const own = frozen(directory)
   const [changed, deleted, short, long] = piecesIn(own) as [string, string, string, string]
   flip(own, changed)
+  const changedBytes = readFileSync(join(own, changed))
   rmSync(join(own, deleted))
   let isThere = false
   const options = guarded(() => (isThere ? giver : null))
@@ -336,6 +337,8 @@ test('damaged files of the archive are refused to readers, and repaired while th
   isThere = true
   const isRepaired = (): boolean => JSON.stringify(publicFiles(own)) === JSON.stringify(publicFiles(directory))
   await waitFor(() => options.look().then(isRepaired), 'the repairs')
+  const aside = namesIn(own, 'private').map((folder) => join(own, 'private', folder, `${basename(changed)}.damaged`))
+  assert.deepEqual(readFileSync(aside.find(existsSync)!), changedBytes)
   rmSync(join(own, 'archive'), { recursive: true })
   await waitFor(() => options.look().then(isRepaired), 'the folder')
   await Promise.all([server.close(), giver.close()])
