@@ -5,17 +5,18 @@ import { retryWhenFull } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { Archive, type SnapshotId } from '../../store/archive/archive.ts'
 import { placeLiveFiles } from '../../store/archive/switch.ts'
-import { isOutdated, type RepairSource, repairFiles, repairSnapshot, setAllAside } from '../../store/directory/mend.ts'
+import type { Damage } from '../../store/directory/load.ts'
+import { isOutdated, repairDamage } from '../../store/directory/mend.ts'
 import { readSnapshotState } from '../../store/directory/snapshot-store.ts'
 import type { StoreOptions } from '../../store/directory/store.ts'
 import { checkFiles, closeFiles, type DamagedFile, openDamaged } from '../../store/files/check.ts'
 import { publicPath } from '../../store/files/files.ts'
 import type { Readable } from '../../store/files/lines.ts'
+import type { RepairSource } from '../../store/files/source.ts'
 import { checkedFile } from '../../store/files/sums.ts'
 import type { CheckedDirectory, Saved } from './directory.ts'
 
 const AGAIN_MS = 1000
-const REMOVED = 'and the other servers have removed those bytes'
 
 export type Lent = (name: string) => Readable | null
 
@@ -37,14 +38,14 @@ export async function completeDirectory(
     const { whole, damaged } = await checkFiles(directory, files, Number.POSITIVE_INFINITY)
     for (const log of whole.keys()) changes.repaired(log)
     let archive = new Archive(directory)
-    let ofSnapshot: string | null = null
+    const damages = damaged.map((file): Damage => ({ of: 'file', ...file }))
     try {
       archive = await Archive.open(directory, base)
       const start = await readSnapshotState(app, archive)
       if (damaged.length === 0) return { checked: whole, archive, start }
     } catch (error) {
       if (!(error instanceof DamageError)) throw error
-      ofSnapshot = error.message
+      damages.push({ of: 'base', text: error.message })
     }
     const all = new Map([...whole, ...(await openDamaged(directory, damaged))])
     lend((name) => {
@@ -52,16 +53,14 @@ export async function completeDirectory(
       return file === undefined ? archive.readable(name) : checkedFile(file.sums, name, file.handle.fd)
     })
     let canGoOn = true
-    if (ofSnapshot !== null) canGoOn = await repairSnapshot(disk, base!, ofSnapshot, source)
-    else if (isExtended)
-      canGoOn = await repairFiles(disk, { damages: damaged.map((damage) => ({ of: 'file', ...damage })) }, source, base)
+    if (isExtended || damages.some(({ of }) => of === 'base')) canGoOn = await repairDamage(disk, damages, base, source)
     else {
       for (const file of damaged) await retryWhenFull(() => extend(disk, source, file, base), disk.onFull)
       isExtended = true
     }
     lend(null)
     await closeFiles(all)
-    if (!canGoOn) return setAllAside(disk, `${ofSnapshot ?? damaged[0]!.text}, ${REMOVED}`).then(() => null)
+    if (!canGoOn) return null
   }
 }
 

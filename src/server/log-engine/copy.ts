@@ -11,10 +11,11 @@ import { type Application, firstLine } from '../../protocol/service.ts'
 import { readServerStatus } from '../../protocol/status.ts'
 import { canFollow, describeWrites, levelIn } from '../../protocol/writes.ts'
 import type { SnapshotId } from '../../store/archive/archive.ts'
-import { assemble, type BlockSupply, fetchListing } from '../../store/archive/assemble.ts'
-import { logsToMove } from '../../store/archive/fetch.ts'
+import { fetchListing, logsToMove } from '../../store/archive/fetch.ts'
 import { stagedLivePath } from '../../store/archive/paths.ts'
 import { FOLLOWER_FILE } from '../../store/directory/format.ts'
+import { assemble, wantedFile } from '../../store/files/assemble.ts'
+import type { BlockSupply } from '../../store/files/source.ts'
 import type { ServerContext } from '../context.ts'
 import type { PeerLink } from '../ref/asking.ts'
 import { connectForFiles, createRepairSource, type Server } from '../ref/mending.ts'
@@ -139,7 +140,7 @@ async function stage(
   for (const log of logsToMove(snapshots.archive, fetched.manifest, (name) => files.find(name))) {
     const stated = saved.files[log]
     const path = stagedLivePath(snapshots.archive.directory, base.cut, log)
-    if (stated !== undefined && 'sums' in stated && !(await assemble(path, { name: log, stated, nearby: [] }, supply)))
+    if (stated !== undefined && 'sums' in stated && !(await assemble(path, wantedFile(log, stated, []), supply)))
       return false
   }
   return true

@@ -3,14 +3,19 @@ import { existsSync } from 'node:fs'
 import { mkdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { archivedOf, filesOf, type Manifest, manifestName } from '../../compaction/manifest.ts'
+import { NEWLINE } from '../../core/records/lines.ts'
 import type { Checksummed } from '../../core/records/sums.ts'
 import { replaceFile, syncPath } from '../../platform/disk/atomic.ts'
+import { assemble, wantedFile } from '../files/assemble.ts'
 import { publicPath } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
+import { ask, type BlockSupply, CHUNK_BYTES, WRONG_ANSWERS } from '../files/source.ts'
 import { type Archive, type SnapshotId, type StoredManifest, storedManifestOf } from './archive.ts'
-import { assemble, type BlockSupply, fetchListing } from './assemble.ts'
 import { isWhole } from './live-copy.ts'
 import { archivePath, clearStaging, LIVE_ENDING, stagedLivePath, stagingFolder, stagingFolders } from './paths.ts'
+
+/** A manifest has 6 bytes for each 16 KiB of the archive, and about 50 for each channel in each segment. */
+const MANIFEST_BYTES = 256 << 20
 
 /** Gives a live file at its current length; null if there is none. */
 export type LiveFiles = (log: string) => Pick<Readable, 'length'> | null
@@ -30,6 +35,25 @@ export async function stagedListing(directory: string, base: SnapshotId): Promis
     const bytes = await readFile(path).catch(() => null)
     const listing = bytes && storedManifestOf(base, bytes)
     if (listing !== null) return listing
+  }
+  return null
+}
+
+/** @returns null if no server gives the manifest of this snapshot now */
+export async function fetchListing(base: SnapshotId, supply: BlockSupply): Promise<StoredManifest | null> {
+  const name = manifestName(base.cut)
+  for (let answers = 0; answers < WRONG_ANSWERS; answers++) {
+    const chunks: Uint8Array[] = []
+    // A manifest is one line.
+    for (let at = 0; at < MANIFEST_BYTES && chunks.at(-1)?.at(-1) !== NEWLINE; at += chunks.at(-1)!.length) {
+      const given = await ask(supply, name, at, at + CHUNK_BYTES)
+      if (given === null) return null
+      chunks.push(given)
+    }
+    if (chunks.at(-1)?.at(-1) !== NEWLINE) throw new Error(`${name} has more than ${MANIFEST_BYTES} bytes`)
+    const listing = storedManifestOf(base, Buffer.concat(chunks))
+    if (listing !== null) return listing
+    supply.source.next(name)
   }
   return null
 }
@@ -66,7 +90,7 @@ export async function fetchSnapshot(
   const [snapshot, ...pieces] = wanted
   if (snapshot !== undefined && !(await stage(directory, folder, ...snapshot, supply))) return null
   for (const log of moving) {
-    const head = { name: log, stated: archivedOf(manifest, log).head, nearby: [publicPath(directory, log)] }
+    const head = wantedFile(log, archivedOf(manifest, log).head, [publicPath(directory, log)])
     if (!(await assemble(stagedLivePath(directory, base.cut, log), head, supply))) return null
   }
   for (const [name, stated] of pieces.reverse())
@@ -90,8 +114,7 @@ async function stage(
   // A file that a build has staged may be a link to a live file, so it is never written to.
   const log = /^([a-z_]+)\./.exec(name)?.[1]
   const nearby = [place, ...(log === undefined ? [] : [publicPath(directory, log)])]
-  const there = nearby.filter((other) => existsSync(other))
-  if (!(await assemble(`${path}.part`, { name, stated, nearby: there }, supply))) return false
+  if (!(await assemble(`${path}.part`, wantedFile(name, stated, nearby), supply))) return false
   await rename(`${path}.part`, path)
   return true
 }

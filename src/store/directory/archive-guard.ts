@@ -9,13 +9,14 @@ import { manifestName } from '../../compaction/manifest.ts'
 import { syncPath } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { type Archive, shownName } from '../archive/archive.ts'
-import { assemble } from '../archive/assemble.ts'
 import { archiveFolder, archivePath } from '../archive/paths.ts'
+import { assemble, wantedFile } from '../files/assemble.ts'
 import { readRest } from '../files/check.ts'
 import { readAt } from '../files/lines.ts'
 import { MovedError } from '../files/moved.ts'
+import type { RepairSource } from '../files/source.ts'
 import { asideName, makeAside } from './aside.ts'
-import { type MendOptions, mendedPath, type RepairSource } from './mend.ts'
+import { type MendOptions, mendedPath } from './mend.ts'
 
 /** So many files are looked at in one turn, which takes about a millisecond. */
 const FILES_PER_LOOK = 200
@@ -104,7 +105,7 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
           donor = source.name
           changes.advanced(shownName(name))
         }
-        return assemble(mended, { name, stated, nearby: [path] }, { source, signal, onBytes })
+        return assemble(mended, wantedFile(name, stated, [path]), { source, signal, onBytes })
       })
       if (!isWhole) return signal.aborted ? undefined : changes.stuck(shownName(name))
     }
@@ -117,6 +118,7 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
     signs.set(name, signOf(statOf(name)))
     damaged.delete(name)
     archive.suspects.delete(name)
+    if (aside !== null) await syncPath(aside)
     for (const folder of [archiveFolder(directory), directory]) await syncPath(folder)
     changes.repaired(shownName(name))
     const kept = aside === null ? '' : `; the changed file is kept in ${aside}`

@@ -19,8 +19,9 @@ import type { Archive } from '../archive/archive.ts'
 import { type PublicFiles, publicPath } from '../files/files.ts'
 import { watchForeignWrites } from '../files/foreign-writes.ts'
 import { readAt } from '../files/lines.ts'
+import type { RepairSource } from '../files/source.ts'
 import { guardArchive } from './archive-guard.ts'
-import { type MendOptions, mendedPath, type RepairSource } from './mend.ts'
+import { type MendOptions, mendedPath } from './mend.ts'
 import { Rebuild } from './rebuild.ts'
 
 /** A file up to this size is read whenever its times have changed, which takes about a millisecond. */

@@ -14,37 +14,32 @@
  */
 import { constants, existsSync } from 'node:fs'
 import { type FileHandle, mkdir, open, rename, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { manifestName, stateFileName } from '../../compaction/manifest.ts'
-import { BLOCK_BYTES, BlockSums, takeBlocks, wrongBlocks } from '../../core/records/sums.ts'
 import { replaceFile, retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { showChecked } from '../../platform/disk/checked-json.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
-import { ifMissing } from '../../platform/disk/missing.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import { Archive, type SnapshotId, shownName } from '../archive/archive.ts'
-import { assemble, fetchListing } from '../archive/assemble.ts'
+import { fetchListing } from '../archive/fetch.ts'
 import { archiveFolder, archivePath } from '../archive/paths.ts'
+import { assemble, fillChunk, type WantedFile, wantedFile } from '../files/assemble.ts'
 import type { DamagedFile } from '../files/check.ts'
 import { publicPath } from '../files/files.ts'
-import { readRange } from '../files/lines.ts'
-import type { RepairSource } from '../files/source.ts'
-import { checkedFile, FileCheck } from '../files/sums.ts'
+import { readAt, salvage } from '../files/lines.ts'
+import { ask, type BlockSupply, CHUNK_BYTES, type RepairSource, writeChunk } from '../files/source.ts'
+import { FileCheck, type FileState } from '../files/sums.ts'
 import { segmentPath } from '../journal/segments.ts'
-import { asideName, makeAside, movablePaths, moveAside } from './aside.ts'
+import { movablePaths, moveAside } from './aside.ts'
 import type { Changes } from './changes.ts'
 import { SAVED_FILE, savedPath } from './format.ts'
-import type { Loaded } from './load.ts'
+import type { Damage, Loaded } from './load.ts'
 
-/** The number of bytes per request to another server. */
-export const CHUNK_BYTES = 512 * 1024
 const AGAIN_MS = 500
 /** After so many attempts without progress, a server that has the same snapshot would have answered. */
 const FAIR_ATTEMPTS = 4
-
-export type { RepairSource }
 
 export type MendOptions = { directory: string; logger: Logger; changes: Changes; onFull(): void }
 
@@ -65,7 +60,7 @@ export async function setAside(options: MendOptions, loaded: Loaded): Promise<bo
 }
 
 /** Leaves an empty directory. @param all what is damaged */
-export async function setAllAside({ directory, logger, changes }: MendOptions, all: string): Promise<void> {
+async function setAllAside({ directory, logger, changes }: MendOptions, all: string): Promise<void> {
   for (const { log } of changes.list()) changes.repaired(log)
   const stays = [privateFolder(directory), join(directory, SAVED_FILE)]
   const paths = [...(await movablePaths(directory)), ...(await movablePaths(privateFolder(directory)))]
@@ -75,125 +70,6 @@ export async function setAllAside({ directory, logger, changes }: MendOptions, a
     { aside },
     `${directory} is damaged: ${all}. Its content was moved to ${aside}; everything is copied from the other servers`,
   )
-}
-
-/** Whether a server should stop waiting for bytes of its snapshot: all that answer have left that snapshot behind. */
-export async function isOutdated(
-  source: RepairSource,
-  base: SnapshotId | undefined,
-  attempts: number,
-): Promise<boolean> {
-  if (attempts < FAIR_ATTEMPTS) return false
-  const cuts = (await source.cuts?.()) ?? []
-  const own = base?.cut ?? 0
-  return cuts.some((cut) => cut > own) && !cuts.includes(own)
-}
-
-/**
- * Repairs the manifest and the state file of a checkpoint's snapshot, as soon as another server can supply them.
- * @param text what is damaged
- * @returns false if the other servers have a newer snapshot. Then only `setAllAside` helps.
- */
-export async function repairSnapshot(
-  options: MendOptions,
-  base: SnapshotId,
-  text: string,
-  source: RepairSource,
-): Promise<boolean> {
-  const { directory, logger, changes } = options
-  const shown = shownName(text.includes(manifestName(base.cut)) ? manifestName(base.cut) : stateFileName(base.cut))
-  changes.found(shown, text)
-  logger.error(`${directory} is damaged: ${text}. Repairing it with bytes from the other servers`)
-  for (
-    let attempts = 1;
-    !(await retryWhenFull(() => mendSnapshot(options, base, source), options.onFull));
-    attempts++
-  ) {
-    if (await isOutdated(source, base, attempts)) return false
-    changes.stuck(shown)
-    await sleep(AGAIN_MS)
-  }
-  changes.repaired(shown)
-  return true
-}
-
-async function mendSnapshot(
-  { directory, logger }: MendOptions,
-  base: SnapshotId,
-  source: RepairSource,
-): Promise<boolean> {
-  const unlessDamaged = (error: Error): null => {
-    if (error instanceof DamageError) return null
-    throw error
-  }
-  const replace = async (name: string): Promise<void> => {
-    const path = archivePath(directory, name)
-    const aside = existsSync(path) ? await moveAside(directory, [path]) : undefined
-    await mkdir(archiveFolder(directory), { recursive: true })
-    await rename(mendedPath(directory, name), path)
-    for (const folder of [archiveFolder(directory), directory]) await syncPath(folder)
-    logger.warn({ aside }, `${shownName(name)} was repaired with bytes from ${source.name || 'this server'}`)
-  }
-  if ((await Archive.open(directory, base).catch(unlessDamaged)) === null) {
-    const listing = await fetchListing(base, { source })
-    if (listing === null) return false
-    await writeFile(mendedPath(directory, manifestName(base.cut)), listing.bytes, { flush: true })
-    await replace(manifestName(base.cut))
-  }
-  const archive = await Archive.open(directory, base)
-  if ((await archive.snapshot().catch(unlessDamaged)) !== null) return true
-  const name = stateFileName(base.cut)
-  const wanted = { name, stated: archive.manifest!.snapshot, nearby: [archivePath(directory, name)] }
-  if (!(await assemble(mendedPath(directory, name), wanted, { source }))) return false
-  await replace(name)
-  return true
-}
-
-/**
- * Repairs at least one public file, as soon as another server can supply its bytes. Then the directory must be loaded
- * again.
- * @param base that of the checkpoint
- * @returns false if the other servers have a newer snapshot. Then only `setAllAside` helps.
- */
-export async function repairFiles(
-  options: MendOptions,
-  loaded: Pick<Loaded, 'damages'>,
-  source: RepairSource,
-  base?: SnapshotId,
-): Promise<boolean> {
-  const { directory, logger, changes } = options
-  const files = loaded.damages.filter((damage) => damage.of === 'file')
-  for (const { log, text } of files) {
-    changes.found(log, text)
-    logger.error(`${directory} is damaged: ${text}. Repairing it with bytes from the other servers`)
-  }
-  const repairs = files.map((damaged): Repair => ({ damaged, ...begin(damaged) }))
-  for (let attempts = 1, furthest = 0; ; attempts++, await sleep(AGAIN_MS)) {
-    for (const one of repairs) {
-      if (await repair(options, one, source)) {
-        changes.repaired(one.damaged.log)
-        return true
-      }
-      changes.stuck(one.damaged.log)
-    }
-    const done = repairs.reduce((sum, { at }) => sum + at, 0)
-    if (done > furthest) [attempts, furthest] = [1, done]
-    if (await isOutdated(source, base, attempts)) return false
-  }
-}
-
-/**
- * Ends a repair that a running server began, without other servers. That succeeds if a person has put back the bytes
- * that were missing then.
- * @returns whether a file was repaired. Then the directory must be loaded again.
- */
-export async function resumeRepair(options: MendOptions, loaded: Pick<Loaded, 'damages'>): Promise<boolean> {
-  const nobody: RepairSource = { name: '', give: async () => null, next() {} }
-  for (const damaged of loaded.damages) {
-    if (damaged.of !== 'file' || !existsSync(mendedPath(options.directory, damaged.log))) continue
-    if (await repair(options, { damaged, ...begin(damaged) }, nobody)) return true
-  }
-  return false
 }
 
 async function setJournalAside({ directory, logger }: MendOptions, loaded: Loaded, text: string): Promise<void> {
@@ -209,129 +85,213 @@ async function setJournalAside({ directory, logger }: MendOptions, loaded: Loade
   )
 }
 
-/** How far a file is rebuilt, and which bytes of the old file were wrong so far. */
-type Progress = { at: number; check: FileCheck; range: { first: number; last: number } }
-type Repair = Progress & { damaged: DamagedFile }
-
-const begin = ({ state }: DamagedFile): Progress => ({
-  at: 0,
-  check: new FileCheck(state),
-  range: { first: -1, last: -1 },
-})
-
-/**
- * Rebuilds a file, or continues where an earlier call stopped.
- * @returns false if no server can supply the next bytes now
- */
-async function repair(options: MendOptions, repair: Repair, source: RepairSource): Promise<boolean> {
-  const { directory, logger } = options
-  const { damaged } = repair
-  const path = publicPath(directory, damaged.log)
-  const mended = mendedPath(directory, damaged.log)
-  const old = await open(path).catch(ifMissing(null))
-  const file = await open(mended, constants.O_RDWR | constants.O_CREAT)
-  try {
-    const difference = await fill(options, file, old, repair, source)
-    if (difference === null) return false
-    await file.truncate(damaged.state.bytes)
-    if (old !== null) await copyTail(options, old, file, damaged.state.bytes)
-    await file.sync()
-    const aside = await makeAside(directory)
-    if (old !== null) await rename(path, join(aside, asideName(`${damaged.log}.jsonl`)))
-    await syncPath(aside)
-    await rename(mended, path)
-    await syncPath(directory)
-    logger.warn(
-      { aside },
-      `${damaged.log}.jsonl was repaired with bytes from ${source.name || 'this server'}: ${difference}`,
-    )
-    return true
-  } finally {
-    await file.close()
-    await old?.close()
-  }
-}
-
-/**
- * Writes the correct bytes to a new file and compares them with the checkpoint.
- * @returns how the old file differed; null if the new file is incomplete or does not match
- */
-async function fill(
-  options: MendOptions,
-  file: FileHandle,
-  old: FileHandle | null,
-  repair: Repair,
+/** Whether a server should stop waiting for bytes of its snapshot: all that answer have left that snapshot behind. */
+export async function isOutdated(
   source: RepairSource,
-): Promise<string | null> {
-  const { check, range, damaged } = repair
-  const { log, state } = damaged
-  const sums = 'sha256' in state ? null : BlockSums.from(state)
-  const own = old === null || sums === null ? null : checkedFile(sums, log, old.fd)
-  /** An unfinished repair of a running server may hold lines that no other file has at their place. */
-  const takeLeft = async (at: number): Promise<{ bytes: Uint8Array; isOwn: boolean } | null> => {
-    if (sums === null || at % BLOCK_BYTES !== 0) return null
-    const bytes = Buffer.alloc(Math.min(BLOCK_BYTES, state.bytes - at))
-    bytes.set(await readOld(file, at, bytes.length))
-    if (old !== null) takeBlocks(sums.snapshot(), bytes, at, await readOld(old, at, bytes.length))
-    return wrongBlocks(sums.snapshot(), bytes, at).length === 0 ? { bytes, isOwn: false } : null
+  snapshot: SnapshotId | undefined,
+  attempts: number,
+): Promise<boolean> {
+  if (attempts < FAIR_ATTEMPTS) return false
+  const cuts = (await source.cuts?.()) ?? []
+  const own = snapshot?.cut ?? 0
+  return cuts.some((cut) => cut > own) && !cuts.includes(own)
+}
+
+/** The repair of the snapshot or of one public file. */
+type Repair = {
+  /** The name in `Changes`. */
+  name: string
+  /** What is damaged. */
+  text: string
+  /** It grows when bytes arrive. */
+  readonly progress: number
+  /** @returns false if no server can supply the next bytes now. Then the next attempt goes on from there. */
+  attempt(source: RepairSource): Promise<boolean>
+}
+
+/**
+ * Repairs the snapshot if it is damaged, and otherwise at least one public file, as soon as another server can supply
+ * the bytes. Then the directory must be loaded again.
+ * @param snapshot that of the checkpoint
+ * @returns false if the other servers have a newer snapshot. Then everything was set aside.
+ */
+export async function repairDamage(
+  options: MendOptions,
+  damages: readonly Damage[],
+  snapshot: SnapshotId | undefined,
+  source: RepairSource,
+): Promise<boolean> {
+  const { directory, logger, changes } = options
+  const ofSnapshot = damages.find(({ of }) => of === 'base')
+  const repairs = ofSnapshot
+    ? [snapshotRepair(options, snapshot!, ofSnapshot.text)]
+    : damages.filter((damage) => damage.of === 'file').map((file) => fileRepair(options, file))
+  for (const { name, text } of repairs) {
+    changes.found(name, text)
+    logger.error(`${directory} is damaged: ${text}. Repairing it with bytes from the other servers`)
   }
-  while (repair.at < state.bytes) {
-    const { at } = repair
-    const take = async (most: number): Promise<{ bytes: Uint8Array; isOwn: boolean } | null> => {
-      const to = Math.min(at + most, state.bytes)
-      // Undamaged blocks are taken from the old file. Perhaps no other server has them.
-      const good = (await own?.read(at, to).catch(() => null)) ?? null
-      if (good !== null) return { bytes: good, isOwn: true }
-      const given = await source.give(log, at, to)
-      return given === null || given.length === 0 ? null : { bytes: given, isOwn: false }
+  for (let attempts = 1, furthest = 0; ; attempts++, await sleep(AGAIN_MS)) {
+    for (const { name, attempt } of repairs) {
+      if (await attempt(source)) {
+        changes.repaired(name)
+        return true
+      }
+      changes.stuck(name)
     }
-    // A damaged block keeps back what surrounds it, here and on the other servers, so then the blocks are taken one by one.
-    const taken = (await takeLeft(at)) ?? (await take(CHUNK_BYTES)) ?? (await take(BLOCK_BYTES - (at % BLOCK_BYTES)))
-    if (taken === null) return null
-    const { bytes, isOwn } = taken
-    check.update(bytes)
-    await writeAll(options, file, bytes, at)
-    if (!isOwn && old !== null) compare(bytes, await readOld(old, at, bytes.length), at, range)
-    repair.at += bytes.length
-    options.changes.advanced(log)
+    const done = repairs.reduce((sum, { progress }) => sum + progress, 0)
+    if (done > furthest) [attempts, furthest] = [1, done]
+    if (await isOutdated(source, snapshot, attempts)) break
   }
-  if (!check.isRight()) {
-    options.logger.error(
-      `the bytes of ${log}.jsonl from ${source.name} do not match the checkpoint; asking another server`,
-    )
-    source.next(log)
-    Object.assign(repair, begin(damaged))
-    return null
-  }
-  if (old === null) return 'it was missing'
-  return range.first === -1 ? 'no byte differed' : `bytes ${range.first} to ${range.last + 1} differed`
+  await setAllAside(options, `${repairs[0]!.text}, and the other servers have removed those bytes`)
+  return false
 }
 
-function compare(good: Uint8Array, old: Uint8Array, at: number, range: Progress['range']): void {
-  for (let i = 0; i < good.length; i++) {
-    if (good[i] === old[i]) continue
-    if (range.first === -1) range.first = at + i
-    range.last = at + i
+/**
+ * Ends a repair that a running server began, without other servers. That succeeds if a person has put back the bytes
+ * that were missing then.
+ * @returns whether a file was repaired. Then the directory must be loaded again.
+ */
+export async function resumeRepair(options: MendOptions, damages: readonly Damage[]): Promise<boolean> {
+  const nobody: RepairSource = { name: '', give: async () => null, next() {} }
+  for (const damage of damages) {
+    if (damage.of !== 'file' || !existsSync(mendedPath(options.directory, damage.log))) continue
+    if (await fileRepair(options, damage).attempt(nobody)) return true
+  }
+  return false
+}
+
+/** Fetches the manifest and the state file, as far as they are damaged. */
+function snapshotRepair({ directory, logger, onFull }: MendOptions, snapshot: SnapshotId, text: string): Repair {
+  const [manifest, stateFile] = [manifestName(snapshot.cut), stateFileName(snapshot.cut)]
+  const mend = async (source: RepairSource): Promise<boolean> => {
+    const replace = async (name: string): Promise<void> => {
+      await mkdir(archiveFolder(directory), { recursive: true })
+      const aside = await putInPlace(directory, name, archivePath(directory, name))
+      logger.warn({ aside }, `${shownName(name)} was repaired with bytes from ${source.name || 'this server'}`)
+    }
+    if ((await Archive.open(directory, snapshot).catch(nullIfDamaged)) === null) {
+      const listing = await fetchListing(snapshot, { source })
+      if (listing === null) return false
+      await writeFile(mendedPath(directory, manifest), listing.bytes, { flush: true })
+      await replace(manifest)
+    }
+    const archive = await Archive.open(directory, snapshot)
+    if ((await archive.snapshot().catch(nullIfDamaged)) !== null) return true
+    const wanted = wantedFile(stateFile, archive.manifest!.snapshot, [archivePath(directory, stateFile)])
+    if (!(await assemble(mendedPath(directory, stateFile), wanted, { source }))) return false
+    await replace(stateFile)
+    return true
+  }
+  const name = shownName(text.includes(manifest) ? manifest : stateFile)
+  return { name, text, progress: 0, attempt: (source) => retryWhenFull(() => mend(source), onFull) }
+}
+
+function nullIfDamaged(error: Error): null {
+  if (error instanceof DamageError) return null
+  throw error
+}
+
+/** Rebuilds a public file. What an unfinished repair has left is kept: it may hold lines that no other file has. */
+function fileRepair({ directory, logger, changes, onFull }: MendOptions, { log, state, text }: DamagedFile): Repair {
+  const [path, mended] = [publicPath(directory, log), mendedPath(directory, log)]
+  const onBytes = (): void => {
+    repair.progress++
+    changes.advanced(log)
+  }
+  const fill = 'sha256' in state ? fillByDigest(log, state) : fillByBlocks(wantedFile(log, state, [path]), onBytes)
+  const attempt = async (source: RepairSource): Promise<boolean> => {
+    let hasComplained = false
+    const supply: BlockSupply = {
+      source,
+      onBytes,
+      onWrongBytes() {
+        if (!hasComplained)
+          logger.error(
+            `the bytes of ${log}.jsonl from ${source.name} do not match the checkpoint; asking another server`,
+          )
+        hasComplained = true
+      },
+    }
+    const file = await open(mended, constants.O_RDWR | constants.O_CREAT)
+    try {
+      if (!(await retryWhenFull(() => fill(file, supply), onFull))) return false
+      await file.truncate(state.bytes)
+      await retryWhenFull(() => copyTail(path, file, state.bytes), onFull)
+      await file.sync()
+    } finally {
+      await file.close()
+    }
+    const difference = await describeDifference(path, mended, state.bytes)
+    const aside = await putInPlace(directory, log, path)
+    logger.warn({ aside }, `${log}.jsonl was repaired with bytes from ${source.name || 'this server'}: ${difference}`)
+    return true
+  }
+  const repair = { name: log, text, progress: 0, attempt }
+  return repair
+}
+
+/** Writes the right bytes to a file, and goes on where its last call has stopped. @returns whether it has them all */
+type Fill = (file: FileHandle, supply: BlockSupply) => Promise<boolean>
+
+function fillByBlocks(wanted: WantedFile, onChunk: () => void): Fill {
+  let at = 0
+  return async (file, supply) => {
+    for (; at < wanted.sums.length; at += CHUNK_BYTES) {
+      if (!(await fillChunk(file, at, wanted, supply))) return false
+      onChunk()
+    }
+    return true
   }
 }
 
-/** The old file's bytes, or none where the disk cannot read them. */
-const readOld = (old: FileHandle, at: number, length: number): Promise<Uint8Array> =>
-  readRange(old.fd, at, at + length).catch(() => Buffer.alloc(0))
+/** One digest does not tell which blocks are right, so all bytes are fetched, and then compared with it. */
+function fillByDigest(log: string, state: FileState): Fill {
+  let check = new FileCheck(state)
+  return async (file, supply) => {
+    for (let at = check.sums.length; at < state.bytes; at = check.sums.length) {
+      const given = await ask(supply, log, at, Math.min(at + CHUNK_BYTES, state.bytes))
+      if (given === null) return false
+      await writeChunk(file, given, at)
+      check.update(given)
+      supply.onBytes?.(given.length)
+    }
+    if (check.isRight()) return true
+    supply.onWrongBytes?.()
+    supply.source.next(log)
+    check = new FileCheck(state)
+    return false
+  }
+}
 
 /** Copies the old file's bytes after the checkpoint. The next load compares them with the journal. */
-async function copyTail(options: MendOptions, old: FileHandle, file: FileHandle, from: number): Promise<void> {
-  for (let at = from; ; ) {
-    const bytes = await readOld(old, at, CHUNK_BYTES)
-    if (bytes.length === 0) return
-    await writeAll(options, file, bytes, at)
-    at += bytes.length
+async function copyTail(old: string, file: FileHandle, from: number): Promise<void> {
+  for (let at = from; ; at += CHUNK_BYTES) {
+    const bytes = await readAt(old, at, at + CHUNK_BYTES)
+    await writeChunk(file, bytes, at)
+    if (bytes.length < CHUNK_BYTES) return
   }
 }
 
-async function writeAll({ onFull }: MendOptions, file: FileHandle, bytes: Uint8Array, at: number): Promise<void> {
-  for (let written = 0; written < bytes.length; ) {
-    const write = () => file.write(bytes, written, bytes.length - written, at + written)
-    written += (await retryWhenFull(write, onFull)).bytesWritten
+async function describeDifference(old: string, mended: string, length: number): Promise<string> {
+  if (!existsSync(old)) return 'it was missing'
+  let [first, last] = [-1, -1]
+  for (let at = 0; at < length; at += CHUNK_BYTES) {
+    const end = Math.min(at + CHUNK_BYTES, length)
+    const [was, is] = [await readAt(old, at, end, salvage), await readAt(mended, at, end)]
+    if (was.equals(is)) continue
+    if (first === -1) first = at + is.findIndex((byte, index) => byte !== was[index])
+    last = at + is.findLastIndex((byte, index) => byte !== was[index])
   }
+  return first === -1 ? 'no byte differed' : `bytes ${first} to ${last + 1} differed`
+}
+
+/**
+ * Gives a mended file its place. It must be durable, and the damaged file is durably set aside before.
+ * @returns the folder in which the damaged file is kept, unless it was missing
+ */
+async function putInPlace(directory: string, name: string, path: string): Promise<string | undefined> {
+  const aside = existsSync(path) ? await moveAside(directory, [path]) : undefined
+  await rename(mendedPath(directory, name), path)
+  for (const folder of new Set([dirname(path), directory])) await syncPath(folder)
+  return aside
 }

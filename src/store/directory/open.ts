@@ -17,7 +17,7 @@ import { wayOut } from './changes.ts'
 import { SAVED_FILE, type Saved, savedPath, suspectPath } from './format.ts'
 import { arrange, isFlat } from './layout.ts'
 import { type Damage, finishSwitch, type Loaded, loadDirectory, type Recovered } from './load.ts'
-import { type RepairSource, repairFiles, repairSnapshot, resumeRepair, setAllAside, setAside } from './mend.ts'
+import { repairDamage, resumeRepair, setAside } from './mend.ts'
 import { SnapshotStore } from './snapshot-store.ts'
 import { startStateCache } from './state-cache.ts'
 import { type StartupState, Store, type StoreOptions } from './store.ts'
@@ -68,26 +68,16 @@ async function loadWhole(options: StoreOptions): Promise<Loaded & Recovered> {
       await closeFiles(loaded.files)
       continue
     }
-    const { base } = loaded.saved
-    const ofSnapshot = damages.find(({ of }) => of === 'base')
-    const repairing = async (source: RepairSource): Promise<void> => {
-      const repair = ofSnapshot
-        ? repairSnapshot(options, base!, ofSnapshot.text, source)
-        : repairFiles(options, loaded, source, base)
-      if (!(await repair))
-        await setAllAside(
-          options,
-          `${(ofSnapshot ?? damages[0]!).text}, and the other servers have removed those bytes`,
-        )
-    }
     try {
-      if (await resumeRepair(options, loaded)) continue
+      if (await resumeRepair(options, damages)) continue
       if (!(await others.areThere())) throw await refusal(directory, damages)
       if (await setAside(options, loaded)) continue
       // An undamaged block in a damaged file may be exactly what another server needs.
       const damaged = damages.filter((damage) => damage.of === 'file')
       for (const [log, file] of await openDamaged(directory, damaged)) loaded.files.set(log, file)
-      await others.lend(standingOf(loaded), repairing)
+      await others.lend(standingOf(loaded), async (source) => {
+        await repairDamage(options, damages, loaded.saved.base, source)
+      })
     } finally {
       await closeFiles(loaded.files)
     }

@@ -5,13 +5,14 @@
 import { closeSync, fdatasyncSync, linkSync, lstatSync, openSync, renameSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { BLOCK_BYTES, type Sums, takeBlocks, wrongBlocks } from '../../core/records/sums.ts'
+import { type Sums, wrongBlocks } from '../../core/records/sums.ts'
 import { syncPathSync } from '../../platform/disk/atomic.ts'
+import { fillChunk } from '../files/assemble.ts'
 import { type PublicFiles, publicPath, type Recent } from '../files/files.ts'
-import { readAt, readRange } from '../files/lines.ts'
-import { type RepairSource, unlessAborted, writeChunk } from '../files/source.ts'
+import { salvage } from '../files/lines.ts'
+import { CHUNK_BYTES, type RepairSource, writeChunk } from '../files/source.ts'
 import { asideName, makeAside } from './aside.ts'
-import { CHUNK_BYTES, type MendOptions, mendedPath } from './mend.ts'
+import { type MendOptions, mendedPath } from './mend.ts'
 
 export class Rebuild {
   readonly #options: MendOptions
@@ -94,11 +95,12 @@ export class Rebuild {
     await this.#copy?.close()
   }
 
+  /** All of the open file is copied before anybody is asked, because it may have lost its name. */
   async #copyOwn(copy: FileHandle): Promise<void> {
     const at = this.#copied
     const chunk = Buffer.alloc(Math.min(CHUNK_BYTES, this.#sums.length - at))
     const { descriptor } = this.#files.file(this.#log)
-    chunk.set(await readRange(descriptor, at, at + chunk.length).catch(() => []))
+    chunk.set(await salvage(descriptor, at, at + chunk.length))
     await writeChunk(copy, chunk, at)
     if (wrongBlocks(this.#sums, chunk, at).length > 0) this.#wrong.push(at)
     this.#copied += chunk.length
@@ -106,32 +108,16 @@ export class Rebuild {
 
   /** @returns whether the chunk is right now */
   async #correct(copy: FileHandle, at: number, source: RepairSource, signal: AbortSignal): Promise<boolean> {
-    const end = Math.min(at + CHUNK_BYTES, this.#sums.length)
-    const chunk = await readRange(copy.fd, at, end)
-    const take = async (from: number, bytes: Uint8Array): Promise<boolean> => {
-      if (takeBlocks(this.#sums, chunk.subarray(from - at), from, bytes) === 0) return false
-      await writeChunk(copy, chunk, at)
-      this.#options.changes.advanced(this.#log)
-      return true
-    }
-    const ask = async (from: number, to: number): Promise<boolean> => {
-      const given = signal.aborted ? null : await unlessAborted(source.give(this.#log, from, to), signal)
-      if (given === null) return false
-      const isGood = await take(from, given)
-      if (isGood) this.donor = source.name
-      else source.next(this.#log)
-      return isGood
-    }
+    const { directory, changes } = this.#options
     // A person may have put a good copy in the file's place.
-    await take(at, await readAt(publicPath(this.#options.directory, this.#log), at, end))
-    for (;;) {
-      const wrong = wrongBlocks(this.#sums, chunk, at)
-      if (wrong.length === 0) return true
-      const [first, last] = [wrong[0]!, wrong.at(-1)!]
-      // A server gives nothing of a range with a damaged block, so the second question is for one block.
-      if (await ask(first, Math.min(last + BLOCK_BYTES, end))) continue
-      if (first === last || !(await ask(first, first + BLOCK_BYTES))) return false
+    const wanted = { name: this.#log, sums: this.#sums, nearby: [publicPath(directory, this.#log)] }
+    const onBytes = (): void => {
+      this.donor = source.name
+      changes.advanced(this.#log)
     }
+    const isRight = await fillChunk(copy, at, wanted, { source, signal, onBytes })
+    if (isRight) changes.advanced(this.#log)
+    return isRight
   }
 
   #addRecent(): void {

@@ -12,7 +12,7 @@
  * like this:
  *
  *     await placeLiveFiles(directory, saved.base)                  // before the public files are checked
- *     const archive = await Archive.open(directory, saved.base)    // `repairSnapshot` (mend.ts) after a DamageError
+ *     const archive = await Archive.open(directory, saved.base)    // `repairDamage` (mend.ts) after a DamageError
  *     const start = await readBase(app, archive)                   // the same
  *     const files = new PublicFiles(options, archive)
  *     const window = await windowAt(files.readable(), position, start)
@@ -35,7 +35,6 @@ import { readSpace } from '../../platform/disk/space.ts'
 import type { Application } from '../../protocol/service.ts'
 import { CUTS_LOG } from '../../protocol/storage.ts'
 import type { Archive, SnapshotId } from '../archive/archive.ts'
-import type { BlockSupply } from '../archive/assemble.ts'
 import { fetchSnapshot } from '../archive/fetch.ts'
 import type { FileAccessPlan } from '../archive/file-access.ts'
 import { archivePath, clearStaging, uncleanPath } from '../archive/paths.ts'
@@ -43,6 +42,7 @@ import { Switch, tidyArchive } from '../archive/switch.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { openingFolder } from '../files/foreign-writes.ts'
 import type { Readable } from '../files/lines.ts'
+import type { BlockSupply } from '../files/source.ts'
 import { isAside } from './aside.ts'
 import { readState } from './fold.ts'
 import type { StateCache } from './state-cache.ts'

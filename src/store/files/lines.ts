@@ -6,6 +6,7 @@ import { read } from 'node:fs'
 import { open, stat } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { NEWLINE, positionAt } from '../../core/records/lines.ts'
+import { BLOCK_BYTES } from '../../core/records/sums.ts'
 import type { Query } from '../../protocol/service.ts'
 
 const PROBE_BYTES = 4096
@@ -21,12 +22,24 @@ export async function readRange(descriptor: number, start: number, end: number):
   return fillFrom(descriptor, start, Buffer.allocUnsafeSlow(Math.max(0, end - start)))
 }
 
+/** Like `readRange`, for a caller that checks the bytes: blocks that the disk cannot read are filled with zeros. */
+export async function salvage(descriptor: number, start: number, end: number): Promise<Buffer> {
+  try {
+    return await readRange(descriptor, start, end)
+  } catch {
+    const bytes = Buffer.alloc(end - start)
+    for (let at = 0; at < bytes.length; at += BLOCK_BYTES)
+      await fillFrom(descriptor, start + at, bytes.subarray(at, at + BLOCK_BYTES)).catch(() => {})
+    return bytes
+  }
+}
+
 /** Reads bytes [start, end) of whatever file a path names now; none if there is no file that can be read. */
-export async function readAt(path: string, start: number, end: number): Promise<Buffer> {
+export async function readAt(path: string, start: number, end: number, read = readRange): Promise<Buffer> {
   try {
     if (!(await stat(path)).isFile()) return Buffer.alloc(0)
     const file = await open(path)
-    return await readRange(file.fd, start, end).finally(() => file.close())
+    return await read(file.fd, start, end).finally(() => file.close())
   } catch {
     return Buffer.alloc(0)
   }

@@ -1,6 +1,11 @@
 /** What repairs and fetches share: where their bytes come from, and how they are written. */
 import type { FileHandle } from 'node:fs/promises'
 
+/** The most that the service `file` gives at once. */
+export const CHUNK_BYTES = 512 * 1024
+/** After so many wrong answers in a row, nobody seems to have the bytes. The next attempt asks the next servers. */
+export const WRONG_ANSWERS = 5
+
 /** Supplies bytes of other servers' public files. */
 export type RepairSource = {
   /**
@@ -15,6 +20,28 @@ export type RepairSource = {
   next(log: string): void
   /** For each other server that answers now, the number of its last compaction; 0 if it has no snapshot. */
   cuts?(): Promise<number[]>
+}
+
+export type BlockSupply = {
+  source: RepairSource
+  signal?: AbortSignal | undefined
+  /** Called when bytes of another server have arrived. */
+  onBytes?(count: number): void
+  /** Called when they do not match their checksums, before the source turns to the next server. */
+  onWrongBytes?(): void
+}
+
+/** @returns null if no server gives any of the bytes now, or the signal is aborted */
+export async function ask(
+  { source, signal }: BlockSupply,
+  name: string,
+  from: number,
+  to: number,
+): Promise<Uint8Array | null> {
+  if (signal?.aborted) return null
+  const asking = source.give(name, from, to)
+  const given = await (signal === undefined ? asking : unlessAborted(asking, signal))
+  return given?.length ? given : null
 }
 
 /** A stop cannot wait until every other server has had its turn. */

@@ -20,7 +20,7 @@ const failingRead = (descriptor: number, buffer: Buffer, offset: number, length:
 Object.assign(fs.read, { [promisify.custom]: failingRead })
 syncBuiltinESMExports()
 const { createChanges } = await import('../../../src/store/directory/changes.ts')
-const { repairFiles } = await import('../../../src/store/directory/mend.ts')
+const { repairDamage } = await import('../../../src/store/directory/mend.ts')
 const { logged, logger, newDirectory, removeDirectories } = await import('./store-harness.ts')
 
 after(removeDirectories)
@@ -67,7 +67,7 @@ function damaged(bytes: Buffer, state: FileState = BY_BLOCKS) {
     }
     const options = { directory, logger, changes: createChanges(logger), onFull: () => void seen.full++ }
     const damages = [{ of: 'file' as const, log: 'logins', state, text: 'logins.jsonl differs' }]
-    assert.ok(await repairFiles(options, { damages }, { name: 'server-2', give, next: () => turn++ }))
+    assert.ok(await repairDamage(options, damages, undefined, { name: 'server-2', give, next: () => turn++ }))
     assert.ok(fs.readFileSync(path).equals(Buffer.concat([GOOD, TAIL])))
     const [aside, ...others] = fs.readdirSync(inside)
     assert.deepEqual(others, [])
@@ -109,6 +109,10 @@ for (const [what, state] of [
     await damaged(flipped(5), state).repairFrom(lying, honest)
     assert.equal(logged.filter(({ msg }) => String(msg).includes('do not match the checkpoint')).length, 1)
   })
+
+test('a server with wrong bytes does not hide one that has only some blocks', async () => {
+  await damaged(flipped(5, 3 * BLOCK_BYTES)).repairFrom(lying, onlyBlocks(0, 3))
+})
 
 test('a repair waits while the disk is full', async (t) => {
   const { path, seen, repairFrom } = damaged(flipped(5))
