@@ -1,6 +1,6 @@
 /** The files as a build sees them, and their lines. The caller brings the reading and writing. */
 import { readHead } from '../core/records/head.ts'
-import { lastPosition, NEWLINE, parseLine, positionAt, type Span, textOf } from '../core/records/lines.ts'
+import { lastPosition, NEWLINE, offsetIn, parseLine, positionAt, type Span, textOf } from '../core/records/lines.ts'
 import { BLOCK_BYTES, BlockSums, type Checksummed } from '../core/records/sums.ts'
 import type { Data } from '../protocol/envelope.ts'
 
@@ -46,12 +46,8 @@ export function* chunksUpTo(access: FileAccess, log: string, from: number, posit
 }
 
 /** The offset of a chunk's first line after a position. */
-export function endOf(chunk: Buffer, position: number): number {
-  if (lastPosition(chunk) <= position) return chunk.length
-  let at = 0
-  while (positionAt(chunk, at) <= position) at = chunk.indexOf(NEWLINE, at) + 1
-  return at
-}
+export const endOf = (chunk: Buffer, position: number): number =>
+  lastPosition(chunk) <= position ? chunk.length : offsetIn(chunk, position)
 
 /** `log` is the file that the event was meant for, which differs from its own only in `skipped.jsonl`. */
 export type Line = Span & { n: number; time: number; log: string; fields: Data }

@@ -60,6 +60,13 @@ export function positionAt(buffer: Uint8Array, start: number): number {
 /** The position of the last of some whole lines. */
 export const lastPosition = (lines: Buffer): number => positionAt(lines, lines.lastIndexOf(NEWLINE, -2) + 1)
 
+/** The offset of the first line with a position above `n`; the length if there is none. */
+export function offsetIn(lines: Buffer, n: number): number {
+  let at = 0
+  while (at < lines.length && positionAt(lines, at) <= n) at = lines.indexOf(NEWLINE, at) + 1 || lines.length
+  return at
+}
+
 export type ParsedLine = LineHead & { n: number; log: string; skipped: string | null; body: Data }
 
 /**

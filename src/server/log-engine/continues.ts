@@ -47,9 +47,9 @@ async function hasLastBytes({ log, fd, size, folded }: OwnFile, donor: Donor): P
   if (to < folded) throw forgotten(log)
   if (to === 0) return true
   const from = Math.max(0, to - COMPARED_BYTES)
-  const piece = await donor.link.ask('file', { log, from, to }, ANSWER_MS)
-  if (!(piece?.bytes instanceof Uint8Array)) return false
-  return (await readRange(fd, from, to)).equals(piece.bytes) || differs(log, donor)
+  const answer = await donor.link.ask('file', { log, from, to }, ANSWER_MS)
+  if (!(answer?.bytes instanceof Uint8Array)) return false
+  return (await readRange(fd, from, to)).equals(answer.bytes) || differs(log, donor)
 }
 
 /** The other live file begins elsewhere, so the line is found by its position. Up to the compaction, it may be gone. */
@@ -70,7 +70,7 @@ async function hasLastLine({ log, fd, size }: OwnFile, donor: Donor): Promise<bo
 
 /** @returns false if the other server has switched to another snapshot since its checkpoint  @throws otherwise */
 async function differs(log: string, { link, saved }: Donor): Promise<false> {
-  const base = await link.ask('base', {}, ANSWER_MS)
-  if (base === null || base.cut !== saved.base?.cut) return false
+  const snapshot = await link.ask('base', {}, ANSWER_MS)
+  if (snapshot === null || snapshot.cut !== saved.base?.cut) return false
   throw forgotten(log)
 }

@@ -11,7 +11,7 @@ import { type Application, firstLine } from '../../protocol/service.ts'
 import { readServerStatus } from '../../protocol/status.ts'
 import { canFollow, describeWrites, levelIn } from '../../protocol/writes.ts'
 import type { SnapshotId } from '../../store/archive/archive.ts'
-import { fetchListing, logsToMove } from '../../store/archive/fetch.ts'
+import { fetchManifest, logsToMove } from '../../store/archive/fetch.ts'
 import { stagedLivePath } from '../../store/archive/paths.ts'
 import { FOLLOWER_FILE } from '../../store/directory/format.ts'
 import { assemble, wantedFile } from '../../store/files/assemble.ts'
@@ -108,19 +108,19 @@ async function prepare(copier: Copier, saved: Saved, connect: () => PeerLink): P
   const { context, directory, signal } = copier
   const { archive } = directory.snapshots
   const source = createRepairSource(context, copier.others)
-  const base = cutOf(saved) > cutOf(archive) ? saved.base : undefined
+  const snapshot = cutOf(saved) > cutOf(archive) ? saved.base : undefined
   try {
-    const listing = base && (await fetchListing(base, { source, signal }))
+    const stored = snapshot && (await fetchManifest(snapshot, { source, signal }))
     source.close()
-    if (listing === null) return false
+    if (stored === null) return false
     const link = connect()
-    const donor = { link, saved, manifest: listing?.manifest ?? archive.manifest }
+    const donor = { link, saved, manifest: stored?.manifest ?? archive.manifest }
     if (!(await continues(directory, donor).finally(link.close))) return false
-    return base === undefined || (await stage(directory, base, saved, { source, signal }))
+    return snapshot === undefined || (await stage(directory, snapshot, saved, { source, signal }))
   } catch (error) {
     if (signal.aborted) return false
-    if (error instanceof StartError || base === undefined) throw error
-    context.complain(`the files of cut ${base.cut} cannot be fetched yet: ${firstLine(error)}`)
+    if (error instanceof StartError || snapshot === undefined) throw error
+    context.complain(`the files of cut ${snapshot.cut} cannot be fetched yet: ${firstLine(error)}`)
     return false
   } finally {
     source.close()
@@ -129,31 +129,31 @@ async function prepare(copier: Copier, saved: Saved, connect: () => PeerLink): P
 
 async function stage(
   { files, snapshots }: Directory,
-  base: SnapshotId,
+  snapshot: SnapshotId,
   saved: Saved,
   supply: BlockSupply,
 ): Promise<boolean> {
-  const fetched = await snapshots.fetch(base, supply)
+  const fetched = await snapshots.fetch(snapshot, supply)
   if (fetched === null) return false
-  await snapshots.prepare(base, supply.signal)
+  await snapshots.prepare(snapshot, supply.signal)
   // The next compaction may replace these live files on the other servers, so they are complete before they count here.
   for (const log of logsToMove(snapshots.archive, fetched.manifest, (name) => files.find(name))) {
     const stated = saved.files[log]
-    const path = stagedLivePath(snapshots.archive.directory, base.cut, log)
+    const path = stagedLivePath(snapshots.archive.directory, snapshot.cut, log)
     if (stated !== undefined && 'sums' in stated && !(await assemble(path, wantedFile(log, stated, []), supply)))
       return false
   }
   return true
 }
 
-/** @returns null if the server does not answer, or has replaced its checkpoint between two pieces */
+/** @returns null if the server does not answer, or has replaced its checkpoint between two chunks */
 async function askSaved(link: PeerLink): Promise<Saved | null> {
   let bytes = Buffer.alloc(0)
   for (let length = Number.MAX_SAFE_INTEGER; bytes.length < length; ) {
-    const piece = await link.ask('file', { log: FOLLOWER_FILE, from: bytes.length, to: length }, ANSWER_MS)
-    if (!(piece?.bytes instanceof Uint8Array) || piece.bytes.length === 0) return null
-    bytes = Buffer.concat([bytes, piece.bytes])
-    length = Number(piece.length)
+    const chunk = await link.ask('file', { log: FOLLOWER_FILE, from: bytes.length, to: length }, ANSWER_MS)
+    if (!(chunk?.bytes instanceof Uint8Array) || chunk.bytes.length === 0) return null
+    bytes = Buffer.concat([bytes, chunk.bytes])
+    length = Number(chunk.length)
   }
   try {
     return readSaved(bytes.toString())

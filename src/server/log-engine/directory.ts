@@ -2,7 +2,6 @@
 import { readFile, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { z } from 'zod'
-import type { SnapshotState } from '../../compaction/state-file.ts'
 import type { FollowerDisk } from '../../core/log-engine/follower.ts'
 import { wholeLines } from '../../core/log-engine/held.ts'
 import type { FollowerCheckpoint } from '../../core/log-engine/state.ts'
@@ -13,17 +12,17 @@ import { firstLevelOf } from '../../protocol/levels.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, type Origin } from '../../protocol/replica.ts'
 import { levelIn } from '../../protocol/writes.ts'
-import type { Archive, SnapshotId } from '../../store/archive/archive.ts'
+import type { SnapshotId } from '../../store/archive/archive.ts'
 import { FOLLOWER_FILE, followerPath, SNAPSHOT_ID } from '../../store/directory/format.ts'
 import { arrange, isFlat, type LayoutOptions } from '../../store/directory/layout.ts'
-import { windowAt } from '../../store/directory/load.ts'
+import { type CheckedDirectory, windowAt } from '../../store/directory/load.ts'
 import { putMarker } from '../../store/directory/marker.ts'
 import { SnapshotStore } from '../../store/directory/snapshot-store.ts'
 import { loadState, startStateCache } from '../../store/directory/state-cache.ts'
 import type { StoreOptions } from '../../store/directory/store.ts'
-import { type CheckedFile, closeFiles } from '../../store/files/check.ts'
+import { closeFiles } from '../../store/files/check.ts'
 import { PublicFiles, publicPath } from '../../store/files/files.ts'
-import { type Readable, readRange } from '../../store/files/lines.ts'
+import { inMemory, type Readable, readRange } from '../../store/files/lines.ts'
 import { hasAllSums } from '../../store/files/sums.ts'
 
 /**
@@ -146,24 +145,14 @@ export type Directory = {
   close(): Promise<void>
 }
 
-/** What a start has found to match the checkpoint. `start` is the state file of its snapshot. */
-export type CheckedDirectory = {
-  checked: ReadonlyMap<string, CheckedFile>
-  archive: Archive
-  start: SnapshotState | null
-}
-
 /** `log.json` as the service `file` gives it. */
-export function readableOf(saved: Saved): Readable {
-  const bytes = Buffer.from(showSaved(saved))
-  return { log: FOLLOWER_FILE, length: bytes.length, read: async (start, end) => bytes.subarray(start, end) }
-}
+export const readableOf = (saved: Saved): Readable => inMemory(FOLLOWER_FILE, Buffer.from(showSaved(saved)))
 
 /** Rebuilds the state at the checkpoint from files that match it, and opens them for writing. */
 export async function openDirectory(
   disk: StoreOptions,
   saved: Saved,
-  { checked, archive, start }: CheckedDirectory,
+  { files: checked, archive, stateFile }: CheckedDirectory,
 ): Promise<{ directory: Directory; found: FollowerDisk }> {
   const { app, logger } = disk
   const files = new PublicFiles(disk, archive)
@@ -183,8 +172,8 @@ export async function openDirectory(
   await files.mark().sync()
   await syncPath(disk.directory)
   const { position } = saved.checkpoint
-  const window = await windowAt(files.readable(), position, start)
-  const folded = await loadState(disk.directory, app, files.readable(), saved.checkpoint, start)
+  const window = await windowAt(files.readable(), position, stateFile)
+  const folded = await loadState(disk.directory, app, files.readable(), saved.checkpoint, stateFile)
   const stateCache = await startStateCache(disk, files, folded)
   const snapshots = await SnapshotStore.start(disk, archive, files, stateCache)
 
@@ -219,21 +208,23 @@ export async function openDirectory(
     checkpoint(checkpoint, stopped = false) {
       const marked = files.mark()
       const next = savedOf(checkpoint, marked.files)
-      const writeSnapshot = stateCache.begin(checkpoint.position, marked.files)
-      saving = saving.then(() => store(next, marked.sync, stopped)).then(writeSnapshot)
+      const writeStateCache = stateCache.begin(checkpoint.position, marked.files)
+      saving = saving.then(() => store(next, marked.sync, stopped)).then(writeStateCache)
       return saving
     },
     switch: (checkpoint) =>
       alone(() => {
         const now = checkpoint()
-        const { commit } = snapshots.enter()
+        const commit = snapshots.enter()
         const marked = files.mark()
         return commit(() => store(savedOf(now, marked.files), marked.sync)).catch(disk.onFailure)
       }),
     adopt: (theirs) =>
-      alone(() =>
-        cutOf(theirs) > cutOf(archive) ? snapshots.enter().commit(() => save(disk, theirs)) : save(disk, theirs),
-      ),
+      alone(() => {
+        if (cutOf(theirs) <= cutOf(archive)) return save(disk, theirs)
+        const commit = snapshots.enter()
+        return commit(() => save(disk, theirs))
+      }),
     readable: (log) => (log === FOLLOWER_FILE ? readableOf(last) : snapshots.readable(log)),
     async close() {
       await stateCache.close()

@@ -13,13 +13,14 @@ import { type Cluster, NO_CLUSTER } from '../../protocol/replica.ts'
 import type { ServerState } from '../../protocol/status.ts'
 import type { ChatState } from '../../services/chat/state.ts'
 import { FOLLOWER_FILE } from '../../store/directory/format.ts'
+import type { LentFiles } from '../../store/directory/load.ts'
 import type { ServerContext } from '../context.ts'
 import type { Engine, ServerParts } from '../engine.ts'
 import { createReadiness } from '../readiness.ts'
 import { createRepairSource } from '../ref/mending.ts'
 import { createMark } from '../ref/rank.ts'
 import type { OpenDirectory } from '../storage/open-directory.ts'
-import { completeDirectory, type Lent } from './complete.ts'
+import { completeDirectory } from './complete.ts'
 import { findCheckpoint, findSnapshot } from './copy.ts'
 import { type Directory, loadSaved, openDirectory, readableOf, type Saved, save } from './directory.ts'
 import { register } from './registration.ts'
@@ -42,7 +43,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
   /** Null while the directory is being loaded or copied. */
   let session: Session | null = null
   /** The blocks that other servers may read while this one completes its files. */
-  let lent: Lent | null = null
+  let lent: LentFiles | null = null
   /** The checkpoint that is being loaded, if it has a snapshot. It tells a new server to wait for this one. */
   let loading: Saved | null = before?.base === undefined ? null : before
   const stopping = new AbortController()

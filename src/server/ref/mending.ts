@@ -31,12 +31,12 @@ export type Mending = {
 
 export function createMending(context: ServerContext, ref: PeerLink): Mending {
   const { instance } = context
-  let repair: { damaged: DamagedServer; standing: StartupState } | null = null
+  let repair: { damaged: DamagedServer; startup: StartupState } | null = null
   let servers: Server[] = []
   const source = createRepairSource(context, () => servers)
-  const beat = (damaged: DamagedServer, standing: StartupState): void => {
+  const beat = (damaged: DamagedServer, startup: StartupState): void => {
     const { rank, name, endpoint } = damaged
-    const { cluster, position, known, recorded, quorum, fresh } = standing
+    const { cluster, position, known, recorded, quorum, fresh } = startup
     damaged.onBeat({ rank, state: 'repairing', position })
     const report: Report = {
       cluster,
@@ -60,7 +60,7 @@ export function createMending(context: ServerContext, ref: PeerLink): Mending {
   return {
     tools: {
       status: () => statusOfDamaged(instance, repair),
-      readable: (log) => repair?.standing.readable(log) ?? null,
+      readable: (log) => repair?.startup.readable(log) ?? null,
     },
     take(data) {
       if (Array.isArray(data.servers)) servers = readServers(data.servers, instance)
@@ -72,10 +72,10 @@ export function createMending(context: ServerContext, ref: PeerLink): Mending {
         if (status === null) return false
         return !Array.isArray(status.ranks) || status.ranks.some((other) => other !== damaged.rank)
       },
-      async lend(standing, work) {
-        repair = { damaged, standing }
-        beat(damaged, standing)
-        const timer = setInterval(() => beat(damaged, standing), HEARTBEAT_MS)
+      async lend(startup, work) {
+        repair = { damaged, startup }
+        beat(damaged, startup)
+        const timer = setInterval(() => beat(damaged, startup), HEARTBEAT_MS)
         try {
           await work(source)
         } finally {
@@ -90,10 +90,10 @@ export function createMending(context: ServerContext, ref: PeerLink): Mending {
 
 function statusOfDamaged(
   instance: Instance,
-  repair: { damaged: DamagedServer; standing: StartupState } | null,
+  repair: { damaged: DamagedServer; startup: StartupState } | null,
 ): ServerStatus {
   const { rank = null, name = null } = repair?.damaged ?? {}
-  const { position = 0, digest = null } = repair?.standing ?? {}
+  const { position = 0, digest = null } = repair?.startup ?? {}
   return {
     rank,
     name,

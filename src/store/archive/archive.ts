@@ -2,7 +2,7 @@
  * The folder `archive/`, for reading: the manifest, state file and segments of the server's snapshot. Both engines use
  * it.
  *
- * - Readers take `files.archive.pieces(log)` and `files.find(log)` in the same tick. Together they have each line
+ * - Readers take `files.archive.segments(log)` and `files.find(log)` in the same tick. Together they have each line
  *   once. A read that a switch overtakes throws a `MovedError`; `readAgainIfMoved` repeats it.
  * - directory/snapshot-store.ts has what changes the archive: building, fetching, switching and purging.
  *
@@ -24,7 +24,7 @@ import { StartError } from '../../platform/base/start-error.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import { DamageError, reading } from '../../platform/disk/damage.ts'
 import type { ArchivedSegments, ReadableSegment } from '../files/files.ts'
-import type { Readable } from '../files/lines.ts'
+import { inMemory, type Readable } from '../files/lines.ts'
 import { MovedError } from '../files/moved.ts'
 import { checkedFile } from '../files/sums.ts'
 import { archivePath } from './paths.ts'
@@ -57,7 +57,7 @@ export class Archive implements ArchivedSegments {
   readonly suspects: Set<string> = new Set()
   /** Whether a switch is under way. Meanwhile a segment may be longer than the manifest says. */
   isSwitching = false
-  #listing: StoredManifest | null = null
+  #stored: StoredManifest | null = null
   #stated = new Map<string, Checksummed>()
   #segments = new Map<string, ReadableSegment[]>()
   #sums = new Map<string, BlockSums>()
@@ -72,18 +72,18 @@ export class Archive implements ArchivedSegments {
    * @throws {DamageError} if the manifest is missing or damaged
    * @throws {StartError} if a newer version wrote it
    */
-  static async open(directory: string, base: SnapshotId | null | undefined): Promise<Archive> {
+  static async open(directory: string, snapshot: SnapshotId | null | undefined): Promise<Archive> {
     const archive = new Archive(directory)
-    if (base == null) return archive
-    const name = manifestName(base.cut)
+    if (snapshot == null) return archive
+    const name = manifestName(snapshot.cut)
     const path = archivePath(directory, name)
     const bytes = await reading(shownName(name), () => readFile(path)).catch((error) => {
       throw asDamage(name, error)
     })
     try {
-      const listing = storedManifestOf(base, bytes)
-      if (listing === null) throw new DamageError(`${shownName(name)} differs from what was written (SHA-256)`)
-      archive.adopt(listing)
+      const stored = storedManifestOf(snapshot, bytes)
+      if (stored === null) throw new DamageError(`${shownName(name)} differs from what was written (SHA-256)`)
+      archive.adopt(stored)
     } catch (error) {
       throw error instanceof DamageError ? error : new StartError(`${path}: ${(error as Error).message}`)
     }
@@ -92,11 +92,11 @@ export class Archive implements ArchivedSegments {
 
   /** Null without a snapshot. It changes in the same tick as the live files. */
   get manifest(): Manifest | null {
-    return this.#listing?.manifest ?? null
+    return this.#stored?.manifest ?? null
   }
 
   get base(): SnapshotId | null {
-    return this.#listing && { cut: this.#listing.cut, sha256: this.#listing.sha256 }
+    return this.#stored && { cut: this.#stored.cut, sha256: this.#stored.sha256 }
   }
 
   /** The lines after this position are all in the live files. It is 0 without a snapshot. */
@@ -126,21 +126,20 @@ export class Archive implements ArchivedSegments {
   readable(name: string): Readable | null {
     const stated = this.#stated.get(name)
     if (stated !== undefined) return this.#readable(name, stated)
-    if (this.#listing === null || name !== manifestName(this.#listing.cut)) return null
-    const { bytes } = this.#listing
-    return { log: shownName(name), length: bytes.length, read: async (start, end) => bytes.subarray(start, end) }
+    if (this.#stored === null || name !== manifestName(this.#stored.cut)) return null
+    return inMemory(shownName(name), this.#stored.bytes)
   }
 
   /** The bytes of the snapshot's state file; null without a snapshot. @throws {DamageError} */
   async snapshot(): Promise<Buffer | null> {
-    const file = this.#listing && this.readable(stateFileName(this.#listing.cut))
+    const file = this.#stored && this.readable(stateFileName(this.#stored.cut))
     return file === null ? null : file.read(0, file.length)
   }
 
   /** Goes over to a snapshot whose files are in the folder. Only a switch calls this. */
-  adopt(listing: StoredManifest): void {
-    this.#listing = listing
-    this.#stated = filesOf(listing.manifest)
+  adopt(stored: StoredManifest): void {
+    this.#stored = stored
+    this.#stated = filesOf(stored.manifest)
     this.#segments = new Map()
     this.#sums = new Map([...this.#sums].filter(([name]) => this.#stated.has(name)))
   }

@@ -7,11 +7,11 @@ import { NEWLINE } from '../../core/records/lines.ts'
 import type { Checksummed } from '../../core/records/sums.ts'
 import { replaceFile, syncPath } from '../../platform/disk/atomic.ts'
 import { assemble, wantedFile } from '../files/assemble.ts'
+import { isWhole } from '../files/check.ts'
 import { publicPath } from '../files/files.ts'
 import type { Readable } from '../files/lines.ts'
 import { ask, type BlockSupply, CHUNK_BYTES, WRONG_ANSWERS } from '../files/source.ts'
 import { type Archive, type SnapshotId, type StoredManifest, storedManifestOf } from './archive.ts'
-import { isWhole } from './live-copy.ts'
 import { archivePath, clearStaging, LIVE_ENDING, stagedLivePath, stagingFolder, stagingFolders } from './paths.ts'
 
 /** A manifest has 6 bytes for each 16 KiB of the archive, and about 50 for each channel in each segment. */
@@ -28,20 +28,20 @@ export const logsToMove = (archive: Archive, next: Manifest, live: LiveFiles): s
   })
 
 /** The manifest of a snapshot that was built or fetched; null if it is not on this disk. */
-export async function stagedListing(directory: string, base: SnapshotId): Promise<StoredManifest | null> {
-  const name = manifestName(base.cut)
+export async function stagedManifest(directory: string, snapshot: SnapshotId): Promise<StoredManifest | null> {
+  const name = manifestName(snapshot.cut)
   // A switch that was prepared and given up has moved it already.
-  for (const path of [join(stagingFolder(directory, base.cut), name), archivePath(directory, name)]) {
+  for (const path of [join(stagingFolder(directory, snapshot.cut), name), archivePath(directory, name)]) {
     const bytes = await readFile(path).catch(() => null)
-    const listing = bytes && storedManifestOf(base, bytes)
-    if (listing !== null) return listing
+    const stored = bytes && storedManifestOf(snapshot, bytes)
+    if (stored !== null) return stored
   }
   return null
 }
 
 /** @returns null if no server gives the manifest of this snapshot now */
-export async function fetchListing(base: SnapshotId, supply: BlockSupply): Promise<StoredManifest | null> {
-  const name = manifestName(base.cut)
+export async function fetchManifest(snapshot: SnapshotId, supply: BlockSupply): Promise<StoredManifest | null> {
+  const name = manifestName(snapshot.cut)
   for (let answers = 0; answers < WRONG_ANSWERS; answers++) {
     const chunks: Uint8Array[] = []
     // A manifest is one line.
@@ -51,8 +51,8 @@ export async function fetchListing(base: SnapshotId, supply: BlockSupply): Promi
       chunks.push(given)
     }
     if (chunks.at(-1)?.at(-1) !== NEWLINE) throw new Error(`${name} has more than ${MANIFEST_BYTES} bytes`)
-    const listing = storedManifestOf(base, Buffer.concat(chunks))
-    if (listing !== null) return listing
+    const stored = storedManifestOf(snapshot, Buffer.concat(chunks))
+    if (stored !== null) return stored
     supply.source.next(name)
   }
   return null
@@ -66,14 +66,14 @@ export async function fetchListing(base: SnapshotId, supply: BlockSupply): Promi
 export async function fetchSnapshot(
   archive: Archive,
   live: LiveFiles,
-  base: SnapshotId,
+  snapshot: SnapshotId,
   supply: BlockSupply,
 ): Promise<Manifest | null> {
   const { directory } = archive
-  const folder = stagingFolder(directory, base.cut)
-  const listing = (await stagedListing(directory, base)) ?? (await fetchListing(base, supply))
-  if (listing === null) return null
-  const { manifest } = listing
+  const folder = stagingFolder(directory, snapshot.cut)
+  const stored = (await stagedManifest(directory, snapshot)) ?? (await fetchManifest(snapshot, supply))
+  if (stored === null) return null
+  const { manifest } = stored
   await mkdir(folder, { recursive: true })
   const earlier = (await stagingFolders(directory)).filter((other) => other !== folder)
   const wanted = [...filesOf(manifest)].filter(([name]) => !archive.stated.has(name))
@@ -83,19 +83,19 @@ export async function fetchSnapshot(
     const left = earlier.map((other) => join(other, name)).find((path) => existsSync(path))
     if (left !== undefined && !existsSync(join(folder, name))) await rename(left, join(folder, name))
   }
-  await clearStaging(directory, base.cut)
+  await clearStaging(directory, snapshot.cut)
 
   // The state file and the heads come first: the other servers replace them at their next compaction, but most segments
   // stay.
-  const [snapshot, ...pieces] = wanted
-  if (snapshot !== undefined && !(await stage(directory, folder, ...snapshot, supply))) return null
+  const [stateFile, ...segments] = wanted
+  if (stateFile !== undefined && !(await stage(directory, folder, ...stateFile, supply))) return null
   for (const log of moving) {
     const head = wantedFile(log, archivedOf(manifest, log).head, [publicPath(directory, log)])
-    if (!(await assemble(stagedLivePath(directory, base.cut, log), head, supply))) return null
+    if (!(await assemble(stagedLivePath(directory, snapshot.cut, log), head, supply))) return null
   }
-  for (const [name, stated] of pieces.reverse())
+  for (const [name, stated] of segments.reverse())
     if (!(await stage(directory, folder, name, stated, supply))) return null
-  await replaceFile(join(folder, manifestName(base.cut)), listing.bytes)
+  await replaceFile(join(folder, manifestName(snapshot.cut)), stored.bytes)
   await syncPath(folder)
   return manifest
 }

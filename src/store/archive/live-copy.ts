@@ -5,37 +5,19 @@
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import type { ArchivedLog } from '../../compaction/manifest.ts'
-import { NEWLINE, positionAt } from '../../core/records/lines.ts'
-import { BLOCK_BYTES, BlockSums, type Checksummed } from '../../core/records/sums.ts'
+import { NEWLINE, offsetIn, positionAt } from '../../core/records/lines.ts'
+import { BLOCK_BYTES, BlockSums } from '../../core/records/sums.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
+import { isWhole } from '../files/check.ts'
 import type { PublicFiles } from '../files/files.ts'
 import { offsetAfter, type Readable } from '../files/lines.ts'
 import { writeChunk } from '../files/source.ts'
-import { checkedFile } from '../files/sums.ts'
 
 const CHUNK_BYTES = 1 << 20
 /** Each portion waits for a few turns of the event loop. On a busy server, small ones would not overtake the writes. */
 const PORTION_BYTES = 8 << 20
 /** So many bytes of lines wait in memory for the switch. More are written to the new file. */
 const WAITING_BYTES = 1 << 20
-
-/** Whether a file begins with the stated bytes. */
-export async function isWhole(path: string, stated: Checksummed, signal?: AbortSignal): Promise<boolean> {
-  const handle = await open(path).catch(() => null)
-  if (handle === null) return false
-  try {
-    const file = checkedFile(BlockSums.from(stated), 'staged', handle.fd)
-    const room = Buffer.allocUnsafeSlow(Math.min(stated.bytes, CHUNK_BYTES) + 2 * BLOCK_BYTES)
-    for (let at = 0; at < stated.bytes && !signal?.aborted; at += CHUNK_BYTES)
-      await file.read(at, at + CHUNK_BYTES, room)
-    return !signal?.aborted
-  } catch (error) {
-    if (error instanceof DamageError) return false
-    throw error
-  } finally {
-    await handle.close()
-  }
-}
 
 export class LiveCopy {
   readonly log: string
@@ -129,9 +111,7 @@ export class LiveCopy {
 
   #take(appended: Uint8Array): void {
     const lines = Buffer.from(appended)
-    let start = 0
-    while (start < lines.length && positionAt(lines, start) <= this.#position)
-      start = lines.indexOf(NEWLINE, start) + 1 || lines.length
+    const start = offsetIn(lines, this.#position)
     if (start === lines.length) return
     this.#waiting.push(lines.subarray(start))
     this.#waitingBytes += lines.length - start

@@ -11,7 +11,7 @@
  * - W5: `private/unclean` is durable before a commit that completes an erasure.
  */
 import { existsSync } from 'node:fs'
-import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat } from 'node:fs/promises'
+import { lstat, mkdir, open, readdir, rename, rm, rmdir, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { archivedOf, filesOf, isArchiveName, manifestName } from '../../compaction/manifest.ts'
 import { retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
@@ -19,7 +19,7 @@ import { ifMissing } from '../../platform/disk/missing.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import { type PublicFiles, publicPath } from '../files/files.ts'
 import type { Archive, SnapshotId, StoredManifest } from './archive.ts'
-import { logsToMove, stagedListing } from './fetch.ts'
+import { logsToMove, stagedManifest } from './fetch.ts'
 import { LiveCopy } from './live-copy.ts'
 import {
   archiveFolder,
@@ -32,30 +32,35 @@ import {
 } from './paths.ts'
 
 export class Switch {
-  readonly listing: StoredManifest
+  readonly stored: StoredManifest
   readonly #archive: Archive
   readonly #files: PublicFiles
   readonly #copies: LiveCopy[] = []
   readonly #erases: boolean
 
-  private constructor(archive: Archive, files: PublicFiles, listing: StoredManifest) {
-    this.listing = listing
+  private constructor(archive: Archive, files: PublicFiles, stored: StoredManifest) {
+    this.stored = stored
     this.#archive = archive
     this.#files = files
-    this.#erases = listing.manifest.erasedAt > (archive.manifest?.erasedAt ?? 0)
+    this.#erases = stored.manifest.erasedAt > (archive.manifest?.erasedAt ?? 0)
   }
 
   /**
    * Makes the new live files, and moves the staged files into `archive/`. It may be repeated after any error.
    * @throws if the snapshot is not staged completely, a live file is damaged, or the disk is full
    */
-  static async prepare(archive: Archive, files: PublicFiles, base: SnapshotId, signal?: AbortSignal): Promise<Switch> {
-    const listing = await stagedListing(archive.directory, base)
-    if (listing === null) throw new Error(`the manifest of cut ${base.cut} is not staged`)
-    const prepared = new Switch(archive, files, listing)
+  static async prepare(
+    archive: Archive,
+    files: PublicFiles,
+    snapshot: SnapshotId,
+    signal?: AbortSignal,
+  ): Promise<Switch> {
+    const stored = await stagedManifest(archive.directory, snapshot)
+    if (stored === null) throw new Error(`the manifest of cut ${snapshot.cut} is not staged`)
+    const prepared = new Switch(archive, files, stored)
     try {
       await prepared.#copyLiveFiles(signal)
-      await moveIn(archive, listing)
+      await moveIn(archive, stored)
     } catch (error) {
       prepared.abandon()
       throw error
@@ -66,7 +71,7 @@ export class Switch {
   /** W4. The server must have all lines up to the compaction, or add none of them any more. */
   enter(): void {
     for (const copy of this.#copies) copy.enter()
-    this.#archive.adopt(this.listing)
+    this.#archive.adopt(this.stored)
     this.#archive.isSwitching = true
   }
 
@@ -75,7 +80,7 @@ export class Switch {
     const { directory } = this.#archive
     if (this.#erases) await retryWhenFull(() => markUnclean(directory), onFull)
     await write()
-    await retryWhenFull(() => placeLiveFiles(directory, this.listing), onFull)
+    await retryWhenFull(() => placeLiveFiles(directory, this.stored), onFull)
     this.#files.settle()
     await tidyArchive(this.#archive)
     this.#archive.isSwitching = false
@@ -88,7 +93,7 @@ export class Switch {
 
   async #copyLiveFiles(signal?: AbortSignal): Promise<void> {
     const { directory } = this.#archive
-    const { cut, manifest } = this.listing
+    const { cut, manifest } = this.stored
     const folder = stagingFolder(directory, cut)
     await mkdir(folder, { recursive: true })
     const moving = logsToMove(this.#archive, manifest, (log) => this.#files.find(log))
@@ -131,14 +136,14 @@ async function stagedLogs(folder: string): Promise<string[]> {
 }
 
 /** W2. A start calls this with the checkpoint's snapshot, before it looks at the public files. */
-export async function placeLiveFiles(directory: string, base: SnapshotId | null | undefined): Promise<void> {
-  if (base == null) return
-  const folder = stagingFolder(directory, base.cut)
+export async function placeLiveFiles(directory: string, snapshot: SnapshotId | null | undefined): Promise<void> {
+  if (snapshot == null) return
+  const folder = stagingFolder(directory, snapshot.cut)
   if (!existsSync(folder)) return
   // A process that was killed may have left a checkpoint that is not durable yet.
   await syncPath(privateFolder(directory))
   for (const log of await stagedLogs(folder))
-    await rename(stagedLivePath(directory, base.cut, log), publicPath(directory, log))
+    await rename(stagedLivePath(directory, snapshot.cut, log), publicPath(directory, log))
   await syncPath(directory)
   await syncPath(folder)
 }
@@ -148,16 +153,16 @@ export async function placeLiveFiles(directory: string, base: SnapshotId | null 
  * files. A start calls this when it has found the directory whole. Files with other names are left alone.
  */
 export async function tidyArchive(archive: Archive): Promise<void> {
-  const { directory, base } = archive
+  const { directory, base: snapshot } = archive
   const folder = archiveFolder(directory)
   const names = await readdir(folder).catch(ifMissing(null))
   const others = (names ?? []).filter((name) => isArchiveName(name) && archive.readable(name) === null)
   for (const name of others) await rm(archivePath(directory, name), { force: true })
   if (others.length > 0) await syncPath(folder)
-  if (base === null) {
+  if (snapshot === null) {
     // A symbolic link is the operator's, and stays.
     if (names?.length === others.length && (await lstat(folder)).isDirectory()) await rmdir(folder)
-  } else if (existsSync(stagingFolder(directory, base.cut)))
+  } else if (existsSync(stagingFolder(directory, snapshot.cut)))
     for (const [name, { bytes }] of archive.stated) await shorten(archivePath(directory, name), bytes)
   await clearStaging(directory)
 }
@@ -165,11 +170,6 @@ export async function tidyArchive(archive: Archive): Promise<void> {
 async function shorten(path: string, bytes: number): Promise<void> {
   const found = await stat(path).catch(ifMissing(null))
   if (!found?.isFile() || found.size <= bytes) return
-  const file = await open(path, 'r+')
-  try {
-    await file.truncate(bytes)
-    await file.sync()
-  } finally {
-    await file.close()
-  }
+  await truncate(path, bytes)
+  await syncPath(path)
 }

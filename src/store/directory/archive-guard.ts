@@ -139,10 +139,10 @@ export function guardArchive(options: MendOptions, archive: Archive, watch: Arch
   return {
     async look(isAll = false) {
       if (isAll) await checking
-      const { base } = archive
-      if (base === null || signal.aborted || !watch.isSettled()) return
-      if (base.cut !== cut) {
-        cut = base.cut
+      const snapshot = archive.base
+      if (snapshot === null || signal.aborted || !watch.isSettled()) return
+      if (snapshot.cut !== cut) {
+        cut = snapshot.cut
         names = [manifestName(cut), ...archive.stated.keys()]
         for (const name of signs.keys()) if (!isKept(name)) signs.delete(name)
       }

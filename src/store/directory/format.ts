@@ -6,7 +6,8 @@ import { z } from 'zod'
 import { EMPTY_CHECKPOINT } from '../../core/restart/recovery.ts'
 import type { Checkpoint } from '../../core/types.ts'
 import { StartError } from '../../platform/base/start-error.ts'
-import { readChecked } from '../../platform/disk/checked-json.ts'
+import { replaceFile } from '../../platform/disk/atomic.ts'
+import { readChecked, showChecked } from '../../platform/disk/checked-json.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import { isLogName } from '../../protocol/names.ts'
 import { isCluster, isOrigin, NO_CLUSTER } from '../../protocol/replica.ts'
@@ -64,6 +65,10 @@ const SAVED = z.strictObject({
 
 export const SAVED_FILE = 'server.json'
 export const savedPath = (directory: string): string => join(privateFolder(directory), SAVED_FILE)
+
+/** Replaces `server.json`, durably. */
+export const writeSaved = (directory: string, saved: Saved): Promise<void> =>
+  replaceFile(savedPath(directory), showChecked(saved))
 
 /** A directory of the log engine has this file instead. */
 export const FOLLOWER_FILE = 'log.json'

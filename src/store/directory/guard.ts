@@ -95,7 +95,7 @@ export function guardFiles(
     }
   }
   const isSettled = (): boolean => !archive?.isSwitching && isOwnFolder()
-  const pieces = archive && guardArchive(options, archive, { signal: stopping.signal, isSettled, withSource })
+  const archiveGuard = archive && guardArchive(options, archive, { signal: stopping.signal, isSettled, withSource })
 
   const watchOf = (log: string): Watch => {
     const old = watches.get(log)
@@ -260,7 +260,7 @@ export function guardFiles(
 
   const lookAtAll = (): void => {
     if (stopping.signal.aborted) return
-    void pieces?.look()
+    void archiveGuard?.look()
     for (const watch of files.logs.map(watchOf))
       watch.work ??= examine(watch)
         .catch(({ message }: Error) => sayOnce(`${watch.log}.jsonl cannot be checked: ${message}`))
@@ -278,7 +278,7 @@ export function guardFiles(
       await watches.get(watch.log)!.work
     }
     await Promise.race([
-      Promise.all([...files.logs.map(watchOf).map(lookAnew), pieces?.look(true)]),
+      Promise.all([...files.logs.map(watchOf).map(lookAnew), archiveGuard?.look(true)]),
       sleep(limitMs, null, ended),
     ])
     ended.abort()
@@ -295,7 +295,7 @@ export function guardFiles(
       await look(limitMs)
       stopping.abort()
       for (const { leaving } of watches.values()) leaving.abort()
-      await Promise.all([allDone(), pieces?.ended()])
+      await Promise.all([allDone(), archiveGuard?.ended()])
       for (const { watcher } of watches.values()) watcher?.close()
     },
   }

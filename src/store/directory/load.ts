@@ -1,19 +1,21 @@
 /** Reads a server's directory at the start. Everything is checked before any of it is used or changed. */
 import { existsSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
+import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { moveWindow, type SnapshotState } from '../../compaction/state-file.ts'
 import { NEWLINE } from '../../core/records/lines.ts'
+import { BlockSums } from '../../core/records/sums.ts'
 import { type Recovery, recover } from '../../core/restart/recovery.ts'
 import { rememberLines } from '../../core/restart/remember.ts'
 import { createWindow, WINDOW_POSITIONS, type Window } from '../../core/writes/window.ts'
 import { StartError } from '../../platform/base/start-error.ts'
 import { DamageError, reading } from '../../platform/disk/damage.ts'
 import type { Application } from '../../protocol/service.ts'
-import { Archive } from '../archive/archive.ts'
+import { Archive, type SnapshotId } from '../archive/archive.ts'
 import { archiveFolder } from '../archive/paths.ts'
 import { placeLiveFiles } from '../archive/switch.ts'
 import { type CheckedFile, checkFiles, closeFiles, type DamagedFile } from '../files/check.ts'
+import { publicPath } from '../files/files.ts'
 import { offsetAfter, type Readable, readRange } from '../files/lines.ts'
 import { checkedFile } from '../files/sums.ts'
 import { type JournalFound, type JournalLayout, PRIVATE_LAYOUT, readJournal } from '../journal/load.ts'
@@ -26,21 +28,27 @@ import { loadWindow } from './window.ts'
 const CHUNK_BYTES = 4 << 20
 
 /** Damage, with file and place. It affects the whole directory, the journal, the snapshot, or one live file. */
-export type Damage =
-  | { of: 'all' | 'journal'; text: string }
-  | { of: 'base'; text: string }
-  | ({ of: 'file' } & DamagedFile)
+export type Damage = { of: 'all' | 'journal' | 'snapshot'; text: string } | ({ of: 'file' } & DamagedFile)
+
+/** Gives a live file by its log, or a file of `archive/` by its name. */
+export type LentFiles = (name: string) => Readable | null
 
 export type Recovered = { recovery: Recovery; folded: Folded }
 
-export type Loaded = {
-  saved: Saved
-  journal: JournalFound
+/** The public files and the snapshot, compared with a checkpoint of either engine. */
+export type CheckedDirectory = {
+  /** The public files that match. The caller closes them. */
+  files: Map<string, CheckedFile>
   /** Without a snapshot if its manifest is damaged. The segments are checked while the server runs. */
   archive: Archive
-  /** The public files that match the last checkpoint. */
-  files: Map<string, CheckedFile>
+  /** The content of the snapshot's state file; null if there is none, or it is damaged. */
+  stateFile: SnapshotState | null
   damages: Damage[]
+}
+
+export type Loaded = Omit<CheckedDirectory, 'stateFile'> & {
+  saved: Saved
+  journal: JournalFound
   /** What the server starts with; null if there is damage. */
   recovery: Recovery | null
   /** How the state at the checkpoint was found; null if there is damage. */
@@ -51,7 +59,7 @@ export type Loaded = {
  * Reads and checks a directory. Changes nothing in it. If a switch was interrupted, `finishSwitch` must come first.
  * @param atOnce how many bytes at the end of each public file to check now. If that is not everything, there may be
  * more damage than the result reports.
- * @param places where the checkpoint and the journal are
+ * @param layout where the checkpoint and the journal are
  * @throws {StartError} if a newer version wrote the directory
  * @throws any error from reading, such as EACCES
  */
@@ -60,27 +68,65 @@ export async function loadDirectory(
   rank: number,
   app: Application,
   atOnce = Number.POSITIVE_INFINITY,
-  places = PRIVATE_LAYOUT,
+  layout = PRIVATE_LAYOUT,
 ): Promise<Loaded> {
-  const saved = await loadSaved(directory, rank, places)
-  if ('text' in saved) return nothing(directory, rank, saved.text)
-  const journal = await readJournal(directory, saved.journal, places)
-  const { whole, damaged } = await checkFiles(directory, saved.files, atOnce)
-  const damages: Damage[] = damaged.map((damage) => ({ of: 'file', ...damage }))
+  const saved = await loadSaved(directory, rank, layout)
+  if ('text' in saved) return allDamaged(directory, rank, saved.text)
+  const journal = await readJournal(directory, saved.journal, layout)
+  const { stateFile, ...checked } = await checkDirectory(directory, app, saved, atOnce)
+  const loaded: Loaded = { ...checked, saved, journal, recovery: null, folded: null }
+  const { files, damages } = loaded
   if (journal.damage !== null) damages.unshift({ of: 'journal', text: journal.damage })
-  const archive = new Archive(directory)
-  const loaded: Loaded = { saved, journal, archive, files: whole, damages, recovery: null, folded: null }
-  let of: 'base' | 'all' = 'base'
   try {
-    loaded.archive = await Archive.open(directory, saved.base)
-    const base = await readSnapshotState(app, loaded.archive)
-    of = 'all'
-    if (damages.length === 0) Object.assign(loaded, await recoverFrom(directory, loaded, app, base))
+    if (damages.length === 0) Object.assign(loaded, await recoverFrom(directory, loaded, app, stateFile))
   } catch (error) {
-    if (error instanceof DamageError) damages.push({ of, text: error.message })
-    else throw await closeFiles(whole).then(() => error)
+    damages.push({ of: 'all', text: await textOfDamage(error, files) })
   }
   return loaded
+}
+
+/** The part of `loadDirectory` that both engines need. Changes nothing. */
+export async function checkDirectory(
+  directory: string,
+  app: Application,
+  stated: { files: Saved['files']; base?: SnapshotId | undefined },
+  atOnce: number,
+): Promise<CheckedDirectory> {
+  const { whole: files, damaged } = await checkFiles(directory, stated.files, atOnce)
+  const damages = damaged.map((damage): Damage => ({ of: 'file', ...damage }))
+  const checked: CheckedDirectory = { files, archive: new Archive(directory), stateFile: null, damages }
+  try {
+    checked.archive = await Archive.open(directory, stated.base)
+    checked.stateFile = await readSnapshotState(app, checked.archive)
+  } catch (error) {
+    damages.push({ of: 'snapshot', text: await textOfDamage(error, files) })
+  }
+  return checked
+}
+
+/** @throws any error but damage, after it has closed the files */
+async function textOfDamage(error: unknown, files: CheckedDirectory['files']): Promise<string> {
+  if (error instanceof DamageError) return error.message
+  await closeFiles(files)
+  throw error
+}
+
+/**
+ * What other servers can read during a repair. An undamaged block in a damaged file may be exactly what one of them
+ * needs, so the damaged files are opened, too, and added to `files`.
+ */
+export async function lendFiles({ files, archive, damages }: Omit<CheckedDirectory, 'stateFile'>): Promise<LentFiles> {
+  for (const damage of damages) {
+    if (damage.of !== 'file' || 'sha256' in damage.state) continue
+    const { log, state } = damage
+    const handle = await open(publicPath(archive.directory, log)).catch(() => null)
+    if (handle !== null)
+      files.set(log, { handle, bytes: state.bytes, sums: BlockSums.from(state), unread: state.bytes })
+  }
+  return (name) => {
+    const file = files.get(name)
+    return file === undefined ? archive.readable(name) : checkedFile(file.sums, name, file.handle.fd)
+  }
 }
 
 /** Gives the live files their names if a switch to a new snapshot was interrupted after its commit. */
@@ -89,7 +135,7 @@ export async function finishSwitch(directory: string, rank: number): Promise<voi
   if (!('text' in saved)) await placeLiveFiles(directory, saved.base)
 }
 
-function nothing(directory: string, rank: number, text: string): Loaded {
+function allDamaged(directory: string, rank: number, text: string): Loaded {
   const journal = { records: [], claims: [], used: [], free: [], next: 1, damage: null }
   const damages: Damage[] = [{ of: 'all', text }]
   const archive = new Archive(directory)
@@ -97,8 +143,8 @@ function nothing(directory: string, rank: number, text: string): Loaded {
 }
 
 /** Reads `server.json`; returns a description if it is damaged. For an empty directory, returns the first `Saved`. */
-async function loadSaved(directory: string, rank: number, places: JournalLayout): Promise<Saved | { text: string }> {
-  const name = join(places.folder, SAVED_FILE)
+async function loadSaved(directory: string, rank: number, layout: JournalLayout): Promise<Saved | { text: string }> {
+  const name = join(layout.folder, SAVED_FILE)
   const path = join(directory, name)
   try {
     const saved = readSaved(await reading(name, () => readFile(path, 'utf8')), path)
@@ -106,7 +152,7 @@ async function loadSaved(directory: string, rank: number, places: JournalLayout)
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     // `server.json` is written before any data, so only a directory without data may lack it.
-    if (code === 'ENOENT') return (await isEmpty(directory, places)) ? firstSaved(rank) : { text: `${name} is missing` }
+    if (code === 'ENOENT') return (await isEmpty(directory, layout)) ? firstSaved(rank) : { text: `${name} is missing` }
     if (error instanceof StartError || code !== undefined) throw error
     return { text: error instanceof DamageError ? message : `${name} is damaged: ${message}` }
   }
@@ -123,19 +169,19 @@ async function recoverFrom(
   directory: string,
   { saved, journal, files }: Loaded,
   app: Application,
-  base: SnapshotState | null,
+  stateFile: SnapshotState | null,
 ): Promise<Recovered> {
   const { checkpoint } = saved
   const kept = saved.window === undefined ? null : await loadWindow(directory, saved.window, WINDOW_POSITIONS)
   const readable = [...files].map(([log, { handle, sums }]) => checkedFile(sums, log, handle.fd))
-  const window = kept ?? (await windowAt(readable, checkpoint.position, base))
+  const window = kept ?? (await windowAt(readable, checkpoint.position, stateFile))
   const tails = new Map<string, Uint8Array>()
   for (const [log, { handle, bytes }] of files) {
     const { size } = await handle.stat()
     const tail = (): Promise<Buffer> => readRange(handle.fd, bytes, size)
     tails.set(log, await reading(`${log}.jsonl, bytes ${bytes} to ${size}`, tail))
   }
-  const folded = await loadState(directory, app, readable, checkpoint, base)
+  const folded = await loadState(directory, app, readable, checkpoint, stateFile)
   const found = { checkpoint, state: folded.state, window, tails, journal: journal.records }
   const recovery = believing('the journal', () => recover(app, found))
   for (const [log, { sums }] of files) sums.update(tails.get(log)!.subarray(0, recovery.keep.get(log) ?? 0))
@@ -146,16 +192,16 @@ async function recoverFrom(
 export async function windowAt(
   files: readonly Readable[],
   position: number,
-  base: SnapshotState | null,
+  stateFile: SnapshotState | null,
 ): Promise<Window> {
-  const window = base?.window ?? createWindow(WINDOW_POSITIONS)
-  if (base !== null) moveWindow(window, base.checkpoint.position, position)
-  for (const file of files) await remember(file, window, position, base?.checkpoint.position)
+  const window = stateFile?.window ?? createWindow(WINDOW_POSITIONS)
+  if (stateFile !== null) moveWindow(window, stateFile.checkpoint.position, position)
+  for (const file of files) await remember(file, window, position, stateFile?.checkpoint.position)
   return window
 }
 
 /** Adds the ids of a file's last lines to the window. */
-export async function remember(file: Readable, window: Window, position: number, after = 0): Promise<void> {
+async function remember(file: Readable, window: Window, position: number, after = 0): Promise<void> {
   let at = await offsetAfter(file, Math.max(after, position - window.capacity))
   while (at < file.length) {
     const chunk = await file.read(at, at + CHUNK_BYTES)

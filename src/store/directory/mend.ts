@@ -17,13 +17,12 @@ import { type FileHandle, mkdir, open, rename, writeFile } from 'node:fs/promise
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { manifestName, stateFileName } from '../../compaction/manifest.ts'
-import { replaceFile, retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
-import { showChecked } from '../../platform/disk/checked-json.ts'
+import { retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import { Archive, type SnapshotId, shownName } from '../archive/archive.ts'
-import { fetchListing } from '../archive/fetch.ts'
+import { fetchManifest } from '../archive/fetch.ts'
 import { archiveFolder, archivePath } from '../archive/paths.ts'
 import { assemble, fillChunk, type WantedFile, wantedFile } from '../files/assemble.ts'
 import type { DamagedFile } from '../files/check.ts'
@@ -34,7 +33,7 @@ import { FileCheck, type FileState } from '../files/sums.ts'
 import { segmentPath } from '../journal/segments.ts'
 import { movablePaths, moveAside } from './aside.ts'
 import type { Changes } from './changes.ts'
-import { SAVED_FILE, savedPath } from './format.ts'
+import { SAVED_FILE, writeSaved } from './format.ts'
 import type { Damage, Loaded } from './load.ts'
 
 const AGAIN_MS = 500
@@ -77,7 +76,7 @@ async function setJournalAside({ directory, logger }: MendOptions, loaded: Loade
   const segments = journal.used.map((number) => segmentPath(privateFolder(directory), number))
   const aside = await moveAside(directory, segments)
   const begun = { ...saved, journal: [{ segment: journal.next, groups: 0, bytes: 0 }] }
-  await replaceFile(savedPath(directory), showChecked(begun))
+  await writeSaved(directory, begun)
   const { position } = saved.checkpoint
   logger.error(
     { aside, position },
@@ -122,7 +121,7 @@ export async function repairDamage(
   source: RepairSource,
 ): Promise<boolean> {
   const { directory, logger, changes } = options
-  const ofSnapshot = damages.find(({ of }) => of === 'base')
+  const ofSnapshot = damages.find(({ of }) => of === 'snapshot')
   const repairs = ofSnapshot
     ? [snapshotRepair(options, snapshot!, ofSnapshot.text)]
     : damages.filter((damage) => damage.of === 'file').map((file) => fileRepair(options, file))
@@ -170,9 +169,9 @@ function snapshotRepair({ directory, logger, onFull }: MendOptions, snapshot: Sn
       logger.warn({ aside }, `${shownName(name)} was repaired with bytes from ${source.name || 'this server'}`)
     }
     if ((await Archive.open(directory, snapshot).catch(nullIfDamaged)) === null) {
-      const listing = await fetchListing(snapshot, { source })
-      if (listing === null) return false
-      await writeFile(mendedPath(directory, manifest), listing.bytes, { flush: true })
+      const stored = await fetchManifest(snapshot, { source })
+      if (stored === null) return false
+      await writeFile(mendedPath(directory, manifest), stored.bytes, { flush: true })
       await replace(manifest)
     }
     const archive = await Archive.open(directory, snapshot)

@@ -3,20 +3,26 @@ import { existsSync } from 'node:fs'
 import { rm, stat, truncate } from 'node:fs/promises'
 import type { Restored } from '../../core/replica.ts'
 import { StartError, unusable } from '../../platform/base/start-error.ts'
-import { replaceFile, retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
-import { showChecked } from '../../platform/disk/checked-json.ts'
+import { retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { privateFolder } from '../../platform/disk/private-folder.ts'
 import type { ViewId } from '../../protocol/replica.ts'
-import { closeFiles, describeDamage, openDamaged } from '../files/check.ts'
+import { closeFiles, describeDamage } from '../files/check.ts'
 import { PublicFiles, publicPath } from '../files/files.ts'
-import { checkedFile } from '../files/sums.ts'
 import { Journal } from '../journal/journal.ts'
 import { FLAT_LAYOUT } from '../journal/load.ts'
 import { segmentPath } from '../journal/segments.ts'
 import { wayOut } from './changes.ts'
-import { SAVED_FILE, type Saved, savedPath, suspectPath } from './format.ts'
+import { SAVED_FILE, type Saved, suspectPath, writeSaved } from './format.ts'
 import { arrange, isFlat } from './layout.ts'
-import { type Damage, finishSwitch, type Loaded, loadDirectory, type Recovered } from './load.ts'
+import {
+  type Damage,
+  finishSwitch,
+  type LentFiles,
+  type Loaded,
+  lendFiles,
+  loadDirectory,
+  type Recovered,
+} from './load.ts'
 import { repairDamage, resumeRepair, setAside } from './mend.ts'
 import { SnapshotStore } from './snapshot-store.ts'
 import { startStateCache } from './state-cache.ts'
@@ -72,10 +78,7 @@ async function loadWhole(options: StoreOptions): Promise<Loaded & Recovered> {
       if (await resumeRepair(options, damages)) continue
       if (!(await others.areThere())) throw await refusal(directory, damages)
       if (await setAside(options, loaded)) continue
-      // An undamaged block in a damaged file may be exactly what another server needs.
-      const damaged = damages.filter((damage) => damage.of === 'file')
-      for (const [log, file] of await openDamaged(directory, damaged)) loaded.files.set(log, file)
-      await others.lend(standingOf(loaded), async (source) => {
+      await others.lend(startupStateOf(loaded, await lendFiles(loaded)), async (source) => {
         await repairDamage(options, damages, loaded.saved.base, source)
       })
     } finally {
@@ -91,7 +94,7 @@ async function refusal(directory: string, damages: readonly Damage[]): Promise<S
   return new StartError(`${directory} is damaged: ${texts.join('; ')}: ${why}. To go on, ${wayOut()}`)
 }
 
-function standingOf({ saved, journal, archive, files }: Loaded): StartupState {
+function startupStateOf({ saved, journal }: Loaded, readable: LentFiles): StartupState {
   const { cluster, position, digest } = saved.checkpoint
   let known: ViewId | null = null
   let recorded = 0
@@ -103,20 +106,7 @@ function standingOf({ saved, journal, archive, files }: Loaded): StartupState {
     quorum = Math.max(quorum, view.quorum)
     if (record.type === 'installed') recorded = Math.max(recorded, view.number)
   }
-  return {
-    cluster,
-    position,
-    digest,
-    known,
-    recorded,
-    quorum,
-    fresh: recorded === 0,
-    base: saved.base ?? null,
-    readable: (log) => {
-      const file = files.get(log)
-      return file === undefined ? archive.readable(log) : checkedFile(file.sums, log, file.handle.fd)
-    },
-  }
+  return { cluster, position, digest, known, recorded, quorum, fresh: recorded === 0, readable }
 }
 
 async function open(options: StoreOptions, loaded: Loaded & Recovered): Promise<{ store: Store; restored: Restored }> {
@@ -126,7 +116,7 @@ async function open(options: StoreOptions, loaded: Loaded & Recovered): Promise<
   if (loaded.journal.used.length === 0) await save(options, saved)
   const files = new PublicFiles(options, archive)
   for (const [log, { sums }] of loaded.files) {
-    await cut(options, log, sums.length)
+    await truncateTail(options, log, sums.length)
     files.open(log, sums)
   }
   // The last process may have been killed before it fsynced these files. From now on, their content must be durable.
@@ -147,10 +137,10 @@ async function open(options: StoreOptions, loaded: Loaded & Recovered): Promise<
 }
 
 const save = ({ directory, onFull }: StoreOptions, saved: Saved): Promise<void> =>
-  retryWhenFull(() => replaceFile(savedPath(directory), showChecked(saved)), onFull)
+  retryWhenFull(() => writeSaved(directory, saved), onFull)
 
 /** Cuts the end of a file that does not match the journal. */
-async function cut({ directory, logger }: StoreOptions, log: string, length: number): Promise<void> {
+async function truncateTail({ directory, logger }: StoreOptions, log: string, length: number): Promise<void> {
   const path = publicPath(directory, log)
   const { size } = await stat(path)
   if (size === length) return

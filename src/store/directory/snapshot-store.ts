@@ -3,22 +3,13 @@
  *
  * - `build`: `planBuild(cut)`, then `withFileAccess` in a thread (archive/file-access.ts); `discard()` if the thread
  *   was ended.
- * - `fetch`: `fetch(base, supply)`.
- * - `switch`: `prepare(base)`, then a checkpoint that calls `enter()` in its first tick, and commits through that.
+ * - `fetch`: `fetch(snapshot, supply)`.
+ * - `switch`: `prepare(snapshot)`, then a checkpoint that calls `enter()` in its first tick, and commits through that.
  * - `purge`: `purge()`, after the engine has removed the erased lines from its own files and from memory.
  *
  * With the built-in engine, `Store` has this as `snapshots`. It calls `enter` for a checkpoint that `switches` and for
- * a snapshot installation, and `purge` at the end of a checkpoint that `purges`. Another engine opens its directory
- * like this:
- *
- *     await placeLiveFiles(directory, saved.base)                  // before the public files are checked
- *     const archive = await Archive.open(directory, saved.base)    // `repairDamage` (mend.ts) after a DamageError
- *     const start = await readBase(app, archive)                   // the same
- *     const files = new PublicFiles(options, archive)
- *     const window = await windowAt(files.readable(), position, start)
- *     const folded = await loadState(directory, app, files.readable(), checkpoint, start)
- *     const snapshots = await SnapshotStore.start(options, archive, files, await startStateCache(options, files,
- *     folded)) const guard = options.guard(files, archive)
+ * a snapshot installation, and `purge` at the end of a checkpoint that `purges`.
+ * server/log-engine/directory.ts does the same for the log engine.
  */
 import { existsSync, rmSync } from 'node:fs'
 import { readdir, rm } from 'node:fs/promises'
@@ -49,13 +40,12 @@ import type { StateCache } from './state-cache.ts'
 
 export type SnapshotStoreOptions = { app: Application; onFull(): void }
 
-/** A switch that the files have entered. The engine must commit it, or end the process. */
-export type EnteredSwitch = {
-  /** What the checkpoint must have as `base`, as must all later ones. */
-  base: SnapshotId
-  /** @param write writes the checkpoint durably. Its `files` are those of a `mark()` after `enter()`, and fsynced. */
-  commit(write: () => Promise<void>): Promise<void>
-}
+/**
+ * Commits a switch that the files have entered. The engine must call it, or end the process.
+ * @param write writes the checkpoint durably. Its `base` is the new snapshot, and its `files` are those of a `mark()`
+ * after `enter()`, and fsynced.
+ */
+export type CommitSwitch = (write: () => Promise<void>) => Promise<void>
 
 /**
  * Reads the snapshot's state file.
@@ -154,57 +144,36 @@ export class SnapshotStore {
    * @returns null if nobody has some of the bytes now: ask again which snapshot is the newest
    * @throws if the disk is full. Then nothing stays staged.
    */
-  async fetch(base: SnapshotId, supply: BlockSupply): Promise<LocalSnapshot | null> {
-    this.#abandon()
-    this.#requireNewer(base)
-    try {
-      const manifest = await fetchSnapshot(this.archive, (log) => this.#files.find(log), base, supply)
-      return manifest && { manifest, sha256: base.sha256 }
-    } catch (error) {
-      if (isFull(error as Error)) await this.discard()
-      throw error
-    }
+  async fetch(snapshot: SnapshotId, supply: BlockSupply): Promise<LocalSnapshot | null> {
+    const live = (log: string) => this.#files.find(log)
+    const manifest = await this.#stage(snapshot, () => fetchSnapshot(this.archive, live, snapshot, supply))
+    return manifest && { manifest, sha256: snapshot.sha256 }
   }
 
   /**
    * Does the slow part of a switch to an agreed snapshot that is staged. The server may go on appending meanwhile.
    * @throws if the disk is full, a live file is damaged, or the signal is aborted. The old snapshot stays.
    */
-  async prepare(base: SnapshotId, signal?: AbortSignal): Promise<void> {
-    this.#abandon()
-    this.#requireNewer(base)
-    try {
-      this.#prepared = await Switch.prepare(this.archive, this.#files, base, signal)
-    } catch (error) {
-      if (isFull(error as Error)) await this.discard()
-      throw error
-    }
-  }
-
-  /** The position of the snapshot that `enter` would go over to; null if none is prepared. */
-  get preparedAt(): number | null {
-    return this.#prepared?.listing.manifest.position ?? null
+  async prepare(snapshot: SnapshotId, signal?: AbortSignal): Promise<void> {
+    this.#prepared = await this.#stage(snapshot, () => Switch.prepare(this.archive, this.#files, snapshot, signal))
   }
 
   /**
    * Goes over to the prepared snapshot: readers see its segments, and lines are appended to its live files. No other
-   * checkpoint may be under way until the commit has ended, and this one must not begin a private snapshot. If the
+   * checkpoint may be under way until the commit has ended, and this one must not begin a state cache. If the
    * server has not reached the snapshot's position, it must append nothing until it has gone on from `load()`.
    */
-  enter(): EnteredSwitch {
+  enter(): CommitSwitch {
     const prepared = this.#prepared
     if (prepared === null) throw new Error('no switch is prepared')
     this.#prepared = null
     const dropped = this.#stateCache.drop()
     prepared.enter()
-    this.#stateCache.countFrom(prepared.listing.manifest)
-    return {
-      base: this.archive.base!,
-      commit: async (write) => {
-        await dropped
-        await prepared.commit(write, this.#options.onFull)
-        this.#isUnclean = existsSync(uncleanPath(this.archive.directory))
-      },
+    this.#stateCache.countFrom(prepared.stored.manifest)
+    return async (write) => {
+      await dropped
+      await prepared.commit(write, this.#options.onFull)
+      this.#isUnclean = existsSync(uncleanPath(this.archive.directory))
     }
   }
 
@@ -244,9 +213,17 @@ export class SnapshotStore {
     this.#prepared = null
   }
 
-  /** The staging folder of the server's own snapshot would count at the next start. */
-  #requireNewer({ cut }: SnapshotId): void {
+  /** Runs work that writes to a snapshot's staging folder. If the disk is full, nothing stays staged. */
+  async #stage<T>({ cut }: SnapshotId, work: () => Promise<T>): Promise<T> {
+    this.#abandon()
+    // The staging folder of the server's own snapshot would count at the next start.
     const own = this.archive.base?.cut ?? 0
     if (cut <= own) throw new Error(`cut ${cut} is not after this server's base, cut ${own}`)
+    try {
+      return await work()
+    } catch (error) {
+      if (isFull(error as Error)) await this.discard()
+      throw error
+    }
   }
 }

@@ -104,9 +104,9 @@ export async function readStateCache(
   if (bytes === null) return null
   const { head, body } = splitStateCache(bytes)
   const { format, position } = head
-  const { stateCodec: snapshots } = app
-  if (!(format <= snapshots.format)) throw new Error(`it has format ${format}, not ${snapshots.format}`)
-  if (!isDeepStrictEqual(head.rules, snapshots.rules)) throw new Error('it was made with other rules or services')
+  const { stateCodec } = app
+  if (!(format <= stateCodec.format)) throw new Error(`it has format ${format}, not ${stateCodec.format}`)
+  if (!isDeepStrictEqual(head.rules, stateCodec.rules)) throw new Error('it was made with other rules or services')
   if (!(position <= upTo)) throw new Error(`its position ${position} is ahead of the checkpoint at ${upTo}`)
   const found = await headOf(app, files, position)
   const other = Object.keys({ ...head.files, ...found.files }).find(

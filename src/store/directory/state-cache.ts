@@ -48,7 +48,7 @@ export type Folded = {
 /**
  * Finds the state at a checkpoint. Changes nothing in the directory.
  * @param files all live files, up to the checkpoint
- * @param base the state file of the snapshot, if there is one. Its state is changed.
+ * @param stateFile that of the snapshot, if there is one. Its state is changed.
  * @throws {DamageError} if a line cannot be read
  */
 export async function loadState(
@@ -56,13 +56,13 @@ export async function loadState(
   app: Application,
   files: readonly Readable[],
   { cluster, position }: Pick<Checkpoint, 'cluster' | 'position'>,
-  base: SnapshotState | null = null,
+  stateFile: SnapshotState | null = null,
 ): Promise<Folded> {
   const lengths = new Map(files.map(({ log, length }) => [log, length]))
   const folded: Folded = { state: null, snapshot: null, ignored: null, read: 0, lengths }
   let from: FoldFrom = {
-    state: base?.state ?? inCluster(app.create(), cluster),
-    position: base?.checkpoint.position ?? 0,
+    state: stateFile?.state ?? inCluster(app.create(), cluster),
+    position: stateFile?.checkpoint.position ?? 0,
   }
   let covered: Head['files'] = {}
   try {

@@ -6,14 +6,13 @@ import type { SnapshotState } from '../../compaction/state-file.ts'
 import type { Checkpoint } from '../../core/types.ts'
 import { CHECKPOINT_STEPS, type CheckpointEffect, type CheckpointStep } from '../../core/writes/checkpoint.ts'
 import type { Window } from '../../core/writes/window.ts'
-import { replaceFile, retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
-import { showChecked } from '../../platform/disk/checked-json.ts'
+import { retryWhenFull, syncPath } from '../../platform/disk/atomic.ts'
 import { DamageError } from '../../platform/disk/damage.ts'
 import { isFull } from '../../platform/disk/full.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
 import type { Cluster, Position, ViewId } from '../../protocol/replica.ts'
 import type { Application } from '../../protocol/service.ts'
-import type { Archive, SnapshotId } from '../archive/archive.ts'
+import type { Archive } from '../archive/archive.ts'
 import { readRest } from '../files/check.ts'
 import { type CopiedLines, type CopyOffsets, copyLines } from '../files/copy.ts'
 import type { PublicFiles } from '../files/files.ts'
@@ -23,10 +22,10 @@ import type { RepairSource } from '../files/source.ts'
 import type { Journal } from '../journal/journal.ts'
 import type { WriterOptions } from '../journal/writer.ts'
 import type { Changes } from './changes.ts'
-import { FORMAT, PLAIN_FORMAT, SAVED_FILE, type Saved, savedPath } from './format.ts'
+import { FORMAT, PLAIN_FORMAT, SAVED_FILE, type Saved, writeSaved } from './format.ts'
 import type { Guard } from './guard.ts'
 import { putMarker } from './marker.ts'
-import type { EnteredSwitch, SnapshotStore } from './snapshot-store.ts'
+import type { CommitSwitch, SnapshotStore } from './snapshot-store.ts'
 import type { StateCache } from './state-cache.ts'
 import { keepWindow } from './window.ts'
 
@@ -93,13 +92,13 @@ export class Store {
 
   /**
    * Makes a checkpoint of the current state. Records that are written in the meantime go into the next journal segment.
-   * One that `switches` needs `bases.prepare` first. Before one that `purges`, the caller must have removed the erased
+   * One that `switches` needs `snapshots.prepare` first. Before one that `purges`, the caller must have removed the erased
    * lines from `registry.json` and from memory, because the server counts as clean afterwards.
    * @param position where the services' state is now, at the end of the step that has asked for the checkpoint
    */
   checkpoint({ checkpoint, carry, switches, purges }: CheckpointEffect, position: Position, done: () => void): void {
     const { directory, onFailure } = this.#options
-    const entered = switches ? this.#enter() : null
+    const commit = switches ? this.#enter() : null
     const { files, sync } = this.#files.mark()
     const mayCacheState = position === checkpoint.position && !switches && !purges
     const writeStateCache = mayCacheState ? this.#stateCache.begin(position, files) : null
@@ -116,7 +115,7 @@ export class Store {
       journal: () => rotated,
       // The name of a new public file must be durable before a checkpoint lists it.
       files: () => sync().then(() => syncPath(directory)),
-      server: () => (entered === null ? this.#save(saved) : entered.commit(() => this.#save(saved))),
+      server: () => (commit === null ? this.#save(saved) : commit(() => this.#save(saved))),
       forget: () => this.#journal.forget(number),
     }
     const run = async (): Promise<void> => {
@@ -138,19 +137,19 @@ export class Store {
    * Replaces the checkpoint and the public files by the prepared snapshot, and keeps the journal.
    * @param done gets what the input `rebased` needs, when the snapshot is durable
    */
-  rebase(cluster: Cluster, done: (base: SnapshotState) => void): void {
+  rebase(cluster: Cluster, done: (snapshot: SnapshotState) => void): void {
     const { directory, onFailure } = this.#options
-    const entered = this.#enter()
+    const commit = this.#enter()
     const { files, sync } = this.#files.mark()
     const run = async (): Promise<SnapshotState> => {
-      const base = await this.snapshots.load()
+      const snapshot = await this.snapshots.load()
       const { checkpoint: old, journal } = this.#saved
       // The clock must not go back, and events that were ordered here may have had a later one than the compaction.
-      const checkpoint = { ...base.checkpoint, cluster, clock: Math.max(old.clock, base.checkpoint.clock) }
+      const checkpoint = { ...snapshot.checkpoint, cluster, clock: Math.max(old.clock, snapshot.checkpoint.clock) }
       await sync()
       await syncPath(directory)
-      await entered.commit(() => this.#save(this.#savedOf(checkpoint, files, journal)))
-      return { ...base, checkpoint }
+      await commit(() => this.#save(this.#savedOf(checkpoint, files, journal)))
+      return { ...snapshot, checkpoint }
     }
     this.#checkpoint = run().then(done, onFailure)
   }
@@ -227,7 +226,7 @@ export class Store {
     this.#files.close()
   }
 
-  #enter(): EnteredSwitch {
+  #enter(): CommitSwitch {
     // They are offsets in files that may be replaced.
     this.#hints = []
     return this.snapshots.enter()
@@ -241,7 +240,7 @@ export class Store {
 
   async #save(saved: Saved): Promise<void> {
     const { directory, onFull } = this.#options
-    await retryWhenFull(() => replaceFile(savedPath(directory), showChecked(saved)), onFull)
+    await retryWhenFull(() => writeSaved(directory, saved), onFull)
     this.#saved = saved
   }
 
@@ -257,7 +256,7 @@ export class Store {
     const now: Saved = { ...this.#saved, journal: [...before, ...written] }
     try {
       if (isCheckpoint) now.window = await keepWindow(directory, this.#window)
-      await replaceFile(savedPath(directory), showChecked(now))
+      await writeSaved(directory, now)
     } catch (error) {
       if (!isFull(error as Error)) throw error
     }
@@ -289,7 +288,7 @@ export type RepairPeers = {
    * Runs `work`, which can ask the other servers for public files. In the meantime, the others can read this server's
    * undamaged blocks.
    */
-  lend(standing: StartupState, work: (source: RepairSource) => Promise<void>): Promise<void>
+  lend(startup: StartupState, work: (source: RepairSource) => Promise<void>): Promise<void>
 }
 
 /** The state of a server that cannot start yet. */
@@ -302,6 +301,5 @@ export type StartupState = {
   recorded: number
   quorum: number
   fresh: boolean
-  base?: SnapshotId | null
   readable(log: string): Readable | null
 }

@@ -2,7 +2,7 @@
 import { type FileHandle, open, readdir } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { NEWLINE, parseLine } from '../../core/records/lines.ts'
-import { BLOCK_BYTES, BlockSums } from '../../core/records/sums.ts'
+import { BLOCK_BYTES, BlockSums, type Checksummed } from '../../core/records/sums.ts'
 import { DamageError, reading } from '../../platform/disk/damage.ts'
 import { publicPath } from './files.ts'
 import { type Readable, readRange } from './lines.ts'
@@ -61,20 +61,6 @@ export async function checkFiles(
   return { whole, damaged }
 }
 
-/** Opens damaged files, so that their undamaged blocks can be read. Reading a damaged block throws a DamageError. */
-export async function openDamaged(
-  directory: string,
-  damaged: readonly DamagedFile[],
-): Promise<[string, CheckedFile][]> {
-  const files: [string, CheckedFile][] = []
-  for (const { log, state } of damaged) {
-    const handle = 'sha256' in state ? null : await open(publicPath(directory, log)).catch(() => null)
-    if (handle === null || 'sha256' in state) continue
-    files.push([log, { handle, bytes: state.bytes, sums: BlockSums.from(state), unread: state.bytes }])
-  }
-  return files
-}
-
 /** Closes checked files. */
 export async function closeFiles(files: ReadonlyMap<string, CheckedFile>): Promise<void> {
   for (const { handle } of files.values()) await handle.close()
@@ -103,8 +89,23 @@ async function checkFile(
   }
 }
 
+/** Whether a file begins with the stated bytes. */
+export async function isWhole(path: string, stated: Checksummed, signal?: AbortSignal): Promise<boolean> {
+  const handle = await open(path).catch(() => null)
+  if (handle === null) return false
+  try {
+    await readAll(checkedFile(BlockSums.from(stated), 'staged', handle.fd), 0, stated.bytes, signal)
+    return !signal?.aborted
+  } catch (error) {
+    if (error instanceof DamageError) return false
+    throw error
+  } finally {
+    await handle.close()
+  }
+}
+
 /** Checks a part of a file by reading it. @throws {DamageError} */
-async function readAll(file: Readable, from: number, to: number): Promise<void> {
+async function readAll(file: Readable, from: number, to: number, signal?: AbortSignal): Promise<void> {
   // A thread reads the next chunk into one buffer while this thread compares the chunk in the other.
   const rooms = [Buffer.allocUnsafeSlow(ROOM_BYTES), Buffer.allocUnsafeSlow(ROOM_BYTES)] as const
   const read = (at: number): Promise<unknown> =>
@@ -116,6 +117,7 @@ async function readAll(file: Readable, from: number, to: number): Promise<void> 
     // An error is thrown by the `await` below, not here.
     next.catch(() => {})
     await chunk
+    if (signal?.aborted) return
   }
 }
 

@@ -1,16 +1,15 @@
 /**
  * Compares the public files of all servers byte for byte: each copy must be a prefix of the longest one. The files are read
- * once, in pieces, so they may be of any size. The cluster may be running: only the length that a file had at the start
+ * once, in chunks, so they may be of any size. The cluster may be running: only the length that a file had at the start
  * counts. The files of the archive are compared by name, and their copies must be identical.
  */
 import { createHash, type Hash } from 'node:crypto'
 import { type FileHandle, open } from 'node:fs/promises'
 import { ARCHIVE, archivedOf, filesOf } from '../../compaction/manifest.ts'
+import { NEWLINE } from '../../core/records/lines.ts'
 import { ifMissing } from '../../platform/disk/missing.ts'
 import { archiveNames, type Folder, type FoundFile, steadily } from './folder.ts'
 import { fillFrom } from './lines.ts'
-
-export { serversIn } from './folder.ts'
 
 export type FileReport = {
   server: string
@@ -28,7 +27,7 @@ export type FileReport = {
 }
 export type LogReport = { file: string; servers: FileReport[] }
 
-const PIECE_BYTES = 256 * 1024
+const CHUNK_BYTES = 256 * 1024
 
 /** Compares every live file that at least one server has, sorted by name, and then the files of the archives. */
 export function compareServers(dataDir: string, servers: readonly string[]): Promise<LogReport[]> {
@@ -100,7 +99,7 @@ type Reading = {
   handle: FileHandle | null
   /** The length when the comparison began. Anything beyond it is ignored. */
   length: number
-  piece: Buffer
+  chunk: Buffer
   hash: Hash
   lines: number
   differsAt: { byte: number; line: number } | null
@@ -111,12 +110,12 @@ async function compareCopies(copies: readonly Copy[]): Promise<FileReport[]> {
   try {
     for (const copy of copies) readings.push(await openReading(copy))
     const longest = readings.reduce((best, next) => (next.length > best.length ? next : best))
-    for (let offset = 0; offset < longest.length; offset += PIECE_BYTES) {
-      const pieces = await Promise.all(readings.map((reading) => readPiece(reading, offset)))
-      const reference = pieces[readings.indexOf(longest)]!
+    for (let offset = 0; offset < longest.length; offset += CHUNK_BYTES) {
+      const chunks = await Promise.all(readings.map((reading) => readChunk(reading, offset)))
+      const reference = chunks[readings.indexOf(longest)]!
       const linesBefore = longest.lines
       readings.forEach((reading, index) => {
-        take(reading, pieces[index]!, reference, offset, linesBefore)
+        take(reading, chunks[index]!, reference, offset, linesBefore)
       })
     }
     return readings.map((reading) => report(reading, longest))
@@ -128,32 +127,32 @@ async function compareCopies(copies: readonly Copy[]): Promise<FileReport[]> {
 async function openReading({ server, file, most = Number.POSITIVE_INFINITY }: Copy): Promise<Reading> {
   const handle = file === undefined ? null : await open(file.path, 'r').catch(ifMissing(null))
   const length = handle === null ? 0 : Math.min(most, (await handle.stat()).size)
-  const piece = Buffer.allocUnsafe(Math.min(length, PIECE_BYTES))
-  return { server, handle, length, piece, hash: createHash('sha256'), lines: 0, differsAt: null }
+  const chunk = Buffer.allocUnsafe(Math.min(length, CHUNK_BYTES))
+  return { server, handle, length, chunk, hash: createHash('sha256'), lines: 0, differsAt: null }
 }
 
-async function readPiece(reading: Reading, offset: number): Promise<Buffer> {
-  const wanted = Math.max(0, Math.min(PIECE_BYTES, reading.length - offset))
-  const room = reading.piece.subarray(0, wanted)
-  const piece = wanted === 0 ? room : await fillFrom(reading.handle!.fd, offset, room)
+async function readChunk(reading: Reading, offset: number): Promise<Buffer> {
+  const wanted = Math.max(0, Math.min(CHUNK_BYTES, reading.length - offset))
+  const room = reading.chunk.subarray(0, wanted)
+  const chunk = wanted === 0 ? room : await fillFrom(reading.handle!.fd, offset, room)
   // A running server shortens a file only in a switch.
-  if (piece.length < wanted) throw new Error(`${reading.server}: a file became shorter while it was read`)
-  return piece
+  if (chunk.length < wanted) throw new Error(`${reading.server}: a file became shorter while it was read`)
+  return chunk
 }
 
-function take(reading: Reading, piece: Buffer, reference: Buffer, offset: number, linesBefore: number): void {
-  reading.hash.update(piece)
-  if (reading.differsAt === null && !piece.equals(reference.subarray(0, piece.length))) {
+function take(reading: Reading, chunk: Buffer, reference: Buffer, offset: number, linesBefore: number): void {
+  reading.hash.update(chunk)
+  if (reading.differsAt === null && !chunk.equals(reference.subarray(0, chunk.length))) {
     let at = 0
-    while (piece[at] === reference[at]) at++
+    while (chunk[at] === reference[at]) at++
     reading.differsAt = { byte: offset + at + 1, line: linesBefore + countLines(reference.subarray(0, at)) + 1 }
   }
-  reading.lines += countLines(piece)
+  reading.lines += countLines(chunk)
 }
 
 function countLines(bytes: Buffer): number {
   let lines = 0
-  for (let at = bytes.indexOf(10); at !== -1; at = bytes.indexOf(10, at + 1)) lines++
+  for (let at = bytes.indexOf(NEWLINE); at !== -1; at = bytes.indexOf(NEWLINE, at + 1)) lines++
   return lines
 }
 

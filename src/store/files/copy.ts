@@ -4,7 +4,7 @@ import { NEWLINE, positionAt } from '../../core/records/lines.ts'
 import { offsetAfter, type Readable } from './lines.ts'
 
 export type CopiedLines = { to: number; files: [log: string, lines: Uint8Array][] }
-/** The offset in each file after a position, so that the next piece of a copy need not search for its beginning. */
+/** The offset in each file after a position, so that the next chunk of a copy need not search for its beginning. */
 export type CopyOffsets = { position: number; offsets: Map<string, number> }
 
 /** The longest line: 64 KiB of text, every character escaped. */
@@ -22,19 +22,19 @@ export async function copyLines(
   maxBytes: number,
   hint: CopyOffsets | null,
 ): Promise<CopiedLines & { hint: CopyOffsets }> {
-  const segments = await Promise.all(files.map((file) => readPiece(file, from, maxBytes, hint)))
-  const to = advance(segments, from, upTo, maxBytes)
-  const taken = segments.filter((segment) => segment.taken > 0)
+  const chunks = await Promise.all(files.map((file) => readChunk(file, from, maxBytes, hint)))
+  const to = advance(chunks, from, upTo, maxBytes)
+  const taken = chunks.filter((chunk) => chunk.taken > 0)
   return {
     to,
-    files: taken.map((segment) => [segment.log, segment.bytes.subarray(0, segment.taken)]),
-    hint: { position: to, offsets: new Map(segments.map((segment) => [segment.log, segment.offset + segment.taken])) },
+    files: taken.map((chunk) => [chunk.log, chunk.bytes.subarray(0, chunk.taken)]),
+    hint: { position: to, offsets: new Map(chunks.map((chunk) => [chunk.log, chunk.offset + chunk.taken])) },
   }
 }
 
-type Piece = { log: string; offset: number; bytes: Buffer; taken: number }
+type Chunk = { log: string; offset: number; bytes: Buffer; taken: number }
 
-async function readPiece(file: Readable, from: number, maxBytes: number, hint: CopyOffsets | null): Promise<Piece> {
+async function readChunk(file: Readable, from: number, maxBytes: number, hint: CopyOffsets | null): Promise<Chunk> {
   const { log } = file
   const hinted = hint?.position === from ? hint.offsets.get(log) : undefined
   const offset = hinted ?? (await offsetAfter(file, from))
@@ -43,24 +43,24 @@ async function readPiece(file: Readable, from: number, maxBytes: number, hint: C
 }
 
 /** Takes lines in order of position; returns the last position taken. */
-function advance(segments: readonly Piece[], from: number, upTo: number, maxBytes: number): number {
+function advance(chunks: readonly Chunk[], from: number, upTo: number, maxBytes: number): number {
   let to = from
   let bytes = 0
   while (to < upTo) {
-    const segment = segments.find((one) => one.taken < one.bytes.length && nextPosition(one) === to + 1)
-    if (segment === undefined) break
-    const end = segment.bytes.indexOf(NEWLINE, segment.taken) + 1
-    // The line is incomplete; it will begin the next piece.
+    const chunk = chunks.find((one) => one.taken < one.bytes.length && nextPosition(one) === to + 1)
+    if (chunk === undefined) break
+    const end = chunk.bytes.indexOf(NEWLINE, chunk.taken) + 1
+    // The line is incomplete; it will begin the next chunk.
     if (end === 0) break
-    bytes += end - segment.taken
+    bytes += end - chunk.taken
     if (bytes > maxBytes && to > from) break
-    segment.taken = end
+    chunk.taken = end
     to++
   }
   return to
 }
 
-/** The position of a piece's next line; 0 if too little of the line was read. */
-function nextPosition({ bytes, taken }: Piece): number {
+/** The position of a chunk's next line; 0 if too little of the line was read. */
+function nextPosition({ bytes, taken }: Chunk): number {
   return bytes.length - taken < 24 ? 0 : positionAt(bytes, taken)
 }

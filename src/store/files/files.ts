@@ -7,7 +7,7 @@ import { closeSync, fdatasync, fstatSync, openSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { archivedOf, type Manifest, type Segment } from '../../compaction/manifest.ts'
-import { BlockSums, type Sums } from '../../core/records/sums.ts'
+import { BlockSums, type Checksummed, type Sums } from '../../core/records/sums.ts'
 import { isFull } from '../../platform/disk/full.ts'
 import { quote } from '../../protocol/errors.ts'
 import { isLogName } from '../../protocol/names.ts'
@@ -198,7 +198,7 @@ export class PublicFiles {
   }
 
   /** The length and checksums of what `find` has of each file. */
-  stated(): Record<string, { bytes: number; sums: string }> {
+  stated(): Record<string, Checksummed> {
     return Object.fromEntries([...this.#files].map(([log, { sums }]) => [log, sums.encode()]))
   }
 

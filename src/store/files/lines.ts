@@ -5,7 +5,7 @@
 import { read } from 'node:fs'
 import { open, stat } from 'node:fs/promises'
 import { promisify } from 'node:util'
-import { NEWLINE, positionAt } from '../../core/records/lines.ts'
+import { NEWLINE, offsetIn, positionAt } from '../../core/records/lines.ts'
 import { BLOCK_BYTES } from '../../core/records/sums.ts'
 import type { Query } from '../../protocol/service.ts'
 
@@ -76,13 +76,6 @@ export async function offsetAfter(file: Readable, n: number): Promise<number> {
   return (await firstLine(file, low))?.start ?? file.length
 }
 
-/** The same as `offsetAfter`, for whole lines in memory. */
-function offsetIn(lines: Buffer, n: number): number {
-  let at = 0
-  while (at < lines.length && positionAt(lines, at) <= n) at = lines.indexOf(NEWLINE, at) + 1 || lines.length
-  return at
-}
-
 /** The first line that begins at or after an offset; null if there is none. */
 async function firstLine(file: Readable, offset: number): Promise<{ start: number; n: number } | null> {
   let start = offset
@@ -130,6 +123,12 @@ export type Readable = {
   checksum?(end: number): Promise<number>
   index?: Index | undefined
 }
+
+export const inMemory = (log: string, bytes: Buffer): Readable => ({
+  log,
+  length: bytes.length,
+  read: async (start, end) => bytes.subarray(start, end),
+})
 
 /** The bytes [start, end) of a public file, which are whole lines. */
 export type Range = { start: number; end: number }

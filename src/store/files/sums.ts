@@ -45,7 +45,7 @@ export type FileState = Checksummed | { bytes: number; sha256: string }
 export const hasAllSums = ({ bytes, sums }: Checksummed): boolean =>
   Buffer.from(sums, 'base64').length === 4 * Math.ceil(bytes / BLOCK_BYTES)
 
-/** Compares a file, given piece by piece, with its state in a checkpoint. */
+/** Compares a file, given chunk by chunk, with its state in a checkpoint. */
 export class FileCheck {
   readonly sums = new BlockSums()
   readonly #state: FileState

@@ -4,7 +4,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, test } from 'node:test'
-import { compareServers, serversIn } from '../../../src/store/files/compare.ts'
+import { compareServers } from '../../../src/store/files/compare.ts'
+import { serversIn } from '../../../src/store/files/folder.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'compasso-compare-'))
 after(() => rmSync(root, { recursive: true, force: true }))

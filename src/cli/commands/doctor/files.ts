@@ -5,7 +5,7 @@ import type { FileChange } from '../../../protocol/changes.ts'
 import { isStarting } from '../../../protocol/status.ts'
 import { fileOf, findChangedFiles } from '../../../store/directory/audit.ts'
 import { noGoodCopy, wayOut } from '../../../store/directory/changes.ts'
-import { serversIn } from '../../../store/files/compare.ts'
+import { serversIn } from '../../../store/files/folder.ts'
 import { readStatus } from '../../cluster/status.ts'
 import { type Finding, warning, wrong } from './finding.ts'
 

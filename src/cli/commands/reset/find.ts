@@ -8,7 +8,7 @@ import { ARCHIVE, isArchiveName } from '../../../compaction/manifest.ts'
 import { parseClusterKey } from '../../../platform/keys/cluster-key.ts'
 import { FOLLOWER_FILE, SAVED_FILE } from '../../../store/directory/format.ts'
 import { hasMarker } from '../../../store/directory/marker.ts'
-import { serversIn } from '../../../store/files/compare.ts'
+import { serversIn } from '../../../store/files/folder.ts'
 
 export type Folder = {
   path: string
