@@ -242,7 +242,7 @@ test('a server that catches up between a fetch and the switch has each line once
 })
 
 test('after a purge no file has an erased text', async () => {
-  const [directory, server] = await filled({ snapshotBytes: 1 })
+  const [directory, server] = await filled({ cacheAfterBytes: 1 })
   await call(server, 'login', { user: 'secret-user' })
   await publish(server, 'kept', 600)
   for (let count = 0; count < 40; count++)
@@ -265,7 +265,7 @@ test('after a purge no file has an erased text', async () => {
 })
 
 test('no private snapshot is written while erased lines linger', async () => {
-  const [directory, server] = await filled({ snapshotBytes: 1, checkpointBytes: 1 << 30 })
+  const [directory, server] = await filled({ cacheAfterBytes: 1, checkpointBytes: 1 << 30 })
   await call(server, '(erase)', { kind: 'message', message: server.replica.position })
   await agree(server)
   await server.stop()

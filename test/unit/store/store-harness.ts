@@ -108,7 +108,7 @@ export type ServerOptions = {
   others?: RepairPeers
   segmentBytes?: number
   checkedAtOnce?: number
-  snapshotBytes?: number
+  cacheAfterBytes?: number
   guard?: (options: MendOptions, files: PublicFiles, archive?: Archive) => Guard
   onFailure?: (error: Error) => void
 }
@@ -121,7 +121,7 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
   const { checkpointBytes = 20_000, others = ALONE, segmentBytes = 256 << 10 } = options
   const { onFailure = (error: Error): never => assert.fail(error) } = options
   const onFull = (): never => assert.fail('full')
-  const { checkedAtOnce = 1 << 20, snapshotBytes, guard } = options
+  const { checkedAtOnce = 1 << 20, cacheAfterBytes, guard } = options
   const opening = {
     directory,
     rank: RANK,
@@ -133,7 +133,7 @@ export async function open(directory: string, options: ServerOptions = {}): Prom
     others,
     segmentBytes,
     checkedAtOnce,
-    ...(snapshotBytes && { snapshotBytes }),
+    ...(cacheAfterBytes && { cacheAfterBytes }),
   }
   const { store, restored } = await openStore({
     ...opening,

@@ -39,7 +39,7 @@ const REAL = withInternal(createApplication())
 const SIZES = { ready: 4, tail: 5, load: 3, entries: 30, dedupe: 5 }
 const APP: Application<State> = { ...REAL, create: () => ({ ...REAL.create(), queues: createQueues(SIZES) }) }
 const app = APP as Application
-const OFTEN = { app, checkpointBytes: 5000, snapshotBytes: 2000 }
+const OFTEN = { app, checkpointBytes: 5000, cacheAfterBytes: 2000 }
 
 async function write(server: Server, random: Random, count: number, succeeded = new Set<string>()): Promise<void> {
   for (let i = 0; i < count; i++) {
@@ -183,7 +183,7 @@ test('neither a small server nor one that only publishes writes a snapshot', asy
 
 test('publications count towards a snapshot while there is a queue', async () => {
   const directory = newDirectory()
-  const server = await start(directory, { app, checkpointBytes: 1 << 20, snapshotBytes: 5000 })
+  const server = await start(directory, { app, checkpointBytes: 1 << 20, cacheAfterBytes: 5000 })
   await server.feed(request('queue.set', { queue: 'emails' }))
   await fill(server, 200)
   await server.stop()
@@ -196,7 +196,7 @@ test('publications count towards a snapshot while there is a queue', async () =>
 let base: string
 
 async function stoppedWith(prefix: string, count: number, directory = newDirectory()): Promise<string> {
-  const server = await start(directory, { app, checkpointBytes: 1 << 20, snapshotBytes: 2000 })
+  const server = await start(directory, { app, checkpointBytes: 1 << 20, cacheAfterBytes: 2000 })
   await logIn(server, prefix, count)
   await server.stop()
   return directory
@@ -278,7 +278,7 @@ const FAILURES: [what: string, block: (path: string) => void, said: RegExp, skip
 for (const [what, block, said, skip] of FAILURES)
   test(`${what} costs only the new snapshot`, { skip }, async () => {
     const directory = copyOf(base)
-    const server = await start(directory, { app, checkpointBytes: 1 << 20, snapshotBytes: 2000 })
+    const server = await start(directory, { app, checkpointBytes: 1 << 20, cacheAfterBytes: 2000 })
     block(`${stateCachePath(directory)}.new`)
     const count = logged.length
     await logIn(server, 'later', 50)
