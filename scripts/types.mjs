@@ -39,8 +39,8 @@ function declare(folder) {
   const compilerOptions = {
     declaration: true,
     emitDeclarationOnly: true,
-    // The build has checked the types already.
-    noCheck: true,
+    // Inferred types depend on the order in which the compiler meets them, and both packages must get the same.
+    singleThreaded: true,
     incremental: false,
     stripInternal: true,
     sourceMap: false,

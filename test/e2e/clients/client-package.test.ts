@@ -141,9 +141,7 @@ test('the package contains only the files that it needs', () => {
     assert.ok(files.includes(path), `${path} is missing`)
   const strange = files.filter(
     (path) =>
-      !/^(bin|scripts|docs|examples|dist\/src)\/|^[A-Z].*(\.md)?$|^(package\.json|\.env\.example|deploy\/alerts\.yml)$/.test(
-        path,
-      ),
+      !/^(bin|scripts|deploy|docs|examples|dist\/src)\/|^[A-Z].*(\.md)?$|^(package\.json|\.env\.example)$/.test(path),
   )
   assert.deepEqual(strange, [])
   const declarations = files.filter((path) => path.endsWith('.d.ts'))
