@@ -1,6 +1,7 @@
 /** What the fuzzer must know of a format to replace one value and leave the rest intact. */
 import { encode } from '../src/protocol/msgpack/codec.ts'
-import { scan, WIDTH } from '../src/protocol/msgpack/scan.ts'
+import { scan } from '../src/protocol/msgpack/scan.ts'
+import { contentAt, isArrayType, isMapType } from '../src/protocol/msgpack/values.ts'
 
 export type Span = [start: number, end: number]
 
@@ -19,8 +20,7 @@ export const MESSAGEPACK: Format = {
       while (end < sample.length && scan(sample.subarray(start, end)) !== null) end++
       spans.push([start, end])
       const type = sample[start]!
-      const isMapOrArray = (type >= 0x80 && type <= 0x9f) || (type >= 0xdc && type <= 0xdf)
-      start = isMapOrArray ? start + 1 + (WIDTH[type - 0xc0] ?? 0) : end
+      start = isMapType(type) || isArrayType(type) ? contentAt(sample, start) : end
     }
     return spans
   },

@@ -7,20 +7,16 @@ import { asText, type Envelope, errorReply, isMap, readBody, replyEnvelope } fro
 import type { Refusal } from '../protocol/errors.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { decodeRequest, encode } from '../protocol/msgpack/codec.ts'
+import { isArrayType, sizeAt } from '../protocol/msgpack/values.ts'
 
 /**
  * The number of requests in a body, read from its first bytes: the length that a batch states, capped at the allowed
- * maximum.
+ * maximum. A body that is too short for that length will be refused as a whole, and counts as one.
  */
 export function requestsIn(body: Buffer): number {
-  const first = body[0] ?? 0
-  if (first >= 0x90 && first <= 0x9f) return Math.max(1, first & 0x0f)
-  if (first !== 0xdc || body.length < 3) return 1
-  return Math.min(Math.max(1, body.readUInt16BE(1)), LIMITS.batchEnvelopes)
+  const stated = isArrayType(body[0]!) ? sizeAt(body, 0) : 1
+  return stated > 0 && stated < body.length ? Math.min(stated, LIMITS.batchEnvelopes) : 1
 }
-
-/** Whether a body is a map: one envelope, and not a batch. */
-export const isSingle = (body: Buffer): boolean => body[0]! >> 4 === 8 || body[0] === 0xde || body[0] === 0xdf
 
 /**
  * The service that a body asks for.

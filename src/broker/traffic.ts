@@ -15,6 +15,7 @@ import { fromJson, isJson, toJson } from '../protocol/json.ts'
 import { mergeClient, mergeTrusted, tick } from '../protocol/lamport.ts'
 import type { BrokerCounts, LogFields, LogMessage } from '../protocol/log-messages.ts'
 import { endsWithWideClock, firstClock, withLastClock } from '../protocol/msgpack/carried.ts'
+import { isMapValue } from '../protocol/msgpack/entries.ts'
 import { isPark, isWake, isWithdrawal, readPark } from '../protocol/park.ts'
 import { BROKER_ITSELF } from '../protocol/served.ts'
 import {
@@ -26,7 +27,7 @@ import {
   stampNumber,
   writeStamp,
 } from '../protocol/stamp.ts'
-import { isSingle, refusalReply, requestsIn, serviceOf } from './bodies.ts'
+import { refusalReply, requestsIn, serviceOf } from './bodies.ts'
 import { Dispatch, type DispatchLimits, NO_WORKER, type Request } from './dispatch.ts'
 import { isFromLibrary, readClient, readWorker, whyNotClient } from './frames.ts'
 import { isSameRoute, Parking } from './parking.ts'
@@ -198,7 +199,7 @@ export class Traffic {
     }
     const outlet = this.outlets[index]!
     const request = this.#dispatch.add(index, route, body, requestsIn(body), now, wantsJson)
-    request.mayPark = index === MAIN && isSingle(body)
+    request.mayPark = index === MAIN && isMapValue(body)
     const refusal = index === MAIN ? null : whyNotQueued(outlet, route)
     if (refusal === null) return outlet.send(request)
     if (outlet.workers === 0) this.#complain(...noWorker(outlet.name))

@@ -5,7 +5,8 @@
  *
  * On the workload `publish-200` of `npm run bench`, servers need about a fifth more CPU time without long turns.
  */
-import { isAt } from '../protocol/msgpack/carried.ts'
+import { isAt } from '../protocol/bytes.ts'
+import { isMapValue } from '../protocol/msgpack/entries.ts'
 import type { Request } from './dispatch.ts'
 
 /** A publication belongs to a stream if it comes this soon after the last one or after a reply, ms. */
@@ -38,7 +39,7 @@ export class Turns<Worker extends Taker> {
     hasRoom: (worker: Worker) => boolean,
   ): Worker | null {
     const { body, cameAt, attempts, returned } = request
-    if (attempts + returned > 0 || body[0]! >> 4 !== 8 || !isAt(body, 1, PUBLISH)) return next(null)
+    if (attempts + returned > 0 || !isMapValue(body) || !isAt(body, 1, PUBLISH)) return next(null)
     this.#length = cameAt - Math.max(repliedAt, this.#cameAt) < FOLLOWS_MS ? this.#length + 1 : 0
     this.#cameAt = cameAt
     const worker = this.#worker

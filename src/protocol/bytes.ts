@@ -40,6 +40,12 @@ export function afterSame(from: DataView, at: number, start: number, end: number
   return at + length
 }
 
+/** Whether some bytes stand at a place. Unlike `after`, it needs no view, and takes any number of bytes. */
+export function isAt(from: Uint8Array, at: number, bytes: Uint8Array): boolean {
+  for (let i = 0; i < bytes.length; i++) if (from[at + i] !== bytes[i]) return false
+  return true
+}
+
 /** From this length on, a call of Node is faster than a loop. */
 const NATIVE_FROM = 256
 

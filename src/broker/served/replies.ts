@@ -5,10 +5,10 @@ import { errorData, isRetriable, type Refusal, readCode, refuse } from '../../pr
 import { LIMITS } from '../../protocol/limits.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
 import { arrayOf, entriesOf, entry, extended, isMapValue, mapOf } from '../../protocol/msgpack/entries.ts'
+import { NIL } from '../../protocol/msgpack/values.ts'
 import type { WorkerError } from '../../protocol/served.ts'
 import type { Handed } from './pool.ts'
 
-const NIL = 0xc0
 export const NO_DATA: Buffer = encode({})
 
 type Header = Pick<Request, 'service' | 'id'>

@@ -7,7 +7,7 @@ import { isUtf8 } from 'node:buffer'
 import { after, afterSame, type Fixed, fixed, plainUpTo, viewOf } from '../../protocol/bytes.ts'
 import { type Data, readBody } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { skip } from '../../protocol/msgpack/carried.ts'
+import { contentAt, endOfValue, isArrayType, isKey, isMapType, isTextType, sizeAt } from '../../protocol/msgpack/values.ts'
 import { decode, encode } from '../../protocol/msgpack/codec.ts'
 import type { Application, WriteService } from '../../protocol/service.ts'
 
@@ -38,27 +38,31 @@ export const SPAN = 6
 
 /** A batch with more heads gains too little. */
 const MAX_HEADS = 64
+/** So does one whose requests have more fields, or more values in one field. */
+const MAX_FIELDS = 15
+const MAX_VALUES = 64
 /** Brokers' ids begin with it, and clients may not use those. */
 const TILDE = 0x7e
 const DATA = fixed(encode('data'))
 
 /** How the envelopes for a service begin, up to the id, and the key of its text. */
-type Form = { name: string; service: RawBatch['service']; start: Fixed; key: Buffer }
+type Form = { name: string; service: RawBatch['service']; start: Fixed; key: string }
 
 /** @returns a function that reads a client's message as a raw batch, or returns null */
 export function createRawReader({ services }: Application): (body: Buffer) => RawBatch | null {
   const forms: Form[] = []
   for (const [name, service] of services) {
     if (service.ack !== 'durable' || service.verbatim === undefined) continue
-    const start = Buffer.concat([Buffer.of(0x83), ...['service', name, 'id'].map((text) => encode(text))])
-    forms.push({ name, service, start: fixed(start), key: encode(service.verbatim) })
+    // What follows the key `id` is left out: two nils, and the key `data` between them.
+    const start = encode({ service: name, id: null, data: null }).subarray(0, -DATA.length - 2)
+    forms.push({ name, service, start: fixed(start), key: service.verbatim })
   }
   return (body) => {
     if (body.length < 3 || body.length > LIMITS.frameBytes) return null
-    const type = body[0]!
-    const first = type === 0xdc ? 3 : type >> 4 === 9 ? 1 : 0
-    const count = first === 3 ? body.readUInt16BE(1) : first === 1 ? type & 15 : 1
-    if (count === 0 || count > LIMITS.batchEnvelopes) return null
+    const first = isArrayType(body[0]!) ? contentAt(body, 0) : 0
+    const count = first > 0 ? sizeAt(body, 0) : 1
+    // The reply repeats the array's header, which must not be the one of 32 bits that no other reply has.
+    if (first > 3 || count === 0 || count > LIMITS.batchEnvelopes) return null
     const view = viewOf(body)
     const form = forms.find(({ start }) => after(view, first, start) > 0)
     if (form === undefined) return null
@@ -80,9 +84,9 @@ function readRequests(batch: RawBatch, form: Form, view: DataView, first: number
   let at = first
   for (let row = 0; row < spans.length; row += SPAN) {
     spans[row + START] = at
-    const idEnd = readText(view, after(view, at, form.start), spans, row + ID_START)
+    const idEnd = readText(body, after(view, at, form.start), spans, row + ID_START)
     if (idEnd < 0 || !isPlainId(view, spans[row + ID_START]!, idEnd)) return -1
-    at = shape === null ? -1 : readAs(shape, view, idEnd, spans, row)
+    at = shape === null ? -1 : readAs(shape, body, view, idEnd, spans, row)
     if (at < 0) {
       shape = findShape(batch, form, view, idEnd, row, known)
       if (shape === null) return -1
@@ -95,8 +99,8 @@ function readRequests(batch: RawBatch, form: Form, view: DataView, first: number
 }
 
 /** Reads the rest of a request that is like an earlier one. @returns where it ends, or -1 */
-function readAs(shape: Shape, view: DataView, idEnd: number, spans: Int32Array, row: number): number {
-  const textEnd = readText(view, afterSame(view, idEnd, shape.idEnd, shape.textAt), spans, row + TEXT_START)
+function readAs(shape: Shape, body: Buffer, view: DataView, idEnd: number, spans: Int32Array, row: number): number {
+  const textEnd = readText(body, afterSame(view, idEnd, shape.idEnd, shape.textAt), spans, row + TEXT_START)
   return afterSame(view, textEnd, shape.textEnd, shape.end)
 }
 
@@ -111,7 +115,7 @@ function findShape(
 ): Shape | null {
   const { body, spans, heads } = batch
   const place = findText(body, after(view, idEnd, DATA), form.key)
-  const textEnd = place === null ? -1 : readText(view, place.textAt, spans, row + TEXT_START)
+  const textEnd = place === null ? -1 : readText(body, place.textAt, spans, row + TEXT_START)
   if (place === null || textEnd < 0) return null
   const { textAt, end } = place
   const bytes = `${body.toString('latin1', idEnd, textAt)}\xa0${body.toString('latin1', textEnd, end)}`
@@ -123,22 +127,20 @@ function findShape(
   return { idEnd, textAt, textEnd, end, head: known.get(bytes)! }
 }
 
-/** Finds the value of a key in a small map, and the map's end. Null unless it is certain that the key occurs once. */
-function findText(body: Buffer, start: number, key: Buffer): { textAt: number; end: number } | null {
-  if (start < 0 || start >= body.length || body[start]! >> 4 !== 8) return null
+/** Finds the value of a key in a small map, and the map's end. Null unless the key occurs once. */
+function findText(body: Buffer, start: number, key: string): { textAt: number; end: number } | null {
+  if (start < 0 || !isMapType(body[start]!) || sizeAt(body, start) > MAX_FIELDS) return null
   let textAt = -1
-  let at = start + 1
-  for (let left = body[start]! & 15; left > 0; left--) {
-    // The same key could hide in a longer encoding.
-    if (at >= body.length || body[at]! >> 5 !== 5) return null
-    const valueAt = at + 1 + (body[at]! & 31)
-    if (valueAt >= body.length) return null
-    if (valueAt - at === key.length && key.compare(body, at, valueAt) === 0) {
+  let at = contentAt(body, start)
+  for (let left = sizeAt(body, start); left > 0; left--) {
+    const valueAt = isTextType(body[at]!) ? endOfValue(body, at) : -1
+    if (valueAt < 0) return null
+    if (isKey(body, at, valueAt, key)) {
       if (textAt >= 0) return null
       textAt = valueAt
     }
-    at = skip(body, valueAt)
-    if (at < 0 || at > body.length) return null
+    at = endOfValue(body, valueAt, MAX_VALUES)
+    if (at < 0) return null
   }
   return textAt < 0 ? null : { textAt, end: at }
 }
@@ -158,16 +160,12 @@ function addHead(batch: RawBatch, envelope: string): boolean {
 }
 
 /** Notes where a MessagePack text of at most 64 KiB begins and ends. @returns its end, or -1 */
-function readText(view: DataView, at: number, spans: Int32Array, slot: number): number {
-  if (at < 0 || at >= view.byteLength) return -1
-  const type = view.getUint8(at)
-  const start = at + (type >> 5 === 5 ? 1 : type === 0xd9 ? 2 : type === 0xda ? 3 : type === 0xdb ? 5 : 0)
-  if (start === at || start > view.byteLength) return -1
-  let length = type & 31
-  if (type === 0xd9) length = view.getUint8(at + 1)
-  else if (type === 0xda) length = view.getUint16(at + 1)
-  else if (type === 0xdb) length = view.getUint32(at + 1)
-  if (length > LIMITS.messageBytes || start + length > view.byteLength) return -1
+function readText(body: Buffer, at: number, spans: Int32Array, slot: number): number {
+  if (at < 0 || at >= body.length || !isTextType(body[at]!)) return -1
+  const start = contentAt(body, at)
+  if (start > body.length) return -1
+  const length = sizeAt(body, at)
+  if (length > LIMITS.messageBytes || start + length > body.length) return -1
   spans[slot] = start
   spans[slot + 1] = start + length
   return start + length

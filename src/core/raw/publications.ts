@@ -4,6 +4,7 @@ import { copy, type Fixed, fixed, put, viewOf } from '../../protocol/bytes.ts'
 import { extend } from '../../protocol/envelope.ts'
 import { WIDE } from '../../protocol/msgpack/carried.ts'
 import { encode } from '../../protocol/msgpack/codec.ts'
+import { ARRAY, TEXT, writeHeader, writeInteger } from '../../protocol/msgpack/headers.ts'
 import type { Notice, RawNotice } from '../types.ts'
 import { HEAD, ID_END, ID_START, idAt, SPAN, TEXT_END, TEXT_START, textAt } from './batch.ts'
 
@@ -59,18 +60,20 @@ export function encodeRawPublications(
   const encodePiece = (piece: readonly number[], room: number): Buffer => {
     const body = Buffer.allocUnsafe(room)
     const to = viewOf(body)
-    let at = piece.length === 1 ? 0 : putArrayHeader(to, piece.length)
+    const putText = (at: number, start: number, end: number): number =>
+      copy(to, writeHeader(body, at, TEXT, end - start), from, start, end)
+    let at = piece.length === 1 ? 0 : writeHeader(body, 0, ARRAY, piece.length)
     let map = at
     for (const index of piece) {
       const row = index * SPAN
       map = at
       at = put(to, at, startOf(spans[row + HEAD]!))
       body[map]! += LATER_ENTRIES
-      at = putBytesAsText(to, at, from, spans[row + TEXT_START]!, spans[row + TEXT_END]!)
-      at = putCount(to, put(to, at, beforeClock), clock + index)
-      at = putCount(to, put(to, at, beforeSeq), seq + index)
+      at = putText(at, spans[row + TEXT_START]!, spans[row + TEXT_END]!)
+      at = writeInteger(body, put(to, at, beforeClock), clock + index)
+      at = writeInteger(body, put(to, at, beforeSeq), seq + index)
       for (let i = 0; i < ID_KEY.length; i++) body[at++] = ID_KEY[i]!
-      at = putBytesAsText(to, at, from, spans[row + ID_START]!, spans[row + ID_END]!)
+      at = putText(at, spans[row + ID_START]!, spans[row + ID_END]!)
     }
     body[map]!++
     return body.subarray(0, put(to, at, SENT))
@@ -87,37 +90,4 @@ export function encodeRawPublications(
     messages.push(encodePiece(indexes.slice(first, next), room))
   }
   return messages
-}
-
-/** Writes a type byte and a number of 1, 2 or 4 bytes. The types for 2 and 4 bytes follow the one for 1. */
-function putSized(to: DataView, at: number, type: number, size: number): number {
-  to.setUint8(at, size < 0x100 ? type : size < 0x10000 ? type + 1 : type + 2)
-  if (size < 0x100) to.setUint8(at + 1, size)
-  else if (size < 0x10000) to.setUint16(at + 1, size)
-  else to.setUint32(at + 1, size)
-  return at + (size < 0x100 ? 2 : size < 0x10000 ? 3 : 5)
-}
-
-function putByte(to: DataView, at: number, byte: number): number {
-  to.setUint8(at, byte)
-  return at + 1
-}
-
-function putArrayHeader(to: DataView, length: number): number {
-  if (length < 16) return putByte(to, 0, 0x90 | length)
-  to.setUint16(putByte(to, 0, 0xdc), length)
-  return ARRAY_HEADER
-}
-
-function putCount(to: DataView, at: number, count: number): number {
-  if (count < 0x80) return putByte(to, at, count)
-  if (count < 2 ** 32) return putSized(to, at, 0xcc, count)
-  to.setUint32(putByte(to, at, 0xcf), count / 2 ** 32)
-  to.setUint32(at + 5, count >>> 0)
-  return at + 9
-}
-
-function putBytesAsText(to: DataView, at: number, from: DataView, start: number, end: number): number {
-  const length = end - start
-  return copy(to, length < 32 ? putByte(to, at, 0xa0 | length) : putSized(to, at, 0xd9, length), from, start, end)
 }

@@ -6,35 +6,37 @@
  * is about 10 % higher with it.
  */
 
-import { afterSame, viewOf } from '../bytes.ts'
+import { afterSame, isAt, viewOf } from '../bytes.ts'
 import { type Data, isMap } from '../envelope.ts'
-import { isAt, skip } from './carried.ts'
 import { decode } from './codec.ts'
 import { hasLongNumber } from './json-input.ts'
+import { contentAt, endOfValue, isArrayType, isTextType, sizeAt } from './values.ts'
 
 const SERVICE = Buffer.from('\x83\xa7service', 'latin1')
 const ID = Buffer.from('\xa2id', 'latin1')
 const DATA = Buffer.from('\xa4data', 'latin1')
+/** A smaller batch gains too little. */
+const FEWEST = 16
 
 /**
  * @returns the data of each reply, each in an object of its own; null if the body has any other form
  * @throws {MalformedError} if the data cannot be decoded
  */
 export function readAlike(body: Buffer): Data[] | null {
-  if (body[0] !== 0xdc || body.length < 3) return null
-  const count = body.readUInt16BE(1)
+  const count = isArrayType(body[0]!) ? sizeAt(body, 0) : 0
+  if (count < FEWEST || body.length < FEWEST) return null
   const view = viewOf(body)
   const replies: Data[] = []
   let data: Data | null = null
   let dataAt = 0
   let size = 0
-  let at = 3
+  let at = contentAt(body, 0)
   for (let i = 0; i < count; i++) {
     at = after(body, afterText(body, after(body, afterText(body, after(body, at, SERVICE)), ID)), DATA)
     if (at === -1) return null
     if (data === null || afterSame(view, at, dataAt, dataAt + size) < 0) {
       // The last reply differs, because it has the clock of the message (protocol/msgpack/carried.ts).
-      const end = i === 0 || i === count - 1 ? skip(body, at) : -1
+      const end = i === 0 || i === count - 1 ? endOfValue(body, at) : -1
       data = end === -1 ? null : readFlat(body.subarray(at, end))
       if (data === null) return null
       dataAt = at
@@ -58,10 +60,6 @@ function readFlat(bytes: Buffer): Data | null {
 const after = (body: Buffer, at: number, bytes: Buffer): number =>
   at !== -1 && isAt(body, at, bytes) ? at + bytes.length : -1
 
-/** Like `after`, for any text of less than 256 bytes. */
-function afterText(body: Buffer, at: number): number {
-  if (at === -1 || at + 2 > body.length) return -1
-  const type = body[at]!
-  if (type === 0xd9) return at + 2 + body[at + 1]!
-  return type >= 0xa0 && type < 0xc0 ? at + 1 + (type & 0x1f) : -1
-}
+/** Like `after`, for any text. */
+const afterText = (body: Buffer, at: number): number =>
+  at !== -1 && isTextType(body[at]!) ? contentAt(body, at) + sizeAt(body, at) : -1

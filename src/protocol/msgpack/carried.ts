@@ -12,29 +12,28 @@
  * ends differently is not ours and is passed on unchanged. On the last hop, `withLastClock` shortens the value to 32 bits
  * while it fits, because some libraries decode every 64-bit integer as a BigInt, which does not mix with numbers.
  */
+import { isAt } from '../bytes.ts'
 import { readClock } from '../envelope.ts'
-import { FIXED, WIDTH } from './scan.ts'
+import { contentAt, endOfValue, isArrayType, isFloatType, isIntegerType, isKey, isMapType, isTextType, numberAt, sizeAt, UINT32, UINT64 } from './values.ts'
 
 /** A placeholder that takes nine bytes, like every whole number above 2^32. This is enough for any clock. */
 export const WIDE = Number.MAX_SAFE_INTEGER
 
-const UINT32 = 0xce
-const UINT64 = 0xcf
 const VALUE_BYTES = 9
 const SHORT_BYTES = 5
 const KEYS = { clock: Buffer.from('\xa5clock', 'latin1'), sent: Buffer.from('\xa4sent', 'latin1') } as const
 /** `clock` in a reply, `sent` in a publication. */
 type Key = keyof typeof KEYS
-const CLOCK = Buffer.from('clock')
-const DATA = Buffer.from('data')
 /** If there is no clock among this many values, the document counts as one without a clock. */
 const MAX_VALUES = 64
+/** The most digits of a clock that is sent as text. */
+const MAX_DIGITS = 16
 
 /** The clock of 32 or 64 bits at the end of a document, or null if the document does not end with one. */
 export function lastClock(body: Buffer, key: Key): number | null {
   if (endsWith(body, key, UINT32, SHORT_BYTES)) return body.readUInt32BE(body.length - 4)
   if (!endsWithWideClock(body, key)) return null
-  const clock = body.readUInt32BE(body.length - 8) * 2 ** 32 + body.readUInt32BE(body.length - 4)
+  const clock = numberAt(body, body.length - VALUE_BYTES)
   return Number.isSafeInteger(clock) ? clock : null
 }
 
@@ -69,79 +68,32 @@ function endsWith(body: Buffer, key: Key, type: number, valueBytes: number): boo
   return body[at] === type && isAt(body, at - KEYS[key].length, KEYS[key])
 }
 
-export function isAt(body: Buffer, at: number, text: Buffer): boolean {
-  for (let i = 0; i < text.length; i++) if (body[at + i] !== text[i]) return false
-  return true
-}
-
 /**
  * The clock in an envelope's data, in a publication, or in the first element of an array of them; 0 if none is found.
  */
-export function firstClock(body: Buffer): number {
-  const type = body[0] ?? 0
-  const at = type >= 0x90 && type <= 0x9f ? 1 : type === 0xdc ? 3 : type === 0xdd ? 5 : 0
-  return clockInMap(body, at, true)
-}
+export const firstClock = (body: Buffer): number =>
+  clockInMap(body, isArrayType(body[0]!) ? contentAt(body, 0) : 0, true)
 
 /** @param outer whether the map may be an envelope, whose clock is in its `data` */
 function clockInMap(body: Buffer, start: number, outer: boolean): number {
-  const type = body[start] ?? 0
-  let at = start + 1
-  let entries = 0
-  if (type >= 0x80 && type <= 0x8f) entries = type & 0x0f
-  else if (type === 0xde && at + 2 <= body.length) {
-    entries = body.readUInt16BE(at)
-    at += 2
-  }
-  for (let i = 0; i < entries && i < MAX_VALUES; i++) {
-    const key = body[at] ?? 0
-    const size = key >= 0xa0 && key <= 0xbf ? key & 0x1f : -1
-    const text = at + 1
-    at = skip(body, at)
-    if (at === -1) return 0
-    if (size === CLOCK.length && isAt(body, text, CLOCK)) return readNumber(body, at)
-    if (outer && size === DATA.length && isAt(body, text, DATA)) return clockInMap(body, at, false)
-    at = skip(body, at)
-    if (at === -1) return 0
+  if (!isMapType(body[start]!)) return 0
+  let at = contentAt(body, start)
+  for (let left = Math.min(sizeAt(body, start), MAX_VALUES); left > 0; left--) {
+    const valueAt = endOfValue(body, at, MAX_VALUES)
+    if (valueAt === -1) return 0
+    if (outer && isKey(body, at, valueAt, 'data')) return clockInMap(body, valueAt, false)
+    const end = endOfValue(body, valueAt, MAX_VALUES)
+    if (end === -1) return 0
+    if (isKey(body, at, valueAt, 'clock')) return clockAt(body, valueAt, end) ?? 0
+    at = end
   }
   return 0
 }
 
-/** Where the next value begins, or -1 if this one is incomplete or too large to walk through. */
-export function skip(body: Buffer, start: number): number {
-  let at = start
-  let left = 1
-  for (let values = 0; left > 0; values++) {
-    if (values === MAX_VALUES || at >= body.length) return -1
-    const type = body[at++]!
-    left--
-    if (type < 0x80 || type >= 0xe0) continue
-    if (type < 0x90) left += (type & 0x0f) * 2
-    else if (type < 0xa0) left += type & 0x0f
-    else if (type < 0xc0) at += type & 0x1f
-    else if (FIXED[type - 0xc0]! >= 0) at += FIXED[type - 0xc0]!
-    else {
-      const width = WIDTH[type - 0xc0]!
-      if (width === 0 || at + width > body.length) return -1
-      const size = body.readUIntBE(at, width)
-      at += width
-      if (type >= 0xdc) left += type >= 0xde ? size * 2 : size
-      else at += size
-    }
-  }
-  return at
-}
-
-/** Reads a Lamport clock. Clients in some languages send it signed, as a float or as text. Returns 0 if it is not a clock. */
-function readNumber(body: Buffer, at: number): number {
-  const type = body[at] ?? UINT64
-  if (type < 0x80) return type
-  if (type >= 0xa1 && type <= 0xb0) return readClock(body.toString('latin1', at + 1, at + 1 + (type & 0x1f))) ?? 0
-  const size = type >= 0xca && type <= 0xd3 ? FIXED[type - 0xc0]! : 0
-  if (size === 0 || at + 1 + size > body.length) return 0
-  if (type >= 0xd0 && body[at + 1]! >= 0x80) return 0
-  if (type === 0xca) return readClock(body.readFloatBE(at + 1)) ?? 0
-  if (type === 0xcb) return readClock(body.readDoubleBE(at + 1)) ?? 0
-  if (size < 8) return body.readUIntBE(at + 1, size)
-  return readClock(body.readUInt32BE(at + 1) * 2 ** 32 + body.readUInt32BE(at + 5)) ?? 0
+/** Reads a Lamport clock. Clients in some languages send it signed, as a float or as text. */
+function clockAt(body: Buffer, at: number, end: number): number | null {
+  const type = body[at]!
+  if (isIntegerType(type) || isFloatType(type)) return readClock(numberAt(body, at))
+  if (!isTextType(type) || sizeAt(body, at) > MAX_DIGITS) return null
+  return readClock(body.toString('latin1', contentAt(body, at), end))
 }

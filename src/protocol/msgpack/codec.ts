@@ -9,6 +9,7 @@ import { withoutMeaningless } from './extensions.ts'
 import { isAboutExtension, scan } from './scan.ts'
 import { decodeAround } from './split-payloads.ts'
 import { toPayload } from './to-json.ts'
+import { FIXEXT1 } from './values.ts'
 
 export { encode, encodeExactly } from './encoder.ts'
 
@@ -48,7 +49,7 @@ export const decodeRequest = (bytes: Uint8Array, layout: Layout = REQUESTS): unk
 
 /** A payload that is JavaScript's `undefined`, as msgpackr and notepack write it, is missing. */
 const readPayload = (bytes: Buffer, start: number, end: number): unknown =>
-  bytes[start] === 0xd4 && bytes[start + 1] === 0 ? undefined : toPayload(bytes, start, end, true)
+  bytes[start] === FIXEXT1 && bytes[start + 1] === 0 ? undefined : toPayload(bytes, start, end, true)
 
 function decodeLeniently(bytes: Uint8Array): unknown {
   const wrong = scan(bytes, true)

@@ -9,6 +9,8 @@ import { Encoder } from '@msgpack/msgpack'
 import { LIMITS } from '../limits.ts'
 import { Payload } from '../payload/payload.ts'
 import { packJson } from './from-json.ts'
+import { ARRAY, BYTES, headerBytes, insertHeader, MAP, TEXT, writeFloat, writeHeader, writeInteger } from './headers.ts'
+import { FALSE, NIL, TRUE } from './values.ts'
 
 const library = new Encoder({ ignoreUndefined: true })
 /** The library's limit, which ends a cycle. */
@@ -23,15 +25,6 @@ const OWN_BYTES = 16 * 1024
 const SPARE_BYTES = 1024
 /** The most bytes of a number, or of the type and length of any other value. */
 const HEAD_BYTES = 9
-
-const UINT8 = 0xcc
-const BIN8 = 0xc4
-const STR8 = 0xd9
-const FIXMAP = 0x80
-const FIXARRAY = 0x90
-const FIXSTR = 0xa0
-const ARRAY16 = 0xdc
-const MAP16 = 0xde
 
 const SCRATCH: Buffer = Buffer.allocUnsafeSlow(LIMITS.frameBytes)
 /** The document that is being written. Each `write…` takes the position of a value, and returns where it ends. */
@@ -84,7 +77,7 @@ function write(value: unknown, at: number, depth: number): number {
   reserve(at, HEAD_BYTES)
   if (typeof value === 'number') return writeNumber(value, at)
   if (value === null || value === undefined || typeof value === 'boolean') {
-    out[at] = value === true ? 0xc3 : value === false ? 0xc2 : 0xc0
+    out[at] = value === true ? TRUE : value === false ? FALSE : NIL
     return at + 1
   }
   if (value.constructor === Object) return writeMap(value as Record<string, unknown>, at, depth)
@@ -113,43 +106,8 @@ function writeBigInt(value: bigint, at: number): number {
 }
 
 function writeNumber(value: number, at: number): number {
-  if (!Number.isSafeInteger(value) || (isExact && Object.is(value, -0))) {
-    out[at] = 0xcb
-    return out.writeDoubleBE(value, at + 1)
-  }
-  if (value < 0) return writeOther(value, at)
-  if (value < 0x80) {
-    out[at] = value
-    return at + 1
-  }
-  if (value < 2 ** 32) return writeSize(UINT8, value, at)
-  out[at] = 0xcf
-  return writeUint32(value >>> 0, writeUint32((value / 2 ** 32) >>> 0, at + 1))
-}
-
-/** Writes one of three consecutive types, and a number of 1, 2 or 4 bytes. */
-function writeSize(type: number, size: number, at: number): number {
-  if (size >= 0x100) return writeWideSize(type + 1, size, at)
-  out[at] = type
-  out[at + 1] = size
-  return at + 2
-}
-
-/** Writes one of two consecutive types, and a number of 2 or 4 bytes. */
-function writeWideSize(type: number, size: number, at: number): number {
-  out[at] = size < 0x10000 ? type : type + 1
-  if (size >= 0x10000) return writeUint32(size, at + 1)
-  out[at + 1] = size >> 8
-  out[at + 2] = size
-  return at + 3
-}
-
-function writeUint32(value: number, at: number): number {
-  out[at] = value >>> 24
-  out[at + 1] = value >>> 16
-  out[at + 2] = value >>> 8
-  out[at + 3] = value
-  return at + 4
+  const isFloat = !Number.isSafeInteger(value) || (isExact && Object.is(value, -0))
+  return isFloat ? writeFloat(out, at, value) : writeInteger(out, at, value)
 }
 
 function writeText(text: string, at: number): number {
@@ -162,45 +120,39 @@ function writeText(text: string, at: number): number {
     if (unit > 0x7f) return writeUtf8(text, at)
     bytes[at + 1 + i] = unit
   }
-  bytes[at] = FIXSTR | length
+  bytes[at] = TEXT.fix | length
   return at + 1 + length
 }
-
-const headOfText = (size: number): number => (size <= SHORT_TEXT ? 1 : size < 0x100 ? 2 : size < 0x10000 ? 3 : 5)
 
 /** The size is known only afterwards. In the rare case that it needs a longer head, the text is moved. */
 function writeUtf8(text: string, at: number): number {
   if (isExact && !text.isWellFormed()) throw new TypeError('a text is not well-formed Unicode')
   if (text.length <= UNREPAIRED_TEXT && !text.isWellFormed()) return writeOther(text, at)
-  const guess = at + headOfText(text.length)
+  const guess = at + headerBytes(TEXT, text.length)
   const size = out.write(text, guess)
-  const start = at + headOfText(size)
+  const start = at + headerBytes(TEXT, size)
   if (start !== guess) out.copyWithin(start, guess, guess + size)
-  if (size <= SHORT_TEXT) out[at] = FIXSTR | size
-  else writeSize(STR8, size, at)
-  return start + size
+  return writeHeader(out, at, TEXT, size) + size
 }
 
 function writeBytes(bytes: Uint8Array, at: number): number {
   const room = HEAD_BYTES + bytes.length
   if (out === SCRATCH && bytes.length >= OWN_BYTES) move(at, at + room + SPARE_BYTES)
   else reserve(at, room)
-  const start = writeSize(BIN8, bytes.length, at)
+  const start = writeHeader(out, at, BYTES, bytes.length)
   out.set(bytes, start)
   return start + bytes.length
 }
 
 function writeArray(items: readonly unknown[], at: number, depth: number): number {
   const { length } = items
-  out[at] = FIXARRAY | length
-  let end = length < 16 ? at + 1 : writeWideSize(ARRAY16, length, at)
+  let end = writeHeader(out, at, ARRAY, length)
   for (let i = 0; i < length; i++) end = write(items[i], end, depth + 1)
   return end
 }
 
 function writeEntries(map: ReadonlyMap<unknown, unknown>, at: number, depth: number): number {
-  out[at] = FIXMAP | map.size
-  let end = map.size < 16 ? at + 1 : writeWideSize(MAP16, map.size, at)
+  let end = writeHeader(out, at, MAP, map.size)
   for (const [key, value] of map) end = write(value, write(key, end, depth + 1), depth + 1)
   return end
 }
@@ -217,11 +169,6 @@ function writeMap(map: Record<string, unknown>, at: number, depth: number): numb
     end = write(value, writeText(key, end), depth + 1)
     count++
   }
-  out[at] = FIXMAP | count
-  if (count < 16) return end
-  const more = count < 0x10000 ? 2 : 4
-  reserve(end, more)
-  out.copyWithin(at + 1 + more, at + 1, end)
-  writeWideSize(MAP16, count, at)
-  return end + more
+  reserve(end, HEAD_BYTES)
+  return insertHeader(out, at, end, MAP, count)
 }

@@ -1,33 +1,15 @@
 /** Finds the parts of a MessagePack document without decoding them, so that they can be passed on unchanged. */
-import { isAt } from './carried.ts'
 import { encode } from './codec.ts'
-import { contentAt, endOfValue, isArrayType, isBytesType, isMapType, isTextType, sizeAt } from './values.ts'
-
-const SERVICE = Buffer.from('\xa7service', 'latin1')
+import { ARRAY, headerBytes, MAP, writeHeader } from './headers.ts'
+import { contentAt, endOfValue, fieldAt, isArrayType, isMapType, sizeAt, textAt } from './values.ts'
 
 export const isArray = (value: Buffer): boolean => isArrayType(value[0]!)
 export const isMapValue = (value: Buffer): boolean => isMapType(value[0]!)
 
-/** The text at a place, also if it is sent as bytes; null for any other value. */
-function textAt(body: Buffer, at: number): string | null {
-  if (!isTextType(body[at]!) && !isBytesType(body[at]!)) return null
-  const start = contentAt(body, at)
-  return body.toString('utf8', start, start + sizeAt(body, at))
-}
-
 /** The service of the envelope at a place, or null. The body may be malformed. */
 export function serviceAt(body: Buffer, start: number): string | null {
-  if (!isMapType(body[start]!)) return null
-  let at = contentAt(body, start)
-  for (let left = sizeAt(body, start); left > 0; left--) {
-    if (isAt(body, at, SERVICE)) return textAt(body, at + SERVICE.length)
-    const value = endOfValue(body, at)
-    if (value === -1) return null
-    if (textAt(body, at) === 'service') return textAt(body, value)
-    at = endOfValue(body, value)
-    if (at === -1) return null
-  }
-  return null
+  const at = fieldAt(body, start, 'service')
+  return at === -1 ? null : textAt(body, at)
 }
 
 /** Whether any envelope of a batch is for a service that `isWanted`. The body may be malformed. */
@@ -64,27 +46,24 @@ export const fieldOf = (map: Buffer | undefined, name: string): Buffer | undefin
 export const entry = (name: string, value: Buffer): Entry => ({ name, key: encode(name), value })
 
 export const mapOf = (entries: readonly Entry[]): Buffer =>
-  Buffer.concat([header(0x80, 0xde, entries.length), ...entries.flatMap(({ key, value }) => [key, value])])
+  Buffer.concat([header(MAP, entries.length), ...entries.flatMap(({ key, value }) => [key, value])])
 
 export const arrayOf = (elements: readonly Buffer[]): Buffer =>
-  Buffer.concat([header(0x90, 0xdc, elements.length), ...elements])
+  Buffer.concat([header(ARRAY, elements.length), ...elements])
 
 /** A copy of a valid map with further entries at its end. */
 export function extended(map: Buffer, more: Record<string, unknown>): Buffer {
   const added = encode(more)
-  const length = sizeAt(map, 0) + sizeAt(added, 0)
-  return Buffer.concat([
-    header(0x80, 0xde, length),
-    map.subarray(contentAt(map, 0)),
-    added.subarray(contentAt(added, 0)),
-  ])
+  const count = sizeAt(map, 0) + sizeAt(added, 0)
+  const [first, second] = [contentAt(map, 0), contentAt(added, 0)]
+  const out = Buffer.allocUnsafe(headerBytes(MAP, count) + map.length - first + added.length - second)
+  const at = writeHeader(out, 0, MAP, count)
+  added.copy(out, at + map.copy(out, at, first), second)
+  return out
 }
 
-/** @param short the type for up to 15 @param long the type for 16 bits, which the one for 32 bits follows */
-function header(short: number, long: number, length: number): Buffer {
-  if (length < 16) return Buffer.of(short | length)
-  const width = length < 0x10000 ? 2 : 4
-  const bytes = Buffer.alloc(1 + width, width === 2 ? long : long + 1)
-  bytes.writeUIntBE(length, 1, width)
+function header(family: typeof MAP, size: number): Buffer {
+  const bytes = Buffer.allocUnsafe(headerBytes(family, size))
+  writeHeader(bytes, 0, family, size)
   return bytes
 }

@@ -3,7 +3,8 @@ import { type ErrorCode, quote } from '../errors.ts'
 import { LIMITS } from '../limits.ts'
 import { BIN, MSGPACK } from '../payload/payload.ts'
 import { scan } from './scan.ts'
-import { isText } from './values.ts'
+import { FALSE, INT64, isText, NIL, TRUE, UINT64 } from './values.ts'
+import { ARRAY, BYTES, insertHeader, MAP, TEXT, writeFloat, writeInteger } from './headers.ts'
 
 /** JSON that is no payload. Here, the message does not name the field. */
 export class PayloadError extends TypeError {
@@ -67,7 +68,7 @@ function convert(depth: number): void {
     return byte === 0x7b ? convertObject(depth + 1) : convertArray(depth + 1)
   }
   if (byte !== 0x6e && byte !== 0x66 && byte !== 0x74) throw new PayloadError('is not valid JSON')
-  out[used++] = byte === 0x6e ? 0xc0 : byte === 0x66 ? 0xc2 : 0xc3
+  out[used++] = byte === 0x6e ? NIL : byte === 0x66 ? FALSE : TRUE
   at += byte === 0x66 ? 5 : 4
 }
 
@@ -76,8 +77,7 @@ function convertArray(depth: number): void {
   let count = 0
   for (at++; next() !== 0x5d; count++) convert(depth)
   at++
-  if (count < 16) out[head] = 0x90 | count
-  else putHead(head, 0xdc - 1, count, false)
+  used = insertHeader(out, head, used, ARRAY, count)
 }
 
 function convertObject(depth: number): void {
@@ -91,8 +91,7 @@ function convertObject(depth: number): void {
     if (tag !== null && next() === 0x7d) return convertTagged(tag, head, value)
   }
   at++
-  if (count < 16) out[head] = 0x80 | count
-  else putHead(head, 0xde - 1, count, false)
+  used = insertHeader(out, head, used, MAP, count)
 }
 
 const tagAt = (start: number): string | null => [BIN, MSGPACK].find((tag) => isText(out, start, used, tag)) ?? null
@@ -109,7 +108,7 @@ function convertTagged(tag: string, head: number, value: number): void {
   if (wrong !== null) throw new PayloadError(`has a ${tag} that is not one MessagePack value: ${wrong}`)
   used = tag === BIN ? head + 1 : head
   used += bytes.copy(out, used)
-  if (tag === BIN) putHead(head, 0xc4, bytes.length, true)
+  if (tag === BIN) used = insertHeader(out, head, used, BYTES, bytes.length)
 }
 
 function convertText(): void {
@@ -132,10 +131,7 @@ function convertText(): void {
     }
   }
   at = i + 1
-  used = written
-  const size = written - head - 1
-  if (size < 32) to[head] = 0xa0 | size
-  else putHead(head, 0xd9, size, true)
+  used = insertHeader(to, head, written, TEXT, written - head - 1)
 }
 
 const unitAt = (start: number): number => Number.parseInt(input.toString('latin1', start, start + 4), 16)
@@ -145,20 +141,6 @@ const UNESCAPED = Uint8Array.from({ length: 256 }, (_, byte) => {
   const index = 'bfnrt'.indexOf(String.fromCharCode(byte))
   return index === -1 ? byte : '\b\f\n\r\t'.charCodeAt(index)
 })
-
-/**
- * Writes a type and a size where one byte was left for them, and moves what follows.
- * @param type for a size of one byte; those for two and four bytes follow it
- * @param hasShortest whether that type exists
- */
-function putHead(head: number, type: number, size: number, hasShortest: boolean): void {
-  const step = size < 0x100 && hasShortest ? 0 : size < 0x10000 ? 1 : 2
-  const width = 1 << step
-  out.copyWithin(head + 1 + width, head + 1, used)
-  out[head] = type + step
-  out.writeUIntBE(size, head + 1, width)
-  used += width
-}
 
 /** With so many digits, a double holds a whole number exactly, and a division by a power of ten rounds correctly. */
 const EXACT_DIGITS = 15
@@ -181,30 +163,15 @@ function convertNumber(): void {
   const hasExponent = (input[at]! | 0x20) === 0x65
   if (hasExponent) for (at += 2; input[at]! >= 0x30 && input[at]! <= 0x39; ) at++
   const signed = isNegative ? -whole : whole
-  if (!hasExponent && digits <= EXACT_DIGITS)
-    return point === -1 ? putInteger(signed) : putFloat(signed / TENS[digits - point]!)
+  if (!hasExponent && digits <= EXACT_DIGITS) {
+    used = point === -1 ? writeInteger(out, used, signed) : writeFloat(out, used, signed / TENS[digits - point]!)
+    return
+  }
   const text = input.toString('latin1', start, at)
   if (point === -1 && !hasExponent) return putLongInteger(text)
   const value = Number(text)
   if (!Number.isFinite(value)) throw new PayloadError(`has a number that does not fit into a float: ${quote(text)}`)
-  putFloat(value)
-}
-
-function putFloat(value: number): void {
-  out[used] = 0xcb
-  used = out.writeDoubleBE(value, used + 1)
-}
-
-function putInteger(value: number): void {
-  if (value >= -32 && value < 0x80) {
-    out[used++] = value
-    return
-  }
-  const size = value < 0 ? -2 * value - 1 : value
-  const step = size < 0x100 ? 0 : size < 0x10000 ? 1 : size < 2 ** 32 ? 2 : 3
-  out[used++] = (value < 0 ? 0xd0 : 0xcc) + step
-  if (step === 3) used = out.writeInt32BE(Math.floor(value / 2 ** 32), used)
-  for (let shift = 8 * Math.min(1 << step, 4) - 8; shift >= 0; shift -= 8) out[used++] = value >> shift
+  used = writeFloat(out, used, value)
 }
 
 /** The longest integer of 64 bits. */
@@ -214,6 +181,6 @@ function putLongInteger(text: string): void {
   const value = text.length <= LONGEST ? BigInt(text) : null
   if (value === null || value < -(2n ** 63n) || value >= 2n ** 64n)
     throw new PayloadError(`has an integer that does not fit into 64 bits: ${quote(text)}`)
-  out[used] = value < 0n ? 0xd3 : 0xcf
+  out[used] = value < 0n ? INT64 : UINT64
   used = out.writeBigUInt64BE(BigInt.asUintN(64, value), used + 1)
 }

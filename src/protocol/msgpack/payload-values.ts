@@ -5,7 +5,7 @@ import { Payload } from '../payload/payload.ts'
 import { decode } from './codec.ts'
 import { KEEP, type ReadPayload } from './split-payloads.ts'
 import { toPayload } from './to-json.ts'
-import { contentAt, endOfValue, isArrayType, isMapType, isText, isTextType, sizeAt } from './values.ts'
+import { contentAt, endOfValue, isArrayType, INT64, isMapType, isText, isTextType, longIntegerAt, numberAt, sizeAt, UINT64 } from './values.ts'
 
 /** Makes a `Payload`. What cannot be one is from a foreign server, and is left to the decoder. */
 export const asExact: ReadPayload = (bytes, start, end) => {
@@ -23,7 +23,7 @@ export const asValue: ReadPayload = (bytes, start) =>
 /** @returns where the value ends, or -1 if the decoder would change or refuse it */
 function endIfUsual(bytes: Buffer, start: number, depth: number): number {
   const type = bytes[start]!
-  if (type >> 5 === 5) return start + 1 + (type & 0x1f)
+  if (isTextType(type)) return endOfValue(bytes, start)
   if (isLongInteger(bytes, start)) return -1
   const isMap = isMapType(type)
   if ((!isMap && !isArrayType(type)) || depth === LIMITS.depth) return endOfValue(bytes, start)
@@ -40,15 +40,12 @@ function endIfUsual(bytes: Buffer, start: number, depth: number): number {
   return at
 }
 
-function isLongInteger(bytes: Buffer, at: number): boolean {
-  if (bytes[at] !== 0xcf && bytes[at] !== 0xd3) return false
-  const high = bytes[at] === 0xcf ? bytes.readUInt32BE(at + 1) : bytes.readInt32BE(at + 1)
-  return !Number.isSafeInteger(high * 2 ** 32 + bytes.readUInt32BE(at + 5))
-}
+const isLongInteger = (bytes: Buffer, at: number): boolean =>
+  (bytes[at] === UINT64 || bytes[at] === INT64) && !Number.isSafeInteger(numberAt(bytes, at))
 
 function readValue(bytes: Buffer, start: number, depth: number): unknown {
   const type = bytes[start]!
-  if (isLongInteger(bytes, start)) return bytes[type === 0xcf ? 'readBigUInt64BE' : 'readBigInt64BE'](start + 1)
+  if (isLongInteger(bytes, start)) return longIntegerAt(bytes, start)
   if (endIfUsual(bytes, start, depth) >= 0) return decode(bytes.subarray(start, endOfValue(bytes, start)))
   const count = sizeAt(bytes, start) * (isMapType(type) ? 2 : 1)
   const values: unknown[] = []

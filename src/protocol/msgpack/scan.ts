@@ -5,6 +5,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { LIMITS } from '../limits.ts'
+import { FIXED, isExtension, sizeAt, WIDTH } from './values.ts'
 
 /**
  * How many values are still to come at each level. All scans share this array, because allocating it takes longer than
@@ -48,7 +49,7 @@ export function scan(bytes: Uint8Array, isInput = false): string | null {
       at += type & 0x1f
       if (at <= length && !isText(bytes, at - (type & 0x1f), at)) return NOT_TEXT
     } else {
-      if ((type >= 0xc7 && type <= 0xc9) || (type >= 0xd4 && type <= 0xd8)) {
+      if (isExtension(type)) {
         const start = at
         at = endOfTimestamp(bytes, at)
         if (at === -1) return aboutExtension(bytes, start)
@@ -62,8 +63,8 @@ export function scan(bytes: Uint8Array, isInput = false): string | null {
         const width = WIDTH[type - 0xc0]!
         if (width === 0) return 'the document has a byte that MessagePack does not use (0xc1)'
         if (at + width > length) return 'the document ends too early'
-        let size = 0
-        for (let i = 0; i < width; i++) size = size * 256 + bytes[at++]!
+        const size = sizeAt(bytes, at - 1)
+        at += width
         if (type >= 0xdc) children = type >= 0xde ? size * 2 : size
         else {
           at += size
@@ -117,8 +118,7 @@ function aboutExtension(bytes: Uint8Array, at: number): string {
   const type = bytes[at + width]
   if (type === undefined) return 'the document ends too early'
   if (type === 0xff) {
-    const size = bytes.subarray(at, at + width).reduce((sum, byte) => sum * 256 + byte, 0)
-    const form = width === 0 ? `fixext ${1 << (first - 0xd4)}` : `ext ${8 * width} with ${size} bytes`
+    const form = width === 0 ? `fixext ${1 << (first - 0xd4)}` : `ext ${8 * width} with ${sizeAt(bytes, at - 1)} bytes`
     return `${BAD_TIMESTAMP} the form fixext 4, fixext 8, or ext 8 with 12 bytes, got ${form}`
   }
   const advice = type === RECORD ? '; with msgpackr, set useRecords: false' : ''
@@ -136,15 +136,3 @@ function isText(bytes: Uint8Array, start: number, end: number): boolean {
   if (end - start < NATIVE_FROM) while (at < end && bytes[at]! < 0x80) at++
   return at === end || isUtf8(new Uint8Array(bytes.buffer, bytes.byteOffset + at, end - at))
 }
-
-// For types 0xc0 to 0xdf: how many bytes follow, or -1 if that number is not fixed.
-//                    nil  -  f   t  bin8/16/32   ext8/16/32  f32 f64 u8 u16 u32 u64 i8 i16 i32 i64 fixext1/2/4/8/16
-export const FIXED = Int8Array.of(
-  ...[0, -1, 0, 0, -1, -1, -1, -1, -1, -1, 4, 8, 1, 2, 4, 8, 1, 2, 4, 8, 2, 3, 5, 9, 17],
-  ...[-1, -1, -1, -1, -1, -1, -1],
-)
-// For types that state their length (bin, ext, str, array, map): how many bytes the length takes; 0 for the others.
-export const WIDTH = Int8Array.of(
-  ...[0, 0, 0, 0, 1, 2, 4, 1, 2, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0],
-  ...[1, 2, 4, 2, 4, 2, 4],
-)

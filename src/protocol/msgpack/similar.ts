@@ -8,8 +8,11 @@
 import { afterSame, viewOf } from '../bytes.ts'
 import { type Data, isDeeper, isMap } from '../envelope.ts'
 import { LIMITS } from '../limits.ts'
-import { skip } from './carried.ts'
 import { decode } from './codec.ts'
+import { contentAt, endOfValue, isArrayType, isIntegerType, isMapType, isTextType, numberAt, sizeAt, textAt } from './values.ts'
+
+/** A shorter array gains too little. */
+const FEWEST = 16
 
 /** An entry of the first map: where its key and its value begin, and where it ends. */
 type Entry = { name: string; keyAt: number; valueAt: number; end: number }
@@ -19,18 +22,19 @@ type Entry = { name: string; keyAt: number; valueAt: number; end: number }
  * @throws {MalformedError} if the first or the last map cannot be decoded
  */
 export function readSimilar(body: Buffer): Data[] | null {
-  if (body[0] !== 0xdc || body.length < 4 || body.length > LIMITS.frameBytes) return null
-  const count = body.readUInt16BE(1)
-  const entries = count < 2 ? null : entriesAt(body, 3)
+  if (!isArrayType(body[0]!) || body.length < FEWEST || body.length > LIMITS.frameBytes) return null
+  const count = sizeAt(body, 0)
+  const start = contentAt(body, 0)
+  const entries = count < FEWEST ? null : entriesAt(body, start)
   if (entries === null) return null
   let at = entries.at(-1)!.end
-  const first = decode(body.subarray(3, at)) as Data
+  const first = decode(body.subarray(start, at)) as Data
   if (!entries.every(({ name }) => Object.hasOwn(first, name) && typeof first[name] !== 'object')) return null
   if (Object.keys(first).length !== entries.length) return null
   const view = viewOf(body)
   const maps = [first]
   while (maps.length < count - 1) {
-    if (body[at++] !== body[3]) return null
+    if (body[at++] !== body[start]) return null
     const map = { ...first }
     for (const { name, keyAt, valueAt, end } of entries) {
       if (afterSame(view, at, keyAt, end) >= 0) at += end - keyAt
@@ -47,37 +51,26 @@ export function readSimilar(body: Buffer): Data[] | null {
   return maps
 }
 
-/** The entries of a map that has from 1 to 15 of them, all with short keys; otherwise null. */
+/** The entries of a map that has from 1 to 15 of them, all with texts as keys; otherwise null. */
 function entriesAt(body: Buffer, start: number): Entry[] | null {
-  const count = body[start]! - 0x80
-  if (count < 1 || count > 15) return null
+  if (!isMapType(body[start]!) || contentAt(body, start) !== start + 1 || sizeAt(body, start) === 0) return null
   const entries: Entry[] = []
-  for (let keyAt = start + 1; entries.length < count; ) {
-    const valueAt = body[keyAt]! >> 5 === 5 ? skip(body, keyAt) : -1
-    const end = valueAt === -1 ? -1 : skip(body, valueAt)
+  for (let keyAt = start + 1; entries.length < sizeAt(body, start); ) {
+    const valueAt = isTextType(body[keyAt]!) ? endOfValue(body, keyAt) : -1
+    const end = valueAt === -1 ? -1 : endOfValue(body, valueAt)
     if (end === -1) return null
-    entries.push({ name: body.toString('utf8', keyAt + 1, valueAt), keyAt, valueAt, end })
+    entries.push({ name: textAt(body, keyAt)!, keyAt, valueAt, end })
     keyAt = end
   }
   return entries
 }
 
-/** Reads a text or a whole number from 0 on into a map. @returns where it ends; -1 for any other value */
+/** Reads a text or a safe integer into a map. @returns where it ends; -1 for any other value */
 function readValue(body: Buffer, at: number, map: Data, name: string): number {
-  const end = skip(body, at)
-  if (end === -1 || end > body.length) return -1
-  const type = body[at]!
-  if (type < 0x80) map[name] = type
-  else if (type >= 0xcc && type <= 0xcf) {
-    let number = 0
-    for (let i = at + 1; i < end; i++) number = number * 256 + body[i]!
-    if (number > Number.MAX_SAFE_INTEGER) return -1
-    map[name] = number
-  } else if (type >> 5 === 5 || type === 0xd9 || type === 0xda) {
-    const text = body.toString('utf8', at + (type === 0xda ? 3 : type === 0xd9 ? 2 : 1), end)
-    // This character also stands for bytes that are not UTF-8.
-    if (text.includes('\ufffd')) return -1
-    map[name] = text
-  } else return -1
-  return end
+  const end = endOfValue(body, at)
+  if (end === -1) return -1
+  const value = isTextType(body[at]!) ? textAt(body, at) : isIntegerType(body[at]!) ? numberAt(body, at) : null
+  map[name] = value
+  // This character also stands for bytes that are not UTF-8.
+  return (typeof value === 'string' ? !value.includes('\ufffd') : Number.isSafeInteger(value)) ? end : -1
 }

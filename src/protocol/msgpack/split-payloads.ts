@@ -8,7 +8,10 @@ import {
   isArrayType,
   isBytesType,
   isMapType,
+  isKey,
   isText,
+  fieldAt,
+  NIL,
   isTextType,
   sizeAt,
 } from './values.ts'
@@ -21,7 +24,6 @@ type Path = (string | number)[]
 type Cut = { start: number; end: number; path: Path; value: unknown }
 type Search = { bytes: Buffer; read: ReadPayload; path: Path; cuts: Cut[] }
 
-const NIL = 0xc0
 /** Each place has one of these names, and a search for them is much faster than a walk. */
 const NAMES = [Buffer.from('payload'), Buffer.from('result')] as const
 
@@ -48,19 +50,11 @@ export function decodeAround(
 const NOWHERE: readonly PayloadField[] = []
 
 function placesFor(bytes: Buffer, start: number, { by, kinds }: Layout): readonly PayloadField[] {
-  if (!isMapType(bytes[start]!)) return NOWHERE
-  let at = contentAt(bytes, start)
-  for (let left = sizeAt(bytes, start); left > 0; left--) {
-    const valueAt = endOfValue(bytes, at)
-    const end = valueAt < 0 ? -1 : endOfValue(bytes, valueAt)
-    if (end < 0) break
-    if (isTextType(bytes[at]!) && isText(bytes, contentAt(bytes, at), valueAt, by)) {
-      if (!isTextType(bytes[valueAt]!) && !isBytesType(bytes[valueAt]!)) break
-      for (const { kind, places } of kinds) if (isText(bytes, contentAt(bytes, valueAt), end, kind)) return places
-      break
-    }
-    at = end
-  }
+  const at = fieldAt(bytes, start, by)
+  if (at === -1 || !(isTextType(bytes[at]!) || isBytesType(bytes[at]!))) return NOWHERE
+  const text = contentAt(bytes, at)
+  const end = text + sizeAt(bytes, at)
+  for (const { kind, places } of kinds) if (isText(bytes, text, end, kind)) return places
   return NOWHERE
 }
 
@@ -84,8 +78,7 @@ function inMap(search: Search, start: number, places: readonly PayloadField[]): 
     const valueAt = endOfValue(bytes, at)
     if (valueAt < 0) return -1
     let found: PayloadField | null = null
-    if (isTextType(bytes[at]!))
-      for (const place of places) if (isText(bytes, contentAt(bytes, at), valueAt, place.name)) found = place
+    for (const place of places) if (isKey(bytes, at, valueAt, place.name)) found = place
     at = found === null ? endOfValue(bytes, valueAt) : inPlace(search, valueAt, found)
   }
   return at

@@ -5,7 +5,7 @@ import { escapeJson } from '../escape.ts'
 import { LIMITS } from '../limits.ts'
 import { BadPayload, BIN, MSGPACK, Payload } from '../payload/payload.ts'
 import { scan } from './scan.ts'
-import { contentAt, endOfValue, isArrayType, isBytesType, isMapType, isText, isTextType, sizeAt } from './values.ts'
+import { contentAt, endOfValue, isArrayType, isBytesType, isMapType, isText, isTextType, sizeAt, isIntegerType, isFloatType, numberAt, longIntegerAt, NIL, TRUE, FALSE } from './values.ts'
 
 /** The most bytes of JSON for one byte of MessagePack: the three of `{0: 0}` become `{"$msgpack":"gQAA"},`. */
 const GROWTH = 7
@@ -54,17 +54,14 @@ const TOO_DEEP = bad('too_large', `must be nested at most ${LIMITS.payloadDepth}
 function convert(depth: number): void {
   const type = input[at]!
   if (isTextType(type)) return convertText()
-  if (type < 0x80 || type >= 0xe0) return putInteger((input[at++]! << 24) >> 24)
+  if (type < 0x80) return putInteger(input[at++]!)
   if (isMapType(type)) return convertMap(depth + 1)
   if (isArrayType(type)) return convertArray(depth + 1)
-  if (type >= 0xcc && type <= 0xd3) return convertInteger(type >= 0xd0, 1 << (type & 3))
-  if (type === 0xcb || type === 0xca) return convertFloat(type)
-  if (type <= 0xc3) {
-    at++
-    return put(type === 0xc0 ? 'null' : type === 0xc2 ? 'false' : 'true')
-  }
   const start = at
   at = endOfValue(input, start)
+  if (isIntegerType(type)) return convertInteger(start)
+  if (isFloatType(type)) return convertFloat(start)
+  if (type === NIL || type === FALSE || type === TRUE) return put(type === NIL ? 'null' : String(type === TRUE))
   if (isBytesType(type)) return putTagged(BIN, contentAt(input, start))
   const wrong = scan(input.subarray(start, at), isStrict)
   if (wrong !== null) throw bad('bad_request', `cannot be stored: ${wrong}`)
@@ -140,19 +137,14 @@ function convertMap(depth: number): void {
   putTagged(MSGPACK, start)
 }
 
-function convertInteger(isSigned: boolean, width: number): void {
-  const start = at + 1
-  at = start + width
-  let value = isSigned ? (input[start]! << 24) >> 24 : input[start]!
-  for (let i = start + 1; i < at; i++) value = value * 256 + input[i]!
+function convertInteger(start: number): void {
+  const value = numberAt(input, start)
   if (Number.isSafeInteger(value)) putInteger(value)
-  else put(String(isSigned ? input.readBigInt64BE(start) : input.readBigUInt64BE(start)))
+  else put(String(longIntegerAt(input, start)))
 }
 
-function convertFloat(type: number): void {
-  const start = at
-  const value = type === 0xcb ? input.readDoubleBE(at + 1) : input.readFloatBE(at + 1)
-  at += type === 0xcb ? 9 : 5
+function convertFloat(start: number): void {
+  const value = numberAt(input, start)
   if (!Number.isFinite(value)) return putTagged(MSGPACK, start)
   put(Object.is(value, -0) ? '-0' : String(value))
   // From 1e21 on, the text has an exponent.

@@ -58,6 +58,7 @@ test('the first clock is found wherever a client of any language puts it', () =>
   assert.equal(firstClock(bytes(Array.from({ length: 1000 }, () => ({ data: { clock: 70_000 } })))), 70_000)
   for (const clock of [0, 127, 128, 65_536, 2 ** 32, 2 ** 53 - 1])
     assert.equal(firstClock(bytes({ service: 's', data: { clock } })), clock)
+  assert.equal(firstClock(bytes({ data: { timestamp: new Date(-1), clock: 40 } })), 40)
   const float = Buffer.from([0x81, 0xa5, ...Buffer.from('clock'), 0xcb, 0x40, 0x44, 0, 0, 0, 0, 0, 0])
   assert.equal(firstClock(float), 40)
   assert.equal(firstClock(bytes({ data: { clock: '1234567890123456' } })), 1234567890123456)
