@@ -8,8 +8,8 @@ import type { Client } from '../client/client.ts'
 import { type Item, type Page, readPage, watchFloor } from '../client/pages.ts'
 import { endedBy, pause } from '../platform/base/waiting.ts'
 import type { Logger } from '../platform/logger/logger.ts'
+import { valueToJson } from '../protocol/json.ts'
 import { LIMITS } from '../protocol/limits.ts'
-import { toJson } from '../rpc/to-json.ts'
 import { publish, withChannel } from './channels.ts'
 import { JSON_TYPE } from './request.ts'
 
@@ -82,7 +82,7 @@ export const copyEvents = (
   })
 
 const publishEvent = (channel: ConfirmChannel, item: Item): Promise<boolean> =>
-  publish(channel, EVENTS_EXCHANGE, String(item.channel), toJson({ type: 'publication', ...item }), {
+  publish(channel, EVENTS_EXCHANGE, String(item.channel), valueToJson({ type: 'publication', ...item }), {
     contentType: JSON_TYPE,
     // Positions alone would repeat in a cluster that starts again without its data.
     messageId: `${item.n}@${item.timestamp}`,

@@ -1,5 +1,5 @@
 import type { Reason } from '../protocol/errors.ts'
-import { toJson } from '../rpc/to-json.ts'
+import { valueToJson } from '../protocol/json.ts'
 
 /** An error that is answered with an HTTP status and `{error, reason}`, because the request did not become a call. */
 export class HttpError extends Error {
@@ -17,4 +17,4 @@ export class HttpError extends Error {
 export const endsConnection = (statusCode: number): boolean => [408, 413, 415, 429, 503].includes(statusCode)
 
 export const errorBody = (error: string, reason?: Reason): string =>
-  `${toJson(reason === undefined ? { error } : { error, reason })}\n`
+  `${valueToJson(reason === undefined ? { error } : { error, reason })}\n`

@@ -90,6 +90,13 @@ export function unescapedUpTo(from: DataView, start: number, end: number): numbe
   return at
 }
 
+/** Where the JSON text whose content begins at `start` has its closing quote; at least `end` if it has none. */
+export function closingQuote(bytes: Uint8Array, start: number, end: number): number {
+  let at = start
+  while (at < end && bytes[at] !== 0x22) at += bytes[at] === 0x5c ? 2 : 1
+  return at
+}
+
 /** Like `unescapedUpTo`, but it also stops at DEL and at everything that is not ASCII. */
 export function plainUpTo(from: DataView, start: number, end: number): number {
   let at = start

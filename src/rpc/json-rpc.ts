@@ -5,13 +5,13 @@
 
 import { decodeBody, describeNotUtf8, isWellFormed } from '../protocol/body-text.ts'
 import { parseJson } from '../protocol/envelope.ts'
+import { valueToJson } from '../protocol/json.ts'
 import { LIMITS } from '../protocol/limits.ts'
 import { hasLongNumber } from '../protocol/msgpack/json-input.ts'
 import { IN_REQUESTS, placesOf } from '../protocol/payload/fields.ts'
 import { elementsAt, memberAt, nextToken, valueAt } from '../protocol/payload/text.ts'
 import { RPC_ERRORS } from '../protocol/rpc-errors.ts'
 import { firstOf, scanJson } from './json-scan.ts'
-import { toJson } from './to-json.ts'
 
 export type RpcError = { code: number; message: string; data?: Record<string, unknown> }
 export type Params = Record<string, unknown> | unknown[]
@@ -140,7 +140,7 @@ async function respond(entry: Entry, invoke: Invoke, admit: Admit): Promise<stri
 
 /** Formats a response object (section 5). */
 const responseOf = (kind: 'result' | 'error', value: unknown, id: Id): string =>
-  `{"jsonrpc":"2.0","${kind}":${toJson(value)},"id":${toJson(id)}}`
+  `{"jsonrpc":"2.0","${kind}":${valueToJson(value)},"id":${valueToJson(id)}}`
 
 const invalid = (description: string): RpcError => described(RPC_ERRORS.invalidRequest, description)
 

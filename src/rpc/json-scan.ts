@@ -1,7 +1,7 @@
 /** Measures JSON text without parsing it, so that a harmful body is refused before it uses memory. */
+import { closingQuote } from '../protocol/bytes.ts'
 
 const QUOTE = 0x22
-const BACKSLASH = 0x5c
 const COMMA = 0x2c
 const BRACKET_OPEN = 0x5b
 const BRACKET_CLOSE = 0x5d
@@ -22,7 +22,7 @@ export function scanJson(text: Uint8Array, most: number): Scanned {
   let values = 1
   for (let at = 0; at < text.length; at++) {
     const byte = text[at]!
-    if (byte === QUOTE) at = endOfString(text, at)
+    if (byte === QUOTE) at = closingQuote(text, at + 1, text.length)
     else if (byte === COMMA) values++
     else if (byte === BRACKET_OPEN || byte === BRACE_OPEN) {
       values++
@@ -31,13 +31,6 @@ export function scanJson(text: Uint8Array, most: number): Scanned {
     } else if (byte === BRACKET_CLOSE || byte === BRACE_CLOSE) depth--
   }
   return { depth: deepest, values }
-}
-
-/** The index of the quote that ends the string beginning at `from`. */
-function endOfString(text: Uint8Array, from: number): number {
-  let at = from + 1
-  while (at < text.length && text[at] !== QUOTE) at += text[at] === BACKSLASH ? 2 : 1
-  return at
 }
 
 /** The first ASCII character that is not white space. So a byte order mark is skipped. */

@@ -9,7 +9,7 @@
 
 import { isMap, type Request, readBody } from '../../protocol/envelope.ts'
 import { type Refusal, refuse } from '../../protocol/errors.ts'
-import { toJson } from '../../protocol/json.ts'
+import { fromExactJson, toExactJson, toJson } from '../../protocol/json.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { decode, decodeRequest, encode } from '../../protocol/msgpack/codec.ts'
 import {
@@ -34,7 +34,6 @@ import {
   type Serve,
   writePermit,
 } from '../../protocol/served.ts'
-import { fromExactJson, toExactJson } from './json.ts'
 import { Memory } from './memory.ts'
 import { type Handed, Pool, type Shared } from './pool.ts'
 import { Answers, mayRunAgain, NO_DATA, pollData, refusalData, replyData, workerErrorData } from './replies.ts'

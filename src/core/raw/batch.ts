@@ -7,8 +7,16 @@ import { isUtf8 } from 'node:buffer'
 import { after, afterSame, type Fixed, fixed, plainUpTo, viewOf } from '../../protocol/bytes.ts'
 import { type Data, readBody } from '../../protocol/envelope.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { contentAt, endOfValue, isArrayType, isKey, isMapType, isTextType, sizeAt } from '../../protocol/msgpack/values.ts'
 import { decode, encode } from '../../protocol/msgpack/codec.ts'
+import {
+  contentAt,
+  endOfValue,
+  isArrayType,
+  isKey,
+  isMapType,
+  isTextType,
+  sizeAt,
+} from '../../protocol/msgpack/values.ts'
 import type { Application, WriteService } from '../../protocol/service.ts'
 
 /** All envelopes are `{service, id, data}` in this order, for one `verbatim` service. */

@@ -9,8 +9,8 @@ import { isDoneWithin } from '../../platform/base/done-within.ts'
 import { aborted, endedBy, pause } from '../../platform/base/waiting.ts'
 import { type Complain, createComplaints } from '../../platform/logger/complaints.ts'
 import type { Logger } from '../../platform/logger/logger.ts'
+import { valueToJson } from '../../protocol/json.ts'
 import { checkName } from '../../protocol/names.ts'
-import { toJson } from '../../rpc/to-json.ts'
 import { createTurns } from '../../rpc/turns.ts'
 import { callerOf, tokenOf } from '../access/caller.ts'
 import { shareStreams } from '../access/shares.ts'
@@ -138,7 +138,7 @@ async function stream(
 
 /** An EventSource cannot read the status or the body of a refusal, so it gets an event. */
 function tellExpired(response: ServerResponse, { code, description }: CallError): void {
-  response.write(`event: ${EXPIRED}\nid: ${EXPIRED}\ndata: ${toJson({ code, description })}\n\n`)
+  response.write(`event: ${EXPIRED}\nid: ${EXPIRED}\ndata: ${valueToJson({ code, description })}\n\n`)
 }
 
 /**

@@ -5,7 +5,7 @@
  */
 import { CallError, type Data, type Subscription } from '../../client/client.ts'
 import { pause } from '../../platform/base/waiting.ts'
-import { toJson } from '../../rpc/to-json.ts'
+import { valueToJson } from '../../protocol/json.ts'
 import { createRecentItems, type Item } from './recent-items.ts'
 
 /** Subscribes to everything after a position. */
@@ -107,7 +107,7 @@ function waitIn(waiting: Set<() => void>, signal: AbortSignal): Promise<void> {
 /** Formats a server-sent event. Its id is the position, which a client sends as `Last-Event-ID` to resume. */
 export function itemOf(map: Data): Item {
   const n = Number(map.n)
-  return { n, text: `id: ${n}\ndata: ${toJson(map)}\n\n` }
+  return { n, text: `id: ${n}\ndata: ${valueToJson(map)}\n\n` }
 }
 
 export type Feeds = {

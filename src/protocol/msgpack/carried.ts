@@ -14,7 +14,20 @@
  */
 import { isAt } from '../bytes.ts'
 import { readClock } from '../envelope.ts'
-import { contentAt, endOfValue, isArrayType, isFloatType, isIntegerType, isKey, isMapType, isTextType, numberAt, sizeAt, UINT32, UINT64 } from './values.ts'
+import {
+  contentAt,
+  endOfValue,
+  isArrayType,
+  isFloatType,
+  isIntegerType,
+  isKey,
+  isMapType,
+  isTextType,
+  numberAt,
+  sizeAt,
+  UINT32,
+  UINT64,
+} from './values.ts'
 
 /** A placeholder that takes nine bytes, like every whole number above 2^32. This is enough for any clock. */
 export const WIDE = Number.MAX_SAFE_INTEGER

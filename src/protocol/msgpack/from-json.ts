@@ -2,9 +2,9 @@
 import { type ErrorCode, quote } from '../errors.ts'
 import { LIMITS } from '../limits.ts'
 import { BIN, MSGPACK } from '../payload/payload.ts'
+import { ARRAY, BYTES, insertHeader, MAP, TEXT, writeFloat, writeInteger } from './headers.ts'
 import { scan } from './scan.ts'
 import { FALSE, INT64, isText, NIL, TRUE, UINT64 } from './values.ts'
-import { ARRAY, BYTES, insertHeader, MAP, TEXT, writeFloat, writeInteger } from './headers.ts'
 
 /** JSON that is no payload. Here, the message does not name the field. */
 export class PayloadError extends TypeError {

@@ -5,7 +5,19 @@ import { Payload } from '../payload/payload.ts'
 import { decode } from './codec.ts'
 import { KEEP, type ReadPayload } from './split-payloads.ts'
 import { toPayload } from './to-json.ts'
-import { contentAt, endOfValue, isArrayType, INT64, isMapType, isText, isTextType, longIntegerAt, numberAt, sizeAt, UINT64 } from './values.ts'
+import {
+  contentAt,
+  endOfValue,
+  INT64,
+  isArrayType,
+  isMapType,
+  isText,
+  isTextType,
+  longIntegerAt,
+  numberAt,
+  sizeAt,
+  UINT64,
+} from './values.ts'
 
 /** Makes a `Payload`. What cannot be one is from a foreign server, and is left to the decoder. */
 export const asExact: ReadPayload = (bytes, start, end) => {

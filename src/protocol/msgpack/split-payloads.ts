@@ -5,14 +5,14 @@ import {
   asBuffer,
   contentAt,
   endOfValue,
+  fieldAt,
   isArrayType,
   isBytesType,
-  isMapType,
   isKey,
+  isMapType,
   isText,
-  fieldAt,
-  NIL,
   isTextType,
+  NIL,
   sizeAt,
 } from './values.ts'
 

@@ -5,7 +5,23 @@ import { escapeJson } from '../escape.ts'
 import { LIMITS } from '../limits.ts'
 import { BadPayload, BIN, MSGPACK, Payload } from '../payload/payload.ts'
 import { scan } from './scan.ts'
-import { contentAt, endOfValue, isArrayType, isBytesType, isMapType, isText, isTextType, sizeAt, isIntegerType, isFloatType, numberAt, longIntegerAt, NIL, TRUE, FALSE } from './values.ts'
+import {
+  contentAt,
+  endOfValue,
+  FALSE,
+  isArrayType,
+  isBytesType,
+  isFloatType,
+  isIntegerType,
+  isMapType,
+  isText,
+  isTextType,
+  longIntegerAt,
+  NIL,
+  numberAt,
+  sizeAt,
+  TRUE,
+} from './values.ts'
 
 /** The most bytes of JSON for one byte of MessagePack: the three of `{0: 0}` become `{"$msgpack":"gQAA"},`. */
 const GROWTH = 7

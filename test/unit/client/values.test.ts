@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { runInNewContext } from 'node:vm'
 import { connect, type Data, parsePayload } from '../../../src/client/client.ts'
-import { toJson } from '../../../src/rpc/to-json.ts'
+import { valueToJson } from '../../../src/protocol/json.ts'
 import { type Answer, fakeBroker } from './fake-broker.ts'
 
 const echo: Answer = ({ data }) => ({ got: data.payload, token: data.token })
@@ -138,7 +138,7 @@ test("an integer in a worker's reply keeps its digits", async (t) => {
   const stamped = await start(t, () => ({ timestamp: parsePayload('1800000000000000001') }))
   assert.deepEqual(await stamped('find', {}), { timestamp: 1.8e18 })
   const exact = await start(t, answer, { exactPayloads: true })
-  assert.equal(toJson(await exact('find', {})), toJson(answer()))
+  assert.equal(valueToJson(await exact('find', {})), valueToJson(answer()))
 })
 
 test('private fields count if an iterator or a private method hands them out, but not if they only change', async (t) => {

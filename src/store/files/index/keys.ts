@@ -5,6 +5,7 @@
  */
 
 import { NEWLINE } from '../../../core/records/lines.ts'
+import { closingQuote, isAt } from '../../../protocol/bytes.ts'
 import { JOB_LISTS, type JobQuery } from '../../../protocol/job-query.ts'
 import type { Query } from '../../../protocol/service.ts'
 
@@ -74,13 +75,8 @@ export function noteKeys({ fields, hasJobs }: Keys, bytes: Buffer, from: number,
 /** Where the next value of a field begins, after its quote; -1 if there is none. */
 function nextValue({ text, skips }: Field, bytes: Buffer, from: number, to: number): number {
   for (let last = from + text.length - 1; last < to; last += skips[bytes[last]!]!)
-    if (bytes[last] === QUOTE && hasAt(bytes, last + 1 - text.length, text)) return last + 1
+    if (bytes[last] === QUOTE && isAt(bytes, last + 1 - text.length, text)) return last + 1
   return -1
-}
-
-function hasAt(bytes: Buffer, at: number, text: Buffer): boolean {
-  for (let i = 0; i < text.length; i++) if (bytes[at + i] !== text[i]) return false
-  return true
 }
 
 /** The key of the JSON string whose content begins at an offset. It is the same however the string is escaped. */
@@ -94,12 +90,6 @@ function keyAt(seed: number, bytes: Buffer, start: number, limit: number): numbe
   return mix(hash)
 }
 
-function closingQuote(bytes: Buffer, from: number, limit: number): number {
-  let at = from
-  while (at < limit && bytes[at] !== QUOTE) at += bytes[at] === BACKSLASH ? 2 : 1
-  return at
-}
-
 /** Follows the nesting of a line, so that the numbers in a result are not taken for jobs. */
 function noteJobs(bytes: Buffer, start: number, end: number, note: Note): void {
   let depth = 0
@@ -108,7 +98,7 @@ function noteJobs(bytes: Buffer, start: number, end: number, note: Note): void {
     const byte = bytes[at]
     if (byte === QUOTE) {
       if (depth === 1) isInList = beginsList(bytes, at)
-      else if (depth === 3 && isInList && hasAt(bytes, at, NUMBER_OF_JOB))
+      else if (depth === 3 && isInList && isAt(bytes, at, NUMBER_OF_JOB))
         noteJob(bytes, at + NUMBER_OF_JOB.length, note)
       at = closingQuote(bytes, at + 1, end)
     } else if (byte === OPEN_MAP || byte === OPEN_LIST) depth++
@@ -118,7 +108,7 @@ function noteJobs(bytes: Buffer, start: number, end: number, note: Note): void {
 }
 
 function beginsList(bytes: Buffer, at: number): boolean {
-  for (const text of LISTS) if (hasAt(bytes, at, text)) return true
+  for (const text of LISTS) if (isAt(bytes, at, text)) return true
   return false
 }
 
