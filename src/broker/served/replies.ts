@@ -3,7 +3,7 @@
 import type { Request } from '../../protocol/envelope.ts'
 import { errorData, isRetriable, type Refusal, readCode, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
-import { encode } from '../../protocol/msgpack/codec.ts'
+import { Encoded, encode } from '../../protocol/msgpack/codec.ts'
 import { arrayOf, entriesOf, entry, extended, isMapValue, mapOf } from '../../protocol/msgpack/entries.ts'
 import { NIL } from '../../protocol/msgpack/values.ts'
 import type { WorkerError } from '../../protocol/served.ts'
@@ -34,14 +34,12 @@ export function replyData(reply: Buffer | undefined, timestamp: number): Buffer 
 /** The data of the reply to `serve`. */
 export function pollData(call: Handed | null, timestamp: number): Buffer {
   if (call === null) return encode({ status: 'OK', timestamp })
-  const head = encode({ status: 'OK', call: call.token, ...(call.id !== null && { id: call.id }) })
-  return mapOf([...entriesOf(head), entry('request', call.request), entry('timestamp', encode(timestamp))])
+  const { token, id, request } = call
+  return encode({ status: 'OK', call: token, id: id ?? undefined, request: new Encoded(request), timestamp })
 }
 
-function envelopeOf({ service, id }: Header, data: Buffer, clock: number): Buffer {
-  const head = entriesOf(encode(id === null ? { service } : { service, id }))
-  return mapOf([...head, entry('data', extended(data, { clock }))])
-}
+const envelopeOf = ({ service, id }: Header, data: Buffer, clock: number): Buffer =>
+  encode({ service, id: id ?? undefined, data: new Encoded(extended(data, { clock })) })
 
 const TOO_LARGE = refuse('too_large', `the answer has more than ${LIMITS.frameBytes} bytes; ask for less`)
 /** The space reserved for each envelope, enough for an error in place of an answer that is too large. */

@@ -11,7 +11,7 @@ import { decodeAround } from './split-payloads.ts'
 import { toPayload } from './to-json.ts'
 import { FIXEXT1 } from './values.ts'
 
-export { encode, encodeExactly } from './encoder.ts'
+export { Encoded, encode, encodeExactly } from './encoder.ts'
 
 // `scan` lets through no extension except timestamps, so msgpackr's own extensions (records, structures) cannot be
 // used.

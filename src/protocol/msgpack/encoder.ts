@@ -32,6 +32,15 @@ let out = SCRATCH
 let isWriting = false
 let isExact = false
 
+/** One value that is MessagePack already. It becomes a part of a document as it is. */
+export class Encoded {
+  readonly bytes: Uint8Array
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes
+  }
+}
+
 /**
  * Encodes a value. Safe integers stay integers, and `undefined` fields are left out. A `Payload` is exact.
  * @returns bytes that belong to the caller
@@ -82,6 +91,7 @@ function write(value: unknown, at: number, depth: number): number {
   }
   if (value.constructor === Object) return writeMap(value as Record<string, unknown>, at, depth)
   if (Array.isArray(value)) return writeArray(value, at, depth)
+  if (value instanceof Encoded) return writeEncoded(value.bytes, at)
   if (value instanceof Payload) return writeEncoded(packJson(value.text), at)
   if (value instanceof Uint8Array) return writeBytes(value, at)
   if (!isExact || value instanceof Date || ArrayBuffer.isView(value)) return writeOther(value, at)

@@ -1,7 +1,7 @@
 /** Finds the parts of a MessagePack document without decoding them, so that they can be passed on unchanged. */
-import { encode } from './codec.ts'
-import { ARRAY, headerBytes, MAP, writeHeader } from './headers.ts'
-import { contentAt, endOfValue, fieldAt, isArrayType, isMapType, sizeAt, textAt } from './values.ts'
+import { Encoded, encode } from './codec.ts'
+import { headerBytes, MAP, writeHeader } from './headers.ts'
+import { asBuffer, contentAt, endOfValue, fieldAt, isArrayType, isMapType, sizeAt, textAt } from './values.ts'
 
 export const isArray = (value: Buffer): boolean => isArrayType(value[0]!)
 export const isMapValue = (value: Buffer): boolean => isMapType(value[0]!)
@@ -45,25 +45,21 @@ export const fieldOf = (map: Buffer | undefined, name: string): Buffer | undefin
 
 export const entry = (name: string, value: Buffer): Entry => ({ name, key: encode(name), value })
 
-export const mapOf = (entries: readonly Entry[]): Buffer =>
-  Buffer.concat([header(MAP, entries.length), ...entries.flatMap(({ key, value }) => [key, value])])
+export function mapOf(entries: readonly Entry[]): Buffer {
+  const header = Buffer.allocUnsafe(headerBytes(MAP, entries.length))
+  writeHeader(header, 0, MAP, entries.length)
+  return Buffer.concat([header, ...entries.flatMap(({ key, value }) => [key, value])])
+}
 
-export const arrayOf = (elements: readonly Buffer[]): Buffer =>
-  Buffer.concat([header(ARRAY, elements.length), ...elements])
+export const arrayOf = (elements: readonly Buffer[]): Buffer => encode(elements.map((bytes) => new Encoded(bytes)))
 
 /** A copy of a valid map with further entries at its end. */
-export function extended(map: Buffer, more: Record<string, unknown>): Buffer {
+export function extended(map: Uint8Array, more: Record<string, unknown>): Buffer {
   const added = encode(more)
   const count = sizeAt(map, 0) + sizeAt(added, 0)
   const [first, second] = [contentAt(map, 0), contentAt(added, 0)]
   const out = Buffer.allocUnsafe(headerBytes(MAP, count) + map.length - first + added.length - second)
   const at = writeHeader(out, 0, MAP, count)
-  added.copy(out, at + map.copy(out, at, first), second)
+  added.copy(out, at + asBuffer(map).copy(out, at, first), second)
   return out
-}
-
-function header(family: typeof MAP, size: number): Buffer {
-  const bytes = Buffer.allocUnsafe(headerBytes(family, size))
-  writeHeader(bytes, 0, family, size)
-  return bytes
 }

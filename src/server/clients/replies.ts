@@ -2,8 +2,7 @@
  * Replies to clients. The requests of a message are answered one by one, and the reply is sent when the last one has
  * its answer.
  *
- * Most answers in a batch are the same constant (`{status: "OK"}`). So its data is encoded once per message and copied after
- * each envelope's header, which is simple enough to be written by hand.
+ * Most answers in a batch are the same constant (`{status: "OK"}`), so its data is encoded once per message.
  */
 import type { RawBatch } from '../../core/raw/batch.ts'
 import { encodeRawReply } from '../../core/raw/reply.ts'
@@ -12,7 +11,8 @@ import { type Data, errorReply, extend, type Request } from '../../protocol/enve
 import { type Refusal, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { setLastClock, WIDE } from '../../protocol/msgpack/carried.ts'
-import { encode } from '../../protocol/msgpack/codec.ts'
+import { Encoded, encode } from '../../protocol/msgpack/codec.ts'
+import { extended } from '../../protocol/msgpack/entries.ts'
 import type { Park } from '../../protocol/park.ts'
 import type { EncodedAnswer } from './lookups.ts'
 
@@ -100,28 +100,18 @@ export function encodeReply(batch: Batch, timestamp: number, clock: number): Uin
     const data = 'data' in all ? extend(all.data, { timestamp }) : errorReply(all.refusal, timestamp, clock)
     return encodeRawReply(raw, data, clock)
   }
-  const parts: Uint8Array[] = []
   const constants = new Map<Data, Uint8Array>()
   let room: number = LIMITS.frameBytes - 8
   for (const { service, id } of requests) room -= headerRoom(service, id) + ERROR_BYTES
-  let bytes = 8
-  for (let i = 0; i < requests.length; i++) {
+  const envelopes = requests.map(({ service, id }, i) => {
     const isLast = i === requests.length - 1
     const stamp = isLast ? WIDE : clock
     let part = encodeAnswer(answers[i]!, isLast ? new Map() : constants, timestamp, stamp)
     if (part.length > room + ERROR_BYTES) part = encode(errorReply(TOO_LARGE, timestamp, stamp))
     room -= Math.max(0, part.length - ERROR_BYTES)
-    bytes += headerRoom(requests[i]!.service, requests[i]!.id) + part.length
-    parts.push(part)
-  }
-  const out = Buffer.allocUnsafe(bytes)
-  let at = batch.isArray ? writeArrayHeader(out, requests.length) : 0
-  for (let i = 0; i < parts.length; i++) {
-    at = writeHeader(out, at, requests[i]!)
-    out.set(parts[i]!, at)
-    at += parts[i]!.length
-  }
-  const body = out.subarray(0, at)
+    return { service: nameOf(service), id: id ?? undefined, data: new Encoded(part) }
+  })
+  const body = encode(batch.isArray ? envelopes : envelopes[0])
   setLastClock(body, 'clock', clock)
   return body
 }
@@ -138,7 +128,7 @@ function encodeAnswer(
   if ('found' in answered) {
     const { found, stale } = answered
     found.release()
-    return extendMap(found.bytes, stale ? { stale, timestamp, clock } : { timestamp, clock })
+    return extended(found.bytes, stale ? { stale, timestamp, clock } : { timestamp, clock })
   }
   const { data, stale } = answered
   if (stale === true) return encode(extend(data, { stale, timestamp, clock }))
@@ -150,74 +140,9 @@ function encodeAnswer(
   return part
 }
 
-/** Appends entries to an encoded map. The result must have fewer than 16 entries. */
-function extendMap(map: Uint8Array, more: Data): Uint8Array {
-  const entries = encode(more)
-  const out = Buffer.allocUnsafe(map.length + entries.length - 1)
-  out.set(map)
-  out.set(entries.subarray(1), map.length)
-  out[0] = map[0]! + (entries[0]! & 0x0f)
-  return out
-}
-
-// The header {service: …, id?: …, data: …}. Names and ids have at most 64 characters, so at most 192 bytes.
-const SERVICE = Buffer.from('\xa7service', 'latin1')
-const ID = Buffer.from('\xa2id', 'latin1')
-const DATA = Buffer.from('\xa4data', 'latin1')
-
+/** The most bytes of an envelope without its data. */
 const headerRoom = (service: string, id: string | null): number =>
   32 + 3 * nameOf(service).length + (id === null ? 0 : 3 * id.length)
 
 /** A refused request may contain a service name that is too long. The reply leaves it out. */
 const nameOf = (service: string): string => (service.length > LIMITS.nameLength ? '' : service)
-
-function writeArrayHeader(out: Buffer, length: number): number {
-  if (length < 16) {
-    out[0] = 0x90 | length
-    return 1
-  }
-  out[0] = 0xdc
-  out.writeUInt16BE(length, 1)
-  return 3
-}
-
-function writeHeader(out: Buffer, start: number, { service, id }: Request): number {
-  let at = start
-  out[at++] = id === null ? 0x82 : 0x83
-  at = writeBytes(out, at, SERVICE)
-  at = writeText(out, at, nameOf(service))
-  if (id !== null) {
-    at = writeBytes(out, at, ID)
-    at = writeText(out, at, id)
-  }
-  return writeBytes(out, at, DATA)
-}
-
-function writeBytes(out: Buffer, at: number, bytes: Buffer): number {
-  for (let i = 0; i < bytes.length; i++) out[at + i] = bytes[i]!
-  return at + bytes.length
-}
-
-/** Writes a string of at most 255 bytes. */
-function writeText(out: Buffer, at: number, text: string): number {
-  const { length } = text
-  const begin = length < 32 ? at + 1 : at + 2
-  for (let i = 0; i < length; i++) {
-    const unit = text.charCodeAt(i)
-    if (unit > 0x7f) return writeUtf8(out, at, text)
-    out[begin + i] = unit
-  }
-  if (length < 32) out[at] = 0xa0 | length
-  else {
-    out[at] = 0xd9
-    out[at + 1] = length
-  }
-  return begin + length
-}
-
-function writeUtf8(out: Buffer, at: number, text: string): number {
-  const length = out.write(text, at + 2, 'utf8')
-  out[at] = 0xd9
-  out[at + 1] = length
-  return at + 2 + length
-}
