@@ -106,7 +106,7 @@ export class Traffic {
   readonly served: Served
   #summarised = NOTHING
   readonly #durations = createHistogram()
-  readonly #wallTime: (() => number) | undefined
+  readonly #timestamp: (now: number) => number
   readonly #boot: Buffer
   readonly #dispatch: Dispatch
   readonly #logger: Logger
@@ -116,6 +116,7 @@ export class Traffic {
   #clock = 0
 
   constructor({ boot, limits, logger, toClient, isConnected = () => true, served, wallTime }: TrafficOptions) {
+    this.#timestamp = (now) => wallTime?.() ?? now
     this.served = new Served({
       ...(served ?? { whyNot: () => null, onWorkers() {}, onBusy() {} }),
       boot,
@@ -124,14 +125,13 @@ export class Traffic {
       toClient,
       weakensTokens: () => this.#weakensTokens,
       stamp: (write) => this.#stamp(write),
-      timestamp: (now) => wallTime?.() ?? now,
+      timestamp: this.#timestamp,
     })
     this.parking = new Parking({
       send: (request, now) => this.outlets[MAIN]!.send(this.#dispatch.resume(request, now)),
       answer: (request, reply, now) => this.#pass(request, reply, now),
       isConnected,
     })
-    this.#wallTime = wallTime
     this.#boot = boot
     this.#dispatch = new Dispatch(limits)
     this.#logger = logger
@@ -285,7 +285,7 @@ export class Traffic {
     if (request.route[0] === BROKER_ITSELF) return this.served.heard(request.route, reply, now)
     const body = request.isJson ? toJson(reply) : reply
     if (body === null)
-      return this.#answer(request, refusalReply(request.body, UNREADABLE, this.#wallTime?.() ?? now, this.#clock), now)
+      return this.#answer(request, refusalReply(request.body, UNREADABLE, this.#timestamp(now), this.#clock), now)
     this.#messages?.sent('broker>client', reply, this.#clock)
     this.#toClient([...request.route, EMPTY, body])
   }
@@ -295,7 +295,7 @@ export class Traffic {
     this.counts.malformed++
     this.#complain('a request could not be read', { wrong: refusal.description })
     this.#clock = tick(this.#clock)
-    const reply = refusalReply(EMPTY, refusal, this.#wallTime?.() ?? now, this.#clock)
+    const reply = refusalReply(EMPTY, refusal, this.#timestamp(now), this.#clock)
     this.#answer({ route, body: EMPTY, isJson: true }, reply, now)
   }
 
@@ -365,7 +365,7 @@ export class Traffic {
     this.counts.refused++
     observe(this.#durations, now - request.cameAt, request.count)
     this.#clock = tick(this.#clock)
-    this.#answer(request, refusalReply(request.body, refusal, this.#wallTime?.() ?? now, this.#clock), now)
+    this.#answer(request, refusalReply(request.body, refusal, this.#timestamp(now), this.#clock), now)
   }
 
   #about(frames: Buffer[]): Record<string, unknown> {

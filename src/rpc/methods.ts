@@ -55,18 +55,19 @@ function parametersOf(schema: Schema): Parameter[] {
   if (!(schema instanceof z.ZodType)) return []
   // `input`: the request as it is sent, before the schema transforms it. Types that JSON Schema does not have become `any`.
   const options = { io: 'input', target: 'draft-7', unrepresentable: 'any' } as const
-  const { properties, required } = z.toJSONSchema(schema, options)
-  const parameters = Object.entries(properties ?? {}).map(([name, one]) => ({
-    name,
-    required: required?.includes(name) ?? false,
-    schema: isMap(one) ? one : {},
-  }))
-  return requiredFirst(parameters)
+  return parametersIn(z.toJSONSchema(schema, options))
 }
 
-/** Optional parameters come last, because otherwise they could not be left out by position. */
-export const requiredFirst = (parameters: Parameter[]): Parameter[] =>
-  parameters.sort((a, b) => Number(b.required) - Number(a.required))
+/** The parameters of a JSON Schema, which may be a worker's and have any form. */
+export function parametersIn({ properties, required }: JsonSchema): Parameter[] {
+  const parameters = Object.entries(isMap(properties) ? properties : {}).map(([name, one]) => ({
+    name,
+    required: Array.isArray(required) && required.includes(name),
+    schema: isMap(one) ? one : {},
+  }))
+  // Optional parameters come last, because otherwise they could not be left out by position.
+  return parameters.sort((a, b) => Number(b.required) - Number(a.required))
+}
 
 /**
  * Converts parameters to the data of a request. Parameters by position get the names of the schema's fields.

@@ -1,8 +1,7 @@
 /** The methods of RPC workers. They come and go while a gateway runs, so it asks the cluster for them. */
 import type { Client } from '../client/client.ts'
-import { isMap } from '../protocol/envelope.ts'
 import { LIST_SERVED, type ServedEntry } from '../protocol/served.ts'
-import { type Method, type Methods, requiredFirst } from './methods.ts'
+import { type Method, type Methods, parametersIn } from './methods.ts'
 
 /** After this time, the list is given as it was last seen. */
 const DEADLINE_MS = 1000
@@ -50,18 +49,12 @@ async function listAll(client: Pick<Client, 'call'>): Promise<Method[]> {
 
 type Listed = ServedEntry & { workers: number }
 
-/** The schema is a worker's, and may have any form. */
 function methodOf({ name, summary, schema, workers }: Listed): Method {
-  const { properties, required, additionalProperties, patternProperties } = schema ?? {}
-  const parameters = Object.entries(isMap(properties) ? properties : {}).map(([name, one]) => ({
-    name,
-    required: Array.isArray(required) && required.includes(name),
-    schema: isMap(one) ? one : {},
-  }))
+  const { additionalProperties, patternProperties } = schema ?? {}
   return {
     name,
     summary,
-    parameters: requiredFirst(parameters),
+    parameters: parametersIn(schema ?? {}),
     hasNoOthers: additionalProperties === false && patternProperties === undefined,
     largeReplies: false,
     publishes: false,

@@ -9,7 +9,17 @@ import { afterSame, viewOf } from '../bytes.ts'
 import { type Data, isDeeper, isMap } from '../envelope.ts'
 import { LIMITS } from '../limits.ts'
 import { decode } from './codec.ts'
-import { contentAt, endOfValue, isArrayType, isIntegerType, isMapType, isTextType, numberAt, sizeAt, textAt } from './values.ts'
+import {
+  contentAt,
+  endOfValue,
+  isArrayType,
+  isIntegerType,
+  isMapType,
+  isTextType,
+  numberAt,
+  sizeAt,
+  textAt,
+} from './values.ts'
 
 /** A shorter array gains too little. */
 const FEWEST = 16

@@ -20,6 +20,7 @@ export type SocketKinds = {
   xsub: XSubscriber
 }
 export type SocketKind = keyof SocketKinds
+const CLASSES = { dealer: 'Dealer', sub: 'Subscriber', xpub: 'XPublisher', xsub: 'XSubscriber' } as const
 
 export type SocketOptions = {
   /** Default: the library's global one. */
@@ -40,7 +41,11 @@ export type SocketOptions = {
  * while messages are waiting for it.
  */
 export function createSocket<K extends SocketKind>(kind: K, options: SocketOptions = {}): SocketKinds[K] {
-  return MAKERS[kind](options) as SocketKinds[K]
+  const { sendHighWaterMark = HIGH_WATER_MARK } = options
+  const Class = zeromq()[CLASSES[kind]] as new (options: object) => SocketKinds[K]
+  const socket = new Class({ ...common(options), ...(kind !== 'dealer' && UNREAD) })
+  setSendHighWaterMark(socket, kind === 'sub' || kind === 'xsub' ? NO_MARK : sendHighWaterMark)
+  return socket
 }
 
 /**
@@ -107,6 +112,7 @@ const common = (options: SocketOptions) => ({
   ...(options.takesOldVersions !== true && { zapDomain: 'compasso' }),
   ...(options.context && { context: options.context }),
   maxMessageSize: options.maxMessageSize ?? LIMITS.frameBytes,
+  receiveHighWaterMark: options.receiveHighWaterMark ?? HIGH_WATER_MARK,
   linger: options.linger ?? 0,
   ...KEEP_ALIVE,
   handshakeInterval: 5000,
@@ -116,36 +122,20 @@ const common = (options: SocketOptions) => ({
   // After a restart of the cluster, hundreds of clients connect at once.
   backlog: 1024,
 })
+
 const HIGH_WATER_MARK = 1000
-const receiving = (options: SocketOptions) => ({
-  receiveHighWaterMark: options.receiveHighWaterMark ?? HIGH_WATER_MARK,
-})
-const both = (options: SocketOptions) => ({
-  ...common(options),
-  ...receiving(options),
-  sendHighWaterMark: options.sendHighWaterMark ?? HIGH_WATER_MARK,
-})
-
-const ZMQ_SNDHWM = 23
-
 /**
  * Subscriptions are messages, and ZeroMQ drops them in silence at the high-water mark for sending, also when it repeats
- * them all on a new connection. This removes the mark. zeromq.js has no property for it on a SUB socket.
+ * them all on a new connection. So the sockets that send them have no such mark.
  */
-function keepSubscriptions<S extends Subscriber | XSubscriber>(socket: S): S {
+const NO_MARK = 0
+const ZMQ_SNDHWM = 23
+
+/** zeromq.js has no property for this option on a SUB socket. */
+function setSendHighWaterMark(socket: Socket, messages: number): void {
   const native = socket as unknown as { setInt32Option(option: number, value: number): void }
-  native.setInt32Option(ZMQ_SNDHWM, 0)
-  return socket
+  native.setInt32Option(ZMQ_SNDHWM, messages)
 }
 
 // The library is loaded with the first socket, because a client that only sends requests never needs it.
 export const zeromq = (): typeof import('zeromq') => requireNative('zeromq')
-
-const MAKERS: { [K in SocketKind]: (options: SocketOptions) => SocketKinds[K] } = {
-  dealer: (options) => new (zeromq().Dealer)(both(options)),
-  sub: (options) =>
-    keepSubscriptions(new (zeromq().Subscriber)({ ...common(options), ...receiving(options), ...UNREAD })),
-  xpub: (options) => new (zeromq().XPublisher)({ ...both(options), ...UNREAD }),
-  xsub: (options) =>
-    keepSubscriptions(new (zeromq().XSubscriber)({ ...common(options), ...receiving(options), ...UNREAD })),
-}
