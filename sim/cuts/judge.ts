@@ -7,6 +7,7 @@ import { readDigest } from '../../src/protocol/hash.ts'
 import { inCluster } from '../../src/protocol/levels.ts'
 import type { Application } from '../../src/protocol/service.ts'
 import { createApplication, type State } from '../../src/services/index.ts'
+import { CATALOG } from '../../src/services/logs.ts'
 import { snapshotOf } from '../cluster/archive.ts'
 import { contents } from '../cluster/file.ts'
 import { sumsOf } from '../cluster/repair.ts'
@@ -120,7 +121,7 @@ export class Judge {
     const due = this.history.erasures.filter(
       ({ n, removedBy }) => n <= replica!.position && !(removedBy && removedBy <= cut),
     )
-    const hides = due.length === 0 ? null : hiddenBy((replica!.state as State).storage)
+    const hides = due.length === 0 ? null : hiddenBy(CATALOG, (replica!.state as State).storage)
     for (const { n, subject, upTo } of due) {
       if (hides?.('publications', subject.kind === 'message' ? subject.message : n, subject) === undefined)
         this.#cluster.check.fail(`K8: ${name} shows the lines of erasure ${n} (up to ${upTo}) at base ${cut}`)

@@ -1,8 +1,9 @@
 /** The operator sets rules and erases while the faults last. Like the tools, it asks one server after the other. */
+
 import type { Data } from '../../src/protocol/envelope.ts'
-import { MESSAGE_LOGS } from '../../src/protocol/erasure.ts'
 import { isRetriable } from '../../src/protocol/errors.ts'
 import { POLICY_FILES } from '../../src/protocol/storage.ts'
+import { CATALOG } from '../../src/services/logs.ts'
 import { erase } from '../../src/services/storage/erase.ts'
 import { keep } from '../../src/services/storage/keep.ts'
 import type { Answer } from '../cluster/effects.ts'
@@ -37,7 +38,7 @@ export function startOperator(cluster: Cluster, { history, removals }: Judge, gu
     if (kind === 'message') {
       const messages = history.entries.filter(
         ({ file, line, channel }) =>
-          MESSAGE_LOGS.includes(file) && !removals.missing.has(line.n) && !withQueues.includes(channel!),
+          CATALOG.messageLogs.includes(file) && !removals.missing.has(line.n) && !withQueues.includes(channel!),
       )
       // A message that has a repeat is the harder case.
       const repeats = new Set(messages.flatMap(({ line }) => (line.skipped === null ? [] : line.id)))

@@ -1,6 +1,6 @@
 /** Loads the backlogs of queues, as server/queues/loader.ts does. */
+import { PUBLICATIONS } from '../../src/services/publication.ts'
 import { mayLoad } from '../../src/services/queues/erased.ts'
-import { PUBLICATIONS } from '../../src/services/queues/feed.ts'
 import { load, loadOf, queryOf, wantsLoad } from '../../src/services/queues/load.ts'
 import type { Queue, QueueState } from '../../src/services/queues/types.ts'
 import type { Cluster, ParkingAnswer, SimServer } from '../cluster/types.ts'

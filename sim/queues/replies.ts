@@ -1,12 +1,13 @@
 /** What a simulated server does for queues beside its core, as server/queues/replies.ts and completion.ts do. */
 
-import { storyFloorOf } from '../../src/compaction/queue-spans.ts'
+import { floorIn } from '../../src/compaction/manifest.ts'
 import type { ClientRequest, Outcome } from '../../src/core/types.ts'
 import type { Data } from '../../src/protocol/envelope.ts'
 import { refuse } from '../../src/protocol/errors.ts'
 import { type Park, type Wakes, writeWakes } from '../../src/protocol/park.ts'
-import { PUBLICATIONS } from '../../src/services/queues/feed.ts'
-import { findQueue, lacksQueue, QUEUES_LOG } from '../../src/services/queues/fields.ts'
+import { PUBLICATIONS } from '../../src/services/publication.ts'
+import { findQueue, lacksQueue } from '../../src/services/queues/fields.ts'
+import { QUEUES_LOG } from '../../src/services/queues/logs.ts'
 import { PROBE_MS, watchForOutages } from '../../src/services/queues/outages.ts'
 import { isGuess, readJob } from '../../src/services/queues/reads.ts'
 import { endStory, type JobStory, tell } from '../../src/services/queues/story.ts'
@@ -103,7 +104,7 @@ export function createQueueReplies(cluster: Cluster, server: SimServer): QueueRe
         if (line.queue === queue.name && names(line, n)) tell(story, line)
       const exists = endStory(story, !isClosed) && n <= position
       if (exists) return reply({ data: story, stale }, park)
-      const hasExpired = n <= storyFloorOf(server.scheduler?.base?.manifest ?? null, queue.channel.name)
+      const hasExpired = n <= floorIn(server.scheduler?.base?.manifest ?? null, QUEUES_LOG, queue.channel.name)
       reply({ refusal: refuse(stale ? 'unavailable' : hasExpired ? 'expired' : 'not_found', `there is no job ${n}`) })
     })
   }

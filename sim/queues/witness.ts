@@ -2,12 +2,13 @@
  * The line of a `take` names no jobs. To learn which it got, also if no worker heard of them, one more copy of the real
  * state follows the order. It judges nothing. Now and then it goes through a snapshot (Q9).
  */
+
 import type { ParsedLine } from '../../src/core/records/lines.ts'
 import { foldWatched } from '../../src/core/writes/applying.ts'
 import { inCluster } from '../../src/protocol/levels.ts'
 import { readOrigin } from '../../src/protocol/replica.ts'
 import { createApplication, type State } from '../../src/services/index.ts'
-import { PUBLICATIONS } from '../../src/services/queues/feed.ts'
+import { PUBLICATIONS } from '../../src/services/publication.ts'
 import { readQueues, showQueues } from '../../src/services/queues/snapshot.ts'
 import type { Sizes } from '../../src/services/queues/types.ts'
 import type { Check } from '../cluster/types.ts'

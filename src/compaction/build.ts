@@ -3,10 +3,12 @@
  * so all servers get the same bytes (K1), whenever they build and however often.
  */
 
+import { SKIPPED } from '../core/records/lines.ts'
 import { agesAt } from '../protocol/calendar.ts'
 import { levelOf } from '../protocol/levels.ts'
 import type { Application } from '../protocol/service.ts'
 import {
+  CUTS_LOG,
   type Erasure,
   hasLimits,
   isLimit,
@@ -14,12 +16,11 @@ import {
   type RetentionPolicies,
   type RetentionPolicy,
 } from '../protocol/storage.ts'
-import { bytesByOwner, PUBLICATIONS, policyFor, type RetentionLimits, TOLERANCE } from './expiry.ts'
+import { bytesByOwner, policyFor, type RetentionLimits, TOLERANCE } from './expiry.ts'
 import type { FileAccess } from './file-access.ts'
 import { LineFilter } from './filter.ts'
 import { type ArchivedLog, type Manifest, manifestFormatAt, manifestName, showManifest } from './manifest.ts'
 import { planRewrites } from './plan.ts'
-import { QUEUES } from './queue-spans.ts'
 import { type Rewriting, rewriteFile } from './rewrite.ts'
 import { type FoldOptions, foldUpTo, writeStateFile } from './state-file.ts'
 
@@ -35,7 +36,7 @@ export const ownLogPolicyOf = (policies: RetentionPolicies, piece: number): Rete
 /** The logs that a compaction may change: all but those of plug-ins. */
 export const ownLogs = ({ logs, pluginLogs = [] }: Application): string[] => [
   ...logs.filter((log) => !pluginLogs.includes(log)),
-  'skipped',
+  SKIPPED,
 ]
 
 /**
@@ -56,6 +57,7 @@ export function build(app: Application, access: FileAccess, options: BuildOption
   const holds = app.compactable!.holds(folded.state)
   const limits: RetentionLimits = {
     ...agesAt(level, storage, pending),
+    catalog: app.catalog,
     policies,
     holds,
     eager,
@@ -110,9 +112,9 @@ function spansWithLines(
   gone: Map<string, number>,
   erased: Map<string, number>,
 ): Manifest['queues'] {
-  const file = files.get(QUEUES)
+  const file = files.get(filter.catalog.jobs.log)
   const first = file?.pieces[0]?.first ?? (file?.head.first || Number.POSITIVE_INFINITY)
-  const skipped = files.get('skipped')
+  const skipped = files.get(SKIPPED)
   // Requests that had no effect also name only their queue. Dead lines have no owner, so they may be of any queue.
   const isSkipped = (channel: string, since: number): boolean =>
     [...(skipped?.pieces ?? []), ...(skipped ? [skipped.head] : [])].some(
@@ -134,13 +136,17 @@ function isAging(limits: RetentionLimits, files: readonly [string, ArchivedLog][
   return files.some(([log, { pieces: segments, head }]) =>
     [...segments, head].some(
       ({ dead, owners }) =>
-        (dead > 0 && log !== 'cuts') ||
+        (dead > 0 && log !== CUTS_LOG) ||
         owners.some(([name]) => hasAge(policyFor(limits, log, name)) || hasAge(policyFor(limits, log, ''))),
     ),
   )
 }
 
-function slackOf({ policies }: RetentionLimits, files: ReadonlyMap<string, ArchivedLog>, piece: number): number {
+function slackOf(
+  { catalog, policies }: RetentionLimits,
+  files: ReadonlyMap<string, ArchivedLog>,
+  piece: number,
+): number {
   const sizesOf = (log: string): Map<string, number> => {
     const file = files.get(log)
     return bytesByOwner(file === undefined ? [] : [...file.pieces, file.head])
@@ -150,7 +156,7 @@ function slackOf({ policies }: RetentionLimits, files: ReadonlyMap<string, Archi
     if (isLimit(policy) && policy.bytes > 0)
       slack = Math.min(slack, Math.ceil(Math.max(1.25 * policy.bytes - bytes, TOLERANCE * policy.bytes)))
   }
-  const channels = sizesOf(PUBLICATIONS)
+  const channels = sizesOf(catalog.publications)
   consider(policies.default, 0)
   for (const name of policies.channels.keys()) consider(policyOf(policies, name), channels.get(name) ?? 0)
   for (const [name, bytes] of channels)

@@ -1,16 +1,25 @@
-/** Which lines erasures remove: those that name a subject, their repeats, and what tells of their jobs. */
-
+/**
+ * Which lines the erasures of a compaction remove:
+ *
+ * 1. The lines that name the subject in a field that their log declares, and the message at an erased position
+ *    (protocol/erasure.ts). A user's own erasure removes only what the user has written with the password (K13).
+ * 2. The repeats of an erased message in `skipped.jsonl`, and the line that began the erasure.
+ * 3. The lines about jobs, if their queue reads an erased channel or one of their jobs is an erased message. A user's
+ *    own erasure leaves a line that also tells of somebody else's job.
+ * 4. For an operator, results that may belong to the subject, because their messages have expired and cannot tell.
+ *
+ * The files of plug-ins are never changed.
+ */
 import { parseLine, SKIPPED, textOf } from '../core/records/lines.ts'
 import { createMatcher, type Matcher, reaches } from '../protocol/erasure.ts'
 import { hashOf } from '../protocol/hash.ts'
-import { JOB_LISTS } from '../protocol/job-query.ts'
+import { jobsIn, type LogCatalog, namedIn } from '../protocol/logs.ts'
 import { CUTS_LOG, type Erasure } from '../protocol/storage.ts'
 import type { Line } from './file-access.ts'
 import type { Shared } from './manifest.ts'
-import { QUEUES } from './queue-spans.ts'
 
 /** Lines of these files may go because of a line in another file. So they are filtered last, and are removed first. */
-export const DEPENDENT_LOGS: readonly string[] = [QUEUES, SKIPPED]
+export const dependentLogs = ({ jobs }: LogCatalog): string[] => [jobs.log, SKIPPED]
 
 const idOf = (file: string, { blob, start, end }: Line): string => parseLine(textOf(blob, start, end), file)!.id
 
@@ -18,7 +27,7 @@ const idOf = (file: string, { blob, start, end }: Line): string => parseLine(tex
 export const PERHAPS: Erasure = { n: 0, time: 0, kind: 'user', subject: null, upTo: 0 }
 
 export type JobFacts = {
-  /** Whether a channel may have lines in `queues.jsonl`. */
+  /** Whether a channel may have lines about jobs. */
   hasQueues(channel: string): boolean
   /** Whether the message of a job has expired and is not needed, so that its line may be gone. */
   isGone(channel: string, n: number): boolean
@@ -26,10 +35,6 @@ export type JobFacts = {
   mayHaveWritten(user: string, channel: string, n: number): boolean
   /** The results that earlier erasures by users have left. */
   shared: readonly Shared[]
-}
-
-function jobsIn({ fields }: Line): unknown[] {
-  return JOB_LISTS.flatMap((name) => (Array.isArray(fields[name]) ? fields[name].map((one) => one?.n ?? one) : []))
 }
 
 /** A user's erasure as an operator would have ordered it. */
@@ -41,6 +46,7 @@ const widened = (erasure: Erasure): Erasure[] =>
 export const userOf = ({ subject }: Erasure): number => (subject?.kind === 'user' ? hashOf(subject.user) : 0)
 
 export class Erasing {
+  readonly #catalog: LogCatalog
   readonly #matchesWidely: Matcher
   /** By the position of the line. */
   readonly #shared = new Map<number, Shared[]>()
@@ -50,9 +56,10 @@ export class Erasing {
   readonly #jobs = new Map<unknown, Erasure>()
   readonly #ids = new Map<string, Erasure>()
 
-  constructor(erasures: readonly Erasure[], jobs: JobFacts) {
-    this.#matches = createMatcher(erasures)
-    this.#matchesWidely = createMatcher(erasures.flatMap(widened))
+  constructor(catalog: LogCatalog, erasures: readonly Erasure[], jobs: JobFacts) {
+    this.#catalog = catalog
+    this.#matches = createMatcher(catalog, erasures)
+    this.#matchesWidely = createMatcher(catalog, erasures.flatMap(widened))
     for (const one of jobs.shared) this.#shared.set(one[0], [...(this.#shared.get(one[0]) ?? []), one])
     this.#erasures = erasures
     this.#queued = jobs
@@ -67,7 +74,9 @@ export class Erasing {
   /** @param owner the line's channel, if it has one */
   find(file: string, line: Line, owner: string): Erasure | undefined {
     const { n, log, fields } = line
-    const named = this.#matches(file, n, log === QUEUES ? { channel: owner } : fields, log)
+    const isOfJobs = log === this.#catalog.jobs.log
+    const names = isOfJobs ? { users: [], channel: owner } : namedIn(this.#catalog.of(log), fields)
+    const named = this.#matches(file, n, names)
     if (named !== undefined) {
       if (named.kind === 'message') this.#ids.set(idOf(file, line), named)
       if (named.kind !== 'channel' && this.#queued.hasQueues(owner)) this.#jobs.set(n, named)
@@ -75,7 +84,7 @@ export class Erasing {
     }
     if (log === CUTS_LOG) return this.#erasures.find((erasure) => erasure.n === n)
     const repeated = file === SKIPPED && this.#ids.size > 0 ? this.#ids.get(idOf(file, line)) : undefined
-    return repeated ?? (log === QUEUES ? this.#ofJobs(line, owner) : undefined)
+    return repeated ?? (isOfJobs ? this.#ofJobs(line, owner) : undefined)
   }
 
   /**
@@ -84,11 +93,11 @@ export class Erasing {
   sparedBy(file: string, line: Line, owner: string): number[] {
     const { n, log, fields } = line
     if (log === CUTS_LOG) return []
-    if (log !== QUEUES) {
-      const names = new Set([fields.user, fields.src, fields.dst])
-      return [...names].flatMap((user) => this.#matchesWidely(file, n, { user })?.n ?? [])
+    if (log !== this.#catalog.jobs.log) {
+      const names = new Set(namedIn(this.#catalog.of(log), fields).users)
+      return [...names].flatMap((user) => this.#matchesWidely(file, n, { users: [user] })?.n ?? [])
     }
-    if (fields.op !== 'finish') return []
+    if (!this.#hasResults(line)) return []
     const users = this.sharedIn(line).map(([, , user]) => user)
     const isOf = (erasure: Erasure): boolean => users.includes(userOf(erasure)) || this.#mayOwn(erasure, line, owner)
     return this.#erasures.filter((erasure) => erasure.byUser && isOf(erasure)).map((erasure) => erasure.n)
@@ -96,18 +105,22 @@ export class Erasing {
 
   /** The jobs of a line with results that users have erased, now or earlier. */
   sharedIn(line: Line): Shared[] {
-    if (line.log !== QUEUES || line.fields.op !== 'finish') return []
+    if (!this.#hasResults(line)) return []
     const earlier = this.#shared.get(line.n) ?? []
     const isNew = (job: unknown): boolean => !!this.#jobs.get(job)?.byUser && !earlier.some(([, one]) => one === job)
-    const jobs = jobsIn(line).filter(isNew) as number[]
+    const jobs = jobsIn(this.#catalog.jobs, line.fields).filter(isNew) as number[]
     return [...earlier, ...jobs.map((job): Shared => [line.n, job, userOf(this.#jobs.get(job)!)])]
   }
 
+  #hasResults({ log, fields }: Line): boolean {
+    return log === this.#catalog.jobs.log && this.#catalog.jobs.hasResults(fields)
+  }
+
   #ofJobs(line: Line, channel: string): Erasure | undefined {
-    const ofJobs = jobsIn(line).map((job) => this.#jobs.get(job))
+    const ofJobs = jobsIn(this.#catalog.jobs, line.fields).map((job) => this.#jobs.get(job))
     // K13: a user removes no line that also tells of somebody else's job.
     const found = ofJobs.find((one) => one && !one.byUser) ?? (ofJobs.includes(undefined) ? undefined : ofJobs[0])
-    if (found !== undefined || line.fields.op !== 'finish') return found
+    if (found !== undefined || !this.#hasResults(line)) return found
     const ordered = this.#erasures.filter(({ byUser }) => !byUser)
     const shared = this.#shared.get(line.n) ?? []
     const ofUser = ordered.find((erasure) =>
@@ -120,7 +133,9 @@ export class Erasing {
   #mayOwn(erasure: Erasure, line: Line, channel: string): boolean {
     const { subject } = erasure
     if (!reaches(erasure, line.n)) return false
-    const gone = (jobsIn(line) as number[]).filter((job) => this.#queued.isGone(channel, job))
+    const gone = (jobsIn(this.#catalog.jobs, line.fields) as number[]).filter((job) =>
+      this.#queued.isGone(channel, job),
+    )
     if (subject?.kind === 'key') return subject.channel === channel && (gone.length > 0 || this.#shared.has(line.n))
     return subject?.kind === 'user' && gone.some((job) => this.#queued.mayHaveWritten(subject.user, channel, job))
   }

@@ -4,6 +4,7 @@
  */
 
 import type { Ages } from '../protocol/calendar.ts'
+import type { LogCatalog } from '../protocol/logs.ts'
 import {
   CUTS_LOG,
   type Holds,
@@ -13,15 +14,14 @@ import {
   type RetentionPolicies,
   type RetentionPolicy,
 } from '../protocol/storage.ts'
-import { DEPENDENT_LOGS } from './erasing.ts'
+import { dependentLogs } from './erasing.ts'
 import type { ChannelSummary, LogPart } from './manifest.ts'
-
-export const PUBLICATIONS = 'publications'
 
 /** The owner of lines without a channel, and the name of the low-water mark for all lines of a file. */
 export const ALL = ''
 
 export type RetentionLimits = Ages & {
+  catalog: LogCatalog
   policies: RetentionPolicies
   holds: Holds
   /** Whether a limit by size is met exactly. Otherwise no part is read for the sake of a small excess. */
@@ -47,13 +47,13 @@ type Cursor = {
 
 /** The policy for an owner's lines in a file. A channel's size counts only its publications. */
 export function policyFor(
-  { policies, ownLogPolicy }: Pick<RetentionLimits, 'policies' | 'ownLogPolicy'>,
+  { catalog, policies, ownLogPolicy }: Pick<RetentionLimits, 'catalog' | 'policies' | 'ownLogPolicy'>,
   log: string,
   owner: string,
 ): RetentionPolicy | null {
   if (owner === ALL) return log === CUTS_LOG ? ownLogPolicy : (policies.files[log as PolicyFile] ?? null)
   const policy = policyOf(policies, owner)
-  return log === PUBLICATIONS || policy === null ? policy : { ms: policy.ms, bytes: 0 }
+  return log === catalog.publications || policy === null ? policy : { ms: policy.ms, bytes: 0 }
 }
 
 /** The bytes that have not expired, for each owner and for all. */
@@ -82,15 +82,15 @@ export class Expiry {
     published: ReadonlyMap<string, number>,
   ) {
     this.#floors = floors
-    const { calendar, holds, now, undatedNow, eager } = limits
+    const { catalog, calendar, holds, now, undatedNow, eager } = limits
     const lastAsOldAs = (age: number): number => calendar.findLast(([, dated]) => dated <= now - age)?.[0] ?? 0
     this.#firstPinned = holds.pinned.get(log)?.[0] ?? Number.POSITIVE_INFINITY
     for (const [owner, bytes] of bytesByOwner(parts)) {
       const policy = policyFor(limits, log, owner)
-      const followed = DEPENDENT_LOGS.includes(log) && owner !== ALL ? (published.get(owner) ?? 0) : 0
+      const followed = dependentLogs(catalog).includes(log) && owner !== ALL ? (published.get(owner) ?? 0) : 0
       if (!isLimit(policy) && followed === 0) continue
       const age = policy?.ms || Number.POSITIVE_INFINITY
-      const loaded = (log === PUBLICATIONS ? holds.loaded.get(owner) : undefined) ?? Number.POSITIVE_INFINITY
+      const loaded = (log === catalog.publications ? holds.loaded.get(owner) : undefined) ?? Number.POSITIVE_INFINITY
       this.#cursors.set(owner, {
         upTo: Math.max(followed, lastAsOldAs(age)),
         undated: calendar[0]?.[0] ?? Number.POSITIVE_INFINITY,

@@ -1,8 +1,10 @@
 /** The files as a build sees them, and their lines. The caller brings the reading and writing. */
+
 import { readHead } from '../core/records/head.ts'
 import { lastPosition, NEWLINE, offsetIn, parseLine, positionAt, type Span, textOf } from '../core/records/lines.ts'
 import { BLOCK_BYTES, BlockSums, type Checksummed } from '../core/records/sums.ts'
 import type { Data } from '../protocol/envelope.ts'
+import type { LogCatalog } from '../protocol/logs.ts'
 
 export type FileAccess = {
   /** The logs that have a live file. */
@@ -52,16 +54,16 @@ export const endOf = (chunk: Buffer, position: number): number =>
 /** `log` is the file that the event was meant for, which differs from its own only in `skipped.jsonl`. */
 export type Line = Span & { n: number; time: number; log: string; fields: Data }
 
-/** Their lines end in a text or payload that may be long, and is not looked at. */
-const WITH_TEXTS: readonly string[] = ['publications', 'messages']
-
-export function* linesIn(file: string, blob: Buffer): Generator<Line> {
-  const hasTexts = WITH_TEXTS.includes(file)
+export function* linesIn(catalog: LogCatalog, file: string, blob: Buffer): Generator<Line> {
+  const { messages, channel, authors } = catalog.of(file)
+  // A message ends in a text or payload that may be long, and is not looked at. This field shows that the rest was
+  // read.
+  const telling = messages && (channel ?? authors[0])
   for (let start = 0, end = 0; start < blob.length; start = end) {
     end = blob.indexOf(NEWLINE, start) + 1
     const n = positionAt(blob, start)
-    const head = hasTexts ? readHead(n, 0, blob, start, end) : null
-    if (head !== null && (head.fields.channel ?? head.fields.dst) !== undefined) {
+    const head = telling && readHead(n, 0, blob, start, end)
+    if (head && head.fields[telling] !== undefined) {
       yield { blob, start, end, n, time: head.time, log: file, fields: head.fields }
       continue
     }

@@ -1,16 +1,17 @@
 /** Finds out, for each segment and live file, which of its lines stay. It reads only those that may have changed. */
 
-import { lastPosition, positionAt } from '../core/records/lines.ts'
+import { lastPosition, positionAt, SKIPPED } from '../core/records/lines.ts'
 import { BlockSums } from '../core/records/sums.ts'
 import { LEVELS } from '../protocol/levels.ts'
+import { authorIn, channelIn, type LogCatalog } from '../protocol/logs.ts'
 import { CUTS_LOG, type Erasure, isPinned } from '../protocol/storage.ts'
 import { Authors } from './authors.ts'
-import { DEPENDENT_LOGS, Erasing, PERHAPS } from './erasing.ts'
-import { ALL, Expiry, PUBLICATIONS, type RetentionLimits } from './expiry.ts'
+import { dependentLogs, Erasing, PERHAPS } from './erasing.ts'
+import { ALL, Expiry, type RetentionLimits } from './expiry.ts'
 import { chunksOf, chunksUpTo, type FileAccess, type Line, linesIn } from './file-access.ts'
 import { Leftovers } from './leftovers.ts'
 import { ARCHIVE, archivedOf, type ChannelSummary, type LogPart, type Manifest } from './manifest.ts'
-import { QUEUES, QueueSpans } from './queue-spans.ts'
+import { QueueSpans } from './queue-spans.ts'
 
 /** A segment, or the head of a live file, which has no name. `erased` counts lines, whose bytes are among the dead. */
 export type FilteredPart = { path: string; name: string | null; part: LogPart; erased: number }
@@ -75,6 +76,7 @@ export class Tally {
 }
 
 export class LineFilter {
+  readonly catalog: LogCatalog
   readonly logs = new Map<string, FilteredLog>()
   readonly spans: QueueSpans
   /** How many lines each erasure has in the files. */
@@ -89,13 +91,14 @@ export class LineFilter {
   #erasing: Erasing | null = null
 
   constructor(access: FileAccess, options: FilterOptions) {
-    const { previous, own, erasures } = options
+    const { catalog, previous, own, erasures } = options
+    this.catalog = catalog
     this.#access = access
     this.#options = options
     this.authors = new Authors(previous)
-    this.spans = new QueueSpans(previous?.queues ?? [], options.open ?? erasures)
+    this.spans = new QueueSpans(catalog.jobs, previous?.queues ?? [], options.open ?? erasures)
     // A line may depend on those of the files before it.
-    const order = (log: string): number => DEPENDENT_LOGS.indexOf(log)
+    const order = (log: string): number => dependentLogs(catalog).indexOf(log)
     const logs = [...new Set([...access.logs, ...Object.keys(previous?.files ?? {})])].sort()
     for (const log of logs.sort((a, b) => order(a) - order(b))) this.#extend(log)
     const filtered = [...this.logs.values()].filter(({ log }) => own.includes(log))
@@ -103,11 +106,13 @@ export class LineFilter {
     for (const file of filtered) this.#expire(file)
   }
 
+  /** The channel with which a line expires, or ALL. */
   ownerOf(file: string, line: Line): string {
-    if (line.log === QUEUES) return this.spans.channelOf(line)
-    const { channel } = line.fields
-    const hasChannels = file === PUBLICATIONS || DEPENDENT_LOGS.includes(file)
-    return hasChannels && typeof channel === 'string' ? channel : ALL
+    const { catalog } = this
+    if (line.log === catalog.jobs.log) return this.spans.channelOf(line)
+    if (file !== catalog.publications && file !== SKIPPED) return ALL
+    const channel = channelIn(catalog.of(line.log), line.fields)
+    return typeof channel === 'string' ? channel : ALL
   }
 
   verdictOf({ log, floors }: FilteredLog, line: Line, owner: string): Verdict {
@@ -119,7 +124,7 @@ export class LineFilter {
 
   /** Adds the lines since the last snapshot to the head of a live file. */
   #extend(log: string): void {
-    const { previous, position, own } = this.#options
+    const { catalog, previous, position, own } = this.#options
     const { pieces: segments, from, head, floors } = archivedOf(previous, log)
     const [sums, tally] = [BlockSums.from(head), new Tally(head)]
     let { first, last } = head
@@ -127,10 +132,10 @@ export class LineFilter {
       sums.update(chunk)
       first ||= positionAt(chunk, 0)
       last = lastPosition(chunk)
-      for (const line of own.includes(log) ? linesIn(log, chunk) : []) {
-        if (log === QUEUES) this.spans.note(line)
+      for (const line of own.includes(log) ? linesIn(catalog, log, chunk) : []) {
+        if (log === catalog.jobs.log) this.spans.note(line)
         const owner = this.ownerOf(log, line)
-        if (log === PUBLICATIONS) this.authors.note(owner, line.fields.user)
+        if (log === catalog.publications) this.authors.note(owner, authorIn(catalog.of(log), line.fields))
         tally.add(line, owner, 'stays')
       }
     }
@@ -149,18 +154,18 @@ export class LineFilter {
 
   /** An erasure trusts no summary: it reads every line. */
   #erase(files: readonly FilteredLog[]): void {
-    const { erasures, holds, previous, level } = this.#options
-    const floors = new Map(archivedOf(previous, PUBLICATIONS).floors)
+    const { catalog, erasures, holds, previous, level } = this.#options
+    const floors = new Map(archivedOf(previous, catalog.publications).floors)
     const channels = new Set(this.spans.all.map(([, channel]) => channel))
-    this.#erasing = new Erasing(erasures, {
+    this.#erasing = new Erasing(catalog, erasures, {
       hasQueues: (channel) => channels.has(channel),
-      isGone: (channel, n) => n <= (floors.get(channel) ?? 0) && !isPinned(holds, PUBLICATIONS, n),
+      isGone: (channel, n) => n <= (floors.get(channel) ?? 0) && !isPinned(holds, catalog.publications, n),
       mayHaveWritten: (user, channel, n) =>
         level < LEVELS.safeDeletion || this.authors.mayHaveWritten(user, channel, n),
       shared: previous?.shared ?? [],
     })
     for (const { n } of erasures) this.counts.set(n, 0)
-    this.leftovers = new Leftovers(this.#erasing, erasures, previous)
+    this.leftovers = new Leftovers(catalog, this.#erasing, erasures, previous)
     for (const file of files)
       for (const filtered of file.parts)
         this.#measure(file, filtered, (line, owner, verdict) => {
@@ -173,7 +178,7 @@ export class LineFilter {
 
   #expire(file: FilteredLog): void {
     const { log, parts, floors } = file
-    const published = this.logs.get(PUBLICATIONS)?.floors ?? new Map()
+    const published = this.logs.get(this.catalog.publications)?.floors ?? new Map()
     const all = parts.map(({ part }) => part)
     const expiry = new Expiry(this.#options, log, all, floors, published)
     const expired = this.expired.set(log, new Tally()).get(log)!
@@ -207,7 +212,7 @@ export class LineFilter {
     const { path, part } = filtered
     const tally = new Tally()
     for (const chunk of chunksOf(this.#access, path, 0, part.bytes))
-      for (const line of linesIn(file.log, chunk)) {
+      for (const line of linesIn(this.catalog, file.log, chunk)) {
         const owner = this.ownerOf(file.log, line)
         tally.add(line, owner, judge(line, owner, this.verdictOf(file, line, owner)))
       }

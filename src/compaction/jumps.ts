@@ -1,4 +1,5 @@
 /** Finds the jumps in time that an operator should know of (K14). No compaction depends on this. */
+import type { LogCatalog } from '../protocol/logs.ts'
 import { hasLimits, type Storage } from '../protocol/storage.ts'
 import type { Jump } from '../protocol/storage-tools.ts'
 import { ALL, policyFor } from './expiry.ts'
@@ -8,7 +9,7 @@ import type { Manifest } from './manifest.ts'
 const USUAL_MS = 3_600_000
 const USUAL_SHARE = 1 / 20
 
-export function findJump(storage: Storage, manifest: Manifest | null, now: number): Jump | null {
+export function findJump(catalog: LogCatalog, storage: Storage, manifest: Manifest | null, now: number): Jump | null {
   const { calendar, agedAt, policies } = storage
   if (agedAt === undefined || !hasLimits(policies)) return null
   const back = (calendar.at(-1)?.[1] ?? 0) - now
@@ -17,7 +18,7 @@ export function findJump(storage: Storage, manifest: Manifest | null, now: numbe
     .map(([n, time, age = 0]) => ({ n, ms: Math.min(now, agedAt) - time - age }))
     .map(({ n, ms }) => ({ n, ms: ms > USUAL_MS ? ms : 0 }))
   if (delays.every(({ ms }) => ms === 0)) return null
-  const limits = { policies, ownLogPolicy: null }
+  const limits = { catalog, policies, ownLogPolicy: null }
   for (const [log, { pieces: segments, head }] of Object.entries(manifest?.files ?? {}))
     for (const { owners } of [...segments, head])
       for (const [owner, , , first, time] of owners) {

@@ -1,14 +1,15 @@
 /** What the erasures of users leave in the files, because others have written it (K13). */
+
 import { withholds } from '../protocol/erasure.ts'
-import { MESSAGES_LOG } from '../protocol/names.ts'
+import type { LogCatalog } from '../protocol/logs.ts'
 import type { Erasure } from '../protocol/storage.ts'
 import { type Erasing, userOf } from './erasing.ts'
 import type { Line } from './file-access.ts'
 import type { Manifest, Shared } from './manifest.ts'
-import { QUEUES } from './queue-spans.ts'
 
 /** A compaction with erasures reads all lines, so it makes these lists anew, without the lines that are gone. */
 export class Leftovers {
+  readonly #catalog: LogCatalog
   readonly #erasing: Erasing
   readonly #byUsers: readonly Erasure[]
   readonly #wasWithheld: ReadonlySet<number>
@@ -18,7 +19,8 @@ export class Leftovers {
   readonly #withheld: number[] = []
   readonly #shared = { staying: [] as Shared[], going: [] as Shared[] }
 
-  constructor(erasing: Erasing, erasures: readonly Erasure[], previous: Manifest | null) {
+  constructor(catalog: LogCatalog, erasing: Erasing, erasures: readonly Erasure[], previous: Manifest | null) {
+    this.#catalog = catalog
     this.#erasing = erasing
     this.#byUsers = erasures.filter(({ byUser }) => byUser)
     this.#wasWithheld = new Set(previous?.withheld)
@@ -31,11 +33,12 @@ export class Leftovers {
     if (isErased) return
     const spared = this.#byUsers.length === 0 ? [] : this.#erasing.sparedBy(file, line, owner)
     for (const erasure of spared) this.#kept.set(erasure, this.#kept.get(erasure)! + 1)
-    if (line.log === QUEUES)
+    if (line.log === this.#catalog.jobs.log)
       for (const one of this.#byUsers) if (spared.includes(one.n)) this.#lastResults.set(userOf(one), n)
-    if (file !== MESSAGES_LOG) return
-    if (this.#wasWithheld.has(n) || (spared.length > 0 && this.#byUsers.some((one) => withholds(one, n, fields.dst))))
-      this.#withheld.push(n)
+    const { messages, mentions = [] } = this.#catalog.of(file)
+    if (messages !== 'direct') return
+    const isWithheld = (erasure: Erasure): boolean => mentions.some((name) => withholds(erasure, n, fields[name]))
+    if (this.#wasWithheld.has(n) || (spared.length > 0 && this.#byUsers.some(isWithheld))) this.#withheld.push(n)
   }
 
   /** @param isErased whether the compaction had the room to remove all erased lines */

@@ -46,7 +46,7 @@ export type ArchivedLog = {
   floors: [name: string, n: number][]
 }
 
-/** A queue that has lines in `queues.jsonl`, from its first position to its last, which is 0 while it exists. */
+/** A queue that has lines about jobs, from its first position to its last, which is 0 while it exists. */
 export type QueueSpan = [queue: string, channel: string, since: number, until: number]
 
 /** A filter that has the users of a channel's messages after a position (authors.ts). */
@@ -99,6 +99,10 @@ export const emptyArchived = (): ArchivedLog => ({ pieces: [], from: 0, head: em
 /** The entry of a log; an empty one if the snapshot has no line of it, or if there is no snapshot. */
 export const archivedOf = (manifest: Manifest | null, log: string): ArchivedLog =>
   manifest !== null && Object.hasOwn(manifest.files, log) ? manifest.files[log]! : emptyArchived()
+
+/** The position up to which a channel's lines in a log have expired; 0 if none has. */
+export const floorIn = (manifest: Manifest | null, log: string, channel: string): number =>
+  archivedOf(manifest, log).floors.find(([name]) => name === channel)?.[1] ?? 0
 
 export const manifestName = (cut: number): string => `manifest-${cut}.json`
 export const stateFileName = (cut: number): string => `snapshot-${cut}`

@@ -1,6 +1,6 @@
 /** Chooses the parts that a compaction rewrites, within its room. */
 import { isLimit, type Proposal } from '../protocol/storage.ts'
-import { DEPENDENT_LOGS } from './erasing.ts'
+import { dependentLogs } from './erasing.ts'
 import { ALL, policyFor, type RetentionLimits } from './expiry.ts'
 import type { FilteredLog, FilteredPart } from './filter.ts'
 
@@ -27,7 +27,9 @@ const hasPolicy = (options: PlanOptions, log: string, { part }: FilteredPart): b
   [ALL, ...part.owners.map(([name]) => name)].some(
     (owner) =>
       isLimit(policyFor(options, log, owner)) ||
-      (DEPENDENT_LOGS.includes(log) && owner !== ALL && isLimit(policyFor(options, 'publications', owner))),
+      (dependentLogs(options.catalog).includes(log) &&
+        owner !== ALL &&
+        isLimit(policyFor(options, options.catalog.publications, owner))),
   )
 
 function isDue({ eager, now }: PlanOptions, { part, erased }: FilteredPart): boolean {
@@ -42,7 +44,7 @@ export function planRewrites(options: PlanOptions, files: readonly FilteredLog[]
   for (const { log, parts } of files)
     for (const filtered of parts) {
       const { bytes } = filtered.part
-      if (filtered.erased > 0 && DEPENDENT_LOGS.includes(log)) first.push(filtered)
+      if (filtered.erased > 0 && dependentLogs(options.catalog).includes(log)) first.push(filtered)
       else if (isDue(options, filtered)) due.push(filtered)
       else if (filtered.name === null && bytes >= options.piece && hasPolicy(options, log, filtered)) {
         // Without plenty of room, a long file becomes one segment. It is split when lines leave it.

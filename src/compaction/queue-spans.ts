@@ -1,24 +1,18 @@
-/** A line of `queues.jsonl` names only its queue. Its channel follows from the lines that made and deleted queues. */
+/** A line about jobs names only its queue. Its channel follows from the lines that made and deleted queues. */
+import type { JobLines } from '../protocol/logs.ts'
 import type { Erasure } from '../protocol/storage.ts'
 import type { Line } from './file-access.ts'
-import { archivedOf, type Manifest, type QueueSpan } from './manifest.ts'
-
-export const QUEUES = 'queues'
-
-/**
- * The position up to which a channel's lines in `queues.jsonl` have expired. It may be above that of its messages,
- * which stay for as long as another queue has not loaded them (K6).
- */
-export const storyFloorOf = (manifest: Manifest | null, channel: string): number =>
-  archivedOf(manifest, QUEUES).floors.find(([name]) => name === channel)?.[1] ?? 0
+import type { QueueSpan } from './manifest.ts'
 
 export class QueueSpans {
+  readonly #lines: JobLines
   readonly #byQueue = new Map<unknown, QueueSpan[]>()
-  /** For each channel, the positions at which an erasure has deleted its queues. No line of `queues.jsonl` says so. */
+  /** For each channel, the positions at which an erasure has deleted its queues. No line about jobs says so. */
   readonly #erasedAt = new Map<string, number[]>()
 
   /** @param open the erasures that are open at the position up to which lines are noted */
-  constructor(spans: readonly QueueSpan[], open: readonly Erasure[] = []) {
+  constructor(lines: JobLines, spans: readonly QueueSpan[], open: readonly Erasure[] = []) {
+    this.#lines = lines
     for (const { subject, n, upTo } of open)
       if (subject?.kind === 'channel')
         this.#erasedAt.set(subject.channel, [...(this.#erasedAt.get(subject.channel) ?? []), n, upTo])
@@ -29,19 +23,20 @@ export class QueueSpans {
     return [...this.#byQueue.values()].flat().sort((a, b) => a[2] - b[2])
   }
 
-  /** Takes the next line of `queues.jsonl`. */
-  note({ n, fields: { op, queue, channel } }: Line): void {
+  /** Takes the next line about jobs. */
+  note({ n, fields }: Line): void {
+    const [queue, channel] = [fields[this.#lines.queue], this.#lines.channelOfNew(fields)]
     const last = this.#byQueue.get(queue)?.at(-1)
     const exists = last !== undefined && (last[3] === 0 || n < last[3])
-    if (op === 'set' && !exists) this.#add([String(queue), String(channel ?? queue), n, 0])
-    if (op === 'delete' && exists) last[3] = n
+    if (channel !== null && !exists) this.#add([String(queue), channel, n, 0])
+    if (exists && this.#lines.deletesQueue(fields)) last[3] = n
   }
 
   /** The channel of a queue's line, also if it was skipped; empty if there has never been such a queue. */
-  channelOf({ n, fields: { op, queue, channel } }: Line): string {
-    const span = this.#byQueue.get(queue)?.findLast(([, , since]) => since <= n)
+  channelOf({ n, fields }: Line): string {
+    const span = this.#byQueue.get(fields[this.#lines.queue])?.findLast(([, , since]) => since <= n)
     const isInside = span !== undefined && (span[3] === 0 || n <= span[3])
-    return op === 'set' && !isInside ? String(channel ?? queue) : (span?.[1] ?? '')
+    return (isInside ? null : this.#lines.channelOfNew(fields)) ?? span?.[1] ?? ''
   }
 
   #add(span: QueueSpan): void {

@@ -53,7 +53,7 @@ export function rewriteFile(w: Rewriting, file: FilteredLog): ArchivedLog {
     const writer = new SegmentWriter(w, file.log, segments)
     for (const { path, part } of run.filter((one) => keptBytes(one) > 0))
       for (const chunk of chunksOf(w.access, path, start, part.bytes))
-        for (const line of linesIn(file.log, chunk)) {
+        for (const line of linesIn(w.filter.catalog, file.log, chunk)) {
           const owner = w.filter.ownerOf(file.log, line)
           const verdict = w.filter.verdictOf(file, line, owner)
           if (stays(verdict)) writer.add(line, owner, verdict)
@@ -92,7 +92,9 @@ function splitOf({ access, filter }: Rewriting, file: FilteredLog, { path, part 
   while (at > 0) {
     const from = Math.max(0, at - CHUNK_BYTES)
     const bytes = asBuffer(access.read(path, from, at))
-    for (const line of [...linesIn(file.log, bytes.subarray(from === 0 ? 0 : bytes.indexOf(NEWLINE) + 1))].reverse()) {
+    for (const line of [
+      ...linesIn(filter.catalog, file.log, bytes.subarray(from === 0 ? 0 : bytes.indexOf(NEWLINE) + 1)),
+    ].reverse()) {
       if (stays(filter.verdictOf(file, line, filter.ownerOf(file.log, line)))) left -= line.end - line.start
       if (left < 0) return at
       at -= line.end - line.start
@@ -111,7 +113,7 @@ function shareBeginning(
   const { path, part } = filtered
   const rest = new Tally()
   for (const chunk of chunksOf(access, path, bytes, part.bytes))
-    for (const line of linesIn(file.log, chunk)) {
+    for (const line of linesIn(filter.catalog, file.log, chunk)) {
       const owner = filter.ownerOf(file.log, line)
       rest.add(line, owner, filter.verdictOf(file, line, owner))
     }
@@ -122,7 +124,7 @@ function shareBeginning(
     return later === undefined ? owner : [name, size - later[1], lines - later[2], first, time]
   }
   const end = asBuffer(access.read(path, Math.max(0, bytes - CHUNK_BYTES), bytes))
-  const [last] = linesIn(file.log, end.subarray(end.lastIndexOf(NEWLINE, -2) + 1))
+  const [last] = linesIn(filter.catalog, file.log, end.subarray(end.lastIndexOf(NEWLINE, -2) + 1))
   const dead = part.dead - rest.dead
   const beginning: LogPart = {
     ...part,

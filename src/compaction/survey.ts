@@ -1,5 +1,4 @@
 /** Says what the files hold, and what a compaction would remove. It folds nothing and writes nothing. */
-import { PUBLICATIONS } from './expiry.ts'
 import type { FileAccess } from './file-access.ts'
 import { type FilterOptions, LineFilter, Tally } from './filter.ts'
 import type { ChannelSummary } from './manifest.ts'
@@ -30,7 +29,7 @@ export type Survey = {
 
 export function survey(access: FileAccess, options: SurveyOptions): Survey {
   const filter = new LineFilter(access, { ...options, ownLogPolicy: null, eager: true })
-  const held = filter.expired.get(PUBLICATIONS)?.held ?? 0
+  const held = filter.expired.get(options.catalog.publications)?.held ?? 0
   const result: Survey = { files: {}, erasures: [...filter.counts], freed: 0, room: 0, held }
   for (const { log, parts, floors } of filter.logs.values()) {
     const stays = new Tally()

@@ -1,18 +1,13 @@
-/** Which lines an erasure names by their own fields. A build also removes repeats, and what tells of erased jobs. */
+/**
+ * Which lines an erasure names by their own fields, as their logs declare them (logs.ts). compaction/erasing.ts adds
+ * the lines that depend on these.
+ */
 import type { Data } from './envelope.ts'
-import { PASSWORDS_LOG } from './names.ts'
+import { type LogCatalog, type Named, namedIn } from './logs.ts'
 import type { Erasure, Own, Storage, Subject } from './storage.ts'
 
-/** The files in which a position can be erased as a message. */
-export const MESSAGE_LOGS: readonly string[] = ['publications', 'messages', 'skipped']
-
-const ACCOUNT_LOGS: readonly string[] = ['logins', PASSWORDS_LOG]
-
-/**
- * @param log for a line of `skipped`, the file that it was meant for
- * @returns the erasure that names a line of one of Compasso's own files, if any. Those of operators come first.
- */
-export type Matcher = (file: string, n: number, fields: Data, log?: string) => Erasure | undefined
+/** @returns the erasure that names a line of one of Compasso's own files, if any. Those of operators come first. */
+export type Matcher = (file: string, n: number, named: Named) => Erasure | undefined
 
 export const reaches = ({ upTo }: Erasure, n: number): boolean => upTo === 0 || n <= upTo
 
@@ -25,12 +20,12 @@ function nameOf(subject: Subject): unknown {
 const ownOf = ({ subject }: Erasure): Own | undefined => (subject?.kind === 'user' ? subject.own : undefined)
 
 /** K13: whether a line by the user was written with the password. */
-function isOwn(erasure: Erasure, log: string, n: number): boolean {
+function isOwn(erasure: Erasure, { isAccount }: Named, n: number): boolean {
   const { from, since } = ownOf(erasure)!
-  return reaches(erasure, n) && (ACCOUNT_LOGS.includes(log) ? n >= from : n > since)
+  return reaches(erasure, n) && (isAccount ? n >= from : n > since)
 }
 
-export function createMatcher(erasures: readonly Erasure[]): Matcher {
+export function createMatcher({ messageLogs }: LogCatalog, erasures: readonly Erasure[]): Matcher {
   const byKind = { message: new Map(), key: new Map(), channel: new Map(), user: new Map(), own: new Map() } as Record<
     Subject['kind'] | 'own',
     Map<unknown, Erasure[]>
@@ -42,14 +37,12 @@ export function createMatcher(erasures: readonly Erasure[]): Matcher {
   }
   const find = (kind: Subject['kind'], name: unknown, n: number): Erasure | undefined =>
     byKind[kind].get(name)?.find((erasure) => reaches(erasure, n))
-  return (file, n, { user, src, dst, channel, key }, log = file) =>
-    (MESSAGE_LOGS.includes(file) ? find('message', n, n) : undefined) ??
-    (typeof key === 'string' ? find('key', `${channel}\n${key}`, n) : undefined) ??
-    find('channel', channel, n) ??
-    find('user', user, n) ??
-    find('user', src, n) ??
-    find('user', dst, n) ??
-    byKind.own.get(user ?? src)?.find((erasure) => isOwn(erasure, log, n))
+  return (file, n, named) =>
+    (messageLogs.includes(file) ? find('message', n, n) : undefined) ??
+    (typeof named.key === 'string' ? find('key', `${named.channel}\n${named.key}`, n) : undefined) ??
+    find('channel', named.channel, n) ??
+    named.users.map((user) => find('user', user, n)).find((erasure) => erasure !== undefined) ??
+    byKind.own.get(named.author)?.find((erasure) => isOwn(erasure, named, n))
 }
 
 /**
@@ -61,16 +54,12 @@ export function withholds(erasure: Erasure, n: number, dst: unknown): boolean {
   return own !== undefined && nameOf(erasure.subject!) === dst && n > own.from && reaches(erasure, n)
 }
 
-/** K8: what reads of this server's files must leave out; null if nothing. */
-export function hiddenBy({ open, lingering }: Storage): Matcher | null {
-  return open.length + lingering.length === 0 ? null : createMatcher([...open, ...lingering])
-}
-
-/** Whether an event with this body would be erased at once, because its subject's erasure awaits a compaction. */
-export function isClosed({ open }: Storage, body: Data): boolean {
-  return open.some(({ subject, upTo }) => {
-    if (subject === null || upTo !== 0 || subject.kind === 'message') return false
-    if (subject.kind === 'user') return [body.user, body.src, body.dst].includes(subject.user)
-    return body.channel === subject.channel && (subject.kind === 'channel' || body.key === subject.key)
-  })
+/** K8: which lines the reads of this server's files must leave out; null if none. */
+export function hiddenBy(
+  catalog: LogCatalog,
+  { open, lingering }: Storage,
+): ((file: string, n: number, fields: Data) => boolean) | null {
+  if (open.length + lingering.length === 0) return null
+  const matches = createMatcher(catalog, [...open, ...lingering])
+  return (file, n, fields) => matches(file, n, namedIn(catalog.of(file), fields)) !== undefined
 }

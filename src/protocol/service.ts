@@ -2,10 +2,12 @@
  * The contract of a service: one object in one file. The core orders and applies its events without knowing the service
  * itself. services/define.ts has the functions that make one, and services/kit.ts the part that plug-ins may use.
  */
+
 import { closest } from './closest.ts'
 import { type Data, isMap } from './envelope.ts'
 import { type ErrorCode, quote, type Reason, type Refusal, refuse } from './errors.ts'
 import type { Offer } from './levels.ts'
+import type { LogCatalog } from './logs.ts'
 import { isInternal } from './names.ts'
 import type { Origin } from './replica.ts'
 import type { StateCodec } from './snapshot.ts'
@@ -32,6 +34,9 @@ export type Query = {
   before: number | null
   after: number | null
 }
+
+/** A question about the lines that tell what became of one job: those that match `anyOf`, and also name the job. */
+export type JobQuery = Query & { job: number }
 
 /** The fields of an item in a page, in addition to the body of its event. */
 export type Item = { n: number; clock: number; origin: string; seq: number; id: string; timestamp: number }
@@ -240,6 +245,8 @@ export type Application<State = unknown> = {
   host: Host
   /** The public files, in a fixed order. The core adds `skipped`. */
   logs: readonly string[]
+  /** @internal What their lines mean. */
+  catalog: LogCatalog
   /**
    * The write services of the first level and of plug-ins, each described by a text (writes.ts). Servers that differ in
    * them would get different states and files, so they are never in one view.

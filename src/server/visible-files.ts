@@ -21,14 +21,14 @@ export type VisibleFiles = {
 export function createVisibleFiles(
   files: Pick<PublicFiles, 'archive' | 'whole' | 'query'>,
   state: StorageState,
-  { pluginLogs = [] }: Application,
+  { catalog, pluginLogs = [] }: Application,
 ): VisibleFiles {
   // Files and erasures are taken in the same tick, because a switch changes both.
   const readable = (log: string): WholeLog | null => {
     const file = files.whole(log)
-    const hidden = pluginLogs.includes(log) ? null : hiddenBy(state.storage)
+    const hidden = pluginLogs.includes(log) ? null : hiddenBy(catalog, state.storage)
     if (file === null || hidden === null) return file
-    return { ...file, isErased: (n, fields) => hidden(log, n, fields) !== undefined }
+    return { ...file, isErased: (n, fields) => hidden(log, n, fields) }
   }
   let withheld = { cut: 0, positions: new Set<number>() }
   return {

@@ -1,17 +1,19 @@
 /** Says as whom a request acts, and whether it may. The files also hold names that never logged in. */
+
 import type { Refusal } from '../protocol/errors.ts'
 import { login } from './chat/login.ts'
 import { checkLook } from './chat/user-names.ts'
 import type { State } from './index.ts'
 import { isPlain, skeletonOf, visible } from './look-alikes.ts'
-import { hasWritten, MUSIC_LOGS } from './music/state.ts'
+import { MUSIC_LOGS } from './music/logs.ts'
+import { hasWritten } from './music/state.ts'
 
 /** Why a request may not write to this public file under this name, or null. */
 export function checkActor(name: string, log: string, state: State): Refusal | null {
   const refusal = checkLook(name, state)
   if (refusal === null) return null
   const isKnown = hasWritten(state, name)
-  const isMusic = MUSIC_LOGS.includes(log)
+  const isMusic = Object.hasOwn(MUSIC_LOGS, log)
   if (isKnown && isMusic) return null
   const seen = visible(name)
   if (seen === '' && !isKnown) return refusal

@@ -1,9 +1,11 @@
 /** Until a compaction has taken an erasure up, it would remove whatever else names its subject. Such writes wait. */
+
 import type { Data } from '../protocol/envelope.ts'
-import { isClosed } from '../protocol/erasure.ts'
 import { refuse } from '../protocol/errors.ts'
-import type { Occasion, Prepared, Service } from '../protocol/service.ts'
-import type { StorageState } from '../protocol/storage.ts'
+import { namedIn } from '../protocol/logs.ts'
+import type { FollowUp, Occasion, Prepared, Service } from '../protocol/service.ts'
+import type { Storage, StorageState } from '../protocol/storage.ts'
+import { CATALOG } from './logs.ts'
 
 /** The description names nothing, because clients log it. */
 export const CLOSED = {
@@ -13,19 +15,31 @@ export const CLOSED = {
   ),
 }
 
+/** Whether a line with these fields would be erased at once, because its subject's erasure awaits a compaction. */
+export function isClosed({ open }: Storage, log: string, fields: Data): boolean {
+  const { users, channel, key } = namedIn(CATALOG.of(log), fields)
+  return open.some(({ subject, upTo }) => {
+    if (subject === null || upTo !== 0 || subject.kind === 'message') return false
+    if (subject.kind === 'user') return users.includes(subject.user)
+    return channel === subject.channel && (subject.kind === 'channel' || key === subject.key)
+  })
+}
+
 /** Lets a write service refuse closed names. Other services stay as they are. */
 export function unlessClosed<State extends StorageState>(service: Service<State>): Service<State> {
   if (!('log' in service)) return service
   const prepare = (request: Data, state: State, occasion: Occasion): Prepared => {
     const prepared = service.prepare(request, state, occasion)
     if (state.storage.open.length === 0) return prepared
-    return namedBy(request, prepared).some((fields) => isClosed(state.storage, fields)) ? CLOSED : prepared
+    const lines = linesOf(service.log, request, prepared)
+    return lines.some(({ log, body }) => isClosed(state.storage, log, body)) ? CLOSED : prepared
   }
   return { ...service, prepare }
 }
 
 /** A request that is refused because the subject is gone has no body. `send` has the follow-ups of `queue.finish`. */
-function namedBy(request: Data, prepared: Prepared): Data[] {
-  if (!('body' in prepared)) return [request, ...((request.send as Data[] | null | undefined) ?? [])]
-  return [prepared.body, ...(prepared.followUps ?? []).map(({ body }) => body)]
+function linesOf(log: string, request: Data, prepared: Prepared): readonly FollowUp[] {
+  if ('body' in prepared) return [{ log, body: prepared.body }, ...(prepared.followUps ?? [])]
+  const sent = (request.send as Data[] | null | undefined) ?? []
+  return [{ log, body: request }, ...sent.map((body) => ({ log: CATALOG.publications, body }))]
 }

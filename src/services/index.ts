@@ -25,6 +25,7 @@ import { search } from './compute/search.ts'
 import { sum } from './compute/sum.ts'
 import { guard } from './guard.ts'
 import { fromItsLevel, raiseLevel, sinceOf } from './levels.ts'
+import { CATALOG } from './logs.ts'
 import { catalog } from './music/catalog.ts'
 import { play } from './music/play.ts'
 import { addToPlaylist } from './music/playlist-add.ts'
@@ -151,6 +152,7 @@ export function createApplication(host: Host = NO_HOST, modules: readonly Module
     switchedOff: OPTIONAL.flatMap((group) => clashOf(group, guarded) ?? []),
     watch: groups.find(({ watch }) => watch !== undefined)?.watch,
     logs: logsOf(all),
+    catalog: CATALOG,
     folds: new Map(folding.map((service) => [service.log, service])),
     writes: [...rules, ...plugins.flatMap(describeWriters)].sort(),
     rules: { knows: NEWEST_LEVEL, holds: false },

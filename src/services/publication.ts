@@ -1,6 +1,8 @@
 /** What subscribers get of a message in a channel, whichever service has written it. */
 import type { Data } from '../protocol/envelope.ts'
 
+export const PUBLICATIONS = 'publications'
+
 /** The map always has `user` and `message`, because some subscribers know nothing of payloads. */
 export function publicationOf(body: Data): Data {
   if (body.payload === undefined) return { type: 'publication', ...body }

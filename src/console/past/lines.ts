@@ -1,8 +1,10 @@
 /** Finds the last lines up to a position in all public files. */
+
 import { spans, textOf } from '../../core/records/lines.ts'
 import type { PastLine } from '../../protocol/console/past.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
+import { CATALOG } from '../../services/logs.ts'
 import { describeTrack } from '../../services/music/tracks.ts'
 import { readItem } from '../../store/files/item.ts'
 import type { ReadLines } from './source.ts'
@@ -27,7 +29,7 @@ export async function lastLines(read: ReadLines, logs: readonly string[], positi
     for (let after: number | null = Math.max(0, position - MAX_LINES); after !== null; ) {
       const found = await read(log, after, position)
       for (const [start, end] of spans(found.bytes))
-        lines.push(toLine(log, readItem(textOf(found.bytes, start, end), log)))
+        lines.push(toLine(log, readItem(textOf(found.bytes, start, end), CATALOG.of(log))))
       reached = Math.max(reached, found.reached)
       erased = Math.min(erased, found.erased)
       after = found.next

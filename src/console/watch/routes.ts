@@ -1,4 +1,5 @@
 /** The routes `GET /live` and `GET /line`, which feed the console's page. */
+
 import type { ServerResponse } from 'node:http'
 import type { FastifyInstance } from 'fastify'
 import { callerOf } from '../../gateway/access/caller.ts'
@@ -9,6 +10,7 @@ import { HTTP_LIMITS } from '../../gateway/limits.ts'
 import { AskError, ask } from '../../platform/net/ask.ts'
 import type { PublicLine } from '../../protocol/console/live.ts'
 import type { Payload } from '../../protocol/payload/payload.ts'
+import { CATALOG } from '../../services/logs.ts'
 import { readItem } from '../../store/files/item.ts'
 import { at } from './servers.ts'
 import { type Listener, type Watched, watch } from './watcher.ts'
@@ -92,7 +94,7 @@ const SHOWN_PAYLOAD = 500
 
 /** Leaves out the body, which may be private, unless the line is a publication. */
 function publicPartOf(log: string, line: string): PublicLine {
-  const item = readItem(line, log)
+  const item = readItem(line, CATALOG.of(log))
   const { n, clock, origin, seq, id, user, channel, message } = item as Required<PublicLine>
   const head = { log, n, clock, origin, seq, id }
   if (log !== 'publications') return head

@@ -1,12 +1,13 @@
 /** Completes the answers of the queues' services with what only the files have. */
+
 import type { Manifest } from '../../compaction/manifest.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { hiddenBy } from '../../protocol/erasure.ts'
-import type { JobQuery } from '../../protocol/job-query.ts'
-import type { Query } from '../../protocol/service.ts'
+import type { JobQuery, Query } from '../../protocol/service.ts'
+import { CATALOG } from '../../services/logs.ts'
+import { PUBLICATIONS } from '../../services/publication.ts'
 import { judgeLines, type OwnSnapshot } from '../../services/queues/erased.ts'
-import { PUBLICATIONS } from '../../services/queues/feed.ts'
-import { QUEUES_LOG } from '../../services/queues/fields.ts'
+import { QUEUES_LOG } from '../../services/queues/logs.ts'
 import { endStory, errorIn, type JobStory, tell } from '../../services/queues/story.ts'
 import type { Taken, TakenJob } from '../../services/queues/take.ts'
 import type { Job, Queue, QueueState } from '../../services/queues/types.ts'
@@ -62,7 +63,7 @@ export function createCompletion(files: Files, state: QueueState): Completion {
       const file = files.readable(log)
       return file === null ? positions.map(() => null) : readers[log](file, positions, newest)
     })
-    return lines.map((line) => (line === null ? null : readItem(line, log)))
+    return lines.map((line) => (line === null ? null : readItem(line, CATALOG.of(log))))
   }
   const pageOf = async (query: Query | JobQuery, position: number): ReturnType<Files['query']> => {
     const page = await files.query(query, position)
@@ -82,7 +83,7 @@ export function createCompletion(files: Files, state: QueueState): Completion {
   }
   /** Those jobs, open or not, whose results and errors are still in the files although they are erased. */
   const hiddenAmong = async (jobs: readonly number[], position: number): Promise<number[]> => {
-    if (hiddenBy(state.storage) === null) return []
+    if (hiddenBy(CATALOG, state.storage) === null) return []
     const judged = judgeLines(state, NO_SNAPSHOT)
     const items = await itemsAt(PUBLICATIONS, jobs, position)
     const isErased = judged()

@@ -3,7 +3,7 @@
  * in the brokers and wakes them, and watches for outages. The decisions are in services/queues.
  */
 
-import { storyFloorOf } from '../../compaction/queue-spans.ts'
+import { floorIn } from '../../compaction/manifest.ts'
 import type { ClientRequest, Outcome } from '../../core/types.ts'
 import { keepHeapSmall } from '../../platform/process/v8.ts'
 import type { Data } from '../../protocol/envelope.ts'
@@ -13,6 +13,7 @@ import type { Application } from '../../protocol/service.ts'
 import type { Keeps } from '../../protocol/storage.ts'
 import { hasErased } from '../../services/queues/erased.ts'
 import { findQueue, lacksQueue } from '../../services/queues/fields.ts'
+import { QUEUES_LOG } from '../../services/queues/logs.ts'
 import { PROBE_MS, watchForOutages } from '../../services/queues/outages.ts'
 import { isGuess, listJobs, noJob, readJob } from '../../services/queues/reads.ts'
 import { setQueue } from '../../services/queues/set.ts'
@@ -158,7 +159,8 @@ export function createQueueReplies(
     const { name } = queue.channel
     const [missing, floor] = [noJob(queue.name, n), floorOf(files, name)]
     if (n <= floor) return refuse('expired', `${missing} any more: its channel has expired up to position ${floor}`)
-    if (n <= storyFloorOf(files.manifest(), name))
+    // A job's lines may expire before its message, which stays while another queue has not loaded it (K6).
+    if (n <= floorIn(files.manifest(), QUEUES_LOG, name))
       return refuse('expired', `${missing} any more: the queue's own lines of that time have expired`)
     return refuse('not_found', hasErased(state.storage) ? `${missing}, or its lines were erased` : missing)
   }

@@ -1,9 +1,9 @@
 /** The tools `erase` and `erasure`: they find the subject, open its erasure or say what would go, and give receipts. */
+
 import { isDeepStrictEqual } from 'node:util'
 import { findId, NO_OUTCOME } from '../../core/writes/window.ts'
 import { sumOf } from '../../platform/metrics/histogram.ts'
 import type { Data } from '../../protocol/envelope.ts'
-import { MESSAGE_LOGS } from '../../protocol/erasure.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { isCount } from '../../protocol/replica.ts'
 import { STORAGE_LIMITS, type Subject } from '../../protocol/storage.ts'
@@ -11,6 +11,7 @@ import type { Coverage, EngineName, ErasePreview, ErasureReply, FoundMessage } f
 import { streamKeeps } from '../../protocol/storage-tools.ts'
 import { findUser } from '../../services/actors.ts'
 import type { State } from '../../services/index.ts'
+import { CATALOG } from '../../services/logs.ts'
 import { erase } from '../../services/storage/erase.ts'
 import { offsetAfter, type Readable } from '../../store/files/lines.ts'
 import { readAgainIfMoved } from '../../store/files/moved.ts'
@@ -117,7 +118,7 @@ const findMessage = (host: StorageHost, n: number): Promise<Message | null> =>
   readAgainIfMoved(() => readMessage(requireOpen(host), n))
 
 async function readMessage({ snapshots }: OpenDirectory, n: number): Promise<Message | null> {
-  const files = MESSAGE_LOGS.flatMap((log): (Readable | null)[] => [
+  const files = CATALOG.messageLogs.flatMap((log): (Readable | null)[] => [
     ...snapshots.archive.segments(log).filter(({ segment }) => segment.first <= n && n <= segment.last),
     snapshots.readable(log),
   ])

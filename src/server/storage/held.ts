@@ -1,7 +1,8 @@
 /** Finds the queues that hold back their channel: its policy would remove a message that they have not loaded (K6). */
-import { PUBLICATIONS } from '../../compaction/expiry.ts'
+
 import { archivedOf, type ChannelSummary, type Manifest } from '../../compaction/manifest.ts'
 import { isLimit, policyOf, type RetentionPolicies } from '../../protocol/storage.ts'
+import { PUBLICATIONS } from '../../services/publication.ts'
 import type { Queues } from '../../services/queues/types.ts'
 
 export type HeldChannel = { channel: string; queue: string }

@@ -1,5 +1,6 @@
 /** Says what a server stores, and where its erasures stand: to the tool `storage`, and as metrics. */
-import { ALL, PUBLICATIONS } from '../../compaction/expiry.ts'
+
+import { ALL } from '../../compaction/expiry.ts'
 import { archivedOf } from '../../compaction/manifest.ts'
 import { SKIPPED } from '../../core/records/lines.ts'
 import type { Config } from '../../platform/config/config.ts'
@@ -23,6 +24,7 @@ import {
   type SnapshotReport,
   type StorageReport,
 } from '../../protocol/storage-tools.ts'
+import { PUBLICATIONS } from '../../services/publication.ts'
 import { stateOfErasure } from '../../services/storage/erase.ts'
 import type { SnapshotStore } from '../../store/directory/snapshot-store.ts'
 import { findHeld, type HeldChannel, keptAtSnapshot } from './held.ts'

@@ -16,7 +16,11 @@ import type { SurveySummary } from './summary.ts'
 
 type Planned = { plan: FileAccessPlan }
 export type BuildTask = Planned & { type: 'build'; options: Omit<BuildOptions, 'previous' | 'windowPositions'> }
-export type SurveyTask = Planned & { type: 'survey'; options: Omit<SurveyOptions, 'previous'>; named: Set<string> }
+export type SurveyTask = Planned & {
+  type: 'survey'
+  options: Omit<SurveyOptions, 'previous' | 'catalog'>
+  named: Set<string>
+}
 export type ThreadTask = BuildTask | SurveyTask
 type Rest = () => number
 

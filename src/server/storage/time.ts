@@ -18,8 +18,8 @@ import { requireOpen, surveyFiles } from './surveys.ts'
 /** How far a confirmed time may be from this server's, ms. It is older while the operator thinks. */
 const [MOST_AHEAD_MS, MOST_BEHIND_MS] = [10_000, 600_000]
 
-export const jumpOf = ({ context }: StorageHost, { state, snapshots }: OpenDirectory): Jump | null =>
-  findJump(state.storage, snapshots.archive.manifest, context.time.agreed())
+export const jumpOf = ({ app, context }: StorageHost, { state, snapshots }: OpenDirectory): Jump | null =>
+  findJump(app.catalog, state.storage, snapshots.archive.manifest, context.time.agreed())
 
 /** @returns a function that looks once at each snapshot, and warns once of each jump */
 export function watchJumps(host: StorageHost): (opened: OpenDirectory) => void {

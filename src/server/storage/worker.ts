@@ -1,4 +1,5 @@
 /** The thread of builds and surveys. See threads.ts. */
+
 import { parentPort } from 'node:worker_threads'
 import type { FileAccess } from '../../compaction/file-access.ts'
 import { showManifest } from '../../compaction/manifest.ts'
@@ -7,6 +8,7 @@ import { survey } from '../../compaction/survey.ts'
 import { WINDOW_POSITIONS } from '../../core/writes/window.ts'
 import { sha256Of } from '../../platform/disk/checked-json.ts'
 import { firstLine } from '../../protocol/service.ts'
+import { CATALOG } from '../../services/logs.ts'
 import { DamagedFile, withFileAccess } from '../../store/archive/file-access.ts'
 import { digestCode, OTHER_CODE } from './own-code.ts'
 import { followPace, type Pace } from './pacing.ts'
@@ -40,7 +42,7 @@ async function runBuild({ plan, options }: BuildTask, pace: Pace): Promise<Local
 
 const runSurvey = ({ plan, options, named }: SurveyTask, pace: Pace): SurveySummary =>
   withFileAccess(plan, (access) =>
-    summarise(survey(paced(access, pace), { ...options, previous: plan.previous }), named),
+    summarise(survey(paced(access, pace), { ...options, catalog: CATALOG, previous: plan.previous }), named),
   )
 
 async function run(job: ThreadTask, pace: Pace): Promise<ThreadResult> {

@@ -3,7 +3,7 @@ import type { Data } from '../../protocol/envelope.ts'
 import { quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { writeService } from '../define.ts'
-import { publicationOf } from '../publication.ts'
+import { PUBLICATIONS, publicationOf } from '../publication.ts'
 import { name, optionalText, payloadField, text } from '../schema.ts'
 import type { ChatState } from './state.ts'
 
@@ -47,7 +47,7 @@ export const publish = writeService({
   schema,
   actor: ['user'],
   ack: 'durable',
-  log: 'publications',
+  log: PUBLICATIONS,
   prepare(request, state: ChatState) {
     const channel = state.channels.find(request.channel)
     if (channel === undefined) return { refusal: refuse('unknown_channel', missing(request.channel)) }

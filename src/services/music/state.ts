@@ -43,8 +43,6 @@ export const createMusic = (): Omit<MusicState, keyof ClaimState> => ({
   checksPlaylists: false,
 })
 
-export const MUSIC_LOGS: readonly string[] = ['playlists', 'profiles', 'plays']
-
 export function noteWriter({ writers }: MusicState, user: unknown): void {
   if (typeof user === 'string' && user.length <= LIMITS.nameLength && !isPlain(user)) writers.add(user)
 }

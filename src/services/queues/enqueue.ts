@@ -1,11 +1,12 @@
 /** Publishes a message as a job. Unlike `publish`, it waits for its position, so it can return that, and refuse. */
+
 import { z } from 'zod'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { orderedService } from '../define.ts'
-import { publicationOf } from '../publication.ts'
+import { PUBLICATIONS, publicationOf } from '../publication.ts'
 import { name, omissible, optionalText } from '../schema.ts'
-import { findDedupe, isAtLimit, keyOf, PUBLICATIONS } from './feed.ts'
+import { findDedupe, isAtLimit, keyOf } from './feed.ts'
 import { dueOf, message } from './fields.ts'
 import { describeFull } from './full.ts'
 import { lackOfRoom } from './room.ts'

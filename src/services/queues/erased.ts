@@ -7,7 +7,8 @@ import type { Data } from '../../protocol/envelope.ts'
 import { hiddenBy } from '../../protocol/erasure.ts'
 import type { Storage } from '../../protocol/storage.ts'
 import { mayExpire } from '../../protocol/storage.ts'
-import { PUBLICATIONS } from './feed.ts'
+import { CATALOG } from '../logs.ts'
+import { PUBLICATIONS } from '../publication.ts'
 import type { Queue, QueueState } from './types.ts'
 
 /** The compaction to which a server has switched its files, and its position; both are 0 if there is none. */
@@ -24,12 +25,12 @@ export type ErasureTest = (n: number, item: Data | null) => boolean
  * there was erased. After the snapshot, a line may be missing because the disk is full.
  */
 export function judgeLines(state: QueueState, base: OwnSnapshot): () => ErasureTest {
-  const before = hiddenBy(state.storage)
+  const before = hiddenBy(CATALOG, state.storage)
   return () => {
-    const after = hiddenBy(state.storage)
+    const after = hiddenBy(CATALOG, state.storage)
     return (n, item) => {
       if (item === null && n <= base.position && hasErased(state.storage)) return true
-      return (before?.(PUBLICATIONS, n, item ?? {}) ?? after?.(PUBLICATIONS, n, item ?? {})) !== undefined
+      return before?.(PUBLICATIONS, n, item ?? {}) === true || after?.(PUBLICATIONS, n, item ?? {}) === true
     }
   }
 }

@@ -2,16 +2,16 @@
  * How messages become jobs. A queue that keeps up gets them as they are ordered. One that has enough ready jobs leaves
  * them in the channel's tail, and when that overflows, only in the files. From there, `load` events bring them back.
  */
+
 import type { ErrorCode } from '../../protocol/errors.ts'
 import { hashOf } from '../../protocol/hash.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Watch, WatchedLine } from '../../protocol/service.ts'
+import { PUBLICATIONS } from '../publication.ts'
 import { Dedupe } from './dedupe.ts'
 import { addJob, letWait } from './jobs.ts'
 import { hasRoom, lowerLimit, type MemoryState, mostTail, raiseLimit } from './room.ts'
 import type { Channel, Message, Queue, QueueState, Queues } from './types.ts'
-
-export const PUBLICATIONS = 'publications'
 
 export const keyOf = (key: unknown): number => (typeof key === 'string' ? hashOf(key) : 0)
 

@@ -7,8 +7,6 @@ import { name, optional, optionalText, payloadField, shown, whole } from '../sch
 import { unknownField } from './strict.ts'
 import type { Queue, QueueState } from './types.ts'
 
-export const QUEUES_LOG = 'queues'
-
 export const queueField = name('queue', 'the queue')
 export const jobField = whole(1, Number.MAX_SAFE_INTEGER, "the job's number")
 export const leaseField = whole(1, Number.MAX_SAFE_INTEGER, 'the lease, as `queue.take` returned it')

@@ -1,4 +1,5 @@
 /** Ends the work on some jobs of a lease, and sends their follow-ups. It is all or nothing. */
+
 import { z } from 'zod'
 import { type Data, isMap } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../protocol/errors.ts'
@@ -22,10 +23,10 @@ import {
   mapOf,
   message,
   noQueue,
-  QUEUES_LOG,
   queueField,
 } from './fields.ts'
 import { backoffOf, closeJob, hasAttempts, letWait, move, noteWorker } from './jobs.ts'
+import { QUEUES_LOG } from './logs.ts'
 import { DEAD, type Job, LEASED, type Queue, type QueueEvent, type QueueState, type Queues } from './types.ts'
 
 const error = z

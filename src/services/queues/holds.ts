@@ -1,7 +1,8 @@
 /** Q8: the lines that no policy may remove. */
+
 import type { Holds } from '../../protocol/storage.ts'
-import { PUBLICATIONS } from './feed.ts'
-import { QUEUES_LOG } from './fields.ts'
+import { PUBLICATIONS } from '../publication.ts'
+import { QUEUES_LOG } from './logs.ts'
 import type { QueueState } from './types.ts'
 
 export function holdsOf({ queues }: QueueState): Holds {

@@ -1,4 +1,5 @@
 /** A queue that has fallen behind its channel's tail gets its messages from events, made from a server's files. */
+
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import type { ErrorCode } from '../../protocol/errors.ts'
@@ -6,8 +7,9 @@ import { Payload } from '../../protocol/payload/payload.ts'
 import { isCount } from '../../protocol/replica.ts'
 import type { Query } from '../../protocol/service.ts'
 import { orderedService } from '../define.ts'
-import { admit, isBehind, keyOf, PUBLICATIONS } from './feed.ts'
-import { QUEUES_LOG } from './fields.ts'
+import { PUBLICATIONS } from '../publication.ts'
+import { admit, isBehind, keyOf } from './feed.ts'
+import { QUEUES_LOG } from './logs.ts'
 import { hasRoom, type MemoryState, mostStock, placesFor, stockOf } from './room.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 

@@ -1,9 +1,11 @@
 /** What an operator does: give jobs a new start, drop them, or delete a queue. No message is removed by it. */
+
 import { z } from 'zod'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { orderedService } from '../define.ts'
-import { findQueue, jobField, lacksQueue, listOf, noQueue, QUEUES_LOG, queueField } from './fields.ts'
+import { findQueue, jobField, lacksQueue, listOf, noQueue, queueField } from './fields.ts'
 import { closeJob, letWait } from './jobs.ts'
+import { QUEUES_LOG } from './logs.ts'
 import type { Job, Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
 const schema = z.object({

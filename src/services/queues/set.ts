@@ -1,19 +1,20 @@
 /** Makes a queue, or changes its settings. */
+
 import { z } from 'zod'
 import { beginPolicy } from '../../protocol/calendar.ts'
 import type { Data } from '../../protocol/envelope.ts'
-import { isClosed } from '../../protocol/erasure.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LEVELS } from '../../protocol/levels.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import type { Occasion, Prepared, Service } from '../../protocol/service.ts'
 import { followsDefault, type Keeps, mayExpire, policyOf, STORAGE_LIMITS } from '../../protocol/storage.ts'
-import { CLOSED } from '../closed.ts'
+import { CLOSED, isClosed } from '../closed.ts'
 import { orderedService } from '../define.ts'
 import { markOf } from '../look-alikes.ts'
 import { name, omissible, optional, shown } from '../schema.ts'
-import { findQueue, flag, QUEUES_LOG, queueField } from './fields.ts'
+import { findQueue, flag, queueField } from './fields.ts'
 import { addQueue, isWaiting, letWait } from './jobs.ts'
+import { QUEUES_LOG } from './logs.ts'
 import type { Queue, QueueEvent, QueueState, Settings } from './types.ts'
 
 const DEFAULTS: Settings = { lease_ms: 30_000, attempts: 15, backoff_ms: 1000, serial: false, limit: 0, paused: false }
@@ -91,7 +92,7 @@ export const setQueue = orderedService({
     const existing = findQueue(state, queue)
     const wanted = request.channel ?? existing?.channel.name ?? queue
     const channel = state.channels.find(wanted) ?? wanted
-    if (isClosed(state.storage, { channel })) return CLOSED
+    if (isClosed(state.storage, QUEUES_LOG, { channel })) return CLOSED
     const code = check(state, existing, channel) ?? checkKeep(state, channel, request.keep_ms)
     if (code !== null) return { refusal: refuse(code, describe(code, request)) }
     const { from } = request

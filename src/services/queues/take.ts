@@ -1,4 +1,5 @@
 /** Leases. The event of a `take` names no jobs: `apply` chooses them, so two servers never compete. */
+
 import { z } from 'zod'
 import type { Data } from '../../protocol/envelope.ts'
 import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
@@ -8,8 +9,9 @@ import { isCount } from '../../protocol/replica.ts'
 import type { Item } from '../../protocol/service.ts'
 import { orderedService } from '../define.ts'
 import { optional, optionalText } from '../schema.ts'
-import { findQueue, flag, lacksQueue, leaseField, noQueue, QUEUES_LOG, queueField, waitField } from './fields.ts'
+import { findQueue, flag, lacksQueue, leaseField, noQueue, queueField, waitField } from './fields.ts'
 import { addLease, backoffOf, hasAttempts, heldBy, isWaiting, letWait, move, noteWorker } from './jobs.ts'
+import { QUEUES_LOG } from './logs.ts'
 import { overdueLeases, PROBE_MS } from './outages.ts'
 import {
   DEAD,

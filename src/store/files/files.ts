@@ -254,9 +254,9 @@ export class PublicFiles {
   /** A log's segments and its live file; null if it has never had a line. Its reads may throw a `MovedError`. */
   whole(log: string): WholeLog | null {
     const { manifest } = this.archive
-    const live = this.find(log)
-    if (manifest === null || !Object.hasOwn(manifest.files, log)) return live
-    return joinFiles(log, archivedOf(manifest, log), this.archive.segments(log), live)
+    const [live, declared] = [this.find(log), this.#options.app.catalog.of(log)]
+    if (manifest === null || !Object.hasOwn(manifest.files, log)) return live && { ...live, declared }
+    return joinFiles(log, declared, archivedOf(manifest, log), this.archive.segments(log), live)
   }
 
   /** A live file at its current length; null if it does not exist. Its reads may throw a `MovedError`. */

@@ -1,15 +1,14 @@
 /** Which lines of a log have expired. They may stay in the files for a while, but no reader gets them. */
 import type { ArchivedLog } from '../../compaction/manifest.ts'
-import type { Query } from '../../protocol/service.ts'
 
 export type Floors = {
   /** The position up to which lines with this `channel` have expired; 0 if none has. */
   of(channel: unknown): number
-  /** Every match of a query up to `lowest` has expired, and none above `highest`. */
-  forQuery(query: Query): { lowest: number; highest: number }
+  /** Every line of these channels up to `lowest` has expired, and none above `highest`. Undefined stands for any. */
+  forChannels(channels: readonly unknown[]): { lowest: number; highest: number }
 }
 
-export const NO_FLOORS: Floors = { of: () => 0, forQuery: () => ({ lowest: 0, highest: 0 }) }
+export const NO_FLOORS: Floors = { of: () => 0, forChannels: () => ({ lowest: 0, highest: 0 }) }
 
 const known = new WeakMap<ArchivedLog, Floors>()
 
@@ -26,9 +25,9 @@ function createFloors(floors: ArchivedLog['floors']): Floors {
   const of = (channel: unknown): number => Math.max(ofAll, byName.get(channel) ?? 0)
   return {
     of,
-    forQuery: ({ anyOf }) => ({
-      lowest: Math.min(top, ...anyOf.map(({ channel }) => of(channel))),
-      highest: Math.max(0, ...anyOf.map(({ channel }) => (channel === undefined ? top : of(channel)))),
+    forChannels: (channels) => ({
+      lowest: Math.min(top, ...channels.map(of)),
+      highest: Math.max(0, ...channels.map((channel) => (channel === undefined ? top : of(channel)))),
     }),
   }
 }

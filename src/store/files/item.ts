@@ -1,21 +1,16 @@
 /** Turns a public line into an item as clients see it. */
 import type { Data } from '../../protocol/envelope.ts'
-import { PAYLOAD, type PayloadField, RESULTS } from '../../protocol/payload/fields.ts'
+import type { LogDeclaration } from '../../protocol/logs.ts'
 import { Payload } from '../../protocol/payload/payload.ts'
 import { restorePayloads } from '../../protocol/payload/text.ts'
 
-/** Only a key can look like this, because quotes in texts are escaped. Nothing before a payload is nested. */
-const PAYLOAD_KEY = ',"payload":'
-
-/**
- * The `payload` of a publication and the results of jobs are exact, as `Payload`.
- * @param log the file that the line is from, without `.jsonl`
- */
-export function readItem(line: string, log: string): Data {
-  const key = log === 'publications' ? line.indexOf(PAYLOAD_KEY) : -1
-  if (key !== -1) return readPublication(line, key)
+/** The payloads that the log declares are exact, as `Payload`. */
+export function readItem(line: string, log: LogDeclaration): Data {
+  // Only a key can look like this, because quotes in texts are escaped. Nothing before a message's payload is nested.
+  const key = log.messages && log.payloads ? line.indexOf(`,"${log.payloads.name}":`) : -1
+  if (key !== -1) return readMessage(line, key, log)
   const { n, clock, origin, seq, id, time, ...body } = JSON.parse(line) as Data
-  if (log === 'queues') keepPayloads(body, line, log)
+  keepPayloads(body, line, log)
   return { n, clock, origin, seq, id, timestamp: time, ...body }
 }
 
@@ -23,22 +18,20 @@ export function readItem(line: string, log: string): Data {
  * How much of a page an item takes. In MessagePack, a list of floats such as 0.5 is 2.25 times as long as its JSON, and
  * a page may only double to fit into a frame.
  */
-export const weightOf = (item: Data, lineBytes: number): number =>
-  item.payload instanceof Payload ? 1.25 * lineBytes : lineBytes
+export const weightOf = (item: Data, { payloads }: LogDeclaration, lineBytes: number): number =>
+  payloads && item[payloads.name] instanceof Payload ? 1.25 * lineBytes : lineBytes
 
 /** Makes the payloads of a parsed line exact, and changes nothing else. */
-export function keepPayloads(parsed: Data, line: string, log: string): void {
-  const place: PayloadField | null =
-    log === 'publications' ? PAYLOAD : log === 'queues' && parsed.op === 'finish' ? RESULTS : null
-  if (place !== null) restorePayloads(parsed, line, 0, [place], (text) => new Payload(text))
+export function keepPayloads(parsed: Data, line: string, { payloads }: LogDeclaration): void {
+  if (payloads && payloads.name in parsed) restorePayloads(parsed, line, 0, [payloads], (text) => new Payload(text))
 }
 
-/** The payload is last in its line, and is not parsed. */
-function readPublication(line: string, key: number): Data {
+/** The payload is last in its line, and is not parsed. @param key where its field begins */
+function readMessage(line: string, key: number, { payloads, besidePayload }: LogDeclaration): Data {
   const head = JSON.parse(`${line.slice(0, key)}}`) as Data
-  const { n, clock, origin, seq, id, time, user = '', channel } = head
-  const item: Data = { n, clock, origin, seq, id, timestamp: time, user, channel, message: '' }
-  for (const name in head) if (name !== 'time' && item[name] === undefined) item[name] = head[name]
-  item.payload = new Payload(line.slice(key + PAYLOAD_KEY.length, line.lastIndexOf('}')))
+  const { n, clock, origin, seq, id, time } = head
+  const item: Data = { n, clock, origin, seq, id, timestamp: time, ...besidePayload }
+  for (const name in head) if (name !== 'time') item[name] = head[name]
+  item[payloads!.name] = new Payload(line.slice(line.indexOf(':', key) + 1, line.lastIndexOf('}')))
   return item
 }

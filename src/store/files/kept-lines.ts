@@ -1,5 +1,7 @@
 /** Reads the lines between two positions as bytes, without those that have expired or are erased. */
+
 import { lastPosition, positionAt, spans } from '../../core/records/lines.ts'
+import { channelIn } from '../../protocol/logs.ts'
 import { floorsOf, NO_FLOORS } from './floors.ts'
 import { readItem } from './item.ts'
 import { chunkAfter, offsetAfter } from './lines.ts'
@@ -30,14 +32,14 @@ export async function keptLines(file: WholeLog | null, after: number, to: number
     : { bytes, next: null, reached: Math.max(last, archived) }
 }
 
-function withoutRemoved({ log, archived, isErased }: WholeLog, chunk: Buffer): Buffer {
+function withoutRemoved({ declared, archived, isErased }: WholeLog, chunk: Buffer): Buffer {
   const floors = floorsOf(archived)
   if (floors === NO_FLOORS && isErased === undefined) return chunk
   const kept: Buffer[] = []
   for (const [start, end] of spans(chunk)) {
     const n = positionAt(chunk, start)
-    const item = readItem(chunk.toString('utf8', start, end), log)
-    if (n > floors.of(item.channel) && isErased?.(n, item) !== true) kept.push(chunk.subarray(start, end))
+    const item = readItem(chunk.toString('utf8', start, end), declared)
+    if (n > floors.of(channelIn(declared, item)) && isErased?.(n, item) !== true) kept.push(chunk.subarray(start, end))
   }
   return Buffer.concat(kept)
 }

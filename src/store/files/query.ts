@@ -10,8 +10,8 @@
 import { lastPosition, NEWLINE, positionAt } from '../../core/records/lines.ts'
 import type { Data } from '../../protocol/envelope.ts'
 import { escapeJson } from '../../protocol/escape.ts'
-import { type JobQuery, namesJob } from '../../protocol/job-query.ts'
-import type { Query } from '../../protocol/service.ts'
+import { channelIn, jobsIn, type LogDeclaration } from '../../protocol/logs.ts'
+import type { JobQuery, Query } from '../../protocol/service.ts'
 import { floorsOf, NO_FLOORS } from './floors.ts'
 import { readItem, weightOf } from './item.ts'
 import { chunkAfter, offsetAfter, type Range, type Readable } from './lines.ts'
@@ -47,16 +47,17 @@ export async function queryLines(file: WholeLog | null, query: Query | JobQuery,
   const end = await offsetAfter(file, last)
   // The lines of an open job are kept below a low-water mark.
   const floors = 'job' in query ? NO_FLOORS : floorsOf(file.archived)
-  const { lowest, highest } = floors.forQuery(query)
+  const { lowest, highest } = floors.forChannels(query.anyOf.map((fields) => channelIn(file.declared, fields)))
   const after = Math.max(query.after ?? 0, lowest)
   const start = after === 0 ? 0 : await offsetAfter(file, after)
-  const isKept = ({ n, item }: Match): boolean => n > floors.of(item.channel) && file.isErased?.(n, item) !== true
+  const isKept = ({ n, item }: Match): boolean =>
+    n > floors.of(channelIn(file.declared, item)) && file.isErased?.(n, item) !== true
   const page = await scan(file, { start, end }, query, isKept)
   return highest === 0 ? page : { ...page, floor: highest }
 }
 
 /** Without `after`, it goes backwards from the end of the range. */
-async function scan(file: Readable, range: Range, query: Query, isKept: (match: Match) => boolean): Promise<Page> {
+async function scan(file: WholeLog, range: Range, query: Query, isKept: (match: Match) => boolean): Promise<Page> {
   const isBackwards = query.after === null
   const page: Match[] = []
   const finish = (next: number | null): Page => ({
@@ -70,7 +71,7 @@ async function scan(file: Readable, range: Range, query: Query, isKept: (match: 
     const part = file.index === undefined ? rest : await file.index.narrow(query, rest, isBackwards)
     if (part === null) break
     const chunk = await (isBackwards ? chunkBefore : chunkAfter)(file, part, size)
-    for (const match of matches(chunk, query, isBackwards)) {
+    for (const match of matches(file.declared, chunk, query, isBackwards)) {
       if (!isKept(match)) continue
       // One match more than fits: there is a next page.
       if (isComplete(page, bytes + match.bytes, query)) return finish(page.at(-1)!.n)
@@ -103,7 +104,7 @@ async function chunkBefore(file: Readable, { start, end }: Range, size: number):
 type Match = { n: number; bytes: number; item: Data }
 
 /** The lines of a chunk that match. Each is parsed only when it is asked for. */
-function* matches(chunk: Buffer, query: Query | JobQuery, isBackwards: boolean): Iterable<Match> {
+function* matches(log: LogDeclaration, chunk: Buffer, query: Query | JobQuery, isBackwards: boolean): Iterable<Match> {
   const texts = 'job' in query ? [String(query.job)] : query.anyOf.flatMap(textsOf)
   const ends = new Map<number, number>()
   for (const text of new Set(texts))
@@ -113,8 +114,8 @@ function* matches(chunk: Buffer, query: Query | JobQuery, isBackwards: boolean):
       at = chunk.indexOf(text, end)
     }
   for (const [start, end] of [...ends].sort(([a], [b]) => (isBackwards ? b - a : a - b))) {
-    const item = readItem(chunk.toString('utf8', start, end), query.log)
-    if (isMatch(item, query)) yield { n: Number(item.n), bytes: weightOf(item, end - start), item }
+    const item = readItem(chunk.toString('utf8', start, end), log)
+    if (isMatch(log, item, query)) yield { n: Number(item.n), bytes: weightOf(item, log, end - start), item }
   }
 }
 
@@ -126,6 +127,6 @@ function textsOf(alternative: Data): string[] {
   return [escapeJson(text), text]
 }
 
-const isMatch = (item: Data, query: Query | JobQuery): boolean =>
+const isMatch = ({ jobs }: LogDeclaration, item: Data, query: Query | JobQuery): boolean =>
   query.anyOf.some((alternative) => Object.entries(alternative).every(([name, value]) => item[name] === value)) &&
-  (!('job' in query) || namesJob(item, query.job))
+  (!('job' in query) || (jobs !== undefined && jobsIn(jobs, item).includes(query.job)))

@@ -1,11 +1,14 @@
 /** Reads a log's segments and its live file as one file. */
+
 import type { ArchivedLog, Segment } from '../../compaction/manifest.ts'
 import type { Data } from '../../protocol/envelope.ts'
+import { channelIn, type LogDeclaration } from '../../protocol/logs.ts'
 import type { Query } from '../../protocol/service.ts'
 import type { Index, Range, Readable } from './lines.ts'
 
 /** All lines that a server has of a log, as of one moment. Its offsets mean nothing to another `Whole`. */
 export type WholeLog = Readable & {
+  declared: LogDeclaration
   /** What the snapshot says of the log; missing without a snapshot. */
   archived?: ArchivedLog
   /** Whether an erasure names a line; missing if none can. */
@@ -21,6 +24,7 @@ type Placed = Range & { file: Readable; segment: Segment | null }
  */
 export function joinFiles(
   log: string,
+  declared: LogDeclaration,
   archived: ArchivedLog,
   pieces: readonly Readable[],
   live: Readable | null,
@@ -45,10 +49,10 @@ export function joinFiles(
     for (const part of touched) chunks.push(await readIn(part))
     return Buffer.concat(chunks)
   }
-  return { log, length, read, archived, index: indexOf(parts, length) }
+  return { log, declared, length, read, archived, index: indexOf(declared, parts, length) }
 }
 
-function indexOf(parts: readonly Placed[], length: number): Index {
+function indexOf(declared: LogDeclaration, parts: readonly Placed[], length: number): Index {
   return {
     async around(n) {
       const part = parts.find(({ segment }) => segment === null || segment.last > n)
@@ -60,7 +64,7 @@ function indexOf(parts: readonly Placed[], length: number): Index {
     async narrow(query, range, isBackwards) {
       for (const part of isBackwards ? parts.toReversed() : parts) {
         const inner = within(part, range)
-        if (inner.start >= inner.end || (part.segment !== null && !mayMatch(part.segment, query))) continue
+        if (inner.start >= inner.end || (part.segment !== null && !mayMatch(declared, part.segment, query))) continue
         const { index } = part.file
         const found = index === undefined ? inner : await index.narrow(query, inner, isBackwards)
         if (found !== null) return moved(found, part)
@@ -81,9 +85,10 @@ const moved = ({ start, end }: Range, part: Placed): Range => ({ start: start + 
 const ownersOf = new WeakMap<Segment, ReadonlySet<unknown>>()
 
 /** K12: `owners` lacks only channels whose lines here have all expired, and queries leave those out anyway. */
-function mayMatch(segment: Segment, { log, anyOf }: Query): boolean {
-  if (log !== 'publications') return true
+function mayMatch(declared: LogDeclaration, segment: Segment, { anyOf }: Query): boolean {
+  if (declared.messages !== 'of channels') return true
   const owners = ownersOf.get(segment) ?? new Set(segment.owners.map(([name]) => name))
   ownersOf.set(segment, owners)
-  return owners.has('') || anyOf.some(({ channel }) => typeof channel !== 'string' || owners.has(channel))
+  const channels = anyOf.map((fields) => channelIn(declared, fields))
+  return owners.has('') || channels.some((channel) => typeof channel !== 'string' || owners.has(channel))
 }

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { readItems } from '../../../src/cli/cluster/pages.ts'
 import type { Client, Data } from '../../../src/client/client.ts'
 import { queryLines } from '../../../src/store/files/query.ts'
+import { declared } from '../../support/declared.ts'
 
 const LINES = 1100
 const line = (n: number): string =>
@@ -13,7 +14,11 @@ test('commands go on after the empty pages of a file that has no index yet', asy
   const file = { log: 'publications', length: bytes.length, read: async (a: number, b: number) => bytes.subarray(a, b) }
   const sizes: number[] = []
   const call = async (_: string, { channel, limit, before = null, after = null }: Data) => {
-    const page = await queryLines(file, { log: file.log, anyOf: [{ channel }], limit, before, after } as never, LINES)
+    const page = await queryLines(
+      declared(file),
+      { log: file.log, anyOf: [{ channel }], limit, before, after } as never,
+      LINES,
+    )
     sizes.push(page.items.length)
     return page
   }

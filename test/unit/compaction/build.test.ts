@@ -25,6 +25,7 @@ function surveyOf(history: History, policies: RetentionPolicies) {
   const asked = { previous: null, position: history.all.length, own: ownLogs(history.app), erasures: [] }
   return survey(history.access(), {
     ...asked,
+    catalog: history.app.catalog,
     policies,
     calendar: [],
     holds,

@@ -21,7 +21,12 @@ function begin(level?: number) {
     history.cutAfter(measured)
     return history.stored('publications')
   }
-  return { history, orders, pass, jump: () => findJump(history.state.storage, history.base, history.time) }
+  return {
+    history,
+    orders,
+    pass,
+    jump: () => findJump(history.app.catalog, history.state.storage, history.base, history.time),
+  }
 }
 
 test('a jump ahead removes nothing, and is reported until an operator confirms the time', () => {

@@ -8,6 +8,7 @@ import { createApplication } from '../../../src/services/index.ts'
 import { keptLines } from '../../../src/store/files/kept-lines.ts'
 import type { Readable } from '../../../src/store/files/lines.ts'
 import type { WholeLog } from '../../../src/store/files/whole.ts'
+import { declared } from '../../support/declared.ts'
 
 const ROUNDS = 4000
 const round = (i: number): Record<string, object> => ({
@@ -38,7 +39,10 @@ const served =
   (removed: (log: string) => Partial<WholeLog> = () => ({})): ReadLines =>
   async (log, after, to) => {
     const file = files.get(log)
-    return { ...(await keptLines(file === undefined ? null : { ...file, ...removed(log) }, after, to)), erased: 0 }
+    return {
+      ...(await keptLines(file === undefined ? null : { ...declared(file)!, ...removed(log) }, after, to)),
+      erased: 0,
+    }
   }
 const POSITIONS = [0, 1, 2, 15_003, 7, 6, 20_000, 19_996, 19_997, 11, 10, 0]
 

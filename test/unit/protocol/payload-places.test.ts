@@ -1,4 +1,5 @@
 /** Payloads in requests, lines and replies. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseKeepingPayloads } from '../../../src/console/page/payloads.ts'
@@ -11,6 +12,7 @@ import { Payload } from '../../../src/protocol/payload/payload.ts'
 import { makeOrigin, type Rank } from '../../../src/protocol/replica.ts'
 import { checkRequest } from '../../../src/protocol/service.ts'
 import { publish } from '../../../src/services/chat/publish.ts'
+import { CATALOG } from '../../../src/services/logs.ts'
 import { readItem } from '../../../src/store/files/item.ts'
 import { AWKWARD, AWKWARD_BYTES, HERE, received, withBytes } from '../../support/payloads.ts'
 
@@ -57,7 +59,7 @@ test('requests and replies in JSON keep their payloads', () => {
 test('a line has the text of its payloads, and its item has them again', () => {
   const head = { clock: 2, origin: makeOrigin(1 as Rank, 1), seq: 3, id: ',"payload":' }
   const itemOf = (body: Data, log: string): Data =>
-    readItem(`{"n":1,${makeLine({ ...head, time: 4 }, body).slice(1)}`, log)
+    readItem(`{"n":1,${makeLine({ ...head, time: 4 }, body).slice(1)}`, CATALOG.of(log))
   const first = { n: 1, ...head, timestamp: 4 }
   const publication = { channel: ',"payload":', key: 'k', payload: EXACT }
   assert.ok(makeLine({ ...head, time: 4 }, publication).endsWith(`"key":"k","payload":${AWKWARD}}\n`))

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { findOnline, ONLINE_MS } from '../../../src/services/chat/online.ts'
 import { queryLines } from '../../../src/store/files/query.ts'
+import { declared } from '../../support/declared.ts'
 
 const NOW = 1_800_000_000_000
 
@@ -12,7 +13,7 @@ function onlineIn(files: Record<string, Data[]>): ReturnType<typeof findOnline> 
     const bytes = Buffer.from(lines.map((line, i) => `${JSON.stringify({ n: i + 1, ...line })}\n`).join(''))
     return { log, length: bytes.length, read: async (start: number, end: number) => bytes.subarray(start, end) }
   })
-  return findOnline((query) => queryLines(readable.find(({ log }) => log === query.log) ?? null, query, 1e9), NOW)
+  return findOnline((query) => queryLines(declared(readable.find(({ log }) => log === query.log)), query, 1e9), NOW)
 }
 
 const flood = (lines: number): Data[] => Array.from({ length: lines }, () => ({ time: NOW - 500, user: 'loud' }))

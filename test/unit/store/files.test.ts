@@ -9,11 +9,13 @@ import { BlockSums } from '../../../src/core/records/sums.ts'
 import { replaceFile, replaceFileSync } from '../../../src/platform/disk/atomic.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import type { Query } from '../../../src/protocol/service.ts'
+import { CATALOG } from '../../../src/services/logs.ts'
 import { type CopyOffsets, copyLines } from '../../../src/store/files/copy.ts'
 import { PublicFiles, publicPath } from '../../../src/store/files/files.ts'
 import { offsetAfter, type Readable } from '../../../src/store/files/lines.ts'
 import { queryLines } from '../../../src/store/files/query.ts'
 import { checkedFile } from '../../../src/store/files/sums.ts'
+import { declared } from '../../support/declared.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'compasso-files-'))
 const descriptors: number[] = []
@@ -88,7 +90,7 @@ test('copied pieces hold exactly the next positions, however they are spread ove
 test('history pages equal a filter over all lines', async () => {
   const lines = dealLines(2500, ['a']).get('a')!
   const file = write('query', lines)
-  const ask = (query: Partial<Query>, upTo = 2400) => queryLines(file, { ...BASE, ...query }, upTo)
+  const ask = (query: Partial<Query>, upTo = 2400) => queryLines(declared(file), { ...BASE, ...query }, upTo)
   const matching = lines.filter(({ n, channel }) => n <= 2400 && channel === 'c1').map(({ n }) => n)
   const numbers = (items: Data[]): unknown[] => items.map(({ n }) => n)
 
@@ -135,7 +137,7 @@ test('a value is found both in lines that escape it and in unescaped lines of ea
     return { n, channel, text: `${head},"channel":"${channel}"}\n` }
   }
   const file = write('both', [line(1, 'a\u2028b'), line(2, 'a\\u2028b'), line(3, 'ab')])
-  const page = await queryLines(file, { ...BASE, anyOf: [{ channel: 'a\u2028b' }] }, 3)
+  const page = await queryLines(declared(file), { ...BASE, anyOf: [{ channel: 'a\u2028b' }] }, 3)
   assert.deepEqual(
     page.items.map(({ n }) => n),
     [1, 2],
@@ -149,7 +151,7 @@ test('a page of long lines fits into a reply', async () => {
     return { n: i + 1, channel: 'c1', text: `${head},"channel":"c1","message":"${text}"}\n` }
   })
   const file = write('long', lines)
-  const page = await queryLines(file, { ...BASE, limit: 1000 }, 100)
+  const page = await queryLines(declared(file), { ...BASE, limit: 1000 }, 100)
   assert.ok(page.items.length >= 1 && page.items.length < 10)
   assert.equal(page.next, 101 - page.items.length)
 })
@@ -157,6 +159,7 @@ test('a page of long lines fits into a reply', async () => {
 test('a public file knows its length and sums at any moment', async () => {
   const folder = mkdtempSync(join(directory, 'public-'))
   const files = new PublicFiles({
+    app: { catalog: CATALOG },
     directory: folder,
     onFailure: (error) => assert.fail(error),
     onFull: () => assert.fail('full'),

@@ -1,8 +1,10 @@
 /** Public files that somebody changes while they are open: the invariants of guard.ts, on real files. */
+
 import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { after, type TestContext, test } from 'node:test'
+import { CATALOG } from '../../../src/services/logs.ts'
 import { createChanges } from '../../../src/store/directory/changes.ts'
 import { guardFiles, SMALL_BYTES } from '../../../src/store/directory/guard.ts'
 import { PublicFiles } from '../../../src/store/files/files.ts'
@@ -36,7 +38,7 @@ async function guarded(t: TestContext, size: number, other: (good: Buffer) => Bu
   fs.mkdirSync(join(directory, 'private'))
   const path = join(directory, NAME)
   const options = { directory, logger, changes: createChanges(logger, 0), onFull: () => assert.fail('full') }
-  const files = new PublicFiles({ ...options, onFailure: (error) => assert.fail(error) })
+  const files = new PublicFiles({ app: { catalog: CATALOG }, ...options, onFailure: (error) => assert.fail(error) })
   let good = Buffer.alloc(0)
   let n = 0
   const write = (count = 1): void => {

@@ -1,4 +1,5 @@
 /** Public files with random lines, and with indexes of a tiny shape, so that a few lines make many levels. */
+
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -6,6 +7,7 @@ import { join } from 'node:path'
 import { BlockSums } from '../../../src/core/records/sums.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
 import { escapeJson } from '../../../src/protocol/escape.ts'
+import { CATALOG } from '../../../src/services/logs.ts'
 import { PublicFiles, publicPath } from '../../../src/store/files/files.ts'
 import type { Shape } from '../../../src/store/files/index/nodes.ts'
 import type { Readable } from '../../../src/store/files/lines.ts'
@@ -33,6 +35,7 @@ export type Opened = { files: PublicFiles; warnings: string[]; close(): void }
 export function open(directory: string, log: string, indexShape: Shape | null = TINY): Opened {
   const warnings: string[] = []
   const files = new PublicFiles({
+    app: { catalog: CATALOG },
     directory,
     logger: { warn: (text) => warnings.push(text) },
     onFailure: (error) => assert.fail(error),

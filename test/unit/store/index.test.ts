@@ -1,17 +1,18 @@
 /** The index of a public file: src/store/files/index. */
+
 import assert from 'node:assert/strict'
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { createRandom, type Random } from '../../../sim/random.ts'
 import type { Data } from '../../../src/protocol/envelope.ts'
-import type { JobQuery } from '../../../src/protocol/job-query.ts'
-import type { Query } from '../../../src/protocol/service.ts'
+import type { JobQuery, Query } from '../../../src/protocol/service.ts'
 import { publicPath } from '../../../src/store/files/files.ts'
 import { indexPath } from '../../../src/store/files/index/file-index.ts'
 import { INDEX_FORMAT } from '../../../src/store/files/index/records.ts'
 import { offsetAfter, type Readable } from '../../../src/store/files/lines.ts'
 import { queryLines } from '../../../src/store/files/query.ts'
+import { declared } from '../../support/declared.ts'
 import { counting, lineOf, linesOf, newDirectory, type Opened, open, removeDirectories } from './index-harness.ts'
 
 after(removeDirectories)
@@ -23,7 +24,7 @@ const QUIET: Query = { log: LOG, anyOf: [{ channel: 'quiet' }], ...PAGE }
 const ALL = Number.MAX_SAFE_INTEGER
 
 const positions = async (file: Readable | null, query: Query | JobQuery): Promise<unknown[]> =>
-  (await queryLines(file, query, ALL)).items.map(({ n }) => n)
+  (await queryLines(declared(file), query, ALL)).items.map(({ n }) => n)
 
 function nameOf(random: Random): string {
   if (random.chance(0.6)) return 'busy'
@@ -92,10 +93,10 @@ for (const log of [LOG, 'messages', 'plays', 'queues'])
           const plain: Readable = { log, length: file.length, read: async (start, end) => bytes.subarray(start, end) }
           const query = queryOf(log, last, random)
           const n = random.chance(0.5) ? last : random.between(0, last)
-          const asked = Promise.all([queryLines(file, query, n), offsetAfter(file, n)])
+          const asked = Promise.all([queryLines(declared(file), query, n), offsetAfter(file, n)])
           append(1)
           const [page, offset] = await asked
-          assert.deepEqual(page, await queryLines(plain, query, n), `seed ${seed}: ${JSON.stringify(query)}`)
+          assert.deepEqual(page, await queryLines(declared(plain), query, n), `seed ${seed}: ${JSON.stringify(query)}`)
           assert.equal(offset, await offsetAfter(plain, n), `seed ${seed}: position ${n}`)
           found += page.items.length
         }

@@ -1,4 +1,5 @@
 /** Queries of a log that lies in pieces and a live file: src/store/files/whole.ts. */
+
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { createRandom, type Random } from '../../../sim/random.ts'
@@ -6,6 +7,7 @@ import { type ArchivedLog, emptyArchived, emptyPart, type Segment } from '../../
 import type { Query } from '../../../src/protocol/service.ts'
 import { checkFloor, Expired } from '../../../src/server/clients/expired.ts'
 import { createLineReader } from '../../../src/server/queues/lines.ts'
+import { CATALOG } from '../../../src/services/logs.ts'
 import { keptLines } from '../../../src/store/files/kept-lines.ts'
 import type { Readable } from '../../../src/store/files/lines.ts'
 import { queryLines } from '../../../src/store/files/query.ts'
@@ -72,7 +74,7 @@ test('a query over pieces has the items of a plain filter, with and without the 
     opened.files.append(LOG, bytesOf(live))
     await opened.files.indexed()
     const joined: WholeLog = {
-      ...joinFiles(LOG, archive(groups, floors), groups.map(fileOf), opened.files.find(LOG)),
+      ...joinFiles(LOG, CATALOG.of(LOG), archive(groups, floors), groups.map(fileOf), opened.files.find(LOG)),
       isErased: (_, { user }) => user === erased,
     }
     for (const file of [joined, { ...joined, index: undefined }]) {
@@ -115,7 +117,7 @@ test('pieces without the channel are not read', async () => {
     Array.from({ length: 100 }, (_, i) => ({ n: 100 * group + i + 1, channel, user: 'ana', message: 'oi' })),
   )
   const pieces = groups.map(fileOf).map(counting)
-  const file = joinFiles(LOG, archive(groups, new Map()), pieces, null)
+  const file = joinFiles(LOG, CATALOG.of(LOG), archive(groups, new Map()), pieces, null)
   for (const after of [0, null]) {
     const page = await queryLines(
       file,

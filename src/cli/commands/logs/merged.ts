@@ -6,6 +6,7 @@
 
 import { RULES_LOG } from '../../../protocol/levels.ts'
 import { PASSWORDS_LOG } from '../../../protocol/names.ts'
+import { CATALOG } from '../../../services/logs.ts'
 import { stampOf } from '../../../store/files/folder.ts'
 import { keepPayloads } from '../../../store/files/item.ts'
 import { damageAt, type Line, linesIn, maySwitchCause, parseEvent } from './lines.ts'
@@ -115,7 +116,7 @@ export async function mergeEvents(
     const event = parseEvent(text)
     if (event === null) throw damageAt(path, number)
     if (log === SKIPPED || log === PASSWORDS_LOG || log === RULES_LOG || isRemoved(log, event, text)) return undefined
-    keepPayloads(event, text, log)
+    keepPayloads(event, text, CATALOG.of(log))
     const { n, ...rest } = event
     // If the event has a field `log`, that one stays.
     return take({ n, log, ...rest })

@@ -6,15 +6,17 @@
 import { Authors } from '../../../compaction/authors.ts'
 import { ownLogs } from '../../../compaction/build.ts'
 import { Erasing, type JobFacts } from '../../../compaction/erasing.ts'
-import { ALL, PUBLICATIONS } from '../../../compaction/expiry.ts'
+import { ALL } from '../../../compaction/expiry.ts'
 import { archivedOf, stateFileName } from '../../../compaction/manifest.ts'
-import { QUEUES, QueueSpans } from '../../../compaction/queue-spans.ts'
+import { QueueSpans } from '../../../compaction/queue-spans.ts'
 import { readStateFile } from '../../../compaction/state-file.ts'
 import { BlockSums } from '../../../core/records/sums.ts'
 import { WINDOW_POSITIONS } from '../../../core/writes/window.ts'
 import type { Data } from '../../../protocol/envelope.ts'
 import type { Application } from '../../../protocol/service.ts'
 import { CUTS_LOG, type Erasure, type Subject } from '../../../protocol/storage.ts'
+import { PUBLICATIONS } from '../../../services/publication.ts'
+import { QUEUES_LOG } from '../../../services/queues/logs.ts'
 import { readRight } from '../../../store/files/folder.ts'
 import { linesIn, parseEvent } from './lines.ts'
 import { copiesOf, Damage, type Longest } from './longest.ts'
@@ -36,16 +38,16 @@ export async function findRemoved(longest: Longest): Promise<IsRemoved> {
     shared: manifest?.shared ?? [],
     isGone: (channel, n) => n <= (floors.get(PUBLICATIONS)!.get(channel) ?? 0),
   }
-  const erasing = erasures.length === 0 ? null : new Erasing(erasures, jobs)
-  const spans = new QueueSpans(manifest?.queues ?? [])
+  const erasing = erasures.length === 0 ? null : new Erasing(app.catalog, erasures, jobs)
+  const spans = new QueueSpans(app.catalog.jobs, manifest?.queues ?? [])
   return (log, fields, text) => {
     const own = floors.get(log)
     if (own === undefined) return false
     const { n } = fields
     const blob = Buffer.from(erasing === null ? '' : `${text}\n`)
     const line = { n, log, fields, time: Number(fields.time), blob, start: 0, end: blob.length }
-    if (log === QUEUES && n > (manifest?.position ?? 0)) spans.note(line)
-    const owner = log === QUEUES ? spans.channelOf(line) : log === PUBLICATIONS ? String(fields.channel) : ALL
+    if (log === QUEUES_LOG && n > (manifest?.position ?? 0)) spans.note(line)
+    const owner = log === QUEUES_LOG ? spans.channelOf(line) : log === PUBLICATIONS ? String(fields.channel) : ALL
     return erasing?.find(log, line, owner) !== undefined || n <= Math.max(own.get(owner) ?? 0, own.get(ALL) ?? 0)
   }
 }

@@ -9,14 +9,16 @@
  *
  * Lines are indexed as they are appended. Whenever the index has missed some, it reads them from the file.
  */
+
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { NEWLINE } from '../../../core/records/lines.ts'
 import { BLOCK_BYTES } from '../../../core/records/sums.ts'
 import { DamageError } from '../../../platform/disk/damage.ts'
 import { privateFolder } from '../../../platform/disk/private-folder.ts'
+import type { Application } from '../../../protocol/service.ts'
 import type { Index, Range, Readable } from '../lines.ts'
-import { INDEXED, type Keys, wantedBy } from './keys.ts'
+import { type Keys, keysOf, wantedBy } from './keys.ts'
 import { SHAPE, type Shape } from './nodes.ts'
 import { IndexDamage } from './records.ts'
 import { Tree } from './tree.ts'
@@ -28,6 +30,7 @@ const RETRY_MS = 5000
 const EVERYTHING: Range = { start: 0, end: Number.POSITIVE_INFINITY }
 
 export type IndexOptions = {
+  app: Pick<Application, 'catalog'>
   directory: string
   logger?: { warn(text: string): void }
   /** `SHAPE` by default. */
@@ -41,8 +44,8 @@ export const indexPath = (directory: string, log: string): string => join(privat
  * @returns undefined if this file has no index
  */
 export function openIndex(options: IndexOptions, log: string, file: () => Readable): FileIndex | undefined {
-  const keys = INDEXED.get(log)
-  return keys && new FileIndex(options, log, keys, file)
+  const keys = keysOf(options.app.catalog.of(log))
+  return keys === null ? undefined : new FileIndex(options, log, keys, file)
 }
 
 export class FileIndex implements Index {

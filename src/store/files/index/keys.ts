@@ -5,9 +5,10 @@
  */
 
 import { NEWLINE } from '../../../core/records/lines.ts'
+
 import { closingQuote, isAt } from '../../../protocol/bytes.ts'
-import { JOB_LISTS, type JobQuery } from '../../../protocol/job-query.ts'
-import type { Query } from '../../../protocol/service.ts'
+import type { LogDeclaration } from '../../../protocol/logs.ts'
+import type { JobQuery, Query } from '../../../protocol/service.ts'
 
 /** For each alternative of a query, the keys that a matching line has. */
 export type WantedKeys = number[][]
@@ -15,36 +16,29 @@ type Note = (key: number) => void
 
 /** @property text how the field begins in a line  @property skips the table of Horspool's search for that text */
 type Field = { name: string; text: Buffer; skips: Uint8Array; seed: number }
-export type Keys = { fields: readonly Field[]; hasJobs: boolean }
+/** @property lists how the lists of jobs begin in a line */
+export type Keys = { fields: readonly Field[]; lists: readonly Buffer[] | null }
 
 const [QUOTE, BACKSLASH, ZERO, NINE] = [0x22, 0x5c, 0x30, 0x39]
 const [OPEN_MAP, CLOSE_MAP, OPEN_LIST, CLOSE_LIST, COMMA] = [0x7b, 0x7d, 0x5b, 0x5d, 0x2c]
 /** Jobs are mostly finished in order, so this many consecutive positions share a key. */
 const JOBS_PER_KEY = 64
-const LISTS = JOB_LISTS.map((name) => Buffer.from(`"${name}":[`))
 const NUMBER_OF_JOB = Buffer.from('"n":')
 
-function keysOf(names: readonly string[], hasJobs = false): Keys {
-  const fields = names.map((name, index): Field => {
+/** @returns null if the log has no index */
+export function keysOf({ indexed, jobs }: LogDeclaration): Keys | null {
+  const fields = indexed?.map((name, index): Field => {
     const text = Buffer.from(`,"${name}":"`)
     const skips = new Uint8Array(256).fill(text.length)
     for (let at = 0; at < text.length - 1; at++) skips[text[at]!] = text.length - 1 - at
     return { name, text, skips, seed: mix(index + 1) }
   })
-  return { fields, hasJobs }
+  return fields === undefined ? null : { fields, lists: jobs?.lists.map((name) => Buffer.from(`"${name}":[`)) ?? null }
 }
 
-/** The public files that have an index. */
-export const INDEXED: ReadonlyMap<string, Keys> = new Map([
-  ['publications', keysOf(['channel'])],
-  ['messages', keysOf(['src', 'dst'])],
-  ['plays', keysOf(['user'])],
-  ['queues', keysOf(['queue'], true)],
-])
-
 /** @returns null if the query can match lines with any keys */
-export function wantedBy({ fields, hasJobs }: Keys, query: Query | JobQuery): WantedKeys | null {
-  const ofJob = hasJobs && 'job' in query ? [keyOfJob(query.job)] : []
+export function wantedBy({ fields, lists }: Keys, query: Query | JobQuery): WantedKeys | null {
+  const ofJob = lists !== null && 'job' in query ? [keyOfJob(query.job)] : []
   const wanted = query.anyOf.map((alternative) => [
     ...ofJob,
     ...fields.flatMap(({ name, seed }) => {
@@ -56,7 +50,7 @@ export function wantedBy({ fields, hasJobs }: Keys, query: Query | JobQuery): Wa
 }
 
 /** Notes the keys of the whole lines in bytes [from, to). It runs for every publication, and allocates nothing. */
-export function noteKeys({ fields, hasJobs }: Keys, bytes: Buffer, from: number, to: number, note: Note): void {
+export function noteKeys({ fields, lists }: Keys, bytes: Buffer, from: number, to: number, note: Note): void {
   for (let start = from, end = from; start < to; start = end) {
     // In most lines the next brace begins the next line, so one search finds both.
     const found = bytes.indexOf(OPEN_MAP, start + 1)
@@ -68,7 +62,7 @@ export function noteKeys({ fields, hasJobs }: Keys, bytes: Buffer, from: number,
         // Before any inner map, this is the line's own field, and a payload need not be searched.
         if (at <= brace) break
       }
-    if (hasJobs) noteJobs(bytes, start, end, note)
+    if (lists !== null) noteJobs(lists, bytes, start, end, note)
   }
 }
 
@@ -91,13 +85,13 @@ function keyAt(seed: number, bytes: Buffer, start: number, limit: number): numbe
 }
 
 /** Follows the nesting of a line, so that the numbers in a result are not taken for jobs. */
-function noteJobs(bytes: Buffer, start: number, end: number, note: Note): void {
+function noteJobs(lists: readonly Buffer[], bytes: Buffer, start: number, end: number, note: Note): void {
   let depth = 0
   let isInList = false
   for (let at = start; at < end; at++) {
     const byte = bytes[at]
     if (byte === QUOTE) {
-      if (depth === 1) isInList = beginsList(bytes, at)
+      if (depth === 1) isInList = beginsList(lists, bytes, at)
       else if (depth === 3 && isInList && isAt(bytes, at, NUMBER_OF_JOB))
         noteJob(bytes, at + NUMBER_OF_JOB.length, note)
       at = closingQuote(bytes, at + 1, end)
@@ -107,8 +101,8 @@ function noteJobs(bytes: Buffer, start: number, end: number, note: Note): void {
   }
 }
 
-function beginsList(bytes: Buffer, at: number): boolean {
-  for (const text of LISTS) if (isAt(bytes, at, text)) return true
+function beginsList(lists: readonly Buffer[], bytes: Buffer, at: number): boolean {
+  for (const text of lists) if (isAt(bytes, at, text)) return true
   return false
 }
 

@@ -1,0 +1,86 @@
+/**
+ * What the lines of each log mean. Every group of services declares its logs, and services/logs.ts collects them.
+ * Compaction and the store know the application only through these declarations.
+ *
+ * Declarations decide what a compaction builds. So a change for lines that exist already needs a level of rules, and a
+ * change of `indexed` needs a new format of the index.
+ */
+import type { Data } from './envelope.ts'
+import type { PayloadField } from './payload/fields.ts'
+
+export type LogDeclaration = {
+  /** The fields that name the user who wrote a line. The erasure of that user removes it. Empty if there is none. */
+  authors: readonly string[]
+  /** The fields that name other users. Only an operator's erasure of such a user removes the line (K13). */
+  mentions?: readonly string[]
+  /** The fields that name a channel, and a key within it. Their erasures remove the line. */
+  channel?: string
+  key?: string
+  /**
+   * Set if the lines are messages: each can be erased by its position, and ends in its text or payload. One log has
+   * those `of channels`, which follow the policies of their channels. A `direct` one is for the users that it mentions.
+   */
+  messages?: 'of channels' | 'direct'
+  /** Set if the lines are part of an account. A user then erases them from the login that set the password (K13). */
+  isAccount?: true
+  /** The fields by which queries find lines without reading the whole file. */
+  indexed?: readonly string[]
+  /** Where a line may have payloads, which readers must keep exact. */
+  payloads?: PayloadField
+  /** The fields that an item with a payload has even if its line lacks them, in their order. */
+  besidePayload?: Data
+  /** Set for the one log whose lines tell of jobs, which are messages of channels. They go with those messages. */
+  jobs?: JobLines
+}
+
+export type JobLines = {
+  /** The fields that name jobs. Each is a list of positions, or of maps that begin with `{"n":`. */
+  lists: readonly string[]
+  /** The field that names the queue. Only the line that makes a queue says which channel it reads. */
+  queue: string
+  /** @returns the channel, if the line makes its queue unless that exists; otherwise null */
+  channelOfNew(fields: Data): string | null
+  deletesQueue(fields: Data): boolean
+  /** Whether the line may have results or errors, which may quote their jobs. */
+  hasResults(fields: Data): boolean
+}
+
+/** For `skipped.jsonl`, which has lines of all logs, and for those among them that were meant for a plug-in. */
+export const CUSTOMARY: LogDeclaration = { authors: ['user', 'src'], mentions: ['dst'], channel: 'channel', key: 'key' }
+
+/** All declarations of an application. */
+export type LogCatalog = {
+  /** A log that is not declared gets CUSTOMARY. */
+  of(log: string): LogDeclaration
+  /** The log with the messages of channels. */
+  publications: string
+  jobs: JobLines & { log: string }
+  /** The files in which a position can be erased as a message. */
+  messageLogs: readonly string[]
+}
+
+export const channelIn = ({ channel }: LogDeclaration, fields: Data): unknown => channel && fields[channel]
+
+/** Whom and what a line names. `users` begins with its author, if it has one. */
+export type Named = {
+  users: readonly unknown[]
+  author?: unknown
+  channel?: unknown
+  key?: unknown
+  isAccount?: boolean
+}
+
+export function authorIn({ authors }: LogDeclaration, fields: Data): unknown {
+  for (const name of authors) if (fields[name] != null) return fields[name]
+  return undefined
+}
+
+export function namedIn(log: LogDeclaration, fields: Data): Named {
+  const { authors, mentions = [], key, isAccount = false } = log
+  const users = [...authors, ...mentions].map((name) => fields[name])
+  return { users, author: authorIn(log, fields), channel: channelIn(log, fields), key: key && fields[key], isAccount }
+}
+
+/** The positions of the jobs that a line names. */
+export const jobsIn = ({ lists }: JobLines, fields: Data): unknown[] =>
+  lists.flatMap((name) => (Array.isArray(fields[name]) ? fields[name].map((one) => one?.n ?? one) : []))

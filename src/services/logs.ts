@@ -1,0 +1,27 @@
+/** The declarations of all logs. This file loads no service, so tools and threads can import it cheaply. */
+import { RULES_LOG } from '../protocol/levels.ts'
+import { CUSTOMARY, type LogCatalog, type LogDeclaration } from '../protocol/logs.ts'
+import { CHAT_LOGS } from './chat/logs.ts'
+import { MUSIC_LOGS } from './music/logs.ts'
+import { PUBLICATIONS } from './publication.ts'
+import { JOB_LINES, QUEUE_LOGS, QUEUES_LOG } from './queues/logs.ts'
+import { SERVED_LOGS } from './served/logs.ts'
+import { STORAGE_LOGS } from './storage/logs.ts'
+
+export const DECLARED_LOGS: ReadonlyMap<string, LogDeclaration> = new Map(
+  Object.entries({
+    ...CHAT_LOGS,
+    ...MUSIC_LOGS,
+    ...QUEUE_LOGS,
+    ...SERVED_LOGS,
+    ...STORAGE_LOGS,
+    [RULES_LOG]: { authors: [] },
+  }),
+)
+
+export const CATALOG: LogCatalog = {
+  of: (log) => DECLARED_LOGS.get(log) ?? CUSTOMARY,
+  publications: PUBLICATIONS,
+  jobs: { ...JOB_LINES, log: QUEUES_LOG },
+  messageLogs: [...[...DECLARED_LOGS].flatMap(([log, { messages }]) => (messages ? log : [])), 'skipped'],
+}

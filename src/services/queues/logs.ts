@@ -1,0 +1,16 @@
+import type { JobLines, LogDeclaration } from '../../protocol/logs.ts'
+import { RESULTS } from '../../protocol/payload/fields.ts'
+
+export const QUEUES_LOG = 'queues'
+
+export const JOB_LINES: JobLines = {
+  lists: ['done', 'failed', 'released', 'jobs'],
+  queue: 'queue',
+  channelOfNew: ({ op, queue, channel }) => (op === 'set' ? String(channel ?? queue) : null),
+  deletesQueue: ({ op }) => op === 'delete',
+  hasResults: ({ op }) => op === 'finish',
+}
+
+export const QUEUE_LOGS: Record<string, LogDeclaration> = {
+  [QUEUES_LOG]: { authors: [], channel: 'channel', indexed: ['queue'], payloads: RESULTS, jobs: JOB_LINES },
+}
