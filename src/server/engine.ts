@@ -4,7 +4,7 @@ import type { RoleContext } from '../platform/process/role.ts'
 import type { Data } from '../protocol/envelope.ts'
 import type { Endpoint, Instance, Rank } from '../protocol/replica.ts'
 import type { Application } from '../protocol/service.ts'
-import type { ChatState } from '../services/chat/state.ts'
+import type { State } from '../services/index.ts'
 import type { SpaceWatch } from '../store/directory/disk-full.ts'
 import type { StoreOptions } from '../store/directory/store.ts'
 import type { Intake } from './clients/intake.ts'
@@ -39,7 +39,7 @@ export type ServerParts = Pick<RoleContext, 'config' | 'setHealth' | 'fatal'> & 
 export type Engine = Required<Tools> &
   Partial<Receivers> & {
     /** Null while the directory is being loaded. */
-    state(): ChatState | null
+    state(): State | null
     /** The same object for as long as the directory is open; null while it is being loaded. */
     opened(): OpenDirectory | null
     /** Whether a request that arrives now may be checked against `state`, without a read before. */

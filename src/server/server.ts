@@ -6,6 +6,7 @@ import { rawAt } from '../core/time/physical.ts'
 import { StartError } from '../platform/base/start-error.ts'
 import { readCompose } from '../platform/config/compose.ts'
 import type { Config } from '../platform/config/config.ts'
+import { createTokens } from '../platform/keys/tokens.ts'
 import { createComplaints } from '../platform/logger/complaints.ts'
 import { trace } from '../platform/logger/trace.ts'
 import { measure } from '../platform/metrics/measure.ts'
@@ -27,6 +28,7 @@ import { type Guard, guardFiles } from '../store/directory/guard.ts'
 import { hasCheckpoint } from '../store/directory/layout.ts'
 import type { StoreOptions } from '../store/directory/store.ts'
 import { type Authoriser, createAuthoriser } from './accounts/authorise.ts'
+import { checkSelfErasure } from './accounts/self-erasure.ts'
 import { startBuiltinEngine } from './builtin/start.ts'
 import { createIntake } from './clients/intake.ts'
 import { createPublisher } from './clients/publisher.ts'
@@ -41,6 +43,7 @@ import { createFileService } from './peers/file-service.ts'
 import { createInspection } from './peers/inspection.ts'
 import { createPeers } from './peers/peers.ts'
 import { answerTool, type Tools } from './peers/tools.ts'
+import { checkBeginning } from './queues/beginning.ts'
 import { connectLink } from './ref/asking.ts'
 import { createMending, createRepairSource, readServers, type Server } from './ref/mending.ts'
 import { findRankedDirectory } from './ref/rank.ts'
@@ -220,7 +223,10 @@ export async function startServer({
     throw error
   })
   engine = running
-  authorise = createAuthoriser(context, app, running, config.logAddress?.kind === 'amqp')
+  authorise = createAuthoriser(context, app, running, [
+    checkSelfErasure(createTokens(context.clusterKey), running, config.logAddress?.kind === 'amqp'),
+    checkBeginning(running),
+  ])
   tools = running
   const registry = keepRegistry({ directory, state: () => running.state(), isFull: () => space.isFull, complain })
   storage = startStorage({ context, config, app, rank, space, engine: running, registry, others: otherServers })

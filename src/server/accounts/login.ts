@@ -34,7 +34,7 @@ export function createLogin(
   const state = (): State => {
     const current = engine.state()
     if (current === null) throw new Refused(UNCERTAIN)
-    return current as State
+    return current
   }
   /** A7. The passwords stay out of it, or a backup with the key would allow guessing without the cost of Argon2. */
   const changeId = ({ id }: ClientRequest, user: string): string =>

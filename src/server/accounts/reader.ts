@@ -8,7 +8,7 @@ import { isCourseQuery } from '../../services/chat/course-history.ts'
 import type { ChatState } from '../../services/chat/state.ts'
 import type { ReplyTo } from '../clients/replies.ts'
 import { UNCERTAIN } from '../own-request.ts'
-import { checkToken } from './authorise.ts'
+import { checkToken } from './acting-user.ts'
 
 /** @param proven receives the queries for direct messages whose reader has shown a token, with that reader */
 export function createReaderCheck(tokens: Tokens, state: ChatState, proven: WeakMap<Query, string>) {

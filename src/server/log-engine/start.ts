@@ -11,7 +11,7 @@ import { readTlsFiles } from '../../platform/net/tls-files.ts'
 import { showDigest } from '../../protocol/hash.ts'
 import { type Cluster, NO_CLUSTER } from '../../protocol/replica.ts'
 import type { ServerState } from '../../protocol/status.ts'
-import type { ChatState } from '../../services/chat/state.ts'
+import type { State } from '../../services/index.ts'
 import { FOLLOWER_FILE } from '../../store/directory/format.ts'
 import type { LentFiles } from '../../store/directory/load.ts'
 import type { ServerContext } from '../context.ts'
@@ -204,7 +204,7 @@ export async function startLogEngine(context: ServerContext, parts: ServerParts,
     },
     visibleFiles: () => session?.visibleFiles() ?? null,
     opened: () => session?.opened() ?? null,
-    state: () => (session?.follower.state ?? null) as ChatState | null,
+    state: () => (session?.follower.state ?? null) as State | null,
     isCurrent: () => session !== null && performance.now() - session.follower.currentAt < LEASE_MS,
     trackReplication() {
       const until = performance.now() + LEASE_MS + LEASE_MARGIN_MS

@@ -1,16 +1,26 @@
 /** K7 for a new queue. The low-water marks are not in the state, so this is checked before the engine. */
+
 import type { Data } from '../../protocol/envelope.ts'
 import { quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { findQueue } from '../../services/queues/fields.ts'
 import { setQueue } from '../../services/queues/set.ts'
 import type { QueueState } from '../../services/queues/types.ts'
+import type { Engine } from '../engine.ts'
+import { UNCERTAIN } from '../own-request.ts'
+import type { RequestCheck } from '../request-check.ts'
 import { type Files, floorOf } from './completion.ts'
 
-export const beginsAtPosition = (service: string, { from }: Data): boolean =>
-  service === setQueue.name && typeof from === 'number' && from > 0
+export const checkBeginning = (engine: Pick<Engine, 'visibleFiles'>): RequestCheck => ({
+  service: setQueue.name,
+  refusalOf(data, state) {
+    const files = typeof data.from === 'number' && data.from > 0 ? engine.visibleFiles() : null
+    if (files?.manifest() == null) return null
+    return state === null ? UNCERTAIN : refuseExpired(state, files, data)
+  },
+})
 
 /** Why a queue cannot begin at `from`, or null. */
-export function checkBeginning(state: QueueState, files: Files, { queue, channel, from }: Data): Refusal | null {
+function refuseExpired(state: QueueState, files: Files, { queue, channel, from }: Data): Refusal | null {
   const wanted = channel ?? queue
   if (typeof queue !== 'string' || typeof wanted !== 'string' || findQueue(state, queue) !== undefined) return null
   const floor = floorOf(files, state.channels.find(wanted) ?? wanted)

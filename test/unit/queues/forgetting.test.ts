@@ -120,7 +120,8 @@ test('a new queue waits for a cut that may remove its jobs, and is not loaded fr
 test('a new queue cannot begin at a position that has expired, but an existing one can be set again', () => {
   const { state } = setUp()
   const files = { manifest: () => ({ files: { publications: { floors: [['q', 50]] } } }) } as never
-  const codeOf = (queue: string, from: number) => checkBeginning(state, files, { queue, channel: 'q', from })?.code
+  const codeOf = (queue: string, from: number) =>
+    checkBeginning({ visibleFiles: () => files }).refusalOf({ queue, channel: 'q', from }, state)?.code
   assert.deepEqual([codeOf('new', 49), codeOf('new', 50), codeOf('q', 49)], ['expired', undefined, undefined])
 })
 

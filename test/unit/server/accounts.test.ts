@@ -1,4 +1,5 @@
 /** Orders of events that test/e2e/security cannot bring about at will. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ClientRequest } from '../../../src/core/types.ts'
@@ -9,6 +10,7 @@ import { STORE_HASH } from '../../../src/protocol/names.ts'
 import { createAuthoriser } from '../../../src/server/accounts/authorise.ts'
 import { createHashing } from '../../../src/server/accounts/hashing.ts'
 import { createLogin } from '../../../src/server/accounts/login.ts'
+import { checkSelfErasure } from '../../../src/server/accounts/self-erasure.ts'
 import { type Answer, answer, type ReplyTo } from '../../../src/server/clients/replies.ts'
 import { createOutcomes } from '../../../src/server/outcomes.ts'
 import { createChat } from '../../../src/services/chat/state.ts'
@@ -80,7 +82,9 @@ function eraseAna(hash: string | null, token: string, isLogKept = false): Promis
     const request = { service: 'account.erase', data: { user: 'ana', token } }
     const complete = () => resolve(JSON.stringify(batch.answers[0]))
     const batch = { requests: [request], answers: [null], missing: 1, complete }
-    const authoriser = createAuthoriser({ clusterKey, audit() {} } as never, app as never, engine as never, isLogKept)
+    const authoriser = createAuthoriser({ clusterKey, audit() {} } as never, app as never, engine as never, [
+      checkSelfErasure(createTokens(clusterKey), engine as never, isLogKept),
+    ])
     authoriser.onRequests([{ ...request, replyTo: { batch, index: 0 } } as never])
   })
 }
