@@ -103,7 +103,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'queues: a snapshot forgets the keys of jobs',
-    file: 'services/queues/snapshot.js',
+    file: 'services/queues/message.js',
     find: 'key: next()',
     replace: 'key: 0 * next()',
     ...CALM,

@@ -1,5 +1,5 @@
 /**
- * Chains: an event with follow-ups, which are events of their own and have an effect exactly if the first one has.
+ * Chains: an event with follow-ups, which are events of their own and have an effect if and only if the first one has.
  *
  * - C1. A server makes all events of a chain in one step, so they have consecutive seqs.
  * - C2. The id of a follow-up consists of the hash of the first event's id and an index. So if two servers make the

@@ -3,12 +3,13 @@
 import { z } from 'zod'
 import { type ErrorCode, quote, type Refusal, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
+import type { FollowUp, Occasion } from '../../protocol/service.ts'
 import { orderedService } from '../define.ts'
 import { PUBLICATIONS, publicationOf } from '../publication.ts'
 import { name, omissible, optionalText } from '../schema.ts'
-import { findDedupe, isAtLimit, keyOf } from './feed.ts'
-import { dueOf, message } from './fields.ts'
+import { findDedupe, isAtLimit } from './feed.ts'
 import { describeFull } from './full.ts'
+import { keyOf, lineFieldsOf, message, type Sent } from './message.ts'
 import { lackOfRoom } from './room.ts'
 import type { QueueState, Queues } from './types.ts'
 
@@ -46,24 +47,24 @@ export const enqueue = orderedService({
     const { queues, channels } = state
     const { user, key, dedupe, payload } = request
     const refused = (code: ErrorCode) => ({ refusal: refuse(code, describe(code, request)) })
-    const due = dueOf(request, now)
-    if (typeof due === 'object') return { refusal: due }
+    const fields = lineFieldsOf(request, now)
+    if ('code' in fields) return { refusal: fields }
     const channel = queues.channels.get(request.channel) ?? queues.channels.get(channels.find(request.channel) ?? '')
     if (channel === undefined) return { refusal: noQueueOn(request.channel, queues) }
     if (dedupe != null && findDedupe(queues, channel.name, dedupe) !== 0) return refused('already_exists')
     const limited = channel.queues.some(({ settings }) => settings.limit > 0) || undefined
     if (limited && channel.queues.some(isAtLimit)) return refused('full')
-    const isDelayed = due !== undefined && due > now
+    const isDelayed = fields.due !== undefined && fields.due > now
     const lack = lackOfRoom(state, channel.queues, isDelayed, keyOf(key))
     if (lack !== null) return { refusal: refuse('full', noRoomFor(lack, isDelayed)) }
     return {
       body: {
         user: user ?? undefined,
         channel: channel.name,
-        key: key ?? undefined,
-        due,
+        ...fields,
         dedupe: dedupe ?? undefined,
         limited,
+        // Readers find the payload without parsing the line, so it must be last.
         payload,
       },
     }
@@ -73,3 +74,18 @@ export const enqueue = orderedService({
   successAt: (n) => ({ status: 'OK' as const, n }),
   publication: { topic: ({ channel }) => channel as string, map: publicationOf },
 })
+
+/** The jobs that a `queue.finish` sends. No limit of a queue applies, so that a pipeline cannot block itself. */
+export function followUpsOf(send: readonly Sent[], state: QueueState, { id, now }: Occasion): FollowUp[] | Refusal {
+  const followUps: FollowUp[] = []
+  for (const [index, one] of send.entries()) {
+    const channel = state.channels.find(one.channel)
+    if (channel === undefined)
+      return refuse('unknown_channel', `send.${index}.channel: there is no channel ${quote(one.channel)}`)
+    const fields = lineFieldsOf(one, now, `send.${index}.`)
+    if ('code' in fields) return fields
+    const body = { channel, ...fields, with: id, payload: one.payload }
+    followUps.push({ log: enqueue.log, body, service: enqueue })
+  }
+  return followUps
+}

@@ -10,10 +10,9 @@ import type { Watch, WatchedLine } from '../../protocol/service.ts'
 import { PUBLICATIONS } from '../publication.ts'
 import { Dedupe } from './dedupe.ts'
 import { addJob, letWait } from './jobs.ts'
+import { type Message, messageOfLine } from './message.ts'
 import { hasRoom, lowerLimit, type MemoryState, mostTail, raiseLimit } from './room.ts'
-import type { Channel, Message, Queue, QueueState, Queues } from './types.ts'
-
-export const keyOf = (key: unknown): number => (typeof key === 'string' ? hashOf(key) : 0)
+import type { Channel, Queue, QueueState, Queues } from './types.ts'
 
 /** @returns the message of a channel that has this `dedupe`, or 0 */
 export function findDedupe({ dedupe }: Queues, channel: string, name: string): number {
@@ -49,7 +48,7 @@ function takeMessage(state: MemoryState, { n, rank, time, bytes, fields }: Watch
     all.dedupe ??= new Dedupe(all.sizes.dedupe)
     all.dedupe.add(hashOf(`${channel.name}\n${dedupe}`), n)
   }
-  channel.tail.push({ n, bytes, time, key: keyOf(fields.key), due: isCount(due) ? due : 0 })
+  channel.tail.push(messageOfLine(n, bytes, time, fields))
   for (const queue of channel.queues) {
     queue.unloaded++
     queue.stirredAt = n

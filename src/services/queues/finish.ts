@@ -2,31 +2,18 @@
 
 import { z } from 'zod'
 import { type Data, isMap } from '../../protocol/envelope.ts'
-import { type ErrorCode, quote, type Refusal, refuse } from '../../protocol/errors.ts'
+import { type ErrorCode, quote, refuse } from '../../protocol/errors.ts'
 import { LIMITS } from '../../protocol/limits.ts'
 import { stringify } from '../../protocol/payload/text.ts'
 import { isCount } from '../../protocol/replica.ts'
-import type { FollowUp, Occasion } from '../../protocol/service.ts'
 import { orderedService } from '../define.ts'
 import { omissible, payloadField, shown } from '../schema.ts'
-import { enqueue } from './enqueue.ts'
+import { followUpsOf } from './enqueue.ts'
 import { awaitsSweep } from './erased.ts'
-import {
-  delayField,
-  dueOf,
-  findQueue,
-  flag,
-  jobField,
-  lacksQueue,
-  leaseField,
-  listOf,
-  mapOf,
-  message,
-  noQueue,
-  queueField,
-} from './fields.ts'
+import { findQueue, flag, jobField, lacksQueue, leaseField, listOf, mapOf, noQueue, queueField } from './fields.ts'
 import { backoffOf, closeJob, hasAttempts, letWait, move, noteWorker } from './jobs.ts'
 import { QUEUES_LOG } from './logs.ts'
+import { delayField, message } from './message.ts'
 import { DEAD, type Job, LEASED, type Queue, type QueueEvent, type QueueState, type Queues } from './types.ts'
 
 const error = z
@@ -52,7 +39,7 @@ const fields = z.object({
     ),
   ),
   released: omissible(listOf(jobField, 'the jobs to give back without using up an attempt')),
-  send: omissible(listOf(mapOf(message), 'messages that are published exactly if this request counts')),
+  send: omissible(listOf(mapOf(message), 'messages that are published if and only if this request counts')),
 })
 
 type Request = z.output<typeof fields>
@@ -87,7 +74,7 @@ export const finish = orderedService({
     if (gone !== undefined) return { refusal: refuse('lease_lost', lost(request, `job ${gone}`)) }
     if (awaitsSweep(state, request.lease)) return { refusal: SWEEPING }
     const body = bodyOf(request, queue, occasion.now)
-    const followUps = followUpsOf(request, state, occasion)
+    const followUps = followUpsOf(request.send ?? [], state, occasion)
     if ('code' in followUps) return { refusal: followUps }
     let bytes = ID_BYTES
     for (const one of [body, ...followUps.map(({ body }) => body)])
@@ -130,21 +117,6 @@ function bodyOf({ lease, done, failed, released }: Request, queue: Queue, now: n
   if (done?.length)
     body.done = done.map(({ n, result }) => ({ n, attempt: attemptOf(n) > 1 ? attemptOf(n) : undefined, result }))
   return body
-}
-
-/** No limit of a queue applies to follow-ups, so that a pipeline cannot block itself. */
-function followUpsOf({ send }: Request, state: QueueState, { id, now }: Occasion): FollowUp[] | Refusal {
-  const followUps: FollowUp[] = []
-  for (const [index, one] of (send ?? []).entries()) {
-    const channel = state.channels.find(one.channel)
-    if (channel === undefined)
-      return refuse('unknown_channel', `send.${index}.channel: there is no channel ${quote(one.channel)}`)
-    const due = dueOf(one, now, `send.${index}.`)
-    if (typeof due === 'object') return due
-    const body = { channel, key: one.key ?? undefined, due, with: id, payload: one.payload }
-    followUps.push({ log: enqueue.log, body, service: enqueue })
-  }
-  return followUps
 }
 
 export function applyFinish({ n, now, body }: QueueEvent, queue: Queue, all: Queues): ErrorCode | null {

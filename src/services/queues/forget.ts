@@ -4,7 +4,8 @@ import { hashOf } from '../../protocol/hash.ts'
 import { forgetDedupes, recount, refill } from './feed.ts'
 import { closeJob } from './jobs.ts'
 import { applyDelete } from './manage.ts'
-import type { Channel, Job, Message, Queue, QueueState } from './types.ts'
+import type { Message } from './message.ts'
+import type { Channel, Job, Queue, QueueState } from './types.ts'
 
 export function forgetMessage(state: QueueState, n: number, now: number): void {
   const jobsIn = ({ jobs }: Queue): Job[] => (jobs.has(n) ? [jobs.get(n)!] : [])

@@ -1,5 +1,7 @@
 /** The way of a job through a queue: where it waits, when it is free, and what a failure does. */
+
 import { Heap } from './heap.ts'
+import type { Message } from './message.ts'
 import {
   BLOCKED,
   type Channel,
@@ -9,7 +11,6 @@ import {
   type Job,
   LEASED,
   type Lease,
-  type Message,
   type Queue,
   type Queues,
   READY,

@@ -8,13 +8,14 @@ import { isCount } from '../../protocol/replica.ts'
 import type { Query } from '../../protocol/service.ts'
 import { orderedService } from '../define.ts'
 import { PUBLICATIONS } from '../publication.ts'
-import { admit, isBehind, keyOf } from './feed.ts'
+import { admit, isBehind } from './feed.ts'
 import { QUEUES_LOG } from './logs.ts'
+import { messageOfRow, rowTailOf } from './message.ts'
 import { hasRoom, type MemoryState, mostStock, placesFor, stockOf } from './room.ts'
 import type { Queue, QueueEvent, QueueState, Queues } from './types.ts'
 
-/** A message in a `load`. Position and time are differences from the message before; key and due may be missing. */
-type Row = [n: number, bytes: number, time: number, key?: number, due?: number]
+/** A message in a `load`. Position and time are differences from the message before; message.ts has the rest. */
+type Row = [n: number, bytes: number, time: number, ...rest: number[]]
 
 /** `messages` are all messages of the channel with positions above `from` and up to `to`. */
 export type LoadRequest = { queue: string; since: number; from: number; to: number; messages: Row[] }
@@ -42,12 +43,11 @@ const FIELDS_BYTES = 100
 export function loadOf({ name, since }: Queue, query: Query, items: readonly Data[], to: number): LoadRequest {
   let [position, time] = [query.after!, 0]
   const messages = items.map((item): Row => {
-    const { n, timestamp, channel, user, key, due, dedupe, payload, message } = item
+    const { n, timestamp, channel, user, key, dedupe, payload, message } = item
     const last = payload instanceof Payload ? payload.text : JSON.stringify(payload ?? message ?? '')
     const bytes =
       FIELDS_BYTES + Buffer.byteLength(`${channel}${user}${key}${dedupe}${item.with}`) + Buffer.byteLength(last)
-    const row: Row = [(n as number) - position, bytes, Math.floor(timestamp as number) - time]
-    if (key !== undefined || due !== undefined) row.push(keyOf(key), isCount(due) ? due : 0)
+    const row: Row = [(n as number) - position, bytes, Math.floor(timestamp as number) - time, ...rowTailOf(item)]
     position += row[0]
     time += row[2]
     return row
@@ -80,12 +80,12 @@ export function applyLoad(event: QueueEvent, queue: Queue, all: Queues, level: n
   if (messages.reduce((n, [step]) => n + step, from) > to) return 'bad_request'
   queue.loadedBy = rank
   let [n, time] = [from, 0]
-  for (const [step, bytes, later, key = 0, due = 0] of messages) {
-    n += step
-    time += later
+  for (const row of messages) {
+    n += row[0]
+    time += row[2]
     if (n <= queue.loaded) continue
     if (!hasRoom(state, queue)) return null
-    admit(all, queue, { n, bytes, time, key, due }, now)
+    admit(all, queue, messageOfRow(n, time, row), now)
   }
   queue.loaded = to
   return null

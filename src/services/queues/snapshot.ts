@@ -3,8 +3,9 @@
 import { LIMITS } from '../../protocol/limits.ts'
 import { Dedupe } from './dedupe.ts'
 import { addJob, addLease, addQueue, move } from './jobs.ts'
+import { MESSAGE_NUMBERS, putMessage, readMessage } from './message.ts'
 import { createUptime } from './outages.ts'
-import type { Channel, Counts, Job, Message, Queue, Queues, Settings, Sizes } from './types.ts'
+import type { Channel, Counts, Job, Queue, Queues, Settings, Sizes } from './types.ts'
 
 export const SIZES: Sizes = { ready: 10_000, tail: 2000, load: 1000, entries: 2_000_000, dedupe: 1_000_000 }
 
@@ -23,7 +24,7 @@ type Head = {
   }[]
 }
 
-const JOB_NUMBERS = 10
+const JOB_NUMBERS = MESSAGE_NUMBERS + 5
 
 export function createQueues(sizes: Sizes = SIZES): Queues {
   const all: Queues = {
@@ -69,12 +70,8 @@ function jobsOf({ byName, entries }: Queues): Float64Array {
   let at = 0
   for (const { jobs } of byName.values())
     for (const job of jobs.values()) {
-      // This runs in one step, and a loop over the fields' names takes several times as long.
-      numbers[at++] = job.n
-      numbers[at++] = job.bytes
-      numbers[at++] = job.time
-      numbers[at++] = job.key
-      numbers[at++] = job.due
+      putMessage(numbers, at, job)
+      at += MESSAGE_NUMBERS
       numbers[at++] = job.place
       numbers[at++] = job.attempt
       numbers[at++] = job.lease
@@ -117,8 +114,7 @@ export function readQueues(pieces: readonly Buffer[]): Queues {
 }
 
 function readJob(all: Queues, queue: Queue, next: () => number): void {
-  const message: Message = { n: next(), bytes: next(), time: next(), key: next(), due: next() }
-  const job: Job = addJob(all, queue, message)
+  const job: Job = addJob(all, queue, readMessage(next))
   const place = next()
   Object.assign(job, { attempt: next(), lease: next(), failedAt: next(), namedAt: next() })
   move(queue, job, place)

@@ -1,12 +1,11 @@
 /** The state of all queues. It follows from `queues.jsonl`, and from the publications since the first queue. */
+
 import type { Data } from '../../protocol/envelope.ts'
 import type { StorageState } from '../../protocol/storage.ts'
 import type { SpeltNames } from '../look-alikes.ts'
 import type { Dedupe } from './dedupe.ts'
 import type { Heap } from './heap.ts'
-
-/** What a queue knows of a message. `key` is a hash; it and `due` are 0 if the message has none. */
-export type Message = { n: number; bytes: number; time: number; key: number; due: number }
+import type { Message } from './message.ts'
 
 /** Where an open job is: among the ready ones, waiting for its time, or behind an earlier one of its key. */
 export const READY = 0
