@@ -1,4 +1,4 @@
-/** L5 between servers at different bases. */
+/** L5 between servers at different snapshots. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { type TestContext, test } from 'node:test'
@@ -10,7 +10,8 @@ import { Archive } from '../../../src/store/archive/archive.ts'
 import { publicPath } from '../../../src/store/files/files.ts'
 import { temporaryFolder } from '../../support/temporary.ts'
 
-const line = (n: number, text = 'same'): string => `{"n":${n},"message":"${text}"}\n`
+const line = (n: number, text = 'same'): string =>
+  `{"n":${n},"clock":${n},"origin":"server-1@1","seq":${n},"id":"a","time":1,"message":"${text}"}\n`
 const GONE = { code: 'not_found' }
 
 /** The other server's base is cut 1 at position 10, its live file begins after that, and its checkpoint is at 20. */
